@@ -5,6 +5,7 @@
 //! stays theirs.
 
 mod accounts;
+mod brewery;
 mod bridges;
 mod env;
 mod gateways;
@@ -30,6 +31,7 @@ pub use bridges::{
 };
 pub use env::{env_name, shared as shared_env};
 pub use gateways::{gateway, gateway_revision};
+use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::core::GroupVersionKind;
 pub use labels::{Component, controller_selector, jitsi_selector, name};
 pub use media::{routed_bridges, routers};
@@ -76,6 +78,8 @@ pub struct ShardInput<'a> {
     pub state: Option<ShardState>,
     /// There are conferences on it, or nobody knows. Then nothing may evict prosody and jicofo.
     pub in_use: bool,
+    /// The prosody that stands there.
+    pub running: Option<&'a StatefulSet>,
     /// What the cluster knows.
     pub kinds: Kinds,
 }
@@ -89,8 +93,8 @@ pub struct ShardObjects {
     pub env: Object,
     /// What nginx reads in the web servers: ConfigMap.
     pub nginx: Object,
-    /// What lets prosody read people's accounts: ConfigMap.
-    pub accounts: Option<Object>,
+    /// Our modules for prosody: ConfigMaps.
+    pub modules: Vec<Object>,
     /// Prosody: StatefulSet.
     pub prosody: Object,
     /// Jicofo: Deployment.
@@ -116,7 +120,7 @@ impl ShardObjects {
             secret,
             env,
             nginx,
-            accounts,
+            modules,
             prosody,
             jicofo,
             web,
@@ -126,7 +130,7 @@ impl ShardObjects {
             policies,
             monitors,
         } = self;
-        let before = secret.iter().chain([env, nginx]).chain(accounts).chain(services).chain(policies);
+        let before = secret.iter().chain([env, nginx]).chain(modules).chain(services).chain(policies);
         before.chain([prosody, jicofo, web]).chain(bridges).chain(recorders).chain(monitors).collect()
     }
 
@@ -143,7 +147,7 @@ impl ShardObjects {
 
 /// Builds one shard.
 pub fn shard(input: ShardInput<'_>) -> ShardObjects {
-    let ShardInput { model, secrets, state, in_use, kinds } = input;
+    let ShardInput { model, secrets, state, in_use, running, kinds } = input;
     // Not on the pods: it has to be read from what stands there, and must not restart anything itself.
     let revision = signalling_revision(model);
     let revised = |object: Object| object.annotated(SIGNALLING_REVISION, &revision);
@@ -151,8 +155,8 @@ pub fn shard(input: ShardInput<'_>) -> ShardObjects {
         secret: model.secret_is_ours.then(|| secrets::shard(model, secrets)),
         env: env::config_map(model),
         nginx: web::config_map(model),
-        accounts: accounts::config_map(model),
-        prosody: revised(prosody::stateful_set(model)),
+        modules: accounts::config_map(model).into_iter().chain([brewery::config_map(model)]).collect(),
+        prosody: revised(prosody::stateful_set(model, brewery::is_due(model, running, &revision))),
         jicofo: revised(jicofo::deployment(model)),
         web: web::deployment(model),
         bridges: bridges::workload(model),

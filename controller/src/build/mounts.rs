@@ -16,7 +16,7 @@ pub fn of_shard(model: &ShardModel) -> Vec<Problem> {
     let recorder = |kind| recorder(model, kind, &RecorderPlace::default())?.spec;
     let gateway = model.gateways.as_ref().and_then(|gateways| gateway(model, gateways, &Place::default(), true).spec);
     [
-        ("spec.prosody", pod(&prosody::stateful_set(model))),
+        ("spec.prosody", pod(&prosody::stateful_set(model, true))),
         ("spec.jicofo", pod(&jicofo::deployment(model))),
         ("spec.web", pod(&web::deployment(model))),
         ("spec.jvb", bridge(model, &Place::default(), true).spec),

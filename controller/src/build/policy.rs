@@ -155,7 +155,11 @@ fn rules(model: &ShardModel, network: &NetworkModel) -> Vec<(Component, Vec<Rule
     ];
     let mut all = vec![
         (Component::Prosody, prosody),
-        (Component::Jicofo, vec![(with(controller(), watchers()), vec![(one(8888), "TCP")])]),
+        // Prosody tells it of bridges that have started again.
+        (
+            Component::Jicofo,
+            vec![([controller(), watchers(), vec![of(Component::Prosody)]].concat(), vec![(one(8888), "TCP")])],
+        ),
         // Proxies can be anywhere, and it serves what everybody may see.
         (Component::Web, vec![(Vec::new(), vec![(one(8000), "TCP")])]),
         (

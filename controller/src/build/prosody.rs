@@ -9,7 +9,7 @@ use k8s_openapi::{
 };
 
 use super::{
-    Component, Object, accounts, checksum, env,
+    Component, Object, accounts, brewery, checksum, env,
     labels::{name, of_shard, selector, shard_meta, shard_pods},
     pod::{self, Parts},
 };
@@ -24,7 +24,7 @@ pub(super) fn env_checksum(model: &ShardModel) -> (String, String) {
     (ENV_CHECKSUM.to_owned(), checksum(&env::shared(model)))
 }
 
-pub(super) fn stateful_set(model: &ShardModel) -> Object {
+pub(super) fn stateful_set(model: &ShardModel, with_brewery_module: bool) -> Object {
     let metrics = if model.metrics { "true" } else { "false" };
     let trusted = model.trusted_proxies.join(",");
     let mut ours = vec![
@@ -61,6 +61,9 @@ pub(super) fn stateful_set(model: &ShardModel) -> Object {
         volumes.push(pod::file("prosody-config", config_map, "jitsi-meet.cfg.lua", path, None));
     }
     accounts::add(model, &mut env, &mut volumes);
+    if with_brewery_module {
+        brewery::add(model, &mut env, &mut volumes);
+    }
     let mut annotations = pod::never_evict();
     annotations.extend([env_checksum(model)]);
     let template = pod::template(

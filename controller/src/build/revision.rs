@@ -23,7 +23,7 @@ pub fn signalling_revision(model: &ShardModel) -> String {
     neutral.name = name.to_owned();
     neutral.jitsi = None;
     // Whether a bridge is here or there is not the concern of those who are in a conference.
-    let templates = [prosody::stateful_set(&neutral), jicofo::deployment(&neutral)]
+    let templates = [prosody::stateful_set(&neutral, false), jicofo::deployment(&neutral)]
         .iter()
         .map(|object| serde_json::to_value(object.pod_template()).unwrap_or_default())
         .collect::<Vec<_>>();

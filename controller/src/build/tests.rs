@@ -71,7 +71,7 @@ fn jitsi_secrets() -> JitsiSecrets {
 }
 
 fn build_shard(model: &ShardModel, state: Option<ShardState>) -> ShardObjects {
-    shard(ShardInput { model, secrets: &secrets(), state, in_use: true, kinds: ALL_KINDS })
+    shard(ShardInput { model, secrets: &secrets(), state, in_use: true, running: None, kinds: ALL_KINDS })
 }
 
 fn build_jitsi(model: &JitsiModel) -> JitsiObjects {

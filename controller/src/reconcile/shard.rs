@@ -236,7 +236,9 @@ impl<'a> Step<'a> {
         // Nobody is known to be absent unless somebody said so.
         let in_use =
             self.told.is_some() && self.heard.reports.as_ref().is_none_or(|reports| reports.conferences != Ok(0));
-        let objects = build::shard(ShardInput { model, secrets: &secrets, state, in_use, kinds: self.kinds });
+        let running = self.live.typed("StatefulSet", &build::name(&name, Component::Prosody));
+        let running = running.as_ref();
+        let objects = build::shard(ShardInput { model, secrets: &secrets, state, in_use, running, kinds: self.kinds });
         let together = objects.held_together();
         let keeps = |object: &build::Object| {
             let waits = matches!(held, Signalling::Hold(_)) && together.iter().any(|one| **one == *object);

@@ -37,7 +37,8 @@ fn written(jitsi: &Jitsi) -> Vec<Value> {
     let model = validate::shard(&shard, &Defaults::default(), None).unwrap();
     let secrets = Secrets::generate(&mut StdRng::seed_from_u64(1));
     let state = Some(ShardState::Ready);
-    let within = build::shard(ShardInput { model: &model, secrets: &secrets, state, in_use: true, kinds });
+    let within =
+        build::shard(ShardInput { model: &model, secrets: &secrets, state, in_use: true, running: None, kinds });
     let mut all: Vec<Value> = around.all().into_iter().chain(within.all()).map(Object::document).collect();
     shard.metadata.uid = None;
     all.push(serde_json::to_value(&shard).unwrap());

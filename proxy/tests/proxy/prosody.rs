@@ -3,6 +3,7 @@
 mod accounts;
 mod address;
 mod bosh;
+mod brewery;
 mod conference;
 mod meeting;
 mod participant;

@@ -31,6 +31,11 @@ impl Prosody {
 
     /// With this provider of accounts. That of the controller, `roompin`, reads the folder `accounts`.
     pub(crate) async fn start_with(name: &str, authentication: &str) -> Self {
+        Self::with_jicofo(name, authentication, Port::reserve().address()).await
+    }
+
+    /// The same, with a jicofo for the controller's module in `internal.meet.test` to speak to.
+    pub(crate) async fn with_jicofo(name: &str, authentication: &str, jicofo: SocketAddr) -> Self {
         let port = Port::reserve();
         let folder = tempfile::tempdir().expect("make a folder for Prosody");
         let root = folder.path().to_str().expect("temporary folders have plain names");
@@ -49,12 +54,17 @@ impl Prosody {
                 "modules/mod_auth_roompin.lua",
                 include_str!("../../../controller/src/build/accounts/mod_auth_roompin.lua"),
             ),
+            (
+                "modules/mod_roompin_brewery.lua",
+                include_str!("../../../controller/src/build/brewery/mod_roompin_brewery.lua"),
+            ),
             ("prosody.cfg.lua", &configuration),
         ] {
             fs::write(folder.path().join(file), text).expect("write Prosody's files");
         }
         let mut command = Command::new(require("prosody", "prosody"));
         command.arg("-F").arg("--config").arg(folder.path().join("prosody.cfg.lua"));
+        command.env("ROOMPIN_JICOFO_URL", format!("http://{jicofo}"));
         let process = Process::start(&format!("prosody {name}"), folder, command);
         let mut prosody = Self { process, name: name.to_owned(), port };
         prosody.ready().await;

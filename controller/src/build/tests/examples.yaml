@@ -36,6 +36,29 @@
   jibri:
     container: {envFrom: [{configMapRef: {name: jitsi-sample-0-env}}]}
 
+- why: prosody tells jicofo of a bridge that has started again
+  prosody:
+    env: {XMPP_INTERNAL_MUC_MODULES: roompin_brewery, ROOMPIN_JICOFO_URL: "http://meet-0-jicofo.video.svc.cluster.local:8888"}
+    container: {volumeMounts: [{name: roompin-brewery, mountPath: /prosody-plugins/mod_roompin_brewery.lua}]}
+    pod: {volumes: [{name: roompin-brewery, configMap: {name: meet-0-brewery}}]}
+  ConfigMap meet-0-brewery: {kind: ConfigMap}
+
+- why: the user's modules for the brewery stay
+  spec: {variables: {XMPP_INTERNAL_MUC_MODULES: "one,two"}}
+  prosody:
+    env: {XMPP_INTERNAL_MUC_MODULES: "roompin_brewery,one,two"}
+
+- why: they also stay where we cannot read them
+  spec: {prosody: {envFrom: [{configMapRef: {name: mine}}]}}
+  prosody:
+    env: {XMPP_INTERNAL_MUC_MODULES: null}
+
+- why: nothing is mounted into the user's own folder of modules
+  spec:
+    prosody: {volumes: [{name: mine, configMap: {name: mine}}], volumeMounts: [{name: mine, mountPath: /prosody-plugins/}]}
+  prosody:
+    env: {XMPP_INTERNAL_MUC_MODULES: null}
+
 - why: a variable goes to those who read it, for it would replace the shard in what all share; nobody knows who reads ours, so all may
   of: maximal
   ConfigMap a-name-that-is-as-long-as-it-may-be-4040-0-env:
@@ -227,6 +250,7 @@
         from:
         - {podSelector: {matchLabels: {app.kubernetes.io/component: controller}}}
         - {podSelector: {matchLabels: {app.kubernetes.io/name: prometheus}}}
+        - {podSelector: {matchLabels: {app.kubernetes.io/component: prosody}}}
   NetworkPolicy meet-0-jvb:
     spec:
       ingress:

@@ -7,7 +7,14 @@ use super::*;
 fn what_people_talk_on_is_not_evicted() {
     let model = shard_model(&sample());
     let budget = |in_use: bool| {
-        let input = ShardInput { model: &model, secrets: &secrets(), state: None, in_use, kinds: Kinds::default() };
+        let input = ShardInput {
+            model: &model,
+            secrets: &secrets(),
+            state: None,
+            in_use,
+            running: None,
+            kinds: Kinds::default(),
+        };
         let budgets = shard(input).policies.into_iter().filter(|object| object.kind() == "PodDisruptionBudget");
         let specs: Vec<_> = budgets.map(|object| object.document()["spec"].clone()).collect();
         // A plain number: of bare pods no other is counted.
@@ -47,7 +54,7 @@ fn what_the_cluster_does_not_know_is_not_made() {
     let whole = jitsi_model(&maximal());
     let unknown = |kind: &str| kind == "PodMonitor" || kind == "HTTPRoute";
     let count = |kinds: Kinds| {
-        let input = ShardInput { model: &model, secrets: &secrets(), state: None, in_use: true, kinds };
+        let input = ShardInput { model: &model, secrets: &secrets(), state: None, in_use: true, running: None, kinds };
         let shard = shard(input);
         let edge = jitsi(JitsiInput { model: &whole, secrets: &jitsi_secrets(), kinds });
         shard.all().into_iter().chain(edge.all()).filter(|object| unknown(&object.kind())).count()

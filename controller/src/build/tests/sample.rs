@@ -22,7 +22,7 @@ fn the_sample_becomes_a_shard_and_proxies() {
         names("jitsi-sample-0-", shard.all()),
         "
 Secret: secrets
-ConfigMap: env web
+ConfigMap: env web brewery
 Service: prosody jicofo web
 NetworkPolicy: prosody jicofo web jvb jibri
 PodDisruptionBudget: prosody jicofo web protected

@@ -82,6 +82,29 @@ async fn a_change_that_comes_late_waits_for_those_who_came_before_it() {
     kit.eventually("it is changed when they have gone", async || image().await == new).await;
 }
 
+/// As an earlier controller has made it.
+#[tokio::test(start_paused = true)]
+async fn a_prosody_without_the_module_for_the_brewery_gets_it_only_when_it_restarts_anyway() {
+    let kit = one_shard().await;
+    let sets = kit.of::<StatefulSet>();
+    let template = async || json!(sets.get("alone-prosody").await.unwrap().spec.unwrap().template);
+    let has_module = async || template().await.to_string().contains("brewery");
+    assert!(has_module().await);
+    let without = json!({"spec": {"template": {"spec": {
+        "volumes": [{"name": "roompin-brewery", "$patch": "delete"}],
+        "containers": [{"name": "prosody",
+            "env": [{"name": "XMPP_INTERNAL_MUC_MODULES", "$patch": "delete"},
+                {"name": "ROOMPIN_JICOFO_URL", "$patch": "delete"}],
+            "volumeMounts": [{"mountPath": "/prosody-plugins/mod_roompin_brewery.lua", "$patch": "delete"}]}],
+    }}}});
+    sets.patch("alone-prosody", &PatchParams::default(), &Patch::Strategic(without)).await.unwrap();
+    let before = template().await;
+    tokio::time::sleep(6 * MINUTE).await;
+    assert_eq!((template().await, has_module().await), (before, false));
+    change(&kit, "alone", json!({"prosody": {"image": "registry.example.org/prosody:2"}})).await;
+    kit.eventually("it has the module", has_module).await;
+}
+
 /// Who deletes a shard because the API does not take what it needs gets rid of it.
 #[tokio::test(start_paused = true)]
 async fn a_shard_goes_whatever_the_api_refuses() {

@@ -36,3 +36,7 @@ Component "conference.meet.test" "muc"
     restrict_room_creation = false
     muc_room_locking = false
     muc_room_default_public = true
+
+Component "internal.meet.test" "muc"
+    modules_enabled = { "roompin_brewery" }
+    muc_room_locking = false
