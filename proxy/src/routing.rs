@@ -326,6 +326,28 @@ impl Routing {
         self.router.route(room, self.clock.now()) == Route::Pinned(shard)
     }
 
+    /// Whether the next request for the room would go to another shard than this one.
+    pub(crate) fn has_left(&self, room: RoomKey, shard: ShardId) -> bool {
+        match self.router.route(room, self.clock.now()) {
+            Route::Pinned(at) => at != shard,
+            Route::Lost(_) => self.router.any(0, None).is_some_and(|other| other != shard),
+            Route::Unknown | Route::Awaited(_) => false,
+        }
+    }
+
+    /// Whether [`Self::move_on`] would place the room as this request would: tunnels keep neither its name nor its releases,
+    /// and HAProxy has to be told of a move by name.
+    pub(crate) fn can_move_on(&self, routed: &Routed) -> bool {
+        let name = routed.room.as_ref().map(|(_, name)| name);
+        let wish = self.router.preference(routed.releases.with_page(None).as_ref(), name);
+        self.haproxy.get().is_none() && wish == self.router.preference(None, None)
+    }
+
+    /// Gives a room another shard if its own is lost, without a request. Whether it was this call that did.
+    pub(crate) async fn move_on(&self, room: RoomKey) -> bool {
+        matches!(self.pinned(room, || self.router.preference(None, None)).await, Ok((_, PinOutcome::Moved)))
+    }
+
     /// Where else a request may go after no shard in `tried` accepted a connection.
     ///
     /// A request that is bound by a pin has nowhere else to go, unless it made that pin and nobody has followed yet.

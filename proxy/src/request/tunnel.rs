@@ -6,6 +6,7 @@ pub(crate) mod fuzzing;
 mod handshake;
 mod relay;
 mod session;
+mod verdict;
 
 use std::{
     fmt, io,
@@ -212,15 +213,15 @@ async fn start(
     match (client, shard) {
         (Transport::Plain(tcp), ShardStream::Plain(shard)) => {
             let relay = |registered| Relay::new(tcp, shard, &ahead, &answer.rest, registered);
-            tokio::spawn(Session::open(shared, relay, &routed, peer, (slot, place)));
+            tokio::spawn(Session::open(shared, relay, &routed, (peer, answer.xmpp), (slot, place)));
         }
         (Transport::Tls(tls), ShardStream::Plain(shard)) => {
             let relay = |registered| Relay::new(tls, shard, &ahead, &answer.rest, registered);
-            tokio::spawn(Session::open(shared, relay, &routed, peer, (slot, place)));
+            tokio::spawn(Session::open(shared, relay, &routed, (peer, answer.xmpp), (slot, place)));
         }
         (client, ShardStream::Tls(shard)) => {
             let relay = |registered| Relay::new(client, shard, &ahead, &answer.rest, registered);
-            tokio::spawn(Session::open(shared, relay, &routed, peer, (slot, place)));
+            tokio::spawn(Session::open(shared, relay, &routed, (peer, answer.xmpp), (slot, place)));
         }
     }
 }

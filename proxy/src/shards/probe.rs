@@ -181,6 +181,9 @@ async fn supervise(config: Probes, mut context: Context, mut new: bool) {
     .into_iter()
     .flatten()
     .collect();
+    // A web server accepts connections without prosody too, so where there is an HTTP probe only that can clear a doubt.
+    let clearing = plans.iter().rposition(|plan| !matches!(plan, Plan::Agent(_)));
+    context.doubts.set_heeded(clearing.is_some_and(|index| plans[index].timing().fast));
     let mut tasks = JoinSet::new();
     let mut running: BTreeMap<(ShardName, usize), AbortHandle> = BTreeMap::new();
     loop {
@@ -202,8 +205,8 @@ async fn supervise(config: Probes, mut context: Context, mut new: bool) {
         });
         for key in wanted {
             let plan = plans[key.1].clone();
-            let (shard, context) = (key.0.clone(), context.clone());
-            running.entry(key).or_insert_with(|| tasks.spawn(watch_shard(shard, plan, context, new)));
+            let (shard, context, clears) = (key.0.clone(), context.clone(), clearing == Some(key.1));
+            running.entry(key).or_insert_with(|| tasks.spawn(watch_shard(shard, plan, context, new, clears)));
         }
         new = true;
         while tasks.try_join_next().is_some() {}
@@ -213,13 +216,14 @@ async fn supervise(config: Probes, mut context: Context, mut new: bool) {
     }
 }
 
-/// Probes one shard again and again.
-async fn watch_shard(shard: ShardName, plan: Plan, context: Context, new: bool) {
+/// Probes one shard again and again. `clears`: its success is the answer to a doubt.
+async fn watch_shard(shard: ShardName, plan: Plan, context: Context, new: bool, clears: bool) {
     let timing = plan.timing().clone();
     let mut pace = Pace::new(new, &timing);
     tokio::time::sleep(timing.interval.mul_f64(FIRST_SHARE * rand::random::<f64>())).await;
     let mut agent_trouble = None;
     let mut doubts = context.doubts.listen();
+    let mut asked = false;
     loop {
         let started = Instant::now();
         let mut share = 1.0;
@@ -247,6 +251,10 @@ async fn watch_shard(shard: ShardName, plan: Plan, context: Context, new: bool) 
                     (Err(error), Some(Err(failure)))
                 }
             };
+            if clears && asked && (result.is_ok() || plan.excuses(&result)) {
+                context.doubts.clear(id, started);
+                asked = false;
+            }
             share = pace.next(result.as_ref().copied(), &timing);
             if let Some(result) = input {
                 let verdict = ShardInput::Probed { shard: shard.clone(), probe: plan.kind(), result };
@@ -263,6 +271,7 @@ async fn watch_shard(shard: ShardName, plan: Plan, context: Context, new: bool) 
         if let Some(id) = doubted
             && timeout_at(next, doubts.hear(id)).await.is_ok()
         {
+            asked = true;
             tokio::time::sleep_until(next.min(started + timing.interval.mul_f64(QUICK))).await;
         } else {
             tokio::time::sleep_until(next).await;

@@ -5,6 +5,7 @@ mod address;
 mod bosh;
 mod brewery;
 mod conference;
+mod lost;
 mod meeting;
 mod participant;
 mod resumption;

@@ -1,6 +1,6 @@
 //! Follows WebSocket frames (RFC 6455 §5.2) just far enough to know where one ends.
 //!
-//! A Close frame of ours may only go out between two frames of the shard's. The follower looks at headers, skips
+//! A frame of ours may only go out between two frames of the shard's. The follower looks at headers, skips
 //! payloads, and keeps a few bytes of state; it neither checks nor changes what passes.
 
 /// The opcode of a Close frame.
@@ -116,3 +116,10 @@ pub(crate) fn close_frame(code: u16) -> [u8; 4] {
     let [high, low] = code.to_be_bytes();
     [0x88, 2, high, low]
 }
+
+/// The end of an XMPP stream that cannot be resumed (RFC 7395 §3.5), with the error that Prosody gives when it is stopped: two
+/// text frames, of 139 and 52 bytes.
+pub(crate) const STREAM_ERROR: &[u8] =
+    b"\x81\x7e\x00\x8b<stream:error xmlns:stream='http://etherx.jabber.org/streams'>\
+    <system-shutdown xmlns='urn:ietf:params:xml:ns:xmpp-streams'/></stream:error>\
+    \x81\x34<close xmlns='urn:ietf:params:xml:ns:xmpp-framing'/>";

@@ -33,6 +33,8 @@ pub(super) enum AnswerError {
 #[derive(Debug)]
 pub(super) struct Answer {
     pub(super) status: u16,
+    /// Whether it has agreed to the subprotocol `xmpp`.
+    pub(super) xmpp: bool,
     /// The head to send to the client.
     pub(super) head: Vec<u8>,
     /// What came right behind it: frames, or a body.
@@ -77,12 +79,13 @@ pub(super) fn parse_answer(bytes: &[u8], shard_name: &HeaderValue) -> Result<Opt
     let upgraded = status == 101;
 
     let mut head = format!("HTTP/1.1 {status} {}\r\n", response.reason.unwrap_or_default()).into_bytes();
-    let (mut names_shard, mut websocket) = (false, false);
+    let (mut names_shard, mut websocket, mut xmpp) = (false, false, false);
     let mut body = AnswerBody::UntilClose;
     for field in response.headers.iter() {
         let is = |name: &str| field.name.eq_ignore_ascii_case(name);
         names_shard |= is(SHARD_HEADER);
         websocket |= is("upgrade") && field.value.eq_ignore_ascii_case(b"websocket");
+        xmpp |= is("sec-websocket-protocol") && field.value == b"xmpp";
         if is("content-length") {
             let length = std::str::from_utf8(field.value).ok().and_then(|digits| digits.parse().ok());
             body = length.map_or(AnswerBody::UntilClose, AnswerBody::Length);
@@ -108,5 +111,5 @@ pub(super) fn parse_answer(bytes: &[u8], shard_name: &HeaderValue) -> Result<Opt
     if matches!(status, 204 | 304) {
         body = AnswerBody::Length(0);
     }
-    Ok(Some((Answer { status, head, rest: Vec::new(), body }, used)))
+    Ok(Some((Answer { status, xmpp, head, rest: Vec::new(), body }, used)))
 }

@@ -8,13 +8,17 @@ use std::{
     time::Instant,
 };
 
-use router_core::shard::ShardState;
+use futures_util::future::BoxFuture;
+use router_core::{room::RoomKey, shard::ShardState};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
 };
 
-use super::relay::{Moved, Relay, TunnelEnd};
+use super::{
+    relay::{Moved, Outlook, Relay, TunnelEnd},
+    verdict::verdict,
+};
 use crate::{
     metrics::{Direction, ShardMetrics, TunnelOutcome},
     request::{
@@ -24,7 +28,7 @@ use crate::{
     },
     routing::{PinOutcome, Routed},
     shards::connect::OverTcp,
-    tunnels::{CloseOrder, Registered},
+    tunnels::{CloseOrder, Registered, Tunnel},
 };
 
 /// The future that is spawned for each tunnel. What is looked at only at its end is kept in one box.
@@ -42,6 +46,26 @@ struct Accounts {
     /// Half as large as a [`SocketAddr`], and nobody looks for a tunnel by the rest of it.
     peer: (IpAddr, u16),
     pin: PinOutcome,
+    xmpp: bool,
+    can_move_on: bool,
+}
+
+impl Accounts {
+    /// The room of the XMPP session. A process that has handed over does not know what becomes of it.
+    fn room(&self, tunnel: &Tunnel) -> Option<RoomKey> {
+        tunnel.room().filter(|_| self.xmpp && self.shared.routing.decider.is_here())
+    }
+}
+
+impl Outlook for Accounts {
+    fn is_lost(&self, tunnel: &Tunnel) -> bool {
+        self.room(tunnel).is_some_and(|room| self.shared.routing.has_left(room, tunnel.shard()))
+    }
+
+    fn verdict(&self, tunnel: &Tunnel) -> Option<BoxFuture<'static, ()>> {
+        let room = self.room(tunnel).filter(|_| self.can_move_on)?;
+        Some(Box::pin(verdict(Arc::clone(&self.shared), room, tunnel.shard())))
+    }
 }
 
 impl<C, S> Session<C, S> {
@@ -50,7 +74,7 @@ impl<C, S> Session<C, S> {
         shared: &Arc<Shared>,
         relay: impl FnOnce(Registered) -> Relay<C, S>,
         routed: &Routed,
-        peer: SocketAddr,
+        (peer, xmpp): (SocketAddr, bool),
         places: (ConnectionPermit, Option<ShardPermit>),
     ) -> Self {
         let counters = shared.counters(routed);
@@ -77,6 +101,8 @@ impl<C, S> Session<C, S> {
             _places: places,
             peer: (peer.ip(), peer.port()),
             pin: routed.pin,
+            xmpp,
+            can_move_on: xmpp && shared.routing.can_move_on(routed),
         };
         Self { relay: relay(registered), accounts: Some(Box::new(accounts)) }
     }
@@ -93,7 +119,7 @@ impl<C, S> Session<C, S> {
 
     fn settle(&mut self, end: TunnelEnd) {
         if let Some(accounts) = self.accounts.take() {
-            let Accounts { counters, shared, opened, _places, peer, pin } = *accounts;
+            let Accounts { counters, shared, opened, _places, peer, pin, .. } = *accounts;
             counters.tunnels_open.dec();
             counters.tunnels_closed.inc(end.reason());
             let tunnel = self.relay.tunnel();
@@ -124,8 +150,9 @@ impl<C: AsyncRead + AsyncWrite + Unpin, S: AsyncRead + AsyncWrite + OverTcp + Un
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
+        let Some(accounts) = &this.accounts else { return Poll::Ready(()) };
         let before = this.relay.moved();
-        let polled = Pin::new(&mut this.relay).poll(cx);
+        let polled = this.relay.poll(cx, &**accounts);
         this.count(before);
         polled.map(|end| this.settle(end))
     }

@@ -211,6 +211,26 @@ async fn a_shard_that_fails_people_is_looked_at_soon() {
 }
 
 #[tokio::test]
+async fn a_doubt_is_open_until_a_later_probe_has_heard_prosody() {
+    let fast = ProbeTiming { fast: true, ..timing() };
+    let (well, dead) = ("HTTP/1.1 200 OK\r\n\r\n", "HTTP/1.1 502 Bad Gateway\r\n\r\n");
+    for (answer, timing, stays_open) in [(well, &fast, false), (dead, &fast, true), (dead, &timing(), false)] {
+        let http = Some(HttpProbe { timing: timing.clone(), ..http() });
+        let config = Probes { tcp: Some(fast.clone()), http, ..NONE };
+        let mut probed = Probed::start(&config, vec![spec("web-0", says(answer).await)]);
+        probed.until("a probe", |probed| probed.seen(ProbeKind::Tcp, None) >= 1).await;
+        let (id, at) = (probed.set.borrow().by_name("web-0").unwrap().id, Instant::now());
+        probed.doubts.about(id);
+        assert_eq!(probed.doubts.is_open(id, at), timing.fast, "nobody waits for probes with a pace of their own");
+        probed.seen.lock().unwrap().clear();
+        let probes =
+            |probed: &Probed| probed.seen.lock().unwrap().iter().filter(|one| one.1 == ProbeKind::Http).count();
+        probed.until("more probes", |probed| probes(probed) >= 3).await;
+        assert_eq!(probed.doubts.is_open(id, at), stays_open, "{answer}");
+    }
+}
+
+#[tokio::test]
 async fn probes_follow_the_shards() {
     let web = says("").await;
     let config = Probes { tcp: Some(timing()), ..NONE };

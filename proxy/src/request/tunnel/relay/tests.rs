@@ -1,24 +1,54 @@
-use std::sync::Arc;
+use std::{future::poll_fn, sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use router_core::shard::ShardId;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
+    sync::watch,
     task::JoinHandle,
+    time::timeout,
 };
 
-use super::*;
+use super::{farewell::FAREWELL, *};
 use crate::{
     fixtures::sockets,
+    request::tunnel::frames::{STREAM_ERROR, close_frame},
     stream::SCRATCH as BUFFER,
     tunnels::{Doubt, Tunnels},
 };
+
+/// What is known of a tunnel's XMPP session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Xmpp {
+    Resumable,
+    InDoubt,
+    Lost,
+}
+
+impl Outlook for watch::Receiver<Xmpp> {
+    fn is_lost(&self, _: &Tunnel) -> bool {
+        *self.borrow() == Xmpp::Lost
+    }
+
+    fn verdict(&self, _: &Tunnel) -> Option<BoxFuture<'static, ()>> {
+        let mut known = self.clone();
+        let verdict = async move { drop(known.wait_for(|xmpp| *xmpp != Xmpp::InDoubt).await) };
+        (*self.borrow() != Xmpp::Resumable).then(|| Box::pin(verdict) as _)
+    }
+}
+
+async fn run(relay: &mut Relay<TcpStream>) -> TunnelEnd {
+    let outlook = watch::channel(Xmpp::Resumable).1;
+    poll_fn(|cx| relay.poll(cx, &outlook)).await
+}
 
 /// A relay between two sockets whose other ends are the test's.
 struct Relayed {
     client: TcpStream,
     shard: TcpStream,
     tunnels: Arc<Tunnels>,
+    xmpp: watch::Sender<Xmpp>,
     relay: JoinHandle<(TunnelEnd, Moved)>,
 }
 
@@ -27,11 +57,12 @@ async fn between(ahead: &[u8], early: &[u8], buffer_max: usize) -> Relayed {
     let tunnels = Arc::new(Tunnels::default());
     tunnels.set_buffer_max(buffer_max);
     let mut relay = Relay::new(client_far, shard_far, ahead, early, tunnels.register(None, ShardId(0)));
+    let (xmpp, outlook) = watch::channel(Xmpp::Resumable);
     let relay = tokio::spawn(async move {
-        let end = (&mut relay).await;
+        let end = poll_fn(|cx| relay.poll(cx, &outlook)).await;
         (end, relay.moved())
     });
-    Relayed { client, shard, tunnels, relay }
+    Relayed { client, shard, tunnels, xmpp, relay }
 }
 
 /// Writes in pieces of any size, with pauses that let the relay come round.
@@ -106,8 +137,41 @@ async fn tells_a_shard_that_said_goodbye_from_one_that_died() {
         let registered = Arc::new(Tunnels::default()).register(None, ShardId(0));
         let mut relay = Relay::new(client_far, shard_far, &[], last, registered);
         drop((client, shard));
-        let end = (&mut relay).await;
+        let end = run(&mut relay).await;
         assert_eq!(relay.dropped_by_shard(), died && end == TunnelEnd::Shard, "{last:?}: {end:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_dropped_client_hears_nothing_until_the_probes_have_spoken() {
+    let lost = [STREAM_ERROR, &close_frame(1012)].concat();
+    for (verdict, last) in [(Xmpp::Lost, &lost[..]), (Xmpp::Resumable, &[])] {
+        for (reset, end) in [(false, TunnelEnd::Shard), (true, TunnelEnd::Failed)] {
+            let Relayed { mut client, shard, xmpp, relay, .. } = between(&[], &[], BUFFER).await;
+            xmpp.send_replace(Xmpp::InDoubt);
+            socket2::SockRef::from(&shard).set_linger(reset.then_some(Duration::ZERO)).unwrap();
+            let mut heard = Vec::new();
+            drop(shard);
+            let early = timeout(Duration::from_millis(100), client.read_buf(&mut heard)).await;
+            assert!(early.is_err(), "{verdict:?}: {early:?}");
+            xmpp.send_replace(verdict);
+            client.read_to_end(&mut heard).await.unwrap();
+            assert_eq!(heard, last, "{verdict:?}");
+            drop(client);
+            assert_eq!(relay.await.unwrap().0, end);
+        }
+    }
+}
+
+#[tokio::test]
+async fn no_stream_error_goes_into_a_frame_or_behind_the_shards_own_close() {
+    for last in [started_frame(), close_frame(1000).to_vec()] {
+        let Relayed { mut client, shard, xmpp, .. } = between(&[], &last, BUFFER).await;
+        xmpp.send_replace(Xmpp::Lost);
+        drop(shard);
+        let mut heard = Vec::new();
+        client.read_to_end(&mut heard).await.unwrap();
+        assert_eq!(heard, last);
     }
 }
 
@@ -117,7 +181,8 @@ async fn a_tunnel_to_a_shard_that_was_found_down_is_asked_whether_it_works() {
     let ((_client, client_far), (_shard, shard_far)) = (sockets().await, sockets().await);
     let there = std::os::fd::AsFd::as_fd(&shard_far).try_clone_to_owned().unwrap();
     let tunnels = Arc::new(Tunnels::default());
-    tokio::spawn(Relay::new(client_far, shard_far, &[], &[], tunnels.register(None, ShardId(7))));
+    let mut relay = Relay::new(client_far, shard_far, &[], &[], tunnels.register(None, ShardId(7)));
+    tokio::spawn(async move { run(&mut relay).await });
     let socket = socket2::SockRef::from(&there);
     tunnels.doubt(ShardId(8), Doubt::Down);
     for (doubt, watched) in [(Doubt::Down, true), (Doubt::Back, false)] {
@@ -127,7 +192,7 @@ async fn a_tunnel_to_a_shard_that_was_found_down_is_asked_whether_it_works() {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(20), heeded).await.unwrap();
+        timeout(Duration::from_secs(20), heeded).await.unwrap();
         let patience = socket.tcp_user_timeout().unwrap().unwrap();
         assert_eq!(patience < upstream::UNACKNOWLEDGED, watched, "{doubt:?}: {patience:?}");
     }
@@ -168,7 +233,7 @@ async fn a_farewell_has_an_end() {
     tokio::task::yield_now().await;
     for all in [stuck, silent] {
         all.tunnels.drain(Duration::ZERO).await;
-        let ended = tokio::time::timeout(FAREWELL * 5, all.relay).await.expect("within its limit");
+        let ended = timeout(FAREWELL * 5, all.relay).await.expect("within its limit");
         assert_eq!(ended.unwrap().0, TunnelEnd::Ordered(CloseOrder::Drain));
         assert_eq!(all.tunnels.open(), 0);
         drop((all.client, all.shard));
@@ -183,7 +248,7 @@ async fn a_farewell_to_a_client_that_does_not_read_has_an_end() {
     let pouring = tokio::spawn(async move { while shard_out.write_all(&[0; 65_536]).await.is_ok() {} });
     tokio::time::sleep(Duration::from_millis(200)).await;
     all.tunnels.drain(Duration::ZERO).await;
-    let ended = tokio::time::timeout(FAREWELL * 5, all.relay).await.expect("within its limit");
+    let ended = timeout(FAREWELL * 5, all.relay).await.expect("within its limit");
     assert_eq!(ended.unwrap().0, TunnelEnd::Ordered(CloseOrder::Drain));
     pouring.await.unwrap();
     drop((shard_in, all.client));

@@ -1,0 +1,126 @@
+//! The end of a tunnel that we bring about, and what the client is told of its XMPP session.
+
+use std::{
+    io,
+    pin::Pin,
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+
+use futures_util::future::BoxFuture;
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    time::{Sleep, sleep},
+};
+
+use super::{
+    Relay, TunnelEnd,
+    flow::{Stop, poll_read},
+};
+use crate::{
+    request::tunnel::frames::{STREAM_ERROR, close_frame},
+    tunnels::{CloseOrder, Tunnel},
+};
+
+/// From the beginning of a farewell until the sockets are dropped, answered or not.
+pub(super) const FAREWELL: Duration = Duration::from_secs(2);
+
+/// What will become of the XMPP session in a tunnel, if there is one.
+pub(in crate::request::tunnel) trait Outlook {
+    /// Whether the client would reach another shard if it came again now.
+    fn is_lost(&self, tunnel: &Tunnel) -> bool;
+    /// The shard has just dropped the tunnel: what to wait for before the client hears of it, if anything.
+    fn verdict(&self, tunnel: &Tunnel) -> Option<BoxFuture<'static, ()>>;
+}
+
+/// A farewell that has begun, or that waits for a verdict.
+pub(super) enum Farewell {
+    PutOff(BoxFuture<'static, ()>),
+    Until(Pin<Box<Sleep>>),
+}
+
+impl Farewell {
+    pub(super) fn now() -> Box<Self> {
+        Box::new(Self::Until(Box::pin(sleep(FAREWELL))))
+    }
+}
+
+impl<C: AsyncRead + AsyncWrite + Unpin, S: AsyncRead + Unpin> Relay<C, S> {
+    /// The shard is gone from this tunnel. Keeps that from the client if there may be more to tell it.
+    pub(super) fn put_off_farewell(&mut self, end: TunnelEnd, outlook: &impl Outlook) {
+        if self.first_end.is_none()
+            && self.frames.at_boundary()
+            && !self.frames.closing()
+            && let Some(verdict) = outlook.verdict(self.registered.tunnel())
+        {
+            self.first_end = Some(end);
+            self.farewell = Some(Box::new(Farewell::PutOff(verdict)));
+        }
+    }
+
+    /// Ends politely: the rest of the frame under way, our last frames, FIN, and a moment for the client's answer.
+    pub(super) fn poll_farewell(
+        &mut self,
+        cx: &mut Context<'_>,
+        scratch: &mut [u8],
+        outlook: &impl Outlook,
+    ) -> Poll<TunnelEnd> {
+        let end = self.first_end.unwrap_or(TunnelEnd::Failed);
+        if let Some(Farewell::PutOff(verdict)) = self.farewell.as_deref_mut() {
+            ready!(verdict.as_mut().poll(cx));
+            self.farewell = Some(Farewell::now());
+        }
+        match (self.poll_polite_end(cx, scratch, outlook), self.farewell.as_deref_mut()) {
+            (Poll::Pending, Some(Farewell::Until(over))) => over.as_mut().poll(cx).map(|()| end),
+            _ => Poll::Ready(end),
+        }
+    }
+
+    fn poll_polite_end(
+        &mut self,
+        cx: &mut Context<'_>,
+        scratch: &mut [u8],
+        outlook: &impl Outlook,
+    ) -> Poll<io::Result<()>> {
+        while let Some(shard) = &mut self.shard {
+            ready!(self.down.poll_flush(cx, &mut self.client))?;
+            if self.down_finished {
+                self.shard = None;
+                break;
+            }
+            let offset = if self.frames.at_boundary() {
+                Some(0)
+            } else {
+                let bytes = ready!(poll_read(cx, shard, scratch))?;
+                if bytes.is_empty() {
+                    return Poll::Ready(Ok(()));
+                }
+                let offset = self.frames.pass_to_boundary(bytes);
+                self.down.keep(&bytes[..offset.unwrap_or(bytes.len())]);
+                offset
+            };
+            if offset.is_some() {
+                self.keep_last_frames(outlook);
+                // The shard learns by a closed socket, not by a Close frame: that keeps the XMPP session resumable.
+                self.shard = None;
+            }
+        }
+        if !self.down_finished {
+            ready!(self.down.poll_end(cx, Poll::Ready(Stop::Ended), &mut self.client))?;
+            self.down_finished = true;
+        }
+        while !ready!(poll_read(cx, &mut self.client, scratch))?.is_empty() {}
+        Poll::Ready(Ok(()))
+    }
+
+    fn keep_last_frames(&mut self, outlook: &impl Outlook) {
+        let tunnel = self.registered.tunnel();
+        let lost = !self.frames.closing() && outlook.is_lost(tunnel);
+        if lost {
+            self.down.keep(STREAM_ERROR);
+        }
+        if let Some(order) = tunnel.order().or(lost.then_some(CloseOrder::Moved)) {
+            self.down.keep(&close_frame(order.close_code()));
+        }
+    }
+}

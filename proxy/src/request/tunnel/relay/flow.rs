@@ -1,0 +1,127 @@
+//! One direction of a tunnel.
+
+use std::{
+    io,
+    pin::Pin,
+    task::{Context, Poll, ready},
+};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// Reads of one direction in a row; then the thread's other tunnels and requests have their turn. One that pours without end
+/// would else keep its thread for as many reads as tokio allows, 128 of 64 KiB.
+const READS: usize = 4;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Flow {
+    /// Read but not taken by the sink; while it is there, the source is not read.
+    backlog: Option<Box<Backlog>>,
+    pub(super) moved: u64,
+}
+
+#[derive(Debug)]
+struct Backlog {
+    bytes: Vec<u8>,
+    written: usize,
+}
+
+/// Why nothing more will move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stop {
+    /// The source has ended and everything is passed on. The sink has not been told.
+    Ended,
+    SourceFailed,
+    SinkFailed,
+}
+
+impl Flow {
+    /// Moves what can be moved.
+    pub(super) fn poll(
+        &mut self,
+        cx: &mut Context<'_>,
+        source: &mut (impl AsyncRead + Unpin),
+        sink: &mut (impl AsyncWrite + Unpin),
+        scratch: &mut [u8],
+        mut passing: impl FnMut(&[u8]),
+    ) -> Poll<Stop> {
+        for _ in 0..READS {
+            let Ok(()) = ready!(self.poll_flush(cx, sink)) else { return Poll::Ready(Stop::SinkFailed) };
+            let Ok(bytes) = ready!(poll_read(cx, source, scratch)) else { return Poll::Ready(Stop::SourceFailed) };
+            if bytes.is_empty() {
+                return Poll::Ready(Stop::Ended);
+            }
+            passing(bytes);
+            match Pin::new(&mut *sink).poll_write(cx, bytes) {
+                Poll::Ready(Ok(written)) => {
+                    self.moved += written as u64;
+                    self.keep(&bytes[written..]);
+                }
+                Poll::Ready(Err(_)) => return Poll::Ready(Stop::SinkFailed),
+                Poll::Pending => {
+                    self.keep(bytes);
+                    return Poll::Pending;
+                }
+            }
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    }
+
+    /// Passes on what is kept, here and (for TLS) in the sink itself.
+    pub(super) fn poll_flush(
+        &mut self,
+        cx: &mut Context<'_>,
+        sink: &mut (impl AsyncWrite + Unpin),
+    ) -> Poll<io::Result<()>> {
+        while let Some(backlog) = &mut self.backlog {
+            let written = ready!(Pin::new(&mut *sink).poll_write(cx, &backlog.bytes[backlog.written..]))?;
+            if written == 0 {
+                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+            }
+            self.moved += written as u64;
+            backlog.written += written;
+            if backlog.written == backlog.bytes.len() {
+                self.backlog = None;
+            }
+        }
+        Pin::new(sink).poll_flush(cx)
+    }
+
+    /// Tells the sink of the end, once there is one.
+    pub(super) fn poll_end(
+        &mut self,
+        cx: &mut Context<'_>,
+        stop: Poll<Stop>,
+        sink: &mut (impl AsyncWrite + Unpin),
+    ) -> Poll<io::Result<()>> {
+        if ready!(stop) != Stop::Ended {
+            return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
+        }
+        ready!(self.poll_flush(cx, sink))?;
+        Pin::new(sink).poll_shutdown(cx)
+    }
+
+    pub(super) fn keep(&mut self, bytes: &[u8]) {
+        if bytes.is_empty() {
+            return;
+        }
+        match &mut self.backlog {
+            Some(backlog) => backlog.bytes.extend_from_slice(bytes),
+            None => self.backlog = Some(Box::new(Backlog { bytes: bytes.to_vec(), written: 0 })),
+        }
+    }
+}
+
+/// One read into the shared buffer. It is larger than what usually waits, and a short read tells tokio that the socket is
+/// drained without a second system call.
+pub(super) fn poll_read<'a>(
+    cx: &mut Context<'_>,
+    source: &mut (impl AsyncRead + Unpin),
+    scratch: &'a mut [u8],
+) -> Poll<io::Result<&'a [u8]>> {
+    let mut buf = ReadBuf::new(scratch);
+    ready!(Pin::new(source).poll_read(cx, &mut buf))?;
+    let read = buf.filled().len();
+    Poll::Ready(Ok(&scratch[..read]))
+}
