@@ -276,6 +276,11 @@ mod tests {
     }
 
     #[test]
+    fn health_and_metrics_are_served_over_both_families() {
+        assert_eq!(parse(&[]).unwrap().listen.to_string(), "[::]:9091");
+    }
+
+    #[test]
     fn the_rest_api_listens_where_the_autoscaler_did() {
         assert_eq!(parse(&[]).unwrap().rest.address().to_string(), "[::]:3000");
         assert_eq!(parse(&["--rest-port", "8080"]).unwrap().rest.address().to_string(), "[::]:8080");

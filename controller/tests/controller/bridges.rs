@@ -5,10 +5,13 @@ mod nodes;
 mod ports;
 mod routers;
 
+use controller::api::DRAIN_ASKED;
+use k8s_openapi::api::core::v1::Pod;
+use kube::{ResourceExt, api::ListParams};
 use serde_json::json;
 use testkit::MERGE;
 
-use crate::support::{MINUTE, groups::Scene};
+use crate::support::{Kit, MINUTE, groups::Scene};
 
 /// One bridge more than are asked for, with four people on it, beside one with nine.
 async fn one_too_many(jvb: serde_json::Value) -> Scene {
@@ -69,6 +72,29 @@ async fn people_are_moved_where_that_is_asked_for() {
     scene.settled_without_cuts(&[]).await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn every_jicofo_is_asked_to_move_people_off_a_shared_bridge() {
+    let kit = Kit::start().await;
+    kit.passwords("all", "xx").await;
+    kit.apply_sample().await;
+    let jvb = json!({"shared": true, "moveEndpoints": "atOnce", "strategy": {"type": "static", "replicas": 1}});
+    kit.merge(json!({"spec": {"shards": 2, "existingSecret": "all", "jibri": null, "jvb": jvb}})).await;
+    let kit = kit.led().await;
+    kit.ready(2).await;
+    let serves_both = |pod: &Pod| pod.annotations().contains_key("apps.jit.si/serves");
+    let of_first = ListParams::default().labels("app.kubernetes.io/component=jvb,apps.jit.si/shard=jitsi-sample-0");
+    let shared = async || {
+        let [pod] = <[_; 1]>::try_from(kit.pods().list(&of_first).await.ok()?.items).ok()?;
+        (serves_both(&pod) && kit.instances.get(&pod.name_any()).is_some()).then(|| pod.name_any())
+    };
+    let bridge = kit.eventually("its bridge serves both", shared).await;
+    kit.instances.set(&bridge, |one| one.people = 4);
+    tokio::time::sleep(MINUTE).await;
+    let drain = json!({"metadata": {"annotations": {DRAIN_ASKED: "true"}}});
+    kit.api().patch(&format!("v1/pods/{bridge}"), MERGE, &drain).await.ok();
+    kit.eventually("both are asked", async || kit.instances.asked_to_move().len() == 2).await;
+}
+
 /// Its label keeps a bridge from being evicted as long as somebody is on it, or nobody knows.
 #[tokio::test(start_paused = true)]
 async fn the_protection_comes_and_goes_with_the_people() {
@@ -115,9 +141,7 @@ async fn a_gateway_is_told_once_and_ends_with_its_last_call() {
 async fn a_shard_that_cannot_be_read_does_not_stop_shared_bridges() {
     let scene = Scene::start(json!({"existingSecret": "all", "jvb": {"shared": true}})).await;
     let api = scene.api();
-    let passwords = json!({"metadata": {"name": "all"},
-        "data": {"JICOFO_AUTH_PASSWORD": "eHg=", "JVB_AUTH_PASSWORD": "eHg="}});
-    api.post("v1/secrets", &passwords).await.ok();
+    scene.passwords("all", "xx").await;
     let labels = json!({"apps.jit.si/jitsi": "meet"});
     api.patch("apps.jit.si/v1alpha1/jitsishards/alone", MERGE, &json!({"metadata": {"labels": labels}})).await.ok();
     let broken = json!({"apiVersion": "apps.jit.si/v1alpha1", "kind": "JitsiShard",

@@ -236,6 +236,12 @@ impl Kit {
         self.jitsis().patch("jitsi-sample", &PatchParams::apply("kubectl"), &Patch::Apply(&sample)).await.unwrap();
     }
 
+    /// Makes a Secret for `existingSecret`, with this password for the bridges.
+    pub(crate) async fn passwords(&self, name: &str, of_bridges: &str) {
+        let passwords = json!({"JICOFO_AUTH_PASSWORD": "xx", "JVB_AUTH_PASSWORD": of_bridges});
+        self.api().post("v1/secrets", &json!({"metadata": {"name": name}, "stringData": passwords})).await.ok();
+    }
+
     /// A merge patch of the sample.
     pub(crate) async fn merge(&self, patch: Value) {
         self.jitsis().patch("jitsi-sample", &PatchParams::default(), &Patch::Merge(&patch)).await.unwrap();

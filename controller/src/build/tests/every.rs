@@ -98,6 +98,7 @@ pub(super) fn well_made(object: &Object) {
     let token = container["name"] == "proxy" || container["name"] == "media";
     has(&template, &json!({"spec": {"enableServiceLinks": false, "automountServiceAccountToken": token}}));
     assert!(template["spec"]["securityContext"]["runAsUser"].as_i64() > Some(0), "{of}");
+    assert_eq!(container["securityContext"]["capabilities"], json!({"drop": ["ALL"]}), "{of}");
     let all = |value: &Value, key: &str| list(value).iter().map(|one| one[key].clone()).collect::<Vec<_>>();
     no_twins(&of, all(&container["env"], "name").iter());
     no_twins(&of, all(&container["volumeMounts"], "mountPath").iter());

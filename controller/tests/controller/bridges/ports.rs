@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use controller::validate::Defaults;
+use controller::{api::Phase, validate::Defaults};
 use k8s_openapi::api::core::v1::{Pod, Service};
-use kube::api::{DeleteParams, ListParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 use testkit::ControlPlane;
 
@@ -40,14 +40,58 @@ async fn several_bridges_of_a_node_have_a_port_each() {
     }
 }
 
+async fn bridges(kit: &Kit) -> Vec<Pod> {
+    kit.pods().list(&ListParams::default().labels("app.kubernetes.io/component=jvb")).await.unwrap().items
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_the_defaults_all_shards_on_one_node_have_a_bridge() {
+    let scene = on_nodes(1, json!({})).await;
+    scene.apply_sample().await;
+    scene.scale(2).await;
+    scene.ready(2).await;
+    scene.phase("alone", Phase::Ready).await;
+    let ports: BTreeSet<_> = bridges(&scene).await.iter().map(|pod| node_and_port(pod).1).collect();
+    assert_eq!(ports, [10_000, 10_001, 10_002].into());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_load_balancer_has_a_port_for_each_bridge_and_they_tell_its_address() {
+    let kit = Kit::start().await;
+    let replicas = |number| json!({"exposure": "loadBalancer", "strategy": {"type": "static", "replicas": number}});
+    kit.apply_sample().await;
+    kit.merge(json!({"spec": {"shards": 2, "jvb": replicas(1)}})).await;
+    let kit = kit.led().await;
+    let services = kit.of::<Service>();
+    let status = Patch::Merge(json!({"status": {"loadBalancer": {"ingress": [{"ip": "203.0.113.7"}]}}}));
+    let given = async || services.patch_status("jitsi-sample-jvb", &PatchParams::default(), &status).await.ok();
+    kit.eventually("it has an address", given).await;
+    for number in [1, 2] {
+        kit.merge(json!({"spec": {"jvb": replicas(number)}})).await;
+        let wanted: Vec<_> = (10_000..10_000 + 2 * number).map(|port| format!("203.0.113.7#{port}")).collect();
+        kit.eventually("each tells a port of its own, which is open", async || {
+            let mut told: Vec<_> =
+                bridges(&kit).await.iter().filter_map(|pod| variable(pod, "JVB_ADVERTISE_IPS")).collect();
+            let open = services.get("jitsi-sample-jvb").await.unwrap().spec.unwrap().ports.unwrap();
+            let mut open: Vec<_> = open.iter().map(|port| format!("203.0.113.7#{}", port.port)).collect();
+            told.sort();
+            open.sort();
+            if told == wanted && open == wanted { Ok(()) } else { Err(format!("told {told:?}, open {open:?}")) }
+        })
+        .await;
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn where_no_node_fits_the_status_says_so() {
     let scene = on_nodes(1, json!({"strategy": {"replicas": 2}})).await;
     scene
         .eventually("the condition is there", async || {
             let conditions = scene.shard().await.status.unwrap_or_default().conditions;
-            let limited = conditions.into_iter().find(|one| one.type_ == "ScalingLimited")?;
-            (limited.status == "True" && limited.message.contains("jvb: no node fits for 1 of 2")).then_some(())
+            let says = |kind, text| {
+                conditions.iter().any(|one| one.type_ == kind && one.status == "True" && one.message.contains(text))
+            };
+            says("ScalingLimited", "jvb: no node fits for 1 of 2") && says("BridgesAvailable", "1 of 2 bridges")
         })
         .await;
 }

@@ -6,7 +6,7 @@ use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 use testkit::Fault;
 
-use crate::support::{Kit, MINUTE};
+use crate::support::{Kit, MINUTE, groups::Scene};
 
 /// A shard written by hand, with this in its spec.
 async fn alone(kit: &Kit, name: &str, mut spec: Value) {
@@ -82,6 +82,20 @@ async fn a_change_that_comes_late_waits_for_those_who_came_before_it() {
     kit.eventually("it is changed when they have gone", async || image().await == new).await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_secret_that_comes_late_is_noticed_at_once_and_its_passwords_are_looked_at() {
+    let scene = Scene::led(json!({"existingSecret": "mine"})).await;
+    scene.phase("alone", Phase::Invalid).await;
+    // Until its own writes have no more echo.
+    tokio::time::sleep(MINUTE).await;
+    let made = tokio::time::Instant::now();
+    scene.passwords("mine", "two words").await;
+    let warned = async || status(&scene, "alone").await.conditions.into_iter().find(|one| one.type_ == "HasWarnings");
+    let warning = scene.eventually("it is read", warned).await.message;
+    assert!(made.elapsed() < MINUTE, "{:?}", made.elapsed());
+    assert!(warning.contains("cannot read JVB_AUTH_PASSWORD of Secret 'mine'"), "{warning}");
+}
+
 /// As an earlier controller has made it.
 #[tokio::test(start_paused = true)]
 async fn a_prosody_without_the_module_for_the_brewery_gets_it_only_when_it_restarts_anyway() {
@@ -120,9 +134,7 @@ async fn a_shard_goes_whatever_the_api_refuses() {
 #[tokio::test(start_paused = true)]
 async fn a_namespace_that_is_deleted_is_not_held() {
     let kit = one_shard().await;
-    let passwords = json!({"metadata": {"name": "mine"},
-        "data": {"JICOFO_AUTH_PASSWORD": "eHg=", "JVB_AUTH_PASSWORD": "eHg="}});
-    kit.api().post("v1/secrets", &passwords).await.ok();
+    kit.passwords("mine", "xx").await;
     // Without the Secret its spec cannot be carried out any more.
     alone(&kit, "other", json!({"existingSecret": "mine"})).await;
     for name in ["alone", "other"] {

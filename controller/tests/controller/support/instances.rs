@@ -6,7 +6,7 @@
 //! - jicofo's move: everybody goes to another bridge that does not drain, if there is one.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
@@ -65,6 +65,7 @@ struct World {
     /// By uid of the pod.
     instances: BTreeMap<String, Instance>,
     told: Vec<Told>,
+    asked_to_move: BTreeSet<String>,
     /// Pods that went with people on them.
     cut: Vec<String>,
 }
@@ -154,6 +155,11 @@ impl Instances {
         self.world().told.iter().filter(|told| told.pod == pod).map(|told| told.word).collect()
     }
 
+    /// Addresses of the jicofos that were asked to move people.
+    pub(crate) fn asked_to_move(&self) -> BTreeSet<String> {
+        self.world().asked_to_move.clone()
+    }
+
     /// Pods that went with people on them.
     pub(crate) fn cut(&self) -> Vec<String> {
         self.world().cut.clone()
@@ -238,10 +244,11 @@ impl GatewayMedia for Everybody {
 }
 
 impl FocusMedia for Everybody {
-    fn move_all<'a>(&'a self, _: &'a str, bridge: &'a str) -> BoxFuture<'a, Result<u64, String>> {
+    fn move_all<'a>(&'a self, jicofo: &'a str, bridge: &'a str) -> BoxFuture<'a, Result<u64, String>> {
         let mut world = self.instances.world();
         let name = bridge.rsplit('/').next().unwrap().to_owned();
         world.told.push(Told { pod: name.clone(), word: "move" });
+        world.asked_to_move.insert(jicofo.to_owned());
         let taker =
             world.instances.iter().find(|(_, one)| one.name != name && !one.drain && one.state == State::Running);
         let taker = taker.map(|(uid, _)| uid.clone());
