@@ -339,6 +339,10 @@ pub async fn apply(client: &Client, leadership: &Leadership, live: &Live, object
         tracing::debug!(kind = kind.kind, name, "apply");
         let patch = Patch::Apply(&document);
         let answer = write(leadership, &what, api.patch(name, &params, &patch)).await;
+        // Its Role has gone since it was looked at, as it does with their owner. Otherwise the next look makes both.
+        if matches!(object, Object::RoleBinding(_)) && answer.as_ref().is_err_and(Error::is_not_found) {
+            continue;
+        }
         written += usize::from(refusals.keep(answer)?.is_some());
     }
     refusals.end().map(|()| written)

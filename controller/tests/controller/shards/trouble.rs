@@ -56,6 +56,7 @@ async fn what_goes_while_it_is_looked_at_is_no_trouble() {
     for status in ["jitsis/status", "jitsishards/status"] {
         kit.gate().add(Fault::status(404).by("one").on(status).times(1));
     }
+    kit.gate().add(Fault::status(404).by("one").on("rolebindings").verbs(&["patch"]).times(1));
     kit.apply_sample().await;
     kit.ready(1).await;
     let refused = |event: &Event| event.reason.as_deref() == Some("Refused");
