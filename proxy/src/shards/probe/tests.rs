@@ -218,14 +218,14 @@ async fn a_doubt_is_open_until_a_later_probe_has_heard_prosody() {
         let http = Some(HttpProbe { timing: timing.clone(), ..http() });
         let config = Probes { tcp: Some(fast.clone()), http, ..NONE };
         let mut probed = Probed::start(&config, vec![spec("web-0", says(answer).await)]);
-        probed.until("a probe", |probed| probed.seen(ProbeKind::Tcp, None) >= 1).await;
+        let probes = |probed: &Probed, kind| probed.seen.lock().unwrap().iter().filter(|one| one.1 == kind).count();
+        // Each listens for doubts from its first probe on.
+        probed.until("both", |probed| probes(probed, ProbeKind::Tcp) > 0 && probes(probed, ProbeKind::Http) > 0).await;
         let (id, at) = (probed.set.borrow().by_name("web-0").unwrap().id, Instant::now());
         probed.doubts.about(id);
         assert_eq!(probed.doubts.is_open(id, at), timing.fast, "nobody waits for probes with a pace of their own");
         probed.seen.lock().unwrap().clear();
-        let probes =
-            |probed: &Probed| probed.seen.lock().unwrap().iter().filter(|one| one.1 == ProbeKind::Http).count();
-        probed.until("more probes", |probed| probes(probed) >= 3).await;
+        probed.until("more probes", |probed| probes(probed, ProbeKind::Http) >= 3).await;
         assert_eq!(probed.doubts.is_open(id, at), stays_open, "{answer}");
     }
 }
