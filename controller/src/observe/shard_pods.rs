@@ -23,6 +23,8 @@ pub struct ShardPods {
     pub changed: Timestamp,
     /// That is long enough ago to know who talks.
     pub steady: bool,
+    /// When the container of prosody that runs now was started.
+    pub prosody_started: Option<Timestamp>,
     /// Bridges that are ready.
     pub bridges: u64,
     /// Bridges whose process has just ended.
@@ -58,6 +60,7 @@ impl ShardPods {
             jicofo: of("jicofo").filter_map(address).collect(),
             changed,
             steady: age(changed) >= STEADY,
+            prosody_started: of("prosody").filter_map(started).max(),
             bridges: of("jvb").filter(|pod| is_ready(pod)).count() as u64,
             dead: dead.count() as u64,
             bridge_pods: of("jvb").map(|pod| (pod.uid().unwrap_or_default(), works(pod))).collect(),
@@ -122,10 +125,19 @@ fn containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
     inits.into_iter().chain(own).flatten()
 }
 
+fn first_container(pod: &Pod) -> Option<&ContainerStatus> {
+    let name = &pod.spec.as_ref()?.containers.first()?.name;
+    containers(pod).find(|one| one.name == *name)
+}
+
+/// Since when the process of its first container runs.
+fn started(pod: &Pod) -> Option<Timestamp> {
+    Some(first_container(pod)?.state.as_ref()?.running.as_ref()?.started_at.as_ref()?.0)
+}
+
 /// When the process of its first container last ended.
 fn ended(pod: &Pod) -> Option<Timestamp> {
-    let name = &pod.spec.as_ref()?.containers.first()?.name;
-    let own = containers(pod).find(|one| one.name == *name)?;
+    let own = first_container(pod)?;
     let states = [own.state.as_ref(), own.last_state.as_ref()];
     let end =
         |state: &k8s_openapi::api::core::v1::ContainerState| Some(state.terminated.as_ref()?.finished_at.as_ref()?.0);

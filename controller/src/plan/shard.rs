@@ -16,6 +16,8 @@ pub const SILENCE: Duration = Duration::from_secs(30);
 /// How long jicofo may have no bridge for new conferences while bridges are ready: after late answers to its own questions it
 /// passes one over for a minute, and leaves there who is on it.
 const PASSED_OVER: Duration = Duration::from_secs(90);
+/// How long a shard that lacks something relies on another one to take the new rooms, without looking whether it still does.
+const RELIED_ON: Duration = Duration::from_secs(2);
 /// How long a bridge that was killed stays in jicofo's list: prosody waits 15 s for it to come back.
 pub const REMEMBERED: Duration = Duration::from_secs(20);
 
@@ -161,7 +163,7 @@ pub struct View {
     pub silent_since: Option<Timestamp>,
     /// Jicofo has conferences, or had some and did not say that they ended.
     pub occupied: bool,
-    /// Bridges of its own are ready, whatever jicofo makes of them.
+    /// Bridges of its own are ready, whatever jicofo makes of them, or those of others have not had the time to log in.
     pub bridges_run: bool,
     /// Another shard takes conferences, behind the same proxies.
     pub elsewhere: bool,
@@ -200,6 +202,9 @@ impl View {
     #[must_use]
     pub fn look_again(&self) -> Duration {
         let left = self.patience().map_or(SILENCE, |patience| patience.saturating_sub(self.silence()));
+        if state(self) == Some(ShardState::Draining) && self.elsewhere {
+            return left.min(RELIED_ON);
+        }
         // It is over, and no other shard takes the people: one may at any time.
         if left.is_zero() { LOST } else { left }
     }
@@ -221,11 +226,11 @@ pub fn state(view: &View) -> Option<ShardState> {
     match view.told {
         None => None,
         Some(ShardState::Down) => Some(ShardState::Down),
-        Some(ShardState::Ready | ShardState::Draining) => {
-            let over = view.patience().is_some_and(|patience| view.silence() >= patience);
-            // Without another shard people would get an error in place of one that may come back.
-            Some(if over && view.elsewhere { ShardState::Down } else { up })
-        }
+        // Without another shard people would get an error in place of one that may come back.
+        Some(_) if !view.elsewhere => Some(up),
+        Some(_) if view.patience().is_some_and(|patience| view.silence() >= patience) => Some(ShardState::Down),
+        // Its rooms stay, and new ones go where they can meet.
+        Some(_) => Some(ShardState::Draining),
     }
 }
 

@@ -21,6 +21,8 @@ use crate::{
 
 /// How often every jicofo is asked.
 const BEAT: Duration = Duration::from_secs(2);
+/// How long jicofo may take to log in to a prosody that has started again.
+const LOGIN: Duration = Duration::from_secs(20);
 
 /// What matters at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +45,8 @@ impl FocusHealth {
 /// What one jicofo said.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Heard {
+    /// When its shard was first looked at.
+    first: Timestamp,
     /// When its shard was last looked at.
     looked: Timestamp,
     addresses: Vec<String>,
@@ -67,6 +71,8 @@ pub(super) struct Known {
     pub(super) busy: Option<bool>,
     /// Bridges whose pod was taken away while they worked. Jicofo will hear of it.
     pub(super) vanished: u64,
+    /// It still counts the bridges of a prosody that has ended: it does so until it has logged in to the new one.
+    pub(super) outdated: bool,
 }
 
 /// What every jicofo said last, by the shard's uid.
@@ -93,6 +99,7 @@ impl FocusWatch {
     ) -> Known {
         let mut all = self.all();
         let heard = all.entry(shard.to_owned()).or_insert_with(|| Heard {
+            first: at,
             looked: at,
             addresses: Vec::new(),
             health: FocusHealth::of(answer),
@@ -110,7 +117,10 @@ impl FocusWatch {
             heard.busy = Some(false);
         }
         let worse_since = heard.since.filter(|_| heard.health != FocusHealth::Fine);
-        Known { answered: heard.answered, worse_since, busy: heard.busy, vanished }
+        let outdated = pods
+            .prosody_started
+            .is_some_and(|started| heard.since.unwrap_or(heard.first) < started && at < started + LOGIN);
+        Known { answered: heard.answered, worse_since, busy: heard.busy, vanished, outdated }
     }
 
     /// Who is on a shard, if its jicofo has answered the last time.
@@ -211,7 +221,7 @@ mod tests {
         assert!(focus_watch.beat(HERE, &silent, at(14)));
         assert!(!focus_watch.beat(HERE, &silent, at(17)));
         let known = look(&focus_watch, &silent, false, 20);
-        assert_eq!(known, Known { answered: true, worse_since: Some(at(14)), busy: Some(true), vanished: 0 });
+        assert_eq!(known, Known { answered: true, worse_since: Some(at(14)), busy: Some(true), ..Known::default() });
         assert!(focus_watch.beat(HERE, &says(2, 0), at(22)), "without bridges nobody is helped");
         assert!(focus_watch.beat(HERE, &says(2, 1), at(24)));
         assert_eq!(look(&focus_watch, &says(2, 1), false, 30).worse_since, None);
@@ -240,6 +250,22 @@ mod tests {
         assert_eq!(vanished(&[("b", false), ("d", true)], 105), 1, "b is told to end");
         assert_eq!(vanished(&[("d", true)], 119), 1);
         assert_eq!(vanished(&[("d", true)], 120), 0, "by now jicofo does know");
+    }
+
+    #[test]
+    fn bridges_that_were_counted_before_prosody_started_again_do_not_count() {
+        let pods = ShardPods { prosody_started: Some(at(100)), ..ShardPods::default() };
+        let outdated = |before: &[(i64, u64)], second| {
+            let focus_watch = FocusWatch::default();
+            for (second, bridges) in before {
+                look(&focus_watch, &says(0, *bridges), false, *second);
+            }
+            focus_watch.look(HERE, &pods, &says(0, 1), false, at(second)).outdated
+        };
+        assert!(outdated(&[(0, 1)], 119));
+        assert!(!outdated(&[(0, 1)], 120), "the bridge has logged in before it");
+        assert!(!outdated(&[(0, 1), (105, 0)], 107), "it has counted anew");
+        assert!(!outdated(&[], 107), "this leader has heard nothing before");
     }
 
     #[test]

@@ -138,7 +138,7 @@ impl<'a> Step<'a> {
             told: self.told,
             silent_since: self.heard.silent_since,
             occupied: self.heard.occupied,
-            bridges_run: self.heard.bridges.ready > 0,
+            bridges_run: self.heard.bridges_run,
             elsewhere: true,
             draining: wanted,
             standby: shard.spec.standby,
@@ -146,7 +146,7 @@ impl<'a> Step<'a> {
             complete: self.live.get("StatefulSet", &build::name(&name, Component::Prosody)).is_some(),
             now,
         };
-        if self.told != Some(ShardState::Down) && shard::state(&view) == Some(ShardState::Down) {
+        if shard::state(&view) != shard::state(&View { elsewhere: false, ..view }) {
             view.elsewhere = hear::elsewhere(context, shard).await?;
         }
         // What no proxy ever heard of need not hear of it for its end.

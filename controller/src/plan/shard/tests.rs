@@ -21,7 +21,7 @@ fn view(silent: i64) -> View {
 
 #[test]
 fn a_silent_shard_is_down_after_a_while_and_up_when_all_answer() {
-    assert_eq!(state(&view(29)), Some(ShardState::Ready));
+    assert_eq!(state(&view(29)), Some(ShardState::Draining));
     assert_eq!(state(&view(30)), Some(ShardState::Down));
     let down = View { told: Some(ShardState::Down), ..view(60) };
     assert_eq!(state(&down), Some(ShardState::Down));
@@ -31,27 +31,37 @@ fn a_silent_shard_is_down_after_a_while_and_up_when_all_answer() {
 
 #[test]
 fn no_room_is_moved_while_jicofo_has_conferences() {
-    assert_eq!(state(&View { occupied: true, ..view(3600) }), Some(ShardState::Ready));
+    assert_eq!(state(&View { occupied: true, ..view(3600) }), Some(ShardState::Draining));
 }
 
 #[test]
 fn people_without_jicofo_or_bridges_are_sent_elsewhere_within_seconds() {
     for answers in [Answers { jicofo: false, ..ALL }, Answers { bridges: false, ..ALL }] {
         let people = |silent| View { answers, occupied: true, ..view(silent) };
-        assert_eq!(state(&people(7)), Some(ShardState::Ready), "a container that restarts moves nobody");
+        assert_eq!(state(&people(7)), Some(ShardState::Draining), "a container that restarts moves nobody");
         assert_eq!(state(&people(8)), Some(ShardState::Down));
         let nobody = |silent| View { answers, ..view(silent) };
-        assert_eq!(state(&nobody(29)), Some(ShardState::Ready), "its only bridge is replaced");
+        assert_eq!(state(&nobody(29)), Some(ShardState::Draining), "its only bridge is replaced");
         assert_eq!(state(&nobody(30)), Some(ShardState::Down));
-        assert_eq!(people(3).look_again(), Duration::from_secs(5));
+        assert_eq!(people(7).look_again(), Duration::from_secs(1));
     }
     let passed_over =
         |silent| View { answers: Answers { bridges: false, ..ALL }, occupied: true, bridges_run: true, ..view(silent) };
-    assert_eq!(state(&passed_over(89)), Some(ShardState::Ready), "jicofo passes its bridge over, and they talk on");
+    assert_eq!(state(&passed_over(89)), Some(ShardState::Draining), "jicofo passes its bridge over, and they talk on");
     assert_eq!(state(&passed_over(90)), Some(ShardState::Down));
     // Without prosody nobody knows of any bridge. Proxies see that for themselves.
     let both = Answers { prosody: false, bridges: false, ..ALL };
-    assert_eq!(state(&View { answers: both, occupied: true, ..view(3600) }), Some(ShardState::Ready));
+    assert_eq!(state(&View { answers: both, occupied: true, ..view(3600) }), Some(ShardState::Draining));
+}
+
+#[test]
+fn a_shard_that_lacks_something_gets_new_rooms_only_if_no_other_takes_them() {
+    let lacks = View { answers: Answers { bridges: false, ..ALL }, ..view(0) };
+    assert_eq!(state(&lacks), Some(ShardState::Draining));
+    let told = View { told: Some(ShardState::Draining), ..lacks };
+    assert_eq!(told.look_again(), RELIED_ON);
+    assert_eq!(state(&View { elsewhere: false, ..told }), Some(ShardState::Ready));
+    assert_eq!(state(&View { answers: ALL, ..told }), Some(ShardState::Ready));
 }
 
 #[test]

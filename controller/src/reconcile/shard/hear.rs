@@ -21,6 +21,8 @@ pub(super) struct Heard {
     pub(super) shard_pods: ShardPods,
     pub(super) answers: Answers,
     pub(super) bridges: Bridges,
+    /// Bridges of its own are ready, or those of others have not had the time to log in.
+    pub(super) bridges_run: bool,
     /// Since when something is missing.
     pub(super) silent_since: Option<Timestamp>,
     /// Jicofo has conferences, or had some and did not say that they ended.
@@ -52,15 +54,19 @@ pub(super) async fn hear(
     let over = told.is_none() || (conferences == Ok(0) && shard_pods.steady);
     let known = context.fleet.focus_watch.look(&shard.uid().unwrap_or_default(), &shard_pods, &focus, over, now);
     let conferences = drain::proven(conferences, known.busy == Some(false));
-    // Before the first conference a bridge that jicofo does not know yet is worth a wait.
-    let believed = |number: &u64| *number > 0 || told.is_none() || shard_pods.has_lost_bridges(known.worse_since);
     let bridges = Bridges {
-        known: focus.as_ref().ok().and_then(|focus| focus.bridges).filter(believed),
+        known: focus
+            .as_ref()
+            .ok()
+            .and_then(|focus| focus.bridges)
+            .map(|number| if known.outdated { 0 } else { number }),
         dead: shard_pods.dead + known.vanished,
         ready: shard_pods.bridges,
         wanted: counts(status, live, &name, GroupKind::Jvb, Component::Jvb)
             .and_then(|counts| u64::try_from(counts.desired).ok()),
     };
+    let logging_in = known.outdated || !shard_pods.has_lost_bridges(known.worse_since);
+    let bridges_run = bridges.ready > 0 || (bridges.wanted == Some(0) && logging_in);
     let answers = observe::answers(live, &name).heard(focus.is_ok(), known.answered, &bridges);
     let silent_since = since(if answers.signalling() { kinds::BRIDGES } else { kinds::SIGNALLING });
     let reports = match (owner, told) {
@@ -75,6 +81,7 @@ pub(super) async fn hear(
         shard_pods,
         answers,
         bridges,
+        bridges_run,
         silent_since: silent_since.into_iter().chain(known.worse_since).min(),
         // Nobody is known to be absent unless somebody said so.
         occupied: known.busy.unwrap_or_else(|| status.conferences.is_none_or(|number| number > 0)),

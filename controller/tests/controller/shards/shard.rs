@@ -52,11 +52,36 @@ async fn a_shard_with_conferences_is_not_given_up_for_a_probe() {
     prosody(false);
     kit.phase("alone", Phase::Degraded).await;
     tokio::time::sleep(5 * MINUTE).await;
-    assert_eq!(label(&kit, "alone").await, "ready");
+    assert_eq!(label(&kit, "alone").await, "draining");
     kit.set_conferences("alone", 0);
     kit.eventually("without anybody it is down", async || label(&kit, "alone").await == "down").await;
     prosody(true);
     kit.eventually("it is back", async || label(&kit, "alone").await == "ready").await;
+}
+
+/// Jicofo goes on counting the bridge until it has logged in again itself, and has none from then until the bridge has.
+#[tokio::test(start_paused = true)]
+async fn after_a_restart_of_prosody_new_rooms_wait_for_the_bridge_and_old_ones_stay() {
+    for own_bridges in [1, 0] {
+        let kit = one_shard().await;
+        alone(&kit, "other", json!({})).await;
+        kit.set_conferences("alone", 3);
+        kit.people.set_bridges("alone", 1);
+        change(&kit, "alone", json!({"jvb": {"strategy": {"replicas": own_bridges}}})).await;
+        tokio::time::sleep(5 * MINUTE).await;
+        assert_eq!(status(&kit, "alone").await.bridges.unwrap().ready, own_bridges);
+        kit.nodes().exit("alone-prosody-0", 1);
+        kit.phase("alone", Phase::Degraded).await;
+        for counted in [1, 0] {
+            kit.people.set_bridges("alone", counted);
+            tokio::time::sleep(MINUTE / 5).await;
+            assert_eq!(label(&kit, "alone").await, "draining", "{own_bridges} of its own, {counted} counted");
+        }
+        change(&kit, "other", json!({"drain": true})).await;
+        kit.eventually("it is the last one", async || label(&kit, "alone").await == "ready").await;
+        kit.people.set_bridges("alone", 1);
+        kit.phase("alone", Phase::Ready).await;
+    }
 }
 
 /// Prosody was to be changed while nobody was there, and the API did not take it. By the time it does, people are there.

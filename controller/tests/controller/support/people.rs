@@ -35,6 +35,8 @@ pub(crate) struct People(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     conferences: BTreeMap<String, Result<u64, String>>,
+    /// What jicofo says of its bridges, where it says anything.
+    bridges: BTreeMap<String, u64>,
     /// What was set, and when.
     history: Vec<(Timestamp, String, Result<u64, String>)>,
     /// Shards that went although somebody was, or may have been, on them.
@@ -47,10 +49,9 @@ impl Media for Everybody {
     fn focus<'a>(&'a self, ip: &'a str) -> BoxFuture<'a, Result<Focus, String>> {
         let state = self.people.state();
         let shard = state.shard_of.get(ip).cloned().ok_or_else(|| "no connection".to_owned());
+        let bridges = shard.as_ref().ok().and_then(|shard| state.bridges.get(shard).copied());
         let answer = shard.and_then(|shard| state.conferences.get(&shard).cloned().unwrap_or(Ok(0)));
-        Box::pin(async move {
-            answer.map(|conferences| Focus { conferences, people: Some(3 * conferences), bridges: None })
-        })
+        Box::pin(async move { answer.map(|conferences| Focus { conferences, people: Some(3 * conferences), bridges }) })
     }
 
     fn shard<'a>(&'a self, _: &'a str, shard: &'a str) -> BoxFuture<'a, Result<Option<ProxyShard>, String>> {
@@ -68,6 +69,10 @@ impl Media for Everybody {
 }
 
 impl People {
+    pub(crate) fn set_bridges(&self, shard: &str, number: u64) {
+        self.state().bridges.insert(shard.to_owned(), number);
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap()
     }
