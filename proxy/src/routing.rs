@@ -343,10 +343,10 @@ impl Routing {
         self.haproxy.get().is_none() && wish == self.router.preference(None, None)
     }
 
-    /// Gives a room another shard if its own is lost, without a request. Whether this call moved it in the table of this
-    /// replica: of two replicas that ask at the same moment, both may say so.
-    pub(crate) async fn move_on(&self, room: RoomKey) -> bool {
-        matches!(self.pinned(room, || self.router.preference(None, None)).await, Ok((_, PinOutcome::Moved)))
+    /// Gives a room another shard if its own is lost, without a request. `None`: it is still on `from`.
+    pub(crate) async fn move_on(&self, room: RoomKey, from: ShardId) -> Option<PinOutcome> {
+        let (shard, outcome) = self.pinned(room, || self.router.preference(None, None)).await.ok()?;
+        (shard != from).then_some(outcome)
     }
 
     /// Where else a request may go after no shard in `tried` accepted a connection.

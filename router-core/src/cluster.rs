@@ -127,6 +127,8 @@ pub enum Input {
         /// The shard.
         shard: ShardName,
     },
+    /// A shard has failed a probe of this replica, which is about to find it down.
+    Doubted(ShardName),
     /// Pins from a source that is no replica, to be taken if they outrank what is here, and told to all.
     Learned(Vec<(RoomKey, Pin)>),
     /// Tunnels of this replica by shard; now and then, for others to see.
@@ -171,6 +173,8 @@ pub enum Output {
     },
     /// End all tunnels on a shard: an operator took it down through another replica.
     CloseShard(ShardId),
+    /// Probe a shard now: it has failed another replica.
+    Probe(ShardId),
     /// Shards changed by what other replicas say.
     Shards(Vec<ShardEvent>),
     /// Something for metrics and logs.
@@ -318,6 +322,7 @@ impl Cluster {
             Input::Ordered(order) => self.ordered(order, now),
             Input::Changed { key } => self.push(key, now),
             Input::PageLoaded { key, shard } => self.page_loaded(key, &shard),
+            Input::Doubted(shard) => self.doubted(shard),
             Input::Learned(pins) => self.learned(pins, now),
             Input::Tunnels(tunnels) => self.spread.count_tunnels(tunnels),
             Input::BulkDrained(id) => self.bulk_drained(id, now),

@@ -95,6 +95,7 @@ impl Parts {
         // Their metrics are there also when nobody is joined.
         let counted = Arc::new(ReplicaMetrics::new(metrics.registry()));
         let peering = Arc::new(PeeringMetrics::new(metrics.registry()));
+        let doubts = Doubts::default();
         let membership = match (&mesh, &config.cluster) {
             (Some(mesh), Some(cluster)) => {
                 let parts = ClusterParts {
@@ -104,6 +105,7 @@ impl Parts {
                     counted,
                     tunnels: Arc::clone(&tunnels),
                     updates: updates.clone(),
+                    doubts: doubts.clone(),
                     readiness: readiness.clone(),
                     events: events.clone(),
                     claim_timeout: cluster.claim_timeout,
@@ -132,7 +134,6 @@ impl Parts {
             haproxy: Arc::default(),
             decider: Arc::<Decider>::default(),
         });
-        let doubts = Doubts::default();
         let (inputs, inbox) = mpsc::channel(INPUTS);
         tokio::spawn(updates.clone().run(inbox, *clock));
         let found = updates::discovery_events(metrics, &readiness, *clock);

@@ -30,7 +30,7 @@ use crate::{
         mesh::{Mesh, MeshEvent, MeshHandle},
         metrics::ReplicaMetrics,
     },
-    shards::updates::ShardUpdates,
+    shards::{probe::Doubts, updates::ShardUpdates},
     tunnels::Tunnels,
 };
 
@@ -50,6 +50,7 @@ pub(crate) struct ClusterParts {
     pub(crate) counted: Arc<ReplicaMetrics>,
     pub(crate) tunnels: Arc<Tunnels>,
     pub(crate) updates: ShardUpdates,
+    pub(crate) doubts: Doubts,
     pub(crate) readiness: Readiness,
     pub(crate) events: Events,
     pub(crate) claim_timeout: Duration,
@@ -100,6 +101,7 @@ impl Task {
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut turn = 0;
+        let mut doubted = self.parts.doubts.confirmed();
         loop {
             tokio::select! {
                 event = happened.recv() => match event {
@@ -110,6 +112,7 @@ impl Task {
                     Some(ask) => self.ask(ask),
                     None => return,
                 },
+                Ok(shard) = doubted.recv() => self.handle(Input::Doubted(shard)),
                 _ = tick.tick() => {
                     if turn % REPORT_EVERY == 0 {
                         self.report();
@@ -206,6 +209,7 @@ impl Task {
                 let shard = self.name(shard);
                 tracing::info!(shard, tunnels = closed, "an operator took the shard down through another replica");
             }
+            Output::Probe(shard) => self.parts.doubts.about(shard),
             Output::Shards(events) => self.parts.updates.publish(&events),
             Output::Event(event) => self.event(&event),
         }

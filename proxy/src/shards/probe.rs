@@ -223,7 +223,7 @@ async fn watch_shard(shard: ShardName, plan: Plan, context: Context, new: bool, 
     tokio::time::sleep(timing.interval.mul_f64(FIRST_SHARE * rand::random::<f64>())).await;
     let mut agent_trouble = None;
     let mut doubts = context.doubts.listen();
-    let mut asked = false;
+    let (mut asked, mut brought_forward) = (false, false);
     loop {
         let started = Instant::now();
         let mut share = 1.0;
@@ -263,6 +263,9 @@ async fn watch_shard(shard: ShardName, plan: Plan, context: Context, new: bool, 
                 }
             }
             if !plan.excuses(&result) {
+                if clears && result.is_err() && share < 1.0 {
+                    context.doubts.confirm(&shard);
+                }
                 (context.events)(ProbeEvent { shard: shard.clone(), kind: plan.kind(), result, elapsed });
             }
         }
@@ -272,8 +275,13 @@ async fn watch_shard(shard: ShardName, plan: Plan, context: Context, new: bool, 
             && timeout_at(next, doubts.hear(id)).await.is_ok()
         {
             asked = true;
-            tokio::time::sleep_until(next.min(started + timing.interval.mul_f64(QUICK))).await;
+            // Doubts come by the thousand, and only the first may cut the pause to nothing.
+            if brought_forward || share < 1.0 {
+                tokio::time::sleep_until(next.min(started + timing.interval.mul_f64(QUICK))).await;
+            }
+            brought_forward = true;
         } else {
+            brought_forward = false;
             tokio::time::sleep_until(next).await;
         }
     }

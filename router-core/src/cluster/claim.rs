@@ -162,8 +162,10 @@ impl Cluster {
         if self.members.has_left() {
             return self.tell_refusal(waiter, Refusal::Joining);
         }
+        let claimed = matches!(waiter, Waiter::Claim { .. });
         if let Some(wanted) = self.claims.wanted.get_mut(&key) {
             if wanted.waiters.len() < MAX_WAITERS {
+                wanted.claimed |= claimed;
                 return wanted.waiters.push(waiter);
             }
             return self.tell_refusal(waiter, Refusal::TableFull);
@@ -174,6 +176,7 @@ impl Cluster {
         let deadline = now + self.settings.claim_timeout;
         let wanted = Wanted {
             waiters: vec![waiter],
+            claimed,
             since: now,
             deadline,
             until: deadline,

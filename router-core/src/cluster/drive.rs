@@ -99,6 +99,9 @@ impl Cluster {
             }
             Message::Weights(orders) => self.take_orders(orders, now),
             Message::Page { key, shard } => self.router.page_elsewhere(key, &shard, now),
+            Message::Doubt(shard) => {
+                self.out.extend(self.router.shards().by_name(shard.as_str()).map(|shard| Output::Probe(shard.id)));
+            }
             Message::Goodbye => {
                 let effects = self.members.goodbye(from, now);
                 self.lost_link(from, now);

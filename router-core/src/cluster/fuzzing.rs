@@ -218,6 +218,7 @@ pub(crate) mod seeds {
             Message::SnapshotRequest,
             Message::SnapshotEnd { pins: 2 },
             Message::Page { key, shard: name(1) },
+            Message::Doubt(name(1)),
             Message::Weights(vec![Order { weight: Some(50), ..order(None) }, order(Some(ShardState::Down))]),
             Message::Goodbye,
             Message::SnapshotPins(vec![(key, pin(1))]),

@@ -11,8 +11,9 @@ use crate::{
 
 /// Newest version of the messages. A release speaks all that there ever were.
 ///
-/// 2 may say what a claim's request prefers, 3 where a page came from and which weights operators gave; all else is as in 1.
-pub const PROTOCOL: u16 = 3;
+/// 2 may say what a claim's request prefers, 3 where a page came from and which weights operators gave, 4 that a shard
+/// begins to fail; all else is as in 1.
+pub const PROTOCOL: u16 = 4;
 
 /// From this version on a replica understands a claim with a preference. To another one it is sent without, which means
 /// that any shard will do.
@@ -21,6 +22,8 @@ pub(super) const WITH_WISH: u16 = 2;
 pub(super) const WITH_PAGE: u16 = 3;
 /// From this version on a replica understands [`Message::Weights`].
 pub(super) const WITH_WEIGHTS: u16 = 3;
+/// From this version on a replica understands [`Message::Doubt`].
+pub(super) const WITH_DOUBT: u16 = 4;
 
 /// One message. `docs/cluster.md` tells what each is for.
 #[derive(Clone, Debug, PartialEq)]
@@ -125,6 +128,8 @@ pub enum Message {
     },
     /// Those orders of [`Status`] that give a weight, which it cannot say. Not for replicas of versions 1 and 2.
     Weights(Vec<Order>),
+    /// A shard has failed a probe of the sender, who will soon need the others' votes. Not for replicas of versions 1 to 3.
+    Doubt(ShardName),
 }
 
 /// How a replica is, and what it thinks of the shards.

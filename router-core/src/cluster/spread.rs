@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::{
     Cluster, Lane, Output, ReplicaId,
-    message::{Message, Order, PROTOCOL, ShardReport, Status, WITH_PAGE, WITH_WEIGHTS},
+    message::{Message, Order, PROTOCOL, ShardReport, Status, WITH_DOUBT, WITH_PAGE, WITH_WEIGHTS},
 };
 use crate::{
     pin::Pin,
@@ -100,6 +100,11 @@ impl Cluster {
     /// Tells everybody where a page came from.
     pub(super) fn page_loaded(&mut self, key: RoomKey, shard: &ShardName) {
         self.send_speakers(WITH_PAGE, &Message::Page { key, shard: shard.clone() });
+    }
+
+    /// Has the others look at a shard. Those without people on it would vote seconds later, and it takes most of them.
+    pub(super) fn doubted(&mut self, shard: ShardName) {
+        self.send_speakers(WITH_DOUBT, &Message::Doubt(shard));
     }
 
     /// Tells those who understand it.

@@ -12,7 +12,7 @@ use router_core::{
     preference::Preference,
     registry::{ProbeKind, RegistrySettings, ShardInput},
     room::RoomKey,
-    router::{Refusal, Router},
+    router::{Outcome, Refusal, Router},
     shard::{Labels, ShardName, ShardState},
     time::Timestamp,
 };
@@ -32,6 +32,8 @@ struct Circle {
     /// Sender, receiver, message.
     wire: VecDeque<(usize, usize, Message)>,
     answered: Vec<(usize, u64)>,
+    /// Requests that were told that they have made their room's pin.
+    makers: usize,
     /// Questions of replicas that have left.
     left_open: Vec<(usize, u64)>,
     unconfirmed: usize,
@@ -46,6 +48,7 @@ impl Circle {
             replicas,
             wire: VecDeque::new(),
             answered: Vec::new(),
+            makers: 0,
             left_open: Vec::new(),
             unconfirmed: 0,
         };
@@ -88,7 +91,7 @@ impl Circle {
                 }
                 Output::Answer { ticket, result: Err(Refusal::Joining) } => self.left_open.push((n, ticket)),
                 Output::Answer { ticket, result } => {
-                    result.expect("a shard takes it");
+                    self.makers += usize::from(result.expect("a shard takes it").outcome != Outcome::Found);
                     self.answered.push((n, ticket));
                 }
                 Output::Event(ClusterEvent::Unconfirmed) => self.unconfirmed += 1,
@@ -174,6 +177,16 @@ fn a_decision_is_known_to_all_and_took_no_time() {
     assert!(pin.is_some() && circle.pin(1, room) == pin && circle.pin(2, room) == pin);
 }
 
+#[test]
+fn of_requests_to_the_owner_and_the_second_at_once_one_has_made_the_pin() {
+    let (mut circle, room) = (Circle::of(3), room());
+    for n in [0, 1] {
+        circle.tell(n, Input::Wanted { key: room, ticket: 1, wish: None });
+    }
+    circle.deliver_all();
+    assert_eq!((circle.answered.len(), circle.makers), (2, 1));
+}
+
 /// The owner decides for a request of its own, and the second at the same time for somebody who passed a claim on to it.
 /// Each proposes to the other; the one that ranks lower gives in, at once. Would both wait, both would stand by what they
 /// have decided after a while, unconfirmed.
@@ -250,6 +263,21 @@ fn whoever_leaves_decides_nothing_any_more() {
     circle.tell(0, Input::Wanted { key: room, ticket: 2, wish: None });
     assert_eq!(circle.left_open, [(0, 1), (0, 2)], "they ask elsewhere");
     assert_eq!((circle.pin(0, room), circle.answered.len()), (None, 0));
+}
+
+/// An older replica would close the link over a message that it cannot read.
+#[test]
+fn a_doubt_reaches_those_who_can_read_it() {
+    let mut circle = Circle::of(3);
+    let old = Status { protocol: 3, state: ReplicaState::Ready, shards: Vec::new(), orders: Vec::new() };
+    let (doubter, from) = (circle.replicas[0].node.id, circle.replicas[2].node.id);
+    circle.tell(0, Input::Received { from, message: Message::Status(old) });
+    circle.tell(0, Input::Doubted(shard_name(1)));
+    let message = Message::Doubt(shard_name(1));
+    assert_eq!(circle.wire, [(0, 1, message.clone())]);
+    let told = &mut circle.replicas[1];
+    let shard = told.router.shards().by_name(shard_name(1).as_str()).expect("it is listed").id;
+    assert_eq!(told.cluster.handle(Input::Received { from: doubter, message }, circle.now), [Output::Probe(shard)]);
 }
 
 /// What a request at replica 2 prefers: the named shard.

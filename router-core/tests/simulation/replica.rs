@@ -206,6 +206,7 @@ impl World {
             Output::Shards(events) => {
                 tell!(self, "replica {slot}: {events:?}");
             }
+            Output::Probe(shard) => self.fail(&format!("replica {slot} is to probe {shard:?}, which nobody doubts")),
             Output::Event(event) => self.noted(slot, &event),
         }
     }

@@ -1,4 +1,5 @@
-//! Traffic that breaks off asks for a probe at once, as HAProxy's `observe layer4` does.
+//! Traffic that breaks off asks for a probe at once, as HAProxy's `observe layer4` does. A probe that fails asks the other replicas
+//! for theirs.
 
 use std::{
     sync::{
@@ -9,7 +10,7 @@ use std::{
 };
 
 use dashmap::DashMap;
-use router_core::shard::ShardId;
+use router_core::shard::{ShardId, ShardName};
 use tokio::{sync::broadcast, time::Instant};
 
 /// How long it is remembered that a doubt was cleared: longer than anybody waits for it.
@@ -24,6 +25,7 @@ pub(crate) struct Doubts(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     raised: broadcast::Sender<ShardId>,
+    confirmed: broadcast::Sender<ShardName>,
     /// When the last probe began that a doubt had brought forward and that found nothing wrong.
     cleared: DashMap<ShardId, Instant>,
     /// There is a probe that doubts bring forward, and that clears them.
@@ -32,7 +34,12 @@ struct Inner {
 
 impl Default for Doubts {
     fn default() -> Self {
-        Self(Arc::new(Inner { raised: broadcast::Sender::new(WAITING), cleared: DashMap::new(), heeded: false.into() }))
+        Self(Arc::new(Inner {
+            raised: broadcast::Sender::new(WAITING),
+            confirmed: broadcast::Sender::new(WAITING),
+            cleared: DashMap::new(),
+            heeded: false.into(),
+        }))
     }
 }
 
@@ -56,6 +63,17 @@ impl Doubts {
     pub(super) fn clear(&self, shard: ShardId, began: Instant) {
         self.0.cleared.retain(|_, began| began.elapsed() < REMEMBERED);
         self.0.cleared.insert(shard, began);
+    }
+
+    /// A probe has failed, and a few more will find the shard down.
+    pub(super) fn confirm(&self, shard: &ShardName) {
+        // Nobody listens without a cluster.
+        let _ = self.0.confirmed.send(shard.clone());
+    }
+
+    /// The shards that begin to fail their probes from now on.
+    pub(crate) fn confirmed(&self) -> broadcast::Receiver<ShardName> {
+        self.0.confirmed.subscribe()
     }
 
     /// Hears of doubts from now on.

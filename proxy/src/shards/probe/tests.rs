@@ -196,18 +196,18 @@ async fn a_new_shard_is_judged_soon() {
 
 /// Else nobody would know before the next probe is due.
 #[tokio::test]
-async fn a_shard_that_fails_people_is_looked_at_soon() {
-    let timing = ProbeTiming { interval: Duration::from_secs(4), fall: 1, fast: true, ..timing() };
-    let config = Probes { tcp: Some(timing.clone()), ..NONE };
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let mut probed = Probed::start(&config, vec![spec("web-0", listener.local_addr().unwrap())]);
-    probed.until("a success", |probed| probed.seen(ProbeKind::Tcp, None) == 1).await;
-    drop(listener);
-    let died = Instant::now();
-    let id = probed.set.borrow().by_name("web-0").unwrap().id;
-    probed.doubts.about(id);
-    probed.until("a failure", |probed| probed.seen(ProbeKind::Tcp, Some("connect")) == 1).await;
-    assert!(died.elapsed() < timing.interval * 3 / 4, "{:?}", died.elapsed());
+async fn the_first_doubt_brings_a_probe_at_once_and_the_next_ones_keep_the_quick_pace() {
+    let timing = ProbeTiming { interval: Duration::from_secs(8), fall: 1, fast: true, ..timing() };
+    let quick = timing.interval.mul_f64(QUICK);
+    let config = Probes { tcp: Some(timing), ..NONE };
+    let mut probed = Probed::start(&config, vec![spec("web-0", says("").await)]);
+    probed.until("a probe", |probed| probed.seen(ProbeKind::Tcp, None) == 1).await;
+    let (id, doubted) = (probed.set.borrow().by_name("web-0").unwrap().id, Instant::now());
+    for probes in [2, 3] {
+        probed.doubts.about(id);
+        probed.until("another probe", |probed| probed.seen(ProbeKind::Tcp, None) == probes).await;
+        assert_eq!(doubted.elapsed() < quick * 3 / 4, probes == 2, "{:?}", doubted.elapsed());
+    }
 }
 
 #[tokio::test]

@@ -9,7 +9,9 @@ use super::{
     session::{Session, Transport},
 };
 use crate::support::{
-    Prosody, TestProxy, fixed,
+    Prosody, TestProxy,
+    cluster::TestCluster,
+    fixed,
     relay::{Relay, Wire},
     shards::named,
     stub,
@@ -23,19 +25,32 @@ struct Meeting {
     shards: Vec<(Prosody, Relay)>,
 }
 
+/// Two shards, and the section that names them.
+async fn shards() -> (Vec<(Prosody, Relay)>, String) {
+    let mut shards = Vec::new();
+    for name in ["a", "b"] {
+        let prosody = Prosody::start(name).await;
+        let web = Relay::start(prosody.address()).await;
+        shards.push((prosody, web));
+    }
+    let section = named(&shards.iter().map(|(prosody, web)| (prosody.name(), web.address)).collect::<Vec<_>>());
+    (shards, section)
+}
+
+/// The series that counts a shard's answers to probes.
+fn answers(shard: &Prosody) -> String {
+    format!("roompin_probe_results_total{{probe=\"http\",result=\"ok\",shard=\"{}\"}}", shard.name())
+}
+
 impl Meeting {
     async fn start(more: &str) -> Self {
-        let mut shards = Vec::new();
-        for name in ["a", "b"] {
-            let prosody = Prosody::start(name).await;
-            let web = Relay::start(prosody.address()).await;
-            shards.push((prosody, web));
-        }
-        let addresses: Vec<_> = shards.iter().map(|(prosody, web)| (prosody.name(), web.address)).collect();
-        let proxy = TestProxy::start(&(named(&addresses) + more)).await;
-        for (name, _) in addresses {
-            let answered = format!("roompin_probe_results_total{{probe=\"http\",result=\"ok\",shard=\"{name}\"}}");
-            proxy.metric_reaches(&answered, 3.0).await;
+        let (shards, section) = shards().await;
+        Self::through(TestProxy::start(&(section + more)).await, shards).await
+    }
+
+    async fn through(proxy: TestProxy, mut shards: Vec<(Prosody, Relay)>) -> Self {
+        for (prosody, _) in &shards {
+            proxy.metric_reaches(&answers(prosody), 3.0).await;
         }
         let url = service_url(&proxy.base(), "/xmpp-websocket", Some(("standup", Spelling::Twice))) + "&release=r1";
         let mut person = Session::connect(Transport::WebSocket, &url, None, async {}).await.unwrap();
@@ -67,6 +82,20 @@ async fn who_loses_the_shard_is_told() {
     assert!(meeting.is_told().await);
     let room = meeting.proxy.json("/v1/rooms/standup").await;
     assert_eq!((&room["shard"], &room["epoch"]), (&meeting.shards[1].0.name().into(), &2.into()), "without a request");
+}
+
+/// It takes the vote of the other replica, which has nobody there and has just had an answer.
+#[tokio::test]
+async fn who_is_alone_on_a_replica_is_told_too() {
+    let (shards, section) = shards().await;
+    let mut cluster = TestCluster::with(Vec::new());
+    cluster.open(2, |_, plan| (plan.shards, plan.probes) = (section.clone(), "")).await;
+    let mut meeting = Meeting::through(cluster.replicas.remove(0).proxy, shards).await;
+    let (other, answers) = (cluster.proxy(0), answers(&meeting.shards[0].0));
+    let so_far = other.metrics().await.get(&answers).unwrap();
+    other.metric_reaches(&answers, so_far.max(3.0) + 1.0).await;
+    meeting.shards[0].0.process.kill();
+    assert!(meeting.is_told().await);
 }
 
 /// Only its next request says what it prefers.

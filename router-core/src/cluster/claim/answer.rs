@@ -42,10 +42,10 @@ impl Cluster {
         let Some(wanted) = self.claims.wanted.remove(&key) else { return };
         self.claims.drop_question(&wanted.step);
         self.ended(&wanted, how, now);
-        let mut decision = decision;
+        // One request makes a pin; those that waited with it find it. A replica that claims cannot know who else has asked.
+        let mut decision = if wanted.claimed { Decision { outcome: Outcome::Found, ..decision } } else { decision };
         for waiter in wanted.waiters {
             self.tell(waiter, pin, decision);
-            // One request makes a pin; those that waited with it find it.
             if matches!(waiter, Waiter::Request { .. }) {
                 decision.outcome = Outcome::Found;
             }

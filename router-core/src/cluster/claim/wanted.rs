@@ -64,6 +64,8 @@ pub(in crate::cluster) struct Terms {
 #[derive(Clone, Debug)]
 pub(in crate::cluster) struct Wanted {
     pub(in crate::cluster) waiters: Vec<Waiter>,
+    /// Another replica has asked for it too, whether or not that one still waits.
+    pub(in crate::cluster) claimed: bool,
     pub(in crate::cluster) since: Timestamp,
     /// When this replica decides by itself, whoever owns the room.
     pub(in crate::cluster) deadline: Timestamp,

@@ -138,6 +138,10 @@ impl Message {
                 to.key(*key);
                 to.name(shard);
             }
+            Self::Doubt(shard) => {
+                to.u8(23);
+                to.name(shard);
+            }
             Self::Weights(orders) => {
                 to.u8(22);
                 to.list(orders, |to, order| {
@@ -191,6 +195,7 @@ impl Message {
                 let order = from.order()?;
                 Ok(Order { weight: from.option(Reader::u16)?, ..order })
             })?),
+            23 => Self::Doubt(from.name()?),
             value => return Err(DecodeError::Value { field: "message", value }),
         };
         match from.0.len() {
