@@ -117,9 +117,9 @@ impl FocusWatch {
             heard.busy = Some(false);
         }
         let worse_since = heard.since.filter(|_| heard.health != FocusHealth::Fine);
-        let outdated = pods
-            .prosody_started
-            .is_some_and(|started| heard.since.unwrap_or(heard.first) < started && at < started + LOGIN);
+        let outdated = pods.prosody_started.is_some_and(|started| {
+            heard.since.unwrap_or(heard.first) < started && (started..started + LOGIN).contains(&at)
+        });
         Known { answered: heard.answered, worse_since, busy: heard.busy, vanished, outdated }
     }
 
@@ -263,6 +263,7 @@ mod tests {
             focus_watch.look(HERE, &pods, &says(0, 1), false, at(second)).outdated
         };
         assert!(outdated(&[(0, 1)], 119));
+        assert!(!outdated(&[(0, 1)], 50), "the clock of its node is ahead");
         assert!(!outdated(&[(0, 1)], 120), "the bridge has logged in before it");
         assert!(!outdated(&[(0, 1), (105, 0)], 107), "it has counted anew");
         assert!(!outdated(&[], 107), "this leader has heard nothing before");
