@@ -1,31 +1,36 @@
 //! The jitsi-autoscaler-compatible REST API for operators and sidecars, and the recorder webhooks.
 //!
-//! Every replica serves the API. Groups are views of JitsiShards. Writes patch `spec.groups` under a separate field
-//! manager, so a field owned by GitOps causes a conflict error instead of being overwritten. A sidecar's reports are
-//! written only to the annotations of its own pod.
+//! The routes work on a backend (see `backend`), which is either Kubernetes ([`Rest`]) or a set of machines.
+//!
+//! On Kubernetes, every replica serves the API. Groups are views of JitsiShards. Writes patch `spec.groups` under a
+//! separate field manager, so a field owned by GitOps causes a conflict error instead of being overwritten. A sidecar's
+//! reports are written only to the annotations of its own pod.
 
 pub mod audit;
 pub mod auth;
+pub(crate) mod backend;
 pub mod body;
-pub mod change;
+mod compat;
+pub(crate) mod edit;
 pub mod fields;
 pub mod find;
+pub(crate) mod group;
 mod groups;
 mod health;
 pub mod instance;
 pub mod layers;
 mod load;
 pub mod openapi;
+mod pods;
 pub mod refusal;
 pub mod report;
 pub mod serve;
 pub mod sidecar;
-pub mod view;
 pub mod webhook;
 pub mod wire;
 pub mod write;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use axum::{Router, extract::DefaultBodyLimit, middleware};
 use futures_util::{FutureExt, future::select_all};
@@ -39,7 +44,11 @@ use kube::{
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use self::{auth::Guard, refusal::Refusal};
+use self::{
+    auth::{Guard, Scope},
+    backend::Backend,
+    refusal::Refusal,
+};
 use crate::{
     api::{Jitsi, JitsiShard, SHARD_LABEL},
     apply::scoped,
@@ -65,7 +74,7 @@ impl Default for Settings {
     }
 }
 
-/// State shared by all routes.
+/// State of the REST API on Kubernetes.
 pub struct Rest {
     /// Kubernetes client. Replicas that are not the leader also write through it, which is safe because all writes of
     /// the REST API are idempotent.
@@ -93,7 +102,6 @@ pub struct Rest {
     pub clock: Box<dyn Fn() -> Timestamp + Send + Sync>,
     /// Rate and path checks that run before a webhook request is routed.
     pub door: webhook::Precheck,
-    request_permits: Semaphore,
     shutting_down: std::sync::atomic::AtomicBool,
     deep_health: Mutex<Option<(tokio::time::Instant, bool)>>,
 }
@@ -147,7 +155,6 @@ impl Rest {
             guard,
             settings,
             clock,
-            request_permits: Semaphore::new(layers::MAX_CONCURRENT_REQUESTS),
             shutting_down: false.into(),
             deep_health: Mutex::default(),
         });
@@ -224,20 +231,30 @@ fn trim<K: Resource>(object: &mut K) {
 
 /// Returns all routes. Each request must carry the client's address in a `ConnectInfo<SocketAddr>` extension.
 pub fn router(rest: &Arc<Rest>) -> Router {
-    let guarded = Router::new()
-        .merge(groups::router())
-        .merge(sidecar::router())
-        .route_layer(middleware::from_fn_with_state(rest.clone(), auth::require));
-    let open = Router::new().merge(openapi::router()).merge(health::router());
-    Router::new()
-        .merge(guarded)
-        .merge(open)
-        .with_state(rest.clone())
-        .merge(webhook::router(rest.clone()))
-        .layer(DefaultBodyLimit::max(body::LIMIT))
-        .layer(middleware::from_fn_with_state(rest.clone(), layers::limit))
-        .layer(middleware::from_fn_with_state(rest.clone(), layers::count))
+    routes_with(rest.clone(), webhook::router(rest.clone()))
 }
 
-/// Time for which the result of `/health?deep` is cached.
-const DEEP_HEALTH_TTL: Duration = Duration::from_secs(5);
+/// Returns the routes of jitsi-autoscaler's API for any backend.
+#[allow(dead_code, reason = "the machines command serves these routes")]
+pub(crate) fn routes(backend: Arc<dyn Backend>) -> Router {
+    routes_with(backend, Router::new())
+}
+
+fn routes_with(backend: Arc<dyn Backend>, others: Router) -> Router {
+    let require = |scope| middleware::from_fn_with_state((backend.clone(), scope), auth::require);
+    let permits = Arc::new(Semaphore::new(layers::MAX_CONCURRENT_REQUESTS));
+    Router::new()
+        .merge(groups::router().route_layer(require(Scope::Groups)))
+        .merge(sidecar::router().route_layer(require(Scope::Sidecars)))
+        .merge(openapi::router(backend.platform()))
+        .merge(health::router())
+        .with_state(backend.clone())
+        .merge(others)
+        .layer(DefaultBodyLimit::max(body::LIMIT))
+        .layer(middleware::from_fn_with_state((permits, backend.platform()), layers::limit))
+        .layer(middleware::from_fn_with_state(backend, layers::count))
+}
+
+// Names from earlier releases.
+#[doc(hidden)]
+pub use self::compat::{change, view};

@@ -294,6 +294,12 @@ pub struct GroupSpec {
     #[schemars(length(max = 40))]
     pub protect_launches_until: Option<String>,
 
+    /// Load-based scaling is paused until this time (RFC 3339), as during `scaling.gracePeriod`. The REST API sets this
+    /// field when a request changes the schedule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 40))]
+    pub grace_period_until: Option<String>,
+
     /// Tags for filtering scaling groups in the REST API.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::string_map")]

@@ -117,6 +117,9 @@ pub(crate) fn group(
         protect_launches_until: overrides
             .and_then(|group| group.protect_launches_until.as_deref())
             .and_then(|text| timestamp(text, component.kind, "protectLaunchesUntil", problems)),
+        grace_until: overrides
+            .and_then(|group| group.grace_period_until.as_deref())
+            .and_then(|text| timestamp(text, component.kind, "gracePeriodUntil", problems)),
         word: overrides
             .and_then(|group| group.desired.as_ref())
             .map(|desired| (desired.count, desired.said_at.clone())),

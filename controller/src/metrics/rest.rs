@@ -38,7 +38,7 @@ pub enum SidecarOutcome {
     Written,
     /// The report was unchanged, so nothing was written.
     Same,
-    /// The request refers to a pod that this controller does not manage.
+    /// The request refers to an instance that this controller does not manage.
     Unknown,
     /// The client is not authorised to report for that pod.
     Refused,
@@ -62,11 +62,13 @@ impl SidecarOutcome {
 type Column = (GaugeVec, fn(&GroupSample) -> Option<f64>);
 
 /// Metric families of the REST API and of groups.
+#[derive(Clone)]
 pub struct RestMetrics {
     requests: IntCounterVec,
     seconds: HistogramVec,
     in_flight: IntGauge,
     sidecar: IntCounterVec,
+    reconfigurations: IntCounterVec,
     tokens: IntCounterVec,
     keys: IntCounterVec,
     groups: [Column; 10],
@@ -74,6 +76,7 @@ pub struct RestMetrics {
 }
 
 /// Metrics under jitsi-autoscaler's names, for existing dashboards.
+#[derive(Clone)]
 struct Autoscaler {
     managed: Gauge,
     groups: [Column; 6],
@@ -86,7 +89,7 @@ struct Autoscaler {
 }
 
 impl RestMetrics {
-    pub(super) fn new(registry: &Registry, autoscaler: bool) -> Self {
+    pub(crate) fn new(registry: &Registry, autoscaler: bool) -> Self {
         let group = |name: &str, help: &str| float_gauges(registry, name, help, &["namespace", "shard", "kind"]);
         Self {
             requests: counters(
@@ -108,6 +111,12 @@ impl RestMetrics {
                 "roompin_controller_sidecar_calls_total",
                 "Requests from sidecars, by route and result.",
                 &["route", "result"],
+            ),
+            reconfigurations: counters(
+                registry,
+                "roompin_controller_reconfigurations_total",
+                "Reconfigurations that sidecars completed, by result. The result is failed if the script is missing or exits with an error.",
+                &["result"],
             ),
             tokens: counters(
                 registry,
@@ -188,6 +197,11 @@ impl RestMetrics {
                 names.stats_errors.inc();
             }
         }
+    }
+
+    /// Counts a reconfiguration that a sidecar has completed.
+    pub(crate) fn reconfigured(&self, succeeded: bool) {
+        self.reconfigurations.with_label_values(&[if succeeded { "ok" } else { "failed" }]).inc();
     }
 
     /// Counts a rejected token.

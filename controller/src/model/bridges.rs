@@ -112,6 +112,7 @@ impl Default for BridgesModel {
             scheduler: false,
             reconfigure: false,
             grace: Duration::ZERO,
+            grace_until: None,
             protected: Duration::ZERO,
             protect_launches_until: None,
             word: None,

@@ -92,6 +92,8 @@ pub struct GroupModel {
     pub reconfigure: bool,
     /// Time after a change during which load causes no further change.
     pub grace: Duration,
+    /// End of a grace period that an operator started by changing the schedule.
+    pub grace_until: Option<Timestamp>,
     /// Time for which an instance that is launched with protection is exempt from scale-down.
     pub protected: Duration,
     /// Instances launched before this time are protected from scale-down.

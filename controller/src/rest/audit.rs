@@ -5,7 +5,8 @@ mod response;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 
-pub use self::response::{group_audit, instance_audit};
+pub use self::response::group_audit;
+pub(super) use self::response::instance_records;
 use super::{Rest, instance::Instance};
 pub use crate::audit::{Entry, Item, append, items};
 
@@ -24,5 +25,7 @@ pub(super) async fn record(rest: &Rest, pod: &Pod, entry: fn(Vec<String>) -> Ent
 mod tests;
 
 // Names from earlier releases.
+#[doc(hidden)]
+pub use super::compat::instance_audit;
 #[doc(hidden)]
 pub use crate::audit::{BYTES, LIMIT};

@@ -1,4 +1,4 @@
-//! Lookup of groups by name.
+//! Lookup of a shard's groups by name.
 //!
 //! A group is named `<shard>-<kind>`, such as `meet-0-jvb`. If several managed namespaces have a shard of the same
 //! name, the group is named `<namespace>.<shard>-<kind>`. This qualified name is always accepted. It is unambiguous
@@ -6,9 +6,13 @@
 
 use kube::{Api, ResourceExt, api::ListParams, core::DeserializeGuard};
 
-use super::{Rest, refusal::Refusal};
+use super::{
+    Rest,
+    group::{Fallbacks, ScalingGroup},
+    refusal::Refusal,
+};
 use crate::{
-    api::{GroupKind, GroupStatus, JitsiShard},
+    api::{GroupKind, GroupSpec, GroupStatus, JitsiShard},
     apply::{read, scoped},
     plan::scaling::GroupModel,
     validate,
@@ -38,6 +42,36 @@ impl Found {
     #[must_use]
     pub fn status(&self) -> Option<&GroupStatus> {
         self.shard.status.as_ref()?.groups.iter().find(|group| group.kind == self.kind)
+    }
+
+    /// Returns the group as the routes see it.
+    pub(super) fn scaling_group(&self) -> ScalingGroup {
+        let spec = self.shard.spec.groups.iter().find(|group| group.kind == self.kind);
+        let spec = spec.cloned().unwrap_or_else(|| GroupSpec { kind: self.kind, ..Default::default() });
+        let template = &self.shard.spec.template;
+        let inherited = match self.kind {
+            GroupKind::Jvb => template.jvb.as_ref().and_then(|jvb| jvb.scaling.as_ref()),
+            GroupKind::Jibri => template.jibri.as_ref().and_then(|jibri| jibri.scaling.as_ref()),
+            GroupKind::SipJibri => template.sip_jibri.as_ref().and_then(|jibri| jibri.scaling.as_ref()),
+            GroupKind::Jigasi => template.jigasi.as_ref().and_then(|jigasi| jigasi.scaling.as_ref()),
+        };
+        let schedule = spec.scaling.iter().chain(inherited).find_map(|scaling| scaling.scheduled_scaling.clone());
+        ScalingGroup {
+            name: self.name.clone(),
+            type_name: self.kind.autoscaler_type().to_owned(),
+            model: self.model.clone(),
+            spec,
+            schedule,
+            status: self.status().cloned(),
+            fallbacks: Fallbacks {
+                region: template.region.as_ref().map_or_else(|| "default".to_owned(), ToString::to_string),
+                environment: self.namespace(),
+                compartment_id: self.namespace(),
+                instance_configuration_id: format!("JitsiShard/{}", self.shard.name_any()),
+                cloud: "kubernetes".to_owned(),
+                time_zone: "UTC".to_owned(),
+            },
+        }
     }
 }
 

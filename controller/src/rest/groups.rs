@@ -10,24 +10,19 @@ use axum::{
     extract::{Path, Query, State},
     routing::{get, post, put},
 };
-use k8s_openapi::api::core::v1::Pod;
-use kube::{Api, ResourceExt, api::ListParams};
 use serde_json::{Value, json};
 
 use super::{
-    Rest, audit,
+    audit,
+    backend::{Backend, Edit},
     body::Body,
-    change, find,
-    find::Found,
-    refusal::{Problem, Refusal},
-    report, view, write,
-};
-use crate::{
-    api::{GroupSpec, SHARD_LABEL},
-    apply::read,
+    edit,
+    group::ScalingGroup,
+    refusal::Refusal,
+    report,
 };
 
-pub(super) fn router() -> Router<Arc<Rest>> {
+pub(super) fn router() -> Router<Arc<dyn Backend>> {
     Router::new()
         .route("/groups", get(list))
         .route("/groups/actions/reset", post(actions::reset))
@@ -48,122 +43,93 @@ pub(super) fn router() -> Router<Arc<Rest>> {
 }
 
 type JsonResult = Result<Json<Value>, Refusal>;
+type Api = State<Arc<dyn Backend>>;
 type Name = Path<String>;
 
 fn saved() -> Json<Value> {
     Json(json!({"save": "OK"}))
 }
 
-async fn list(State(rest): State<Arc<Rest>>, Query(query): Query<BTreeMap<String, String>>) -> JsonResult {
+async fn list(State(backend): Api, Query(query): Query<BTreeMap<String, String>>) -> JsonResult {
     let tag_filters: Vec<_> =
         query.iter().filter_map(|(key, value)| Some((key.strip_prefix("tag.")?, value))).collect();
-    let groups = find::all(&rest).await?;
+    let groups = backend.groups().await?;
     let groups: Vec<_> = groups
         .iter()
-        .map(view::group)
+        .map(ScalingGroup::to_wire)
         .filter(|group| tag_filters.iter().all(|(key, value)| group.tags.get(*key) == Some(value)))
         .collect();
     Ok(Json(json!({ "instanceGroups": groups })))
 }
 
-async fn get_group(State(rest): State<Arc<Rest>>, Path(name): Name) -> JsonResult {
-    Ok(Json(json!({ "instanceGroup": view::group(&find::group(&rest, &name).await?) })))
+async fn get_group(State(backend): Api, Path(name): Name) -> JsonResult {
+    Ok(Json(json!({ "instanceGroup": backend.group(&name).await?.to_wire() })))
 }
 
 /// Applies `edit` to a group and returns the plain success response.
-pub(super) async fn change(
-    rest: &Rest,
-    name: &str,
-    edit: impl Fn(&Found, GroupSpec) -> Result<GroupSpec, Refusal>,
-) -> JsonResult {
-    write::change(rest, name, edit).await?;
+async fn change(backend: &dyn Backend, name: &str, edit: Edit<'_>) -> JsonResult {
+    backend.write(name, edit).await?;
     Ok(saved())
 }
 
-async fn upsert(State(rest): State<Arc<Rest>>, Path(name): Name, body: Body) -> JsonResult {
+async fn upsert(State(backend): Api, Path(name): Name, body: Body) -> JsonResult {
     if body.0.get("name").and_then(Value::as_str) != Some(name.as_str()) {
         let why = "The request param group name must match group name in the body";
         return Err(Refusal::Wrong(why.to_owned()));
     }
-    let now = rest.now();
-    match change(&rest, &name, |found, own| change::whole(found, &own, &body.0, now)).await {
-        // jitsi-autoscaler creates a missing group on PUT. In Roompin a group is part of a shard, so the error message
-        // refers the client to the JitsiShard.
-        Err(Refusal::NotFound(why)) => {
-            let why = format!("{why}. Groups are defined by JitsiShards and cannot be created through this API.");
-            Err(Refusal::invalid(Problem::name(why)))
-        }
-        result => result,
-    }
+    backend.put(&name, &body.0).await?;
+    Ok(saved())
 }
 
-async fn remove(State(rest): State<Arc<Rest>>, Path(name): Name) -> JsonResult {
-    let found = find::group(&rest, &name).await?;
-    let active = pods(&rest, &found).await?.iter().filter(|pod| !super::instance::Instance(pod).ended()).count();
-    let why = if active > 0 { "This group has active instances. It" } else { "The group" };
-    Err(Refusal::invalid(Problem::name(format!(
-        "{why} is part of the JitsiShard '{}' and exists while that shard has {}; disable it there. \
-         POST /groups/actions/reset reverts changes made through this API.",
-        found.shard.name_any(),
-        found.kind.as_str()
-    ))))
+async fn remove(State(backend): Api, Path(name): Name) -> JsonResult {
+    backend.delete(&name).await?;
+    // jitsi-autoscaler responds with an empty object.
+    Ok(Json(json!({})))
 }
 
-async fn desired(State(rest): State<Arc<Rest>>, Path(name): Name, body: Body) -> JsonResult {
-    let now = rest.now();
-    change(&rest, &name, |found, own| change::desired(found, own, &body.0, now)).await
+async fn desired(State(backend): Api, Path(name): Name, body: Body) -> JsonResult {
+    let now = backend.now();
+    change(&*backend, &name, &|group, own| edit::desired(group, own, &body.0, now)).await
 }
 
-async fn options(State(rest): State<Arc<Rest>>, Path(name): Name, body: Body) -> JsonResult {
-    change(&rest, &name, |found, own| change::options(found, own, &body.0)).await
+async fn options(State(backend): Api, Path(name): Name, body: Body) -> JsonResult {
+    change(&*backend, &name, &|_, own| edit::options(own, &body.0)).await
 }
 
-async fn activities(State(rest): State<Arc<Rest>>, Path(name): Name, body: Body) -> JsonResult {
-    change(&rest, &name, |found, own| change::activities(found, own, &body.0)).await
+async fn activities(State(backend): Api, Path(name): Name, body: Body) -> JsonResult {
+    change(&*backend, &name, &|group, own| edit::activities(group, own, &body.0)).await
 }
 
-async fn configuration(State(rest): State<Arc<Rest>>, Path(name): Name, body: Body) -> JsonResult {
-    change(&rest, &name, |found, own| change::configuration(found, own, &body.0)).await
+async fn configuration(State(backend): Api, Path(name): Name, body: Body) -> JsonResult {
+    change(&*backend, &name, &|_, own| edit::configuration(own, &body.0)).await
 }
 
-async fn schedule(State(rest): State<Arc<Rest>>, Path(name): Name) -> JsonResult {
-    let view = view::schedule_view(&find::group(&rest, &name).await?);
-    Ok(Json(serde_json::to_value(view).unwrap_or_default()))
+async fn schedule(State(backend): Api, Path(name): Name) -> JsonResult {
+    Ok(Json(serde_json::to_value(backend.group(&name).await?.schedule_response()).unwrap_or_default()))
 }
 
-async fn set_schedule(State(rest): State<Arc<Rest>>, Path(name): Name, body: Body) -> JsonResult {
-    change(&rest, &name, |found, own| change::schedule(found, own, Some(&body.0))).await
+async fn set_schedule(State(backend): Api, Path(name): Name, body: Body) -> JsonResult {
+    let now = backend.now();
+    change(&*backend, &name, &|group, own| edit::schedule_with_grace_period(group, own, &body.0, now)).await
 }
 
-async fn drop_schedule(State(rest): State<Arc<Rest>>, Path(name): Name) -> JsonResult {
-    change(&rest, &name, |found, own| change::schedule(found, own, None)).await
+async fn drop_schedule(State(backend): Api, Path(name): Name) -> JsonResult {
+    change(&*backend, &name, &|_, own| edit::schedule(own, None)).await
 }
 
-/// Lists all pods of a group.
-pub(super) async fn pods(rest: &Rest, found: &Found) -> Result<Vec<Pod>, Refusal> {
-    let api: Api<Pod> = Api::namespaced(rest.client.clone(), &found.namespace());
-    let selector =
-        format!("{SHARD_LABEL}={},app.kubernetes.io/component={}", found.shard.name_any(), found.kind.as_str());
-    Ok(read("list pods", api.list(&ListParams::default().labels(&selector))).await?.items)
+async fn group_report(State(backend): Api, Path(name): Name) -> JsonResult {
+    let (group, instances) = backend.instances(&name).await?;
+    Ok(Json(json!({ "groupReport": report::group_report(&group, &instances) })))
 }
 
-async fn group_report(State(rest): State<Arc<Rest>>, Path(name): Name) -> JsonResult {
-    let found = find::group(&rest, &name).await?;
-    let pods = pods(&rest, &found).await?;
-    Ok(Json(json!({ "groupReport": report::report(&found, &pods, rest.now()) })))
+async fn group_audit(State(backend): Api, Path(name): Name) -> JsonResult {
+    Ok(Json(json!({ "audit": audit::group_audit(&backend.audit(&name).await?) })))
 }
 
-async fn group_audit(State(rest): State<Arc<Rest>>, Path(name): Name) -> JsonResult {
-    let found = find::group(&rest, &name).await?;
-    let items = audit::items(&rest.client, &found.shard, found.kind).await?;
-    Ok(Json(json!({ "audit": audit::group_audit(&items) })))
-}
-
-async fn instance_audit(State(rest): State<Arc<Rest>>, Path(name): Name) -> JsonResult {
-    let found = find::group(&rest, &name).await?;
-    let items = audit::items(&rest.client, &found.shard, found.kind).await?;
-    let pods = pods(&rest, &found).await?;
-    Ok(Json(json!({ "audit": audit::instance_audit(&items, &pods) })))
+async fn instance_audit(State(backend): Api, Path(name): Name) -> JsonResult {
+    let items = backend.audit(&name).await?;
+    let (_, instances) = backend.instances(&name).await?;
+    Ok(Json(json!({ "audit": audit::instance_records(&items, &instances) })))
 }
 
 async fn reservations() -> Refusal {

@@ -2,8 +2,10 @@
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
 use serde::{Deserialize, Serialize};
 
+use super::backend::InstanceState;
 use crate::{
     api::{
         DRAIN_SINCE, GroupKind, PROTECTED_UNTIL, RECONFIGURE_REQUESTED, SHARD_LABEL, SHUTDOWN_REQUESTED, SHUTDOWN_SINCE,
@@ -61,7 +63,7 @@ pub fn sanitize_text(text: Option<&str>) -> Option<String> {
 pub struct Instance<'a>(pub &'a Pod);
 
 impl<'a> Instance<'a> {
-    pub(super) fn view(&self) -> PodView<'a> {
+    fn view(&self) -> PodView<'a> {
         PodView(self.0)
     }
 
@@ -164,6 +166,32 @@ impl<'a> Instance<'a> {
     #[must_use]
     pub fn addresses(&self) -> Vec<std::net::IpAddr> {
         self.view().last_known_addresses()
+    }
+
+    /// Returns the instance as the routes see it.
+    pub(super) fn state(&self, now: Timestamp) -> InstanceState {
+        InstanceState {
+            id: self.0.name_any(),
+            name: self.0.name_any(),
+            private_ip: self.address().map(str::to_owned),
+            cloud_status: match self.phase() {
+                "Succeeded" | "Failed" => "TERMINATED",
+                _ if self.view().is_deleting() => "TERMINATING",
+                "Running" => "RUNNING",
+                _ => "PROVISIONING",
+            },
+            created: self.0.metadata.creation_timestamp.as_ref().map(|time| time.0),
+            starting: !self.ready(),
+            report: self.report(),
+            sidecar: self.view().annotation(SIDECAR).map(|_| self.said()),
+            draining: self.view().non_empty_annotation(DRAIN_SINCE).is_some(),
+            shutdown_requested: self.shall_end(),
+            shutdown_requested_at: self.end_asked(),
+            terminated: self.ended(),
+            terminated_at: self.ended().then(|| self.ended_at()).flatten(),
+            protected: self.protected(now),
+            reconfigure: self.reconfigure().map(str::to_owned),
+        }
     }
 }
 

@@ -10,9 +10,10 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use serde_json::json;
-use tokio::time::Instant;
+use tokio::{sync::Semaphore, time::Instant};
 
-use super::Rest;
+use super::backend::{Backend, Platform};
+use crate::metrics::RestMetrics;
 
 /// Maximum number of requests in flight.
 pub const MAX_CONCURRENT_REQUESTS: usize = 256;
@@ -25,7 +26,7 @@ fn retry_later(code: StatusCode, why: &str) -> Response {
 }
 
 /// Middleware that records request metrics by matched route.
-pub(super) async fn count(State(rest): State<Arc<Rest>>, request: Request, next: Next) -> Response {
+pub(super) async fn count(State(backend): State<Arc<dyn Backend>>, request: Request, next: Next) -> Response {
     let method = match *request.method() {
         Method::GET => "get",
         Method::PUT => "put",
@@ -37,9 +38,9 @@ pub(super) async fn count(State(rest): State<Arc<Rest>>, request: Request, next:
     // Use the route pattern rather than the path, so that clients cannot create new time series.
     let route =
         request.extensions().get::<MatchedPath>().map_or_else(|| "none".to_owned(), |path| path.as_str().to_owned());
-    let metrics = &rest.metrics.rest;
+    let metrics = backend.metrics();
     let start = Instant::now();
-    let guard = InFlightGuard { rest: &rest, method };
+    let guard = InFlightGuard { metrics, method };
     metrics.begins(method);
     let response = next.run(request).await;
     std::mem::forget(guard);
@@ -49,24 +50,31 @@ pub(super) async fn count(State(rest): State<Arc<Rest>>, request: Request, next:
 
 /// Drop guard that records a request as finished (status 499) if its client disconnects.
 struct InFlightGuard<'a> {
-    rest: &'a Rest,
+    metrics: &'a RestMetrics,
     method: &'static str,
 }
 
 impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
-        self.rest.metrics.rest.ends(self.method, "none", 499, Duration::ZERO);
+        self.metrics.ends(self.method, "none", 499, Duration::ZERO);
     }
 }
 
 /// Middleware that enforces the concurrency limit and the request timeout.
-pub(super) async fn limit(State(rest): State<Arc<Rest>>, request: Request, next: Next) -> Response {
-    let Ok(_permit) = rest.request_permits.try_acquire() else {
+pub(super) async fn limit(
+    State((permits, platform)): State<(Arc<Semaphore>, Platform)>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let Ok(_permit) = permits.try_acquire() else {
         return retry_later(StatusCode::SERVICE_UNAVAILABLE, "too many concurrent requests");
     };
     match tokio::time::timeout(REQUEST_TIMEOUT, next.run(request)).await {
         Ok(response) => response,
-        Err(_) => retry_later(StatusCode::GATEWAY_TIMEOUT, "timed out waiting for the API server"),
+        Err(_) if platform == Platform::Pods => {
+            retry_later(StatusCode::GATEWAY_TIMEOUT, "timed out waiting for the API server")
+        }
+        Err(_) => retry_later(StatusCode::GATEWAY_TIMEOUT, "the request timed out"),
     }
 }
 

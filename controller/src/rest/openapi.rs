@@ -10,7 +10,7 @@ use schemars::{SchemaGenerator, generate::SchemaSettings};
 use serde_json::{Map, Value, json};
 
 use super::{
-    Rest,
+    backend::{Backend, Platform},
     refusal::Problem,
     wire::{Command, Group, GroupAudit, GroupReport, InstanceAudit, ScheduleAnswer},
 };
@@ -30,8 +30,8 @@ enum Success {
     Reset,
     Reconfigured,
     Full,
-    /// The route never succeeds. A valid request gets 400.
-    Never,
+    /// Only a group of machines can be deleted. For pods, a valid request gets 400.
+    Deleted,
     /// The route is not implemented and returns 501.
     NotHere,
 }
@@ -64,7 +64,7 @@ routes! {
     get "/groups" None, Groups, "List groups, optionally filtered by tag.KEY=VALUE.";
     get "/groups/{name}" None, Group, "Get a group.";
     put "/groups/{name}" Some(bodies::group), Saved, "Replace a group's settings.";
-    delete "/groups/{name}" None, Never, "Always fails: disable the group in its JitsiShard instead.";
+    delete "/groups/{name}" None, Deleted, "Always fails: disable the group in its JitsiShard instead.";
     put "/groups/{name}/desired" Some(bodies::desired), Saved, "Set the minimum, maximum and desired count.";
     put "/groups/{name}/scaling-options" Some(bodies::options), Saved, "Set quantities, thresholds and periods.";
     put "/groups/{name}/scaling-activities" Some(bodies::activities), Saved, "Enable or disable scaling activities.";
@@ -86,19 +86,31 @@ routes! {
     delete "/groups/{name}/reservations/{id}" None, NotHere, "Not implemented.";
 }
 
-pub(super) fn router() -> Router<Arc<Rest>> {
-    Router::new().route(
-        "/openapi.json",
-        get(async || {
-            static DOCUMENT: OnceLock<Value> = OnceLock::new();
-            Json(DOCUMENT.get_or_init(document).clone())
-        }),
-    )
+/// Summaries that differ for machines, by method and path.
+const MACHINE_SUMMARIES: [(&str, &str, &str); 5] = [
+    ("post", "/sidecar/shutdown", "Confirm that a machine has shut down."),
+    ("put", "/groups/{name}", "Create a group, or replace its settings."),
+    ("delete", "/groups/{name}", "Delete a group that has no machines."),
+    ("put", "/groups/{name}/instance-configuration", "Set the Oracle Cloud instance configuration of new machines."),
+    ("post", "/groups/actions/reset", "Reload the groups file, and keep each group's desired count."),
+];
+
+pub(super) fn router(platform: Platform) -> Router<Arc<dyn Backend>> {
+    let document = Arc::new(OnceLock::new());
+    Router::new().route("/openapi.json", get(async move || Json(document.get_or_init(|| describe(platform)).clone())))
 }
 
-/// Builds the OpenAPI document.
+/// Builds the OpenAPI document of the API on Kubernetes.
 #[must_use]
 pub fn document() -> Value {
+    describe(Platform::Pods)
+}
+
+fn describe(platform: Platform) -> Value {
+    let (dependency, group) = match platform {
+        Platform::Pods => ("the connection to the API server", "the bridges, recorders or Jigasi pods of one shard"),
+        Platform::Machines => ("that the machines are known", "a set of machines of one type in one cloud region"),
+    };
     let settings = SchemaSettings::draft2020_12().with(|settings| {
         settings.definitions_path = "/components/schemas".into();
         settings.meta_schema = None;
@@ -106,7 +118,7 @@ pub fn document() -> Value {
     let mut generator = settings.for_serialize().into_generator();
     let mut paths = Map::new();
     for route in ROUTES {
-        let operation = operation(route, &mut generator);
+        let operation = operation(route, platform, &mut generator);
         let path = paths.entry(route.path).or_insert_with(|| json!({}));
         path[route.method] = operation;
     }
@@ -115,7 +127,7 @@ pub fn document() -> Value {
         "/health".to_owned(),
         json!({"get": {
             "operationId": "health",
-            "summary": "Health check. With `deep`, it also checks the connection to the API server.",
+            "summary": format!("Health check. With `deep`, it also checks {dependency}."),
             "security": [],
             "parameters": [{"name": "deep", "in": "query", "required": false, "schema": {"type": "string"}}],
             "responses": {"200": health, "500": health, "503": health},
@@ -126,8 +138,7 @@ pub fn document() -> Value {
         "info": {
             "title": "Roompin: groups and sidecars",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "Compatible with jitsi-autoscaler's API. \
-                A group is the bridges, recorders or Jigasi pods of one shard.",
+            "description": format!("Compatible with jitsi-autoscaler's API. A group is {group}."),
             "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"},
         },
         "security": [{"token": []}],
@@ -139,7 +150,7 @@ pub fn document() -> Value {
     })
 }
 
-fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
+fn operation(route: &Route, platform: Platform, generator: &mut SchemaGenerator) -> Value {
     let id = format!("{}{}", route.method, route.path.replace(['/', '{', '}', '.'], "_"));
     let mut parameters: Vec<_> = route
         .path
@@ -147,8 +158,11 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
         .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
         .map(|name| {
             let example = if name == "name" { "meet-0-jvb" } else { "1" };
-            json!({"name": name, "in": "path", "required": true, "example": example,
-                "schema": {"type": "string", "minLength": 1, "pattern": "^[a-z0-9][-.a-z0-9]{0,126}$"}})
+            let schema = match platform {
+                Platform::Pods => json!({"type": "string", "minLength": 1, "pattern": "^[a-z0-9][-.a-z0-9]{0,126}$"}),
+                Platform::Machines => json!({"type": "string", "minLength": 1, "maxLength": 128}),
+            };
+            json!({"name": name, "in": "path", "required": true, "example": example, "schema": schema})
         })
         .collect();
     if route.success == Success::Groups {
@@ -156,16 +170,25 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
             "description": "Any number of tag.KEY=VALUE filters.",
             "schema": {"type": "object", "additionalProperties": {"type": "string"}}}));
     }
+    let summary = MACHINE_SUMMARIES
+        .into_iter()
+        .find(|(method, path, _)| (platform, *method, *path) == (Platform::Machines, route.method, route.path))
+        .map_or(route.summary, |(_, _, summary)| summary);
     let mut operation = json!({
-        "operationId": id, "summary": route.summary, "parameters": parameters, "responses": responses(route, generator),
+        "operationId": id, "summary": summary, "parameters": parameters, "responses": responses(route, platform, generator),
     });
-    if let Some(body) = route.body {
-        operation["requestBody"] = json!({"required": true, "content": {"application/json": {"schema": body()}}});
+    if let Some(mut body) = route.body.map(|body| body()) {
+        for types in ["/properties/type/enum", "/properties/instanceType/enum"] {
+            if let (Platform::Machines, Some(Value::Array(types))) = (platform, body.pointer_mut(types)) {
+                types.extend(["stress", "whisper", "availability"].map(Value::from));
+            }
+        }
+        operation["requestBody"] = json!({"required": true, "content": {"application/json": {"schema": body}}});
     }
     operation
 }
 
-fn responses(route: &Route, generator: &mut SchemaGenerator) -> Value {
+fn responses(route: &Route, platform: Platform, generator: &mut SchemaGenerator) -> Value {
     let as_json =
         |what: &str, schema: Value| json!({"description": what, "content": {"application/json": {"schema": schema}}});
     let as_text = |what: &str| json!({"description": what, "content": {"text/plain": {"schema": {"type": "string"}}}});
@@ -187,17 +210,20 @@ fn responses(route: &Route, generator: &mut SchemaGenerator) -> Value {
         Success::Reconfigured => json!({"type": "object", "required": ["save", "instances"], "properties": {
             "save": {"const": "OK"},
             "instances": {"type": "array", "items": {"type": "object", "required": ["instanceId", "instanceType", "group"]}},
+            "warnings": {"type": "array", "items": {"type": "object", "required": ["instanceId", "message"]},
+                "description": "Instances that have no sidecar, or whose script was missing or failed the last time."},
         }}),
         Success::Full => json!({"type": "object", "required": ["groupsToBeUpdated", "groupsUpdated"], "properties": {
             "groupsToBeUpdated": {"type": "integer"}, "groupsUpdated": {"type": "integer"},
             "skippedGroups": {"type": "array", "items": {"type": "object", "required": ["name", "reason"]}},
         }}),
-        Success::Never | Success::NotHere => Value::Bool(true),
+        Success::Deleted => json!({"type": "object"}),
+        Success::NotHere => Value::Bool(true),
     };
     let mut all = Map::new();
     let mut add = |code: &str, response: Value| all.insert(code.to_owned(), response);
     match route.success {
-        Success::Never => {}
+        Success::Deleted if platform == Platform::Pods => {}
         Success::NotHere => {
             add("501", as_json("Not implemented.", error.clone()));
         }
@@ -216,18 +242,18 @@ fn responses(route: &Route, generator: &mut SchemaGenerator) -> Value {
     add("401", as_text("The token is missing or invalid."));
     add("413", as_text("The request body is too large."));
     let sidecar = route.path.starts_with("/sidecar");
-    if sidecar || route.success == Success::Reconfigured {
+    if sidecar || route.success == Success::Reconfigured || platform == Platform::Machines {
         add("403", as_json("The action is disabled, or forbidden for this client.", error.clone()));
     }
     if !sidecar && route.path.contains('{') && route.success != Success::NotHere {
         add("404", as_text("The group does not exist. The body gives the reason."));
     }
-    if route.method != "get" && !sidecar {
+    if route.method != "get" && !sidecar && platform == Platform::Pods {
         add("409", as_json("Another field manager owns a field; the error names it.", error.clone()));
     }
-    add("500", as_json("The API server rejected the operation.", json!({"type": "object", "required": ["save"]})));
+    add("500", as_json("The change could not be stored.", json!({"type": "object", "required": ["save"]})));
     add("503", as_json("Temporarily unavailable. Retry later.", error.clone()));
-    add("504", as_json("Timed out waiting for the API server.", error));
+    add("504", as_json("The request timed out.", error));
     Value::Object(all)
 }
 

@@ -1,29 +1,22 @@
 //! Builds the response of `GET /groups/:name/report`. No I/O.
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Pod;
-use kube::ResourceExt;
 use serde_json::Value;
 
 use super::{
-    find::Found,
-    instance::Instance,
-    view,
+    backend::InstanceState,
+    group::ScalingGroup,
     wire::{GroupReport, InstanceReport},
 };
-use crate::{
-    api::GroupKind,
-    plan::report::{Busy, Report},
-};
+use crate::{api::GroupKind, plan::report::Busy};
 
-/// Builds a group's report from its pods.
-#[must_use]
-pub fn report(found: &Found, pods: &[Pod], now: Timestamp) -> GroupReport {
+/// Builds a group's report from its instances.
+pub(super) fn group_report(group: &ScalingGroup, instances: &[InstanceState]) -> GroupReport {
     let mut report =
-        GroupReport { group_name: found.name.clone(), desired_count: view::desired(found), ..GroupReport::default() };
-    for pod in pods {
-        let entry = instance(found.kind, pod, now);
-        report.count += usize::from(!Instance(pod).ended());
+        GroupReport { group_name: group.name.clone(), desired_count: group.desired(), ..GroupReport::default() };
+    for instance in instances {
+        let entry = instance_report(group.model.kind, instance);
+        report.count += usize::from(!instance.terminated);
         report.provisioning_count += usize::from(entry.scale_status == "PROVISIONING");
         // jitsi-autoscaler counts only recorders as available or busy. Roompin also counts empty bridges as available
         // and occupied bridges as busy.
@@ -45,32 +38,35 @@ pub fn report(found: &Found, pods: &[Pod], now: Timestamp) -> GroupReport {
     report
 }
 
-fn instance(kind: GroupKind, pod: &Pod, now: Timestamp) -> InstanceReport {
-    let instance = Instance(pod);
-    let sidecar_state = instance.said();
-    let report = instance.report();
-    let name = pod.name_any();
-    let version = report.as_ref().and_then(|report| report.version.clone()).or(sidecar_state.version);
+fn instance_report(kind: GroupKind, instance: &InstanceState) -> InstanceReport {
+    let sidecar = instance.sidecar.clone().unwrap_or_default();
+    let report = instance.report.clone().unwrap_or_default();
+    let leaving = instance.shutdown_requested
+        || instance.draining
+        || sidecar.shutdown_status
+        || report.graceful_shutdown == Some(true)
+        || report.shutting_down == Some(true);
     InstanceReport {
-        instance_name: sidecar_state.name.unwrap_or_else(|| name.clone()),
-        scale_status: scale_status(kind, &instance, report.as_ref()).to_owned(),
-        cloud_status: cloud_status(&instance).to_owned(),
-        version: version.unwrap_or_else(|| "unknown".to_owned()),
-        private_ip: instance.address().map(str::to_owned),
-        public_ip: sidecar_state.public_ip,
-        is_shutting_down: !instance.ended() && instance.leaves(),
-        shutdown_complete: if instance.ended() {
-            Value::from(instance.ended_at().map_or_else(|| "unknown".to_owned(), iso))
+        instance_id: instance.id.clone(),
+        display_name: instance.name.clone(),
+        instance_name: sidecar.name.unwrap_or_else(|| instance.name.clone()),
+        scale_status: scale_status(kind, instance).to_owned(),
+        cloud_status: instance.cloud_status.to_owned(),
+        version: report.version.or(sidecar.version).unwrap_or_else(|| "unknown".to_owned()),
+        private_ip: instance.private_ip.clone(),
+        public_ip: sidecar.public_ip,
+        is_shutting_down: !instance.terminated && leaving,
+        shutdown_complete: if instance.terminated {
+            Value::from(instance.terminated_at.map_or_else(|| "unknown".to_owned(), iso))
         } else {
             Value::Bool(false)
         },
-        is_scale_down_protected: instance.protected(now),
-        reconfigure_scheduled: instance.reconfigure().unwrap_or_default().to_owned(),
-        last_reconfigured: sidecar_state.reconfigured.unwrap_or_default(),
-        reconfigure_error: sidecar_state.reconfigure_error,
-        shutdown_error: sidecar_state.shutdown_error,
-        display_name: name.clone(),
-        instance_id: name,
+        is_scale_down_protected: instance.protected,
+        reconfigure_scheduled: instance.reconfigure.clone().unwrap_or_default(),
+        last_reconfigured: sidecar.reconfigured.unwrap_or_default(),
+        reconfigure_error: sidecar.reconfigure_error,
+        reconfigure_warning: instance.reconfigure_warning().map(str::to_owned),
+        shutdown_error: sidecar.shutdown_error,
     }
 }
 
@@ -80,35 +76,28 @@ pub fn iso(time: Timestamp) -> String {
     format!("{time:.3}")
 }
 
-fn cloud_status(instance: &Instance<'_>) -> &'static str {
-    match instance.phase() {
-        "Succeeded" | "Failed" => "TERMINATED",
-        _ if instance.view().is_deleting() => "TERMINATING",
-        "Running" => "RUNNING",
-        _ => "PROVISIONING",
-    }
-}
-
-fn scale_status(kind: GroupKind, instance: &Instance<'_>, report: Option<&Report>) -> &'static str {
-    if instance.ended() {
+fn scale_status(kind: GroupKind, instance: &InstanceState) -> &'static str {
+    if instance.terminated {
         return "SHUTDOWN COMPLETE";
     }
-    let sidecar = instance.view().annotation(super::instance::SIDECAR).is_some();
+    let (report, sidecar) = (instance.report.as_ref(), instance.sidecar.as_ref());
     if let Some(report) = report
         && report.graceful_shutdown == Some(true)
         && report.shutting_down != Some(true)
     {
         return "GRACEFUL SHUTDOWN";
     }
-    if instance.shall_end() || instance.said().shutdown_status || report.is_some_and(|r| r.shutting_down == Some(true))
+    if instance.shutdown_requested
+        || sidecar.is_some_and(|sidecar| sidecar.shutdown_status)
+        || report.is_some_and(|report| report.shutting_down == Some(true))
     {
         return "SHUTDOWN";
     }
     let Some(report) = report else {
-        return match (instance.ready(), sidecar) {
-            (false, _) => "PROVISIONING",
-            (true, true) => "SIDECAR_RUNNING",
-            (true, false) => "unknown",
+        return match (instance.starting, sidecar) {
+            (true, _) => "PROVISIONING",
+            (false, Some(_)) => "SIDECAR_RUNNING",
+            (false, None) => "unknown",
         };
     };
     if kind.is_recorder() {
@@ -126,3 +115,7 @@ fn scale_status(kind: GroupKind, instance: &Instance<'_>, report: Option<&Report
         None => "ONLINE",
     }
 }
+
+// Names from earlier releases.
+#[doc(hidden)]
+pub use super::compat::report;

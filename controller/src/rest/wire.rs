@@ -8,26 +8,26 @@ use serde_json::{Map, Value};
 
 use crate::api::{PeriodSpec, ScheduleSpec};
 
-/// A group of instances: the bridges, recorders or Jigasi pods of one shard.
+/// A group of instances: the bridges, recorders or Jigasi pods of one shard, or a set of machines.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Group {
     /// ID of the group. Defaults to its name.
     pub id: String,
-    /// Name of the group as `<shard>-<kind>`, such as `meet-0-jvb`.
+    /// Name of the group. For pods it is `<shard>-<kind>`, such as `meet-0-jvb`.
     pub name: String,
-    /// Instance type: `JVB`, `jibri`, `sip-jibri` or `jigasi`.
+    /// Instance type: `JVB`, `jibri`, `sip-jibri` or `jigasi`. For machines also `stress`, `whisper` or `availability`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Region of the group. Defaults to the shard's region.
+    /// Region of the group. For pods, defaults to the shard's region.
     pub region: String,
-    /// Environment of the group. Defaults to the shard's namespace.
+    /// Environment of the group. For pods, defaults to the shard's namespace.
     pub environment: String,
-    /// Stored for compatibility. Has no effect.
+    /// Oracle Cloud compartment of the machines. Has no effect on pods.
     pub compartment_id: String,
-    /// Stored for compatibility. Has no effect.
+    /// Oracle Cloud instance configuration of new machines. Has no effect on pods.
     pub instance_configuration_id: String,
-    /// Name of the cloud provider. Defaults to `kubernetes`.
+    /// Name of the cloud provider. For pods, defaults to `kubernetes`.
     pub cloud: String,
     /// Tags for filtering the list of groups.
     pub tags: BTreeMap<String, String>,
@@ -37,7 +37,7 @@ pub struct Group {
     pub enable_launch: bool,
     /// Whether full-scaling requests may change the group.
     pub enable_scheduler: bool,
-    /// Stored for compatibility. Has no effect.
+    /// Whether launches pause while too many machines have no sidecar. Has no effect on pods.
     pub enable_untracked_throttle: bool,
     /// Whether reconfiguration requests may be sent to instances.
     pub enable_reconfiguration: bool,
@@ -139,9 +139,9 @@ pub struct GroupReport {
     pub busy_count: usize,
     /// Number of recorders that have finished their recording.
     pub expired_count: usize,
-    /// Number of pods that are running or starting.
+    /// Number of pods or listed machines that are running or starting.
     pub cloud_count: usize,
-    /// Number of running pods that have not reported.
+    /// Number of running instances that do not report.
     #[serde(rename = "unTrackedCount")]
     pub untracked_count: usize,
     /// Number of terminated instances.
@@ -164,19 +164,20 @@ pub struct GroupReport {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct InstanceReport {
-    /// Name of the instance's pod.
+    /// Name of the pod, or ID of the machine.
     pub instance_id: String,
-    /// Same as `instanceId`.
+    /// Name of the pod or machine.
     pub display_name: String,
-    /// Name reported by the sidecar. Defaults to the pod's name.
+    /// Name reported by the sidecar. Defaults to `displayName`.
     pub instance_name: String,
     /// Scaling state, such as `IDLE` or `ONLINE`.
     pub scale_status: String,
-    /// State of the pod: `PROVISIONING`, `RUNNING`, `TERMINATING` or `TERMINATED`.
+    /// `PROVISIONING`, `RUNNING`, `TERMINATING` or `TERMINATED`. A machine can also be `STOPPED`, or `unknown` if the
+    /// cloud does not list it.
     pub cloud_status: String,
     /// Version of the instance, or `unknown`.
     pub version: String,
-    /// IP address of the pod.
+    /// IP address of the pod, or the private address that a machine's sidecar reports.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub private_ip: Option<String>,
     /// Public IP address, if the sidecar reports one.
@@ -194,6 +195,9 @@ pub struct InstanceReport {
     pub last_reconfigured: String,
     /// Whether the reconfiguration failed.
     pub reconfigure_error: bool,
+    /// Reason why the pending or last reconfiguration has no effect, such as a missing script or sidecar.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reconfigure_warning: Option<String>,
     /// Whether the shutdown failed.
     pub shutdown_error: bool,
 }
@@ -257,7 +261,7 @@ pub struct LauncherItem {
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct InstanceAudit {
-    /// Name of the instance's pod.
+    /// Name of the pod, or ID of the machine.
     pub instance_id: String,
     /// Creation time. This and the other times are `unknown` if they were not recorded.
     pub request_to_launch: String,

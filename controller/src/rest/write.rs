@@ -13,8 +13,11 @@ use kube::{
 };
 use serde_json::{Value, json};
 
+pub use super::edit::KEPT_LIMIT;
 use super::{
-    MANAGER, Rest, find,
+    MANAGER, Rest,
+    edit::check_kept_size,
+    find,
     find::Found,
     refusal::{Problem, Refusal, owners},
 };
@@ -26,8 +29,6 @@ use crate::{
 
 /// Maximum number of attempts when concurrent writes cause conflicts.
 const MAX_ATTEMPTS: usize = 6;
-/// Maximum size of a group's `kept` field, in bytes.
-pub const KEPT_LIMIT: usize = 16 * 1024;
 
 /// Updates one group. `edit` receives the group's current state and the fields that the REST API owns.
 ///
@@ -123,13 +124,4 @@ fn none_if_outdated(result: Result<JitsiShard, apply::Error>) -> Result<Option<J
         Err(error) if error.is_conflict() && error.answer().and_then(owners).is_none() => Ok(None),
         Err(error) => Err(error.into()),
     }
-}
-
-fn check_kept_size(group: &GroupSpec) -> Result<(), Refusal> {
-    let size = group.kept.as_ref().map_or(0, |kept| kept.to_string().len());
-    if size > KEPT_LIMIT {
-        let why = format!("unsupported fields are limited to {KEPT_LIMIT} bytes in total, but have {size}");
-        return Err(Refusal::invalid(Problem::body("", why, None)));
-    }
-    Ok(())
 }

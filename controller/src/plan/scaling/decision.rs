@@ -9,6 +9,7 @@
 //! 5. Load: the number of spares for recorders, otherwise jitsi-autoscaler's rule ([`super::load`]).
 //!
 //! A period boundary, an override and a load-based change each start the grace period, during which load is ignored.
+//! The REST API also starts it when a request changes the schedule.
 //!
 //! Intentional differences from jitsi-autoscaler:
 //!
@@ -188,7 +189,7 @@ impl<'a> DecisionBuilder<'a> {
             self.spares(spares);
         } else if self.moved.is_some() {
             // Make only one change per decision.
-        } else if let Some(until) = self.state.grace_until {
+        } else if let Some(until) = self.grace_until() {
             self.set_default_reason(|_| format!("load is ignored until {until}"));
         } else {
             self.by_load();
@@ -208,7 +209,7 @@ impl<'a> DecisionBuilder<'a> {
             self.moved(ScaleCause::Up, to, reason);
         } else if self.desired == to {
             self.set_default_reason(|_| reason);
-        } else if let Some(until) = self.state.grace_until {
+        } else if let Some(until) = self.grace_until() {
             self.set_default_reason(|_| format!("load is ignored until {until}"));
         } else if self.inhibited() {
             self.set_default_reason(|_| "the scheduled period inhibits scale-down".to_owned());
@@ -310,6 +311,11 @@ impl<'a> DecisionBuilder<'a> {
         if self.scheduled_count().is_none() {
             self.state.base = None;
         }
+    }
+
+    /// Returns the end of the running grace period.
+    fn grace_until(&self) -> Option<Timestamp> {
+        self.state.grace_until.max(self.input.model.grace_until).filter(|until| *until > self.input.now)
     }
 
     fn start_grace_period(&mut self) {

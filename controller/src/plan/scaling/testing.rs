@@ -28,6 +28,7 @@ pub(in crate::plan) fn bridges() -> GroupModel {
         scheduler: true,
         reconfigure: true,
         grace: Duration::from_secs(480),
+        grace_until: None,
         protected: Duration::from_secs(600),
         protect_launches_until: None,
         word: None,

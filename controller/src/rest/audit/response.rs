@@ -3,12 +3,10 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Pod;
-use kube::ResourceExt;
 
 use super::{Entry, Item};
 use crate::rest::{
-    instance::Instance,
+    backend::InstanceState,
     report::iso,
     wire::{AutoScalerItem, GroupAudit, InstanceAudit, LauncherItem},
 };
@@ -88,9 +86,8 @@ struct Times {
     info: Option<serde_json::Value>,
 }
 
-/// Builds the response of `GET …/instance-audit` from the audit log and the state of the existing pods.
-#[must_use]
-pub fn instance_audit(items: &[Item], pods: &[Pod]) -> Vec<InstanceAudit> {
+/// Builds the response of `GET …/instance-audit` from the audit log and the state of the existing instances.
+pub(in crate::rest) fn instance_records(items: &[Item], instances: &[InstanceState]) -> Vec<InstanceAudit> {
     let mut all: BTreeMap<String, Times> = BTreeMap::new();
     for item in items {
         for name in item.entry.instances() {
@@ -106,23 +103,21 @@ pub fn instance_audit(items: &[Item], pods: &[Pod]) -> Vec<InstanceAudit> {
             }
         }
     }
-    for pod in pods {
-        let instance = Instance(pod);
-        let created = pod.metadata.creation_timestamp.as_ref().map(|time| time.0);
-        let one = all.entry(pod.name_any()).or_default();
-        if let (Some(launch), Some(created)) = (one.launch, created)
+    for instance in instances {
+        let one = all.entry(instance.id.clone()).or_default();
+        if let (Some(launch), Some(created)) = (one.launch, instance.created)
             && created.duration_since(launch).as_secs() > 60
         {
             *one = Times::default();
         }
-        one.launch = one.launch.or(created);
-        let report = instance.report();
-        one.status = report.as_ref().and_then(|report| report.at);
-        one.terminate = one.terminate.or_else(|| instance.end_asked());
-        one.terminated = one.terminated.or_else(|| if instance.ended() { instance.ended_at() } else { None });
-        one.reconfigure = one.reconfigure.or_else(|| instance.reconfigure().and_then(|date| date.parse().ok()));
-        one.reconfigured = one.reconfigured.or_else(|| instance.said().reconfigured.and_then(|date| date.parse().ok()));
-        one.info = report.and_then(|report| serde_json::to_value(report).ok());
+        one.launch = one.launch.or(instance.created);
+        one.status = instance.report.as_ref().and_then(|report| report.at);
+        one.terminate = one.terminate.or(instance.shutdown_requested_at);
+        one.terminated = one.terminated.or(instance.terminated_at);
+        one.reconfigure = one.reconfigure.or_else(|| instance.reconfigure.as_ref()?.parse().ok());
+        let succeeded = instance.sidecar.as_ref().filter(|sidecar| !sidecar.reconfigure_error);
+        one.reconfigured = one.reconfigured.or_else(|| succeeded?.reconfigured.as_ref()?.parse().ok());
+        one.info = instance.report.as_ref().and_then(|report| serde_json::to_value(report).ok());
     }
     all.into_iter()
         .map(|(instance_id, times)| InstanceAudit {

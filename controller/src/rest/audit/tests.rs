@@ -41,10 +41,10 @@ fn reused_pod_name_starts_a_new_instance_audit() {
         Item { at: at(20), entry: Entry::Ended { instances: vec!["a-0".into()] } },
         launched(30, "a-0"),
     ];
-    let before = &instance_audit(&items[..3], &[])[0];
+    let before = &instance_records(&items[..3], &[])[0];
     assert_eq!(before.request_to_terminate, iso(at(10)));
     assert_eq!(before.termination_confirmation, iso(at(20)));
-    let after = &instance_audit(&items, &[])[0];
+    let after = &instance_records(&items, &[])[0];
     assert_eq!((after.request_to_launch.as_str(), after.request_to_terminate.as_str()), (&*iso(at(30)), "unknown"));
 }
 

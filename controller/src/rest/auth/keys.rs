@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 
 use crate::{
     jwt::{PublicKey, file_of},
-    metrics::Metrics,
+    metrics::RestMetrics,
 };
 
 /// Maximum number of cached key IDs.
@@ -85,7 +85,7 @@ impl KeyServer {
     ///
     /// # Errors
     /// Fails if the ID is unknown or the server is unreachable.
-    pub(super) async fn get(&self, kid: &str, now: Timestamp, metrics: &Arc<Metrics>) -> KeyLookup {
+    pub(super) async fn get(&self, kid: &str, now: Timestamp, metrics: &RestMetrics) -> KeyLookup {
         let pending = {
             let mut cache = self.cache();
             let fresh = |since: &Timestamp, time| (SignedDuration::ZERO..time).contains(&now.duration_since(*since));
@@ -119,7 +119,7 @@ impl KeyServer {
     }
 
     /// Fetches a key in a separate task, so that a cancelled request does not abort the fetch for other waiters.
-    fn spawn_fetch(&self, kid: String, now: Timestamp, metrics: Arc<Metrics>) -> Shared<BoxFuture<'static, KeyLookup>> {
+    fn spawn_fetch(&self, kid: String, now: Timestamp, metrics: RestMetrics) -> Shared<BoxFuture<'static, KeyLookup>> {
         let this = self.clone();
         let task = tokio::spawn(async move {
             let request = tokio::time::timeout(FETCH_TIMEOUT, async {
@@ -132,7 +132,7 @@ impl KeyServer {
                 Ok(Ok(None)) => Err(KeyError::Unknown),
                 Ok(Ok(Some(text))) => PublicKey::all_of(&text).map(Arc::new).map_err(|_| KeyError::Unknown),
             };
-            metrics.rest.asked_for_key(match &found {
+            metrics.asked_for_key(match &found {
                 Ok(_) => "found",
                 Err(KeyError::Unknown) => "unknown",
                 Err(KeyError::Unreachable(_)) => "unreachable",

@@ -32,6 +32,12 @@ pub struct Details {
     pub version: Option<String>,
     /// Value of `publicIp`.
     pub public_ip: Option<String>,
+    /// Value of `privateIp`.
+    pub private_ip: Option<String>,
+    /// Value of `hostname`.
+    pub hostname: Option<String>,
+    /// Value of `group`.
+    pub group: Option<String>,
 }
 
 impl Details {
@@ -52,6 +58,9 @@ impl Details {
             name: field("name"),
             version: field("version"),
             public_ip: field("publicIp"),
+            private_ip: field("privateIp"),
+            hostname: field("hostname"),
+            group: field("group"),
         })
     }
 }
@@ -101,6 +110,11 @@ impl StatsReport {
         }
     }
 
+    /// Returns whether the last reconfiguration failed.
+    pub(crate) fn reconfigure_failed(&self) -> bool {
+        self.reconfigure_error
+    }
+
     /// Returns the report to store, or `None` if there are no statistics or no significant change.
     #[must_use]
     pub fn report(&self, before: Option<&Report>, now: Timestamp) -> Option<Report> {
@@ -139,9 +153,12 @@ fn stats(stats: &Value) -> Option<Report> {
     };
     let switch = |name: &str| map.get(name).and_then(Value::as_bool);
     let stress = map.get("stress_level").and_then(Value::as_f64).filter(|stress| stress.is_finite() && *stress >= 0.0);
+    // jitsi-autoscaler ranks an instance by `connections` if it reports no participants. A value of zero must not make
+    // an instance with conferences appear idle.
+    let connections = number("connections").map(|count| count.max(number("conferences").unwrap_or(0)));
     let endpoints = number("local_endpoints").or_else(|| {
         // Exclude the endpoints that are relayed from other bridges.
-        let all = number("participants").or_else(|| number("endpoints"))?;
+        let all = number("participants").or_else(|| number("endpoints")).or(connections)?;
         Some(all.saturating_sub(number("octo_endpoints").unwrap_or(0)))
     });
     let status = map.get("status");
@@ -239,6 +256,14 @@ mod tests {
             stats_report(json!({"stress_level": 1.5, "participants": 3, "conferences": 2, "graceful_shutdown": true}));
         let report = jigasi.report(None, at(0)).unwrap();
         assert_eq!((report.stress, report.endpoints, report.graceful_shutdown), (Some(1.5), Some(3), Some(true)));
+    }
+
+    #[test]
+    fn connections_count_only_if_participants_are_not_reported() {
+        let endpoints = |stats: Value| stats_report(stats).stats.unwrap().endpoints;
+        assert_eq!(endpoints(json!({"stress_level": 0.1, "connections": 7})), Some(7));
+        assert_eq!(endpoints(json!({"participants": 2, "connections": 7})), Some(2));
+        assert_eq!(endpoints(json!({"conferences": 1, "connections": 0})), Some(1));
     }
 
     #[test]

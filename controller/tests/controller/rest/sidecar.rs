@@ -149,6 +149,30 @@ async fn sidecar_reports_reconfigures_and_shuts_down() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn reconfiguration_without_sidecar_or_script_is_reported() {
+    let kit = RestFixture::open().await;
+    kit.create_pod(BRIDGE, "jvb", "10.0.0.10").await;
+    let warning = async || {
+        let response = kit.post("/groups/meet-0-jvb/actions/reconfigure-instances", &json!({})).await.ok();
+        assert_eq!(response["warnings"][0]["instanceId"], BRIDGE);
+        response["warnings"][0]["message"].as_str().unwrap().to_owned()
+    };
+    assert!(warning().await.starts_with("no sidecar reports"));
+
+    // A sidecar without a script confirms the request and sets the error flag.
+    let requested_at = kit.annotation(BRIDGE, RECONFIGURE_REQUESTED).await.unwrap();
+    let failed =
+        json!({"instance": {"instanceId": BRIDGE}, "reconfigureComplete": requested_at, "reconfigureError": true});
+    assert_eq!(kit.post("/sidecar/status", &failed).await.ok()["reconfigure"], "");
+    kit.assert_metric(r#"roompin_controller_reconfigurations_total{result="failed"} 1"#);
+    let audit = kit.get("/groups/meet-0-jvb/instance-audit").await.ok();
+    assert_eq!(audit["audit"][0]["reconfigureComplete"], "unknown");
+    let message = warning().await;
+    assert!(message.contains("RECONFIGURE_SCRIPT is missing"), "{message}");
+    assert_eq!(group_report(&kit).await["instances"][0]["reconfigureWarning"], message);
+}
+
+#[tokio::test(start_paused = true)]
 async fn poll_stats_and_shutdown_routes_work() {
     let kit = RestFixture::open().await;
     kit.create_pod("meet-0-jibri-0", "jibri", "10.0.0.20").await;

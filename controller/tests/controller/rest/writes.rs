@@ -116,7 +116,15 @@ async fn partial_update_routes_change_only_their_fields() {
     let none = json!({"scheduledScaling": null, "activePeriod": null, "scheduledScalingActivePeriod": null,
         "scheduledScalingBaseOptions": null});
     assert_eq!(kit.get(&at).await.ok(), none);
+    kit.put(&format!("{JVB}/scaling-activities"), &json!({"enableScheduler": false})).await.ok();
     kit.put(&at, &schedule).await.ok();
+    let scheduled = stored_spec(&kit).await;
+    assert_eq!(scheduled["scaling"]["enableScheduler"], Value::Null, "the flag would disable the schedule");
+    let until: jiff::Timestamp = scheduled["gracePeriodUntil"].as_str().unwrap().parse().unwrap();
+    assert!((1..=60).contains(&until.duration_since(kit.rest.now()).as_secs()), "{until}");
+    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    kit.put(&at, &schedule).await.ok();
+    assert_eq!(stored_spec(&kit).await, scheduled, "an unchanged schedule starts no grace period");
     assert_contains(
         &kit.get(&at).await.ok(),
         &json!({"scheduledScaling": {"enabled": true}, "resolvedTimezone": "UTC"}),

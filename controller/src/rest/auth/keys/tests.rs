@@ -4,6 +4,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use super::*;
+use crate::metrics::Metrics;
 
 const PEM: &str = include_str!("../../../../tests/data/jwt/signer.pub.pem");
 
@@ -31,7 +32,7 @@ impl Server {
     }
 
     async fn get(&self, kid: &str, seconds: i64) -> KeyLookup {
-        self.keys.get(kid, Timestamp::from_second(1_800_000_000 + seconds).unwrap(), &self.metrics).await
+        self.keys.get(kid, Timestamp::from_second(1_800_000_000 + seconds).unwrap(), &self.metrics.rest).await
     }
 
     fn set_response(&self, response: Result<Option<&str>, &str>) {
@@ -104,7 +105,7 @@ async fn fetch_timeout_fails_the_lookup() {
     let keys = KeyServer::new(fetch, Duration::from_secs(60));
     let metrics = Arc::new(Metrics::new());
     let now = Timestamp::from_second(0).unwrap();
-    assert_eq!(keys.get("a", now, &metrics).await, Err(KeyError::Unreachable("request timed out".to_owned())));
+    assert_eq!(keys.get("a", now, &metrics.rest).await, Err(KeyError::Unreachable("request timed out".to_owned())));
 }
 
 #[test]

@@ -86,6 +86,13 @@ fn edited_period_applies_immediately_and_starts_the_grace_period() {
 }
 
 #[test]
+fn load_is_ignored_during_the_grace_period_of_a_schedule_change() {
+    let mut group = scheduled(None, &[work(5)], 3);
+    group.model.grace_until = Some(at(8));
+    group.run_script("load=0.9 0:3 7:3 8:4Up");
+}
+
+#[test]
 fn period_can_inhibit_scale_down() {
     let mut show = period("show", 9, 10, OptionsSpec::default());
     show.inhibit_scale_down = true;

@@ -1,16 +1,18 @@
-//! Converts request bodies into changes to a shard's `spec.groups`. No I/O.
+//! Converts request bodies into changes to a group's settings. No I/O.
+//!
+//! Each function returns all validation errors in the body.
 
 mod schedule;
 
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 
-pub use self::schedule::{partial, schedule};
+pub use self::schedule::partial;
+pub(crate) use self::schedule::{schedule, schedule_with_grace_period};
 use super::{
     fields::Fields,
-    find::Found,
+    group::{KEPT_PERIODS, ScalingGroup},
     refusal::{Problem, Refusal},
-    view,
 };
 use crate::api::{DesiredOverride, GroupSpec, ScalingSpec, TimeText};
 
@@ -32,6 +34,8 @@ const COUNT_RANGE: std::ops::RangeInclusive<i64> = 0..=1000;
 const PERIODS_COUNT_RANGE: std::ops::RangeInclusive<i64> = 1..=100;
 const PERIOD_SECS_RANGE: std::ops::RangeInclusive<i64> = 1..=86_400;
 const DURATION_SECS_RANGE: std::ops::RangeInclusive<i64> = 1..=30 * 86_400;
+/// Maximum size of a group's `kept` field, in bytes.
+pub const KEPT_LIMIT: usize = 16 * 1024;
 /// jitsi-autoscaler's error message, verbatim (including its typo).
 const OUT_OF_BOUNDS_MESSAGE: &str = "Desired count must be between min and max; min cannot be grater than max";
 
@@ -41,10 +45,15 @@ fn duration_text(seconds: i32) -> TimeText {
     TimeText(if seconds <= 999_999 { format!("{seconds}s") } else { format!("{}m{}s", seconds / 60, seconds % 60) })
 }
 
+/// Formats the time at which `span` has passed.
+fn deadline_text(now: Timestamp, span: std::time::Duration) -> String {
+    format!("{:.0}", now.checked_add(span).unwrap_or(now))
+}
+
 /// Overrides the desired count. The timestamp must differ from that of the previous override, or the new override would
 /// be ignored.
-fn override_desired(own: &mut GroupSpec, found: &Found, count: i32, now: Timestamp) {
-    let before = found.model.word.as_ref().map(|(_, requested_at)| requested_at.as_str());
+fn override_desired(own: &mut GroupSpec, group: &ScalingGroup, count: i32, now: Timestamp) {
+    let before = group.model.word.as_ref().map(|(_, requested_at)| requested_at.as_str());
     let mut requested_at = format!("{now:.3}");
     if before == Some(requested_at.as_str()) {
         requested_at = format!("{:.3}", now + jiff::SignedDuration::from_millis(1));
@@ -93,21 +102,23 @@ fn read_scaling_options(own: &mut GroupSpec, body: &mut Fields<'_>) {
 }
 
 /// Applies the body of `PUT …/desired`.
-///
-/// # Errors
-/// Returns all validation errors in the body.
-pub fn desired(found: &Found, mut own: GroupSpec, body: &Value, now: Timestamp) -> Result<GroupSpec, Refusal> {
+pub(crate) fn desired(
+    group: &ScalingGroup,
+    mut own: GroupSpec,
+    body: &Value,
+    now: Timestamp,
+) -> Result<GroupSpec, Refusal> {
     let mut fields = Fields::of(body)?;
     let (min, max) = (fields.int("minDesired", COUNT_RANGE), fields.int("maxDesired", COUNT_RANGE));
     let count = fields.int("desiredCount", COUNT_RANGE);
     fields.finish()?;
-    let options = view::group(found).scaling_options;
-    let base = &found.model.options;
+    let options = group.to_wire().scaling_options;
+    let base = &group.model.options;
     check_bounds(min.unwrap_or(base.min), max.unwrap_or(base.max), count.unwrap_or(options.desired_count), body)?;
     own.min_desired = min.or(own.min_desired);
     own.max_desired = max.or(own.max_desired);
     if let Some(count) = count {
-        override_desired(&mut own, found, count, now);
+        override_desired(&mut own, group, count, now);
     }
     Ok(own)
 }
@@ -121,10 +132,7 @@ fn check_bounds(min: i32, max: i32, count: i32, body: &Value) -> Result<(), Refu
 }
 
 /// Applies the body of `PUT …/scaling-options`.
-///
-/// # Errors
-/// Returns all validation errors in the body.
-pub fn options(_: &Found, mut own: GroupSpec, body: &Value) -> Result<GroupSpec, Refusal> {
+pub(crate) fn options(mut own: GroupSpec, body: &Value) -> Result<GroupSpec, Refusal> {
     let mut fields = Fields::of(body)?;
     read_scaling_options(&mut own, &mut fields);
     if let Some(grace) = fields.int("gracePeriodTTLSec", DURATION_SECS_RANGE) {
@@ -148,12 +156,9 @@ fn keep_scaling_option(own: &mut GroupSpec, field: &str, value: Value) {
 }
 
 /// Applies the body of `PUT …/scaling-activities`.
-///
-/// # Errors
-/// Returns all validation errors in the body.
-pub fn activities(found: &Found, mut own: GroupSpec, body: &Value) -> Result<GroupSpec, Refusal> {
+pub(crate) fn activities(group: &ScalingGroup, mut own: GroupSpec, body: &Value) -> Result<GroupSpec, Refusal> {
     let mut fields = Fields::of(body)?;
-    read_flags(&mut own, &mut fields, view::schedule(found).is_some_and(|schedule| schedule.enabled));
+    read_flags(&mut own, &mut fields, group.is_scheduled());
     fields.finish()?;
     remove_empty_fields(&mut own);
     Ok(own)
@@ -188,10 +193,7 @@ fn read_flags(own: &mut GroupSpec, fields: &mut Fields<'_>, scheduled: bool) {
 }
 
 /// Applies the body of `PUT …/instance-configuration`.
-///
-/// # Errors
-/// Returns all validation errors in the body.
-pub fn configuration(_: &Found, mut own: GroupSpec, body: &Value) -> Result<GroupSpec, Refusal> {
+pub(crate) fn configuration(mut own: GroupSpec, body: &Value) -> Result<GroupSpec, Refusal> {
     let mut fields = Fields::of(body)?;
     let id = fields.text("instanceConfigurationId", 1024);
     if id.is_none() && !fields.has("instanceConfigurationId") {
@@ -203,17 +205,19 @@ pub fn configuration(_: &Found, mut own: GroupSpec, body: &Value) -> Result<Grou
 }
 
 /// Applies the body of `POST …/actions/launch-protected`.
-///
-/// # Errors
-/// Returns all validation errors in the body.
-pub fn launch_protected(found: &Found, mut own: GroupSpec, body: &Value, now: Timestamp) -> Result<GroupSpec, Refusal> {
+pub(crate) fn launch_protected(
+    group: &ScalingGroup,
+    mut own: GroupSpec,
+    body: &Value,
+    now: Timestamp,
+) -> Result<GroupSpec, Refusal> {
     let mut fields = Fields::of(body)?;
     let count = fields.needed_int("count", COUNT_RANGE);
     let max = fields.int("maxDesired", COUNT_RANGE);
     let protected = fields.int("protectedTTLSec", DURATION_SECS_RANGE);
     let tags = fields.texts("tags", 64);
     let configuration = fields.text("instanceConfigurationId", 1024);
-    let options = view::group(found).scaling_options;
+    let options = group.to_wire().scaling_options;
     let requested = options.desired_count.saturating_add(count);
     if requested > max.unwrap_or(options.max_desired) {
         fields.wrong(
@@ -227,36 +231,34 @@ pub fn launch_protected(found: &Found, mut own: GroupSpec, body: &Value, now: Ti
     }
     // The period in which new pods are protected only has to last until they are launched. Each pod created in that
     // period gets its own protection deadline.
-    let span = protected.map_or(found.model.protected, |seconds| {
+    let span = protected.map_or(group.model.protected, |seconds| {
         std::time::Duration::from_secs(u64::try_from(seconds).unwrap_or_default())
     });
-    let until = jiff::SignedDuration::try_from(span).ok().and_then(|span| now.checked_add(span).ok()).unwrap_or(now);
-    own.protect_launches_until = Some(format!("{until:.0}"));
+    own.protect_launches_until = Some(deadline_text(now, span));
     own.max_desired = max.or(own.max_desired);
     own.tags.extend(tags.unwrap_or_default());
     keep(&mut own, "instanceConfigurationId", configuration.map(Value::from));
-    override_desired(&mut own, found, requested, now);
+    override_desired(&mut own, group, requested, now);
     remove_empty_fields(&mut own);
     Ok(own)
 }
 
 /// Applies the body of `PUT /groups/:name`, which replaces the whole group. `before` holds the fields that the REST
-/// API's field manager currently owns.
-///
-/// # Errors
-/// Returns all validation errors in the body.
-pub fn whole(found: &Found, before: &GroupSpec, body: &Value, now: Timestamp) -> Result<GroupSpec, Refusal> {
-    let mut own = GroupSpec { kind: found.kind, ..Default::default() };
+/// API currently owns.
+pub(crate) fn whole(
+    group: &ScalingGroup,
+    before: &GroupSpec,
+    body: &Value,
+    now: Timestamp,
+) -> Result<GroupSpec, Refusal> {
+    let mut own = GroupSpec { kind: group.model.kind, ..Default::default() };
     let mut fields = Fields::of(body)?;
     let kind = fields.text("type", 64).unwrap_or_default();
     // Ignore case: jitsi-autoscaler's sample groups.json uses `jvb`, although the autoscaler only recognises `JVB`.
-    if !kind.eq_ignore_ascii_case(found.kind.autoscaler_type()) {
-        fields.wrong(
-            "type",
-            &format!("Invalid type of instance: {kind}; this group is {}", found.kind.autoscaler_type()),
-        );
+    if !kind.eq_ignore_ascii_case(&group.type_name) {
+        fields.wrong("type", &format!("Invalid type of instance: {kind}; this group is {}", group.type_name));
     }
-    let scheduled_before = view::schedule(found).is_some_and(|schedule| schedule.enabled);
+    let scheduled_before = group.is_scheduled();
     let scheduled = match body.get("scheduledScaling") {
         None | Some(Value::Null) => {
             scheduled_before && before.scaling.as_ref().is_none_or(|s| s.scheduled_scaling.is_none())
@@ -278,7 +280,7 @@ pub fn whole(found: &Found, before: &GroupSpec, body: &Value, now: Timestamp) ->
         fields.wrong("scalingOptions", OUT_OF_BOUNDS_MESSAGE);
     }
     let mut count = None;
-    let outside = base_scaling_options(found, body);
+    let outside = base_scaling_options(group, body);
     if let Some(mut part) = fields.part_as("scalingOptions", outside.as_ref()) {
         let (min, max) = (part.needed_int("minDesired", COUNT_RANGE), part.needed_int("maxDesired", COUNT_RANGE));
         let requested = part.needed_int("desiredCount", COUNT_RANGE);
@@ -326,7 +328,7 @@ pub fn whole(found: &Found, before: &GroupSpec, body: &Value, now: Timestamp) ->
         // Read-only fields.
         "scheduledScalingActivePeriod",
         "scheduledScalingBaseOptions",
-        view::KEPT_PERIODS,
+        KEPT_PERIODS,
     ]);
     for (field, value) in others {
         keep(&mut own, &field, Some(value));
@@ -334,13 +336,14 @@ pub fn whole(found: &Found, before: &GroupSpec, body: &Value, now: Timestamp) ->
     fields.finish()?;
     if let Some(count) = count {
         // An unchanged count creates no new override, so writing a group back as it was read has no effect.
-        if count == view::desired(found) {
+        if count == group.desired() {
             own.desired.clone_from(&before.desired);
         } else {
-            override_desired(&mut own, found, count, now);
+            override_desired(&mut own, group, count, now);
         }
     }
     own.protect_launches_until.clone_from(&before.protect_launches_until);
+    own.grace_period_until.clone_from(&before.grace_period_until);
     remove_empty_fields(&mut own);
     Ok(own)
 }
@@ -348,8 +351,8 @@ pub fn whole(found: &Found, before: &GroupSpec, body: &Value, now: Timestamp) ->
 /// Returns the body's `scalingOptions`, with the overrides of an active schedule period replaced by the base values.
 /// `GET` returns the effective values, and a client that writes a group back unchanged must not make the overrides
 /// permanent.
-fn base_scaling_options(found: &Found, body: &Value) -> Option<Value> {
-    let shown = view::group(found);
+fn base_scaling_options(group: &ScalingGroup, body: &Value) -> Option<Value> {
+    let shown = group.to_wire();
     let base = serde_json::to_value(shown.scheduled_scaling_base_options?).ok()?;
     let effective = serde_json::to_value(shown.scaling_options).ok()?;
     let mut given = body.get("scalingOptions")?.clone();
@@ -372,4 +375,14 @@ fn remove_empty_fields(own: &mut GroupSpec) {
     if own.kept.as_ref().is_some_and(|kept| kept.as_object().is_some_and(Map::is_empty)) {
         own.kept = None;
     }
+}
+
+/// Checks that the fields that are only stored do not exceed [`KEPT_LIMIT`].
+pub(crate) fn check_kept_size(group: &GroupSpec) -> Result<(), Refusal> {
+    let size = group.kept.as_ref().map_or(0, |kept| kept.to_string().len());
+    if size > KEPT_LIMIT {
+        let why = format!("unsupported fields are limited to {KEPT_LIMIT} bytes in total, but have {size}");
+        return Err(Refusal::invalid(Problem::body("", why, None)));
+    }
+    Ok(())
 }

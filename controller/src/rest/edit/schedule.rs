@@ -1,21 +1,26 @@
 //! Parsing and validation for `PUT …/scheduled-scaling`.
 
+use jiff::Timestamp;
 use serde_json::{Map, Value};
 
-use super::{COUNT_RANGE, PERIOD_SECS_RANGE, PERIODS_COUNT_RANGE, SCALING_OPTION_FIELDS, kept, remove_empty_fields};
+use super::{
+    COUNT_RANGE, PERIOD_SECS_RANGE, PERIODS_COUNT_RANGE, SCALING_OPTION_FIELDS, deadline_text, kept,
+    remove_empty_fields,
+};
 use crate::{
     api::{GroupSpec, OptionsSpec, PeriodSpec, ScheduleSpec, TimeText, parse_time},
-    rest::{fields::Fields, find::Found, refusal::Refusal, view::KEPT_PERIODS},
+    rest::{
+        fields::Fields,
+        group::{KEPT_PERIODS, ScalingGroup},
+        refusal::Refusal,
+    },
 };
 
 /// Maximum number of periods in a schedule, as in the CRD.
 const MAX_PERIODS: usize = 100;
 
 /// Applies the body of `PUT …/scheduled-scaling`, or removes the schedule if `body` is `None`.
-///
-/// # Errors
-/// Returns all validation errors in the body.
-pub fn schedule(_: &Found, mut own: GroupSpec, body: Option<&Value>) -> Result<GroupSpec, Refusal> {
+pub(crate) fn schedule(mut own: GroupSpec, body: Option<&Value>) -> Result<GroupSpec, Refusal> {
     match body {
         None => {
             if let Some(scaling) = &mut own.scaling {
@@ -30,9 +35,31 @@ pub fn schedule(_: &Found, mut own: GroupSpec, body: Option<&Value>) -> Result<G
             let mut whole = Fields::of(body)?;
             read(&mut own, part, &mut whole);
             whole.finish()?;
+            // An earlier `enableScheduler: false` must not disable the new schedule. The flag is reported as false
+            // anyway while the schedule is enabled.
+            if let Some(scaling) = &mut own.scaling
+                && scaling.scheduled_scaling.as_ref().is_some_and(|schedule| schedule.enabled)
+            {
+                scaling.enable_scheduler.take_if(|enabled| !*enabled);
+            }
         }
     }
     remove_empty_fields(&mut own);
+    Ok(own)
+}
+
+/// Applies the body of `PUT …/scheduled-scaling`, and starts the grace period if the schedule changes. An unchanged
+/// schedule starts none, because a tool that writes it regularly would otherwise suspend load-based scaling for good.
+pub(crate) fn schedule_with_grace_period(
+    group: &ScalingGroup,
+    own: GroupSpec,
+    body: &Value,
+    now: Timestamp,
+) -> Result<GroupSpec, Refusal> {
+    let mut own = schedule(own, Some(body))?;
+    if own.scaling.as_ref().and_then(|scaling| scaling.scheduled_scaling.as_ref()) != group.schedule.as_ref() {
+        own.grace_period_until = Some(deadline_text(now, group.model.grace));
+    }
     Ok(own)
 }
 

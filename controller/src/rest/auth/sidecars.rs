@@ -1,0 +1,65 @@
+//! Credentials that are valid only for the sidecar routes.
+//!
+//! All machines hold the same signing key, so one compromised machine must not be able to change groups. The issuer is
+//! a claim that the holder of a key can choose freely. Only the sidecars' public key identifies them reliably.
+
+use std::{path::PathBuf, sync::Arc};
+
+use jiff::Timestamp;
+
+use super::keys::{KeyError, KeyFile};
+use crate::jwt::{Claims, PublicKey, Rules};
+
+/// Flags that restrict the sidecars' tokens.
+#[derive(clap::Args, Clone, Debug, Default)]
+pub(crate) struct SidecarArgs {
+    /// Issuers whose tokens are accepted only for /sidecar/*, separated by commas. This applies even if --asap-jwt-iss
+    /// also lists them. Unless it is configured otherwise, the sidecar uses jitsi-autoscaler-sidecar.
+    #[arg(long, value_name = "ISSUERS", value_delimiter = ',', env = "ROOMPIN_SIDECAR_ISSUERS")]
+    pub(crate) sidecar_issuers: Vec<String>,
+    /// PEM file that contains the sidecars' public keys. A token that is signed with one of these keys is accepted only
+    /// for /sidecar/*, whichever issuer it names.
+    #[arg(long, value_name = "FILE", env = "ROOMPIN_SIDECAR_KEY_FILE")]
+    pub(crate) sidecar_key_file: Option<PathBuf>,
+}
+
+impl SidecarArgs {
+    /// Returns the restriction that the flags describe, or a message for the operator if the key file is unusable.
+    pub(crate) fn access(&self) -> Result<SidecarAccess, String> {
+        let key_file = self.sidecar_key_file.clone().map(KeyFile::new);
+        if let Some(Err(KeyError::Unreachable(why))) = key_file.as_ref().map(|file| file.get(Timestamp::UNIX_EPOCH)) {
+            return Err(format!("--sidecar-key-file: {why}"));
+        }
+        let issuers = self.sidecar_issuers.iter().map(|issuer| issuer.trim()).filter(|issuer| !issuer.is_empty());
+        Ok(SidecarAccess { issuers: issuers.map(str::to_owned).collect(), key_file })
+    }
+}
+
+/// The issuers and keys of sidecars. The default restricts no token.
+#[derive(Default)]
+pub(crate) struct SidecarAccess {
+    issuers: Vec<String>,
+    key_file: Option<KeyFile>,
+}
+
+impl SidecarAccess {
+    /// Returns `rules` with the sidecars' issuers accepted too.
+    pub(super) fn extend(&self, rules: &Rules) -> Rules {
+        let mut rules = rules.clone();
+        // An empty list already accepts any issuer.
+        if !rules.issuers.is_empty() {
+            rules.issuers.extend_from_slice(&self.issuers);
+        }
+        rules
+    }
+
+    /// Returns the sidecars' public keys.
+    pub(super) fn keys(&self, now: Timestamp) -> Result<Arc<Vec<PublicKey>>, KeyError> {
+        self.key_file.as_ref().map_or_else(|| Ok(Arc::default()), |file| file.get(now))
+    }
+
+    /// Returns whether a token names one of the sidecars' issuers.
+    pub(super) fn is_issuer_of(&self, claims: &Claims) -> bool {
+        claims.iss.as_ref().is_some_and(|issuer| self.issuers.contains(issuer))
+    }
+}

@@ -1,0 +1,162 @@
+//! The interface between the routes and the system that runs the instances: Kubernetes pods or machines.
+
+use futures_util::future::BoxFuture;
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::{
+    auth::{Caller, Guard, SidecarAccess},
+    group::ScalingGroup,
+    instance::SidecarState,
+    refusal::Refusal,
+    sidecar::report::{Details, StatsReport},
+    wire::Command,
+};
+use crate::{
+    api::GroupSpec,
+    audit::Item,
+    metrics::{RestMetrics, SidecarOutcome},
+    plan::report::Report,
+};
+
+/// Result of a backend operation.
+pub(crate) type Pending<'a, T> = BoxFuture<'a, Result<T, Refusal>>;
+
+/// A change to a group. It receives the group and the settings that the REST API owns, and returns the new settings. It
+/// may be called again after a conflict.
+pub(crate) type Edit<'a> = &'a (dyn Fn(&ScalingGroup, GroupSpec) -> Result<GroupSpec, Refusal> + Send + Sync);
+
+/// The kind of instances that a backend runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Platform {
+    Pods,
+    Machines,
+}
+
+/// Storage of groups and instances. Every method that takes a name fails with [`Refusal::NotFound`] if there is no such
+/// group, unless it states otherwise.
+pub(crate) trait Backend: Send + Sync {
+    /// Returns the kind of instances, which selects the wording of the OpenAPI document.
+    fn platform(&self) -> Platform;
+    /// Returns the current wall-clock time.
+    fn now(&self) -> Timestamp;
+    /// Returns the metrics of the REST API.
+    fn metrics(&self) -> &RestMetrics;
+    /// Returns the authentication policy.
+    fn guard(&self) -> &Guard;
+    /// Returns the credentials that are valid only for the sidecar routes.
+    fn sidecar_access(&self) -> Option<&SidecarAccess>;
+    /// Returns whether the process is shutting down.
+    fn is_shutting_down(&self) -> bool;
+    /// Fails until the instances are known. Before that, every sidecar would wrongly appear unknown.
+    fn in_sync(&self) -> Result<(), Refusal>;
+    /// Returns whether the backend's dependencies work, for `/health?deep`.
+    fn is_healthy(&self) -> BoxFuture<'_, bool>;
+
+    /// Returns all groups, sorted by name.
+    fn groups(&self) -> Pending<'_, Vec<ScalingGroup>>;
+    /// Returns one group.
+    fn group<'a>(&'a self, name: &'a str) -> Pending<'a, ScalingGroup>;
+    /// Returns a group with its instances.
+    fn instances<'a>(&'a self, name: &'a str) -> Pending<'a, (ScalingGroup, Vec<InstanceState>)>;
+    /// Returns a group's audit log, oldest item first.
+    fn audit<'a>(&'a self, name: &'a str) -> Pending<'a, Vec<Item>>;
+
+    /// Validates and stores a change to a group.
+    fn write<'a>(&'a self, name: &'a str, edit: Edit<'a>) -> Pending<'a, ()>;
+    /// Replaces a group by `body`, which is in jitsi-autoscaler's format. Creates a missing group if possible.
+    fn put<'a>(&'a self, name: &'a str, body: &'a Value) -> Pending<'a, ()>;
+    /// Deletes a group that has no instances.
+    fn delete<'a>(&'a self, name: &'a str) -> Pending<'a, ()>;
+    /// Restores the configured settings of all groups, except for the desired count.
+    fn reset(&self) -> Pending<'_, ()>;
+    /// Requests a reconfiguration of a group's instances, and returns those instances.
+    fn reconfigure<'a>(&'a self, name: &'a str) -> Pending<'a, Vec<InstanceState>>;
+
+    /// Handles a message from a sidecar. Fails only if the client may not report for the instance.
+    fn sidecar<'a>(&'a self, message: &'a SidecarMessage, caller: &'a Caller) -> Pending<'a, SidecarReply>;
+}
+
+/// State of a pod or machine.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct InstanceState {
+    /// Name of the pod, or the cloud's ID of the machine.
+    pub(crate) id: String,
+    /// Name of the pod or machine.
+    pub(crate) name: String,
+    pub(crate) private_ip: Option<String>,
+    /// State in the cloud or cluster, as the group report shows it.
+    pub(crate) cloud_status: &'static str,
+    pub(crate) created: Option<Timestamp>,
+    /// Whether the instance is still starting.
+    pub(crate) starting: bool,
+    /// Latest statistics.
+    pub(crate) report: Option<Report>,
+    /// Latest state of the sidecar, or `None` if no sidecar reports.
+    pub(crate) sidecar: Option<SidecarState>,
+    /// Whether a drain is in progress. A drain can still be cancelled.
+    pub(crate) draining: bool,
+    pub(crate) shutdown_requested: bool,
+    pub(crate) shutdown_requested_at: Option<Timestamp>,
+    pub(crate) terminated: bool,
+    pub(crate) terminated_at: Option<Timestamp>,
+    /// Whether the instance is protected from scale-down.
+    pub(crate) protected: bool,
+    /// Time of the pending reconfiguration request.
+    pub(crate) reconfigure: Option<String>,
+}
+
+/// Warning for an instance whose sidecar reports a failed reconfiguration. The sidecar sends the same report for a
+/// missing script and for one that fails.
+pub(super) const SCRIPT_FAILED: &str = "the last reconfiguration failed: the sidecar's RECONFIGURE_SCRIPT is missing \
+    or exited with an error; see the sidecar's log";
+const NO_SIDECAR: &str = "no sidecar reports for this instance, so no reconfiguration script can run; \
+    the request stays pending until a sidecar confirms it";
+
+impl InstanceState {
+    /// Returns why the pending or last reconfiguration cannot be expected to have an effect.
+    pub(super) fn reconfigure_warning(&self) -> Option<&'static str> {
+        match &self.sidecar {
+            None => self.reconfigure.is_some().then_some(NO_SIDECAR),
+            Some(sidecar) => sidecar.reconfigure_error.then_some(SCRIPT_FAILED),
+        }
+    }
+}
+
+/// A request from a sidecar.
+#[derive(Clone, Debug)]
+pub(crate) enum SidecarMessage {
+    /// A request for pending commands, without statistics.
+    Poll(Details),
+    /// Statistics and status flags.
+    Report(Box<StatsReport>),
+    /// The notification that the instance has shut down.
+    Shutdown(Details),
+}
+
+impl SidecarMessage {
+    /// Returns the identity that the sidecar claims.
+    pub(crate) fn details(&self) -> &Details {
+        match self {
+            Self::Poll(details) | Self::Shutdown(details) => details,
+            Self::Report(report) => &report.details,
+        }
+    }
+}
+
+/// Result of a [`SidecarMessage`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SidecarReply {
+    /// Pending commands. They are valid even if the message could not be stored.
+    pub(crate) command: Command,
+    pub(crate) outcome: SidecarOutcome,
+    /// Whether the message completes a pending reconfiguration, successfully or not.
+    pub(crate) reconfigured: bool,
+}
+
+impl SidecarReply {
+    /// Creates a reply without commands.
+    pub(crate) fn without_commands(outcome: SidecarOutcome) -> Self {
+        Self { command: Command { shutdown: false, reconfigure: String::new() }, outcome, reconfigured: false }
+    }
+}
