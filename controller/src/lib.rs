@@ -17,6 +17,7 @@ pub mod crds;
 pub mod events;
 pub mod jwt;
 pub mod lease;
+mod machines;
 pub mod metrics;
 pub mod model;
 pub mod observe;

@@ -63,6 +63,7 @@ const CONTROLLER: &[&[&str]] = &[
     &["compat", "start"],
     &["server"],
     &["cli", "page"],
+    &["machines"],
     &["rest"],
     &["adopt"],
     &["reconcile"],

@@ -1,0 +1,294 @@
+//! The definition of a group of machines, and its conversion from jitsi-autoscaler's JSON format. No I/O.
+
+use common::text;
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::{
+    api::{GroupKind, GroupSpec, GroupStatus},
+    checks::{
+        problems::Problems,
+        scaling::{self, GroupSettings},
+    },
+    plan::scaling::GroupModel,
+    rest::{
+        edit,
+        group::{Fallbacks, ScalingGroup},
+        refusal::{Problem, Refusal},
+    },
+};
+
+/// Maximum length of a group's name, in bytes.
+pub(crate) const MAX_NAME_LEN: usize = 128;
+/// Maximum number of groups.
+pub(crate) const MAX_GROUPS: usize = 2000;
+
+/// Types of groups, and the kind whose rules each type follows.
+const TYPES: [(&str, GroupKind); 7] = [
+    ("JVB", GroupKind::Jvb),
+    ("jibri", GroupKind::Jibri),
+    ("sip-jibri", GroupKind::SipJibri),
+    ("jigasi", GroupKind::Jigasi),
+    ("stress", GroupKind::Jigasi),
+    ("whisper", GroupKind::Jigasi),
+    ("availability", GroupKind::Jibri),
+];
+
+/// The Oracle Cloud regions in which jitsi-autoscaler interprets a schedule in local time by default.
+const REGION_TIME_ZONES: [(&str, &str); 10] = [
+    ("ap-mumbai-1", "Asia/Kolkata"),
+    ("ap-sydney-1", "Australia/Sydney"),
+    ("ap-tokyo-1", "Asia/Tokyo"),
+    ("ca-toronto-1", "America/Toronto"),
+    ("eu-frankfurt-1", "Europe/Berlin"),
+    ("me-jeddah-1", "Asia/Riyadh"),
+    ("sa-saopaulo-1", "America/Sao_Paulo"),
+    ("uk-london-1", "Europe/London"),
+    ("us-ashburn-1", "America/New_York"),
+    ("us-phoenix-1", "America/Phoenix"),
+];
+
+/// Values for the fields that a group omits.
+#[derive(clap::Args, Clone, Debug, Default)]
+pub(crate) struct GroupDefaults {
+    /// Oracle Cloud compartment for groups whose compartmentId is empty.
+    #[arg(long, value_name = "OCID", env = "DEFAULT_COMPARTMENT_ID")]
+    pub(crate) default_compartment_id: Option<String>,
+    /// Oracle Cloud instance configuration for groups whose instanceConfigurationId is empty.
+    #[arg(long, value_name = "OCID", env = "DEFAULT_INSTANCE_CONFIGURATION_ID")]
+    pub(crate) default_instance_configuration_id: Option<String>,
+    /// Time zone for schedules that specify none, unless the group's region implies one. Defaults to UTC.
+    #[arg(long, value_name = "ZONE", env = "SCHEDULED_SCALING_DEFAULT_TIMEZONE", value_parser = time_zone)]
+    pub(crate) default_timezone: Option<String>,
+}
+
+fn time_zone(name: &str) -> Result<String, &'static str> {
+    jiff::tz::TimeZone::get(name).map(|_| name.to_owned()).map_err(|_| "use an IANA time zone such as Europe/Paris")
+}
+
+/// The settings of a group, as stored in the state directory.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Definition {
+    /// Name of the group. It can be any text without control characters.
+    pub(crate) name: String,
+    /// The group's `type` as it was written, because launch scripts and DigitalOcean's file depend on the spelling.
+    #[serde(rename = "type")]
+    pub(crate) type_name: String,
+    /// The `desiredCount` with which the group was created. It applies until the first scaling decision.
+    pub(crate) initial_count: i32,
+    /// All other settings. `spec.kept` holds the fields that do not affect the scaling decision.
+    pub(crate) spec: GroupSpec,
+}
+
+impl Definition {
+    /// Converts a new group from jitsi-autoscaler's format.
+    pub(crate) fn parse(body: &Value, defaults: &GroupDefaults) -> Result<Self, Refusal> {
+        let invalid = |field: &str, why: String| Refusal::invalid(Problem::body(field, why, body.get(field)));
+        let text = |field: &str| body.get(field).and_then(Value::as_str).unwrap_or_default();
+        let name = text("name");
+        if name.is_empty() || name.len() > MAX_NAME_LEN || name.contains(char::is_control) {
+            return Err(invalid("name", format!("must have 1 to {MAX_NAME_LEN} bytes and no control characters")));
+        }
+        let Some((_, kind)) = TYPES.into_iter().find(|(known, _)| known.eq_ignore_ascii_case(text("type"))) else {
+            let known = TYPES.map(|(name, _)| name).join(", ");
+            return Err(invalid("type", format!("Invalid type of instance; use one of {known}")));
+        };
+        let spec = GroupSpec { kind, ..GroupSpec::default() };
+        // No valid count is negative, so the body's count always appears as an override.
+        let blank = Self { name: name.to_owned(), type_name: text("type").to_owned(), initial_count: -1, spec };
+        // jitsi-autoscaler returns a group with the options of its active period, which must not become permanent.
+        let mut body = body.clone();
+        if let Some(base) = body.get("scheduledScalingBaseOptions").filter(|base| base.is_object()).cloned() {
+            body["scalingOptions"] = base;
+        }
+        let mut new = blank.replaced(&body, None, defaults, Timestamp::UNIX_EPOCH)?;
+        new.initial_count = new.spec.desired.take().map_or(0, |desired| desired.count);
+        Ok(new)
+    }
+
+    /// Returns this group with all settings replaced by those in `body`, which is in jitsi-autoscaler's format.
+    pub(crate) fn replaced(
+        &self,
+        body: &Value,
+        status: Option<GroupStatus>,
+        defaults: &GroupDefaults,
+        now: Timestamp,
+    ) -> Result<Self, Refusal> {
+        let mut body = body.clone();
+        if let Some(fields) = body.as_object_mut() {
+            // jitsi-autoscaler treats a missing flag as false, so a group without `enableLaunch` launches nothing.
+            for flag in ["enableAutoScale", "enableLaunch", "enableReconfiguration"] {
+                if fields.get(flag).is_none_or(Value::is_null) {
+                    fields.insert(flag.to_owned(), json!(false));
+                }
+            }
+            // One second is the shortest duration that a group can store.
+            for duration in ["gracePeriodTTLSec", "protectedTTLSec"] {
+                if fields.get(duration) == Some(&json!(0)) {
+                    fields.insert(duration.to_owned(), json!(1));
+                }
+            }
+        }
+        let spec = edit::whole(&self.scaling_group(status, defaults), &self.spec, &body, now)?;
+        let type_name = body["type"].as_str().unwrap_or(&self.type_name).to_owned();
+        Self { type_name, ..self.clone() }.with_spec(spec, defaults)
+    }
+
+    /// Returns this group with other settings, if they are valid.
+    pub(crate) fn with_spec(&self, spec: GroupSpec, defaults: &GroupDefaults) -> Result<Self, Refusal> {
+        edit::check_kept_size(&spec)?;
+        let new = Self { spec, ..self.clone() };
+        let mut problems = new.resolve(defaults).1.errors;
+        if new.cloud().is_empty() {
+            problems.push(Problem::body("cloud", "is required; use custom, digitalocean or oracle", None));
+        }
+        for field in ["region", "compartmentId", "instanceConfigurationId", "cloud"] {
+            if new.text(field).contains(char::is_control) {
+                problems.push(Problem::body(field, "must not contain control characters", None));
+            }
+        }
+        if problems.is_empty() { Ok(new) } else { Err(Refusal::Invalid(problems)) }
+    }
+
+    /// Returns the kind whose rules the group follows.
+    pub(crate) fn kind(&self) -> GroupKind {
+        self.spec.kind
+    }
+
+    /// Returns the name of the group's cloud provider.
+    pub(crate) fn cloud(&self) -> &str {
+        self.text("cloud")
+    }
+
+    /// Returns the group's region.
+    pub(crate) fn region(&self) -> &str {
+        self.text("region")
+    }
+
+    /// Returns the group's Oracle Cloud compartment.
+    pub(crate) fn compartment_id<'a>(&'a self, defaults: &'a GroupDefaults) -> &'a str {
+        self.text_or("compartmentId", defaults.default_compartment_id.as_deref())
+    }
+
+    /// Returns the group's Oracle Cloud instance configuration.
+    pub(crate) fn instance_configuration_id<'a>(&'a self, defaults: &'a GroupDefaults) -> &'a str {
+        self.text_or("instanceConfigurationId", defaults.default_instance_configuration_id.as_deref())
+    }
+
+    /// Returns whether launches pause while too many machines have no sidecar (`enableUntrackedThrottle`).
+    pub(crate) fn throttles_untracked(&self) -> bool {
+        self.kept("enableUntrackedThrottle").and_then(Value::as_bool).unwrap_or(true)
+    }
+
+    /// Returns the input of the scaling decision.
+    pub(crate) fn model(&self, defaults: &GroupDefaults) -> GroupModel {
+        self.resolve(defaults).0
+    }
+
+    /// Logs a warning for each setting that jitsi-autoscaler accepts but that is probably a mistake.
+    pub(crate) fn log_warnings(&self, defaults: &GroupDefaults) {
+        for warning in self.resolve(defaults).1.warnings {
+            tracing::warn!(group = self.name, field = warning.path, advice = warning.msg, "questionable group setting");
+        }
+    }
+
+    /// Returns the group as the REST routes see it. `status` is `None` before the first scaling decision.
+    pub(crate) fn scaling_group(&self, status: Option<GroupStatus>, defaults: &GroupDefaults) -> ScalingGroup {
+        let initial = || GroupStatus { kind: self.kind(), desired: self.initial_count, ..GroupStatus::default() };
+        ScalingGroup {
+            name: self.name.clone(),
+            type_name: self.type_name.clone(),
+            model: self.model(defaults),
+            spec: self.spec.clone(),
+            schedule: self.spec.scaling.as_ref().and_then(|scaling| scaling.scheduled_scaling.clone()),
+            status: Some(status.unwrap_or_else(initial)),
+            fallbacks: Fallbacks {
+                compartment_id: self.compartment_id(defaults).to_owned(),
+                instance_configuration_id: self.instance_configuration_id(defaults).to_owned(),
+                time_zone: self.time_zone(defaults).to_owned(),
+                ..Fallbacks::default()
+            },
+        }
+    }
+
+    fn kept(&self, field: &str) -> Option<&Value> {
+        self.spec.kept.as_ref()?.get(field)
+    }
+
+    fn text(&self, field: &str) -> &str {
+        self.kept(field).and_then(Value::as_str).unwrap_or_default()
+    }
+
+    fn text_or<'a>(&'a self, field: &str, default: Option<&'a str>) -> &'a str {
+        Some(self.text(field)).filter(|text| !text.is_empty()).or(default).unwrap_or_default()
+    }
+
+    /// Returns the time zone of a schedule that specifies none.
+    fn time_zone<'a>(&self, defaults: &'a GroupDefaults) -> &'a str {
+        let local = REGION_TIME_ZONES.into_iter().find(|(region, _)| *region == self.region());
+        local.map(|(_, zone)| zone).or(defaults.default_timezone.as_deref()).unwrap_or("UTC")
+    }
+
+    /// Resolves the settings by the same rules as for pods.
+    fn resolve(&self, defaults: &GroupDefaults) -> (GroupModel, Findings) {
+        let settings =
+            GroupSettings { path: "", kind: self.kind(), min: 0, max: 0, spares: None, autoscale: true, scaling: None };
+        let mut problems = Problems::default();
+        let mut model = scaling::group(&settings, Some(&self.spec), &mut problems);
+        if let Some(schedule) = &mut model.schedule {
+            schedule.timezone.get_or_insert_with(|| self.time_zone(defaults).to_owned());
+        }
+        let mut findings = Findings::default();
+        for problem in problems.finish().err().map(|invalid| invalid.0).unwrap_or_default() {
+            let field = problem.path.rsplit('.').next().unwrap_or_default();
+            let section = if problem.path.contains("scheduledScaling") { "scheduledScaling" } else { "scalingOptions" };
+            // The bridge groups in jitsi-autoscaler's own sample files have reversed thresholds.
+            let list = if field == "scaleDownThreshold" { &mut findings.warnings } else { &mut findings.errors };
+            list.push(Problem::body(format!("{section}.{field}"), problem.advice, None));
+        }
+        (model, findings)
+    }
+}
+
+#[derive(Default)]
+struct Findings {
+    errors: Vec<Problem>,
+    warnings: Vec<Problem>,
+}
+
+/// Converts the content of a groups file: `{"groupEntries": […]}`, or the response of `GET /groups`. The error lists
+/// every invalid group and field, and is meant to follow the file's name.
+pub(crate) fn parse_file(bytes: &[u8], defaults: &GroupDefaults) -> Result<Vec<Definition>, String> {
+    let text =
+        String::from_utf8(text::utf8(bytes.to_vec())).unwrap_or_else(|error| text::windows_1252(error.as_bytes()));
+    let document: Value = serde_json::from_str(&text).map_err(|error| format!("invalid JSON: {error}"))?;
+    let list = ["groupEntries", "instanceGroups"].into_iter().find_map(|key| Some((key, document[key].as_array()?)));
+    let (key, entries) = list.ok_or(r#"the list of groups is missing; write {"groupEntries": [...]}"#)?;
+    if entries.len() > MAX_GROUPS {
+        return Err(format!("{key} has {} groups, but at most {MAX_GROUPS} are supported", entries.len()));
+    }
+    let (mut groups, mut errors) = (Vec::<Definition>::new(), Vec::new());
+    for (index, entry) in entries.iter().enumerate() {
+        let name = entry["name"].as_str().filter(|name| name.len() <= MAX_NAME_LEN);
+        let place = name.map_or_else(|| format!("{key}[{index}]"), |name| format!("{key}[{index}] ({name:?})"));
+        match Definition::parse(entry, defaults) {
+            Ok(group) if groups.iter().any(|other| other.name == group.name) => {
+                errors.push(format!("{place}: name: another group has the same name"));
+            }
+            Ok(group) => groups.push(group),
+            Err(Refusal::Invalid(problems)) => {
+                errors.extend(problems.iter().map(|problem| match problem.path.as_str() {
+                    "" => format!("{place}: {}", problem.msg),
+                    path => format!("{place}: {path}: {}", problem.msg),
+                }));
+            }
+            Err(other) => errors.push(format!("{place}: {other}")),
+        }
+    }
+    if errors.is_empty() { Ok(groups) } else { Err(errors.join("; ")) }
+}
+
+#[cfg(test)]
+mod tests;
