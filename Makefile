@@ -3,7 +3,7 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .PHONY: help demo test test-proxy test-package test-turn test-release e2e thorough released released-api released-upgrade released-mesh lint lint-scripts bench pgo fuzz \
-	reference manifest package package-kubernetes publish deny workflows control-plane test-plan \
+	oracle-signatures reference manifest package package-kubernetes publish deny workflows control-plane test-plan \
 	build-tools bench-tools package-tools sbom-tool helm release-test-tools test-tools
 
 CARGO ?= cargo
@@ -22,6 +22,7 @@ export GO_VERSION := 1.26.6
 HELM_SDK_VERSION := 0.2.2
 HELM_VERSION := 3.17.3.post1
 MYPY_VERSION := 2.4.1
+OCI_VERSION := 2.195.0
 PYYAML_VERSION := 6.0.3
 RUFF_VERSION := 0.17.5
 SCHEMATHESIS_VERSION := 4.32.5
@@ -121,6 +122,11 @@ released-api: build-tools ## Check that the crates keep the public API of the la
 	.ci/rustdoc-json current .
 	.ci/compare-api target/semver/$(LAST_RELEASE) target/semver/current router_core proxy controller loadtest
 	$(CARGO) test --workspace --test released
+
+# The SDK takes 500 MB and more than half a minute to install, so `make test` uses its recorded requests.
+oracle-signatures: ## Check that the recorded Oracle Cloud requests equal those of Oracle's SDK (1 minute)
+	@.ci/need-python target/oci-venv oci $(OCI_VERSION)
+	target/oci-venv/bin/python .ci/oracle-requests | diff controller/tests/data/oracle-requests.json -
 
 lint: build-tools deny workflows lint-scripts ## Check formatting, Clippy lints, API docs, dependencies, workflows and scripts
 	$(CARGO) fmt --all --check

@@ -1,0 +1,198 @@
+//! The `custom` provider, which runs the operator's scripts.
+
+mod process;
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use serde_json::Value;
+use tokio::process::Command;
+
+use self::process::{Failure, Tail};
+use super::{
+    input::{self, excerpt},
+    provider::{Capabilities, Cloud, Error, Launch, Machine, Power, Scope, Target},
+};
+
+/// Environment variable that passes the installation's name to the scripts.
+const OWNER_VARIABLE: &str = "ROOMPIN_OWNER";
+/// `EX_TEMPFAIL` of sysexits.h, with which a script states that it changed nothing.
+const EXIT_NOT_DONE: i32 = 75;
+/// Number of bytes kept from the end of the launch and delete scripts' output.
+const MAX_OUTPUT_SIZE: usize = 64 << 10;
+const MAX_LIST_SIZE: usize = 16 << 20;
+const MAX_ID_LENGTH: usize = 255;
+/// Parts of the names of environment variables whose values are removed from error messages.
+const SECRET_NAMES: [&str; 5] = ["TOKEN", "SECRET", "PASS", "KEY", "CREDENTIAL"];
+/// Shorter values are settings such as `true` rather than credentials.
+const MIN_SECRET_LENGTH: usize = 8;
+
+pub(super) struct Scripts {
+    pub(super) launch: PathBuf,
+    pub(super) list: Option<PathBuf>,
+    pub(super) delete: Option<PathBuf>,
+}
+
+pub(super) struct Custom {
+    scripts: Scripts,
+    timeout: Duration,
+    owner: String,
+    /// Credentials in the environment, which the scripts inherit and might print.
+    secrets: Vec<String>,
+}
+
+/// Returns the values of the variables that probably hold credentials, longest first because one may contain another.
+fn secrets(variables: impl Iterator<Item = (String, String)>) -> Vec<String> {
+    let mut secrets: Vec<_> = variables
+        .filter(|(name, _)| SECRET_NAMES.iter().any(|part| name.to_uppercase().contains(part)))
+        .flat_map(|(_, value)| value.lines().map(|line| line.trim().to_owned()).collect::<Vec<_>>())
+        .filter(|value| value.len() >= MIN_SECRET_LENGTH)
+        .collect();
+    secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+    secrets
+}
+
+fn is_valid_id(id: &str) -> bool {
+    (1..=MAX_ID_LENGTH).contains(&id.len()) && !id.chars().any(char::is_control)
+}
+
+/// Returns a script's arguments. As in jitsi-autoscaler, each argument contains an option, a space and the value.
+fn arguments(target: &Target, (option, value): (&str, &str)) -> Vec<String> {
+    vec![
+        format!("--type {}", target.instance_type),
+        format!("{option} {value}"),
+        format!("--groupName {}", target.group),
+        format!("--region {}", target.region),
+    ]
+}
+
+/// Parses the list script's output: a sequence of JSON objects or arrays of objects.
+fn parse_list(output: &[u8], owner: &str) -> Result<Vec<Machine>, String> {
+    let mut machines = BTreeMap::new();
+    let mut values = serde_json::Deserializer::from_slice(output).into_iter::<Value>().peekable();
+    // A script that ignores a failed command prints nothing, which must not make all machines look deleted.
+    if values.peek().is_none() {
+        return Err("there is no output; print [] if there are no machines".to_owned());
+    }
+    let mut number = 0;
+    for value in values {
+        let entries = match value.map_err(|error| format!("invalid JSON: {error}"))? {
+            Value::Array(entries) => entries,
+            entry => vec![entry],
+        };
+        for entry in entries {
+            number += 1;
+            let machine = parse_machine(&entry, owner).map_err(|error| format!("machine {number}: {error}"))?;
+            machines.extend(machine.map(|machine| (machine.id.clone(), machine)));
+        }
+    }
+    Ok(machines.into_values().collect())
+}
+
+fn parse_machine(entry: &Value, owner: &str) -> Result<Option<Machine>, String> {
+    let text = |field: &str| match &entry[field] {
+        Value::Null => Ok(None),
+        Value::String(text) => Ok(Some(text.clone()).filter(|text| !text.is_empty())),
+        Value::Number(number) if number.is_u64() => Ok(Some(number.to_string())),
+        _ => Err(format!("{field}: expected a string")),
+    };
+    let id = text("id")?.filter(|id| is_valid_id(id));
+    let id = id.ok_or_else(|| format!("id: expected 1 to {MAX_ID_LENGTH} printable characters"))?;
+    let name = text("name")?.ok_or("name: expected the name that the launch script received")?;
+    if entry.get("group").is_none() {
+        return Err("group: expected the group's name, or null".to_owned());
+    }
+    let (group, ours) = (text("group")?, text("owner")?.is_some_and(|name| name == owner));
+    let power = match text("state")?.map(|state| state.to_lowercase()).as_deref() {
+        Some("starting") => Power::Starting,
+        Some("running") | None => Power::Running,
+        Some("stopped") => Power::Stopped,
+        Some("terminating") => Power::Terminating,
+        Some("terminated") => return Ok(None),
+        Some(_) => return Err("state: expected starting, running, stopped, terminating or terminated".to_owned()),
+    };
+    Ok((ours || group.is_some()).then_some(Machine { id, name, group, ours, power }))
+}
+
+impl Custom {
+    pub(super) fn new(scripts: Scripts, timeout: Duration, owner: &str) -> Self {
+        let variables = std::env::vars_os();
+        let variables = variables.map(|(name, value)| (name.to_string_lossy().into(), value.to_string_lossy().into()));
+        Self { scripts, timeout, owner: owner.to_owned(), secrets: secrets(variables) }
+    }
+
+    /// Runs a script, and returns the last `limit` bytes of its output if it succeeds.
+    async fn run(&self, script: &Path, arguments: Vec<String>, limit: usize) -> Result<Tail, Error> {
+        let mut command = Command::new(script);
+        command.args(arguments).env(OWNER_VARIABLE, &self.owner);
+        let script = script.display();
+        let output = process::run(command, self.timeout, limit).await.map_err(|failure| match failure {
+            Failure::Start(error) if error.kind() == std::io::ErrorKind::NotFound => Error::NotDone(format!(
+                "cannot start {script}: the file or the interpreter in its first line does not exist, or that line \
+                 ends with CRLF"
+            )),
+            Failure::Start(error) => Error::NotDone(format!("cannot start {script}: {error}")),
+            Failure::Wait(error) => Error::Uncertain(format!("cannot wait for {script}: {error}")),
+            Failure::Timeout => Error::Uncertain(format!("{script} was killed after {:?}", self.timeout)),
+        })?;
+        if output.status.success() {
+            return Ok(output.stdout);
+        }
+        let reason = output.stderr.last_line().map(|line| format!(": {}", excerpt(&line, &self.secrets)));
+        let message = format!("{script} failed ({}){}", output.status, reason.unwrap_or_default());
+        Err(if output.status.code() == Some(EXIT_NOT_DONE) {
+            Error::NotDone(message)
+        } else {
+            Error::Uncertain(message)
+        })
+    }
+}
+
+#[async_trait]
+impl Cloud for Custom {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities { list: self.scripts.list.is_some(), delete: self.scripts.delete.is_some(), repeat_launch: false }
+    }
+
+    fn check(&self, target: &Target, _groups: &[String]) -> Result<(), String> {
+        input::check_text("name", &target.group)?;
+        input::check_text("type", &target.instance_type)?;
+        input::check_text("region", &target.region)
+    }
+
+    async fn launch(&self, launch: &Launch) -> Result<String, Error> {
+        let script = &self.scripts.launch;
+        let output = self.run(script, arguments(&launch.target, ("--name", &launch.name)), MAX_OUTPUT_SIZE).await?;
+        output.last_line().filter(|id| is_valid_id(id)).ok_or_else(|| {
+            Error::Uncertain(format!(
+                "{} succeeded, but its last line is not an ID of 1 to {MAX_ID_LENGTH} printable characters",
+                script.display()
+            ))
+        })
+    }
+
+    async fn list(&self, _scope: &Scope, _groups: &[String]) -> Result<Vec<Machine>, Error> {
+        let script = self.scripts.list.as_ref().ok_or_else(|| Error::NotDone("--list-script is not set".into()))?;
+        let output = self.run(script, Vec::new(), MAX_LIST_SIZE).await;
+        let machines = match output.map_err(|error| Error::NotDone(error.to_string()))?.into_complete() {
+            Some(output) => parse_list(&common::text::utf8(output), &self.owner),
+            None => Err(format!("the output is larger than {} MiB", MAX_LIST_SIZE >> 20)),
+        };
+        machines.map_err(|error| Error::NotDone(format!("{}: {error}", script.display())))
+    }
+
+    async fn delete(&self, target: &Target, id: &str) -> Result<(), Error> {
+        let script = self.scripts.delete.as_ref().ok_or_else(|| Error::NotDone("--delete-script is not set".into()))?;
+        if !is_valid_id(id) {
+            return Err(Error::NotDone(format!("{:?} is not the ID of a machine", excerpt(id, &[]))));
+        }
+        self.run(script, arguments(target, ("--id", id)), MAX_OUTPUT_SIZE).await.map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,75 @@
+//! Reading of the operator's files, and cleaning of text that comes from scripts and servers.
+
+use std::{
+    fs::File,
+    io::{self, Read},
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+};
+
+/// Maximum size of a configuration, key or token file, in bytes.
+const MAX_FILE_SIZE: u64 = 4 << 20;
+/// Maximum number of characters that an error message quotes from a script or a server.
+const MAX_EXCERPT_LENGTH: usize = 300;
+/// Maximum length of a field of a group. It leaves room for a suffix or prefix in names and tags of 255 characters.
+const MAX_FIELD_LENGTH: usize = 200;
+
+/// Converts a setting to a path, and replaces a leading `~/` with the home directory.
+pub(super) fn path(text: &str) -> PathBuf {
+    match (text.strip_prefix("~/"), std::env::home_dir()) {
+        (Some(rest), Some(home)) => home.join(rest),
+        _ => text.into(),
+    }
+}
+
+/// Reads a text file in UTF-8, UTF-16 or Windows-1252.
+pub(super) fn read(path: &Path) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(MAX_FILE_SIZE + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > MAX_FILE_SIZE {
+        return Err(io::Error::other(format!("the file is larger than {} MiB", MAX_FILE_SIZE >> 20)));
+    }
+    Ok(String::from_utf8(common::text::utf8(bytes))
+        .unwrap_or_else(|error| common::text::windows_1252(error.as_bytes())))
+}
+
+/// Returns the path of an executable file. A name without a slash is searched for in `PATH`.
+pub(super) fn program(text: &str) -> Result<PathBuf, String> {
+    let check = |path: &Path| {
+        let metadata = path.metadata()?;
+        let executable = metadata.is_file() && metadata.permissions().mode() & 0o111 != 0;
+        if executable { Ok(()) } else { Err(io::Error::other("not an executable file")) }
+    };
+    if !text.contains('/') {
+        return std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default())
+            .map(|directory| directory.join(text))
+            .find(|path| check(path).is_ok())
+            .ok_or_else(|| format!("{text} is not in PATH; for a file in the working directory, use ./{text}"));
+    }
+    let path = path(text);
+    check(&path).map_err(|error| format!("cannot run {text}: {error}"))?;
+    Ok(path)
+}
+
+/// Checks the limits that all providers place on a name or another field of a group.
+pub(super) fn check_text(field: &str, text: &str) -> Result<(), String> {
+    if text.chars().any(char::is_control) {
+        Err(format!("{field}: control characters are not allowed"))
+    } else if text.len() > MAX_FIELD_LENGTH {
+        Err(format!("{field}: at most {MAX_FIELD_LENGTH} bytes are allowed"))
+    } else {
+        Ok(())
+    }
+}
+
+/// Prepares text for an error message: removes the secrets and control characters, and limits the length.
+pub(super) fn excerpt(text: &str, secrets: &[String]) -> String {
+    let secrets = secrets.iter().filter(|secret| !secret.is_empty());
+    let text = secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "[redacted]"));
+    let mut characters = text.trim().chars().map(|c| if c.is_control() { ' ' } else { c });
+    let mut excerpt: String = characters.by_ref().take(MAX_EXCERPT_LENGTH).collect();
+    if characters.next().is_some() {
+        excerpt.push('…');
+    }
+    excerpt
+}

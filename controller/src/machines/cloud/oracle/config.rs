@@ -1,0 +1,108 @@
+//! Oracle's configuration file, and the private key that it refers to.
+//!
+//! Errors quote no values, because the files can contain a passphrase or a key where another value belongs.
+
+use std::{collections::BTreeMap, path::Path};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use ring::signature::RsaKeyPair;
+
+use super::signer::Signer;
+use crate::machines::cloud::input;
+
+/// The profile whose entries all other profiles inherit.
+const DEFAULT_PROFILE: &str = "DEFAULT";
+/// Entries that select another kind of authentication than an API key.
+const UNSUPPORTED_ENTRIES: [&str; 3] = ["authentication_type", "delegation_token_file", "security_token_file"];
+
+/// The entries of a profile with their line numbers, by lower-case name.
+type Profile<'a> = BTreeMap<String, (&'a str, usize)>;
+
+/// Loads the API key of a profile.
+pub(super) fn load(path: &Path, profile: Option<&str>) -> Result<Signer, String> {
+    let signer = input::read(path).map_err(|error| error.to_string()).and_then(|text| {
+        let name = profile.unwrap_or(DEFAULT_PROFILE);
+        signer(&parse_profile(&text, name)?, name, path.parent().unwrap_or(path))
+    });
+    signer.map_err(|error| format!("{}: {error}", path.display()))
+}
+
+fn parse_profile<'a>(text: &'a str, name: &str) -> Result<Profile<'a>, String> {
+    let mut profiles = BTreeMap::<&str, Profile<'_>>::new();
+    let mut current = None;
+    for (line, number) in text.lines().zip(1..) {
+        // The snippet in Oracle's console ends with a comment after the value.
+        let line = line.split(" #").next().unwrap_or_default().trim();
+        if line.is_empty() || line.starts_with(['#', ';']) {
+            continue;
+        }
+        if let Some(section) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+            current = Some(profiles.entry(section.trim()).or_default());
+            continue;
+        }
+        let (key, value) =
+            line.split_once(['=', ':']).ok_or_else(|| format!("line {number}: expected [PROFILE] or NAME=VALUE"))?;
+        let profile = current.as_mut().ok_or_else(|| format!("line {number}: expected [{DEFAULT_PROFILE}] first"))?;
+        if let Some((_, first)) = profile.insert(key.trim().to_lowercase(), (value.trim(), number)) {
+            return Err(format!("line {number}: the profile already has this entry in line {first}"));
+        }
+    }
+    let Some(selected) = profiles.get(name) else {
+        let names: Vec<_> = profiles.keys().collect();
+        return Err(format!("there is no profile {name:?}; the file has the profiles {names:?}"));
+    };
+    let mut profile = profiles.get(DEFAULT_PROFILE).cloned().unwrap_or_default();
+    // A profile with its own user does not inherit another profile's kind of authentication.
+    if selected.contains_key("user") {
+        profile.retain(|key, _| !UNSUPPORTED_ENTRIES.contains(&key.as_str()));
+    }
+    profile.extend(selected.clone());
+    Ok(profile)
+}
+
+fn signer(profile: &Profile<'_>, name: &str, directory: &Path) -> Result<Signer, String> {
+    if let Some((key, (_, line))) = UNSUPPORTED_ENTRIES.iter().find_map(|key| profile.get_key_value(*key)) {
+        return Err(format!("line {line}: {key} is not supported; use a profile with an API key"));
+    }
+    let entry = |key: &str| {
+        let entry = profile.get(key).copied().filter(|(value, _)| !value.is_empty());
+        entry.ok_or_else(|| format!("the profile {name:?} has no {key}"))
+    };
+    let identifier = |key| {
+        let (value, line) = entry(key)?;
+        let valid = value.chars().all(|c| c.is_ascii_alphanumeric() || ".:-_".contains(c));
+        if valid { Ok(value) } else { Err(format!("line {line}: {key} must not contain quotes, spaces or symbols")) }
+    };
+    let key_id = [identifier("tenancy")?, identifier("user")?, identifier("fingerprint")?].join("/");
+
+    let (key_file, line) = entry("key_file")?;
+    // Oracle's SDK resolves a relative path in the working directory. The fallback suits files mounted together.
+    let path = Some(input::path(key_file)).filter(|path| path.exists()).unwrap_or_else(|| directory.join(key_file));
+    let key = input::read(&path).map_err(|error| error.to_string()).and_then(|text| parse_key(&text));
+    Ok(Signer { key_id, key: key.map_err(|error| format!("line {line}: key_file: {error}"))? })
+}
+
+/// Parses the first private key in a PEM file. Oracle's console appends a label to the file, which is ignored.
+fn parse_key(text: &str) -> Result<RsaKeyPair, String> {
+    let mut blocks = text.split("-----BEGIN ").skip(1).filter_map(|block| block.split_once("-----"));
+    let (label, rest) =
+        blocks.find(|(label, _)| label.ends_with("PRIVATE KEY")).ok_or("the file has no private key in PEM format")?;
+    let (body, _) = rest.split_once("-----END ").ok_or("the END line is missing; the file may be truncated")?;
+    if label == "ENCRYPTED PRIVATE KEY" || body.contains("Proc-Type:") {
+        return Err(
+            "encrypted keys are not supported; decrypt the key with: openssl pkey -in FILE -out NEW_FILE".into()
+        );
+    }
+    let parse = match label {
+        "PRIVATE KEY" => RsaKeyPair::from_pkcs8,
+        "RSA PRIVATE KEY" => RsaKeyPair::from_der,
+        _ => return Err("expected an RSA key in PKCS#1 or PKCS#8 format".to_owned()),
+    };
+    let der = STANDARD
+        .decode(body.split_whitespace().collect::<String>())
+        .map_err(|_| "the text between BEGIN and END is not valid base64")?;
+    parse(&der).map_err(|error| format!("expected an RSA key of 2048, 3072 or 4096 bits ({error})"))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,131 @@
+//! The interface that every provider implements.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+
+/// The fields of a group's definition that determine where and how its machines are launched.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct Target {
+    pub(crate) group: String,
+    /// The group's `type` as its definition spells it, such as `JVB` or `jibri`.
+    pub(crate) instance_type: String,
+    pub(crate) region: String,
+    pub(crate) compartment_id: String,
+    pub(crate) instance_configuration_id: String,
+}
+
+/// The part of a cloud that one list covers. Groups of one provider with equal scopes share a list.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct Scope {
+    pub(crate) region: String,
+    pub(crate) compartment_id: String,
+}
+
+/// A request for one machine. Store it before the first call, and repeat it only unchanged.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Launch {
+    pub(crate) target: Target,
+    /// The result of [`Cloud::machine_name`].
+    pub(crate) name: String,
+    /// Random idempotency key of at most 64 ASCII letters, digits and hyphens.
+    pub(crate) token: String,
+    /// Number of earlier launches in the group, including failed ones. It selects Oracle's availability domain.
+    pub(crate) sequence: u64,
+}
+
+/// The state of a listed machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Power {
+    Starting,
+    /// Running, or in a state that this version does not know.
+    Running,
+    /// Powered off. The machine still exists and may cost money.
+    Stopped,
+    /// The provider is deleting the machine.
+    Terminating,
+}
+
+/// A machine in a provider's list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Machine {
+    pub(crate) id: String,
+    pub(crate) name: String,
+    /// Value of the `group` tag.
+    pub(crate) group: Option<String>,
+    /// The `roompin` tag has this installation's name.
+    pub(crate) ours: bool,
+    pub(crate) power: Power,
+}
+
+/// The operations that a provider supports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Capabilities {
+    pub(crate) list: bool,
+    pub(crate) delete: bool,
+    /// Repeating a [`Launch`] within 24 hours returns the same machine instead of creating another one.
+    pub(crate) repeat_launch: bool,
+}
+
+/// Failure of one call. If a repeated launch fails, the outcome of the earlier calls is still unknown.
+///
+/// Messages are single lines of bounded length and contain no credentials.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Error {
+    /// The call certainly changed nothing.
+    #[error("{0}")]
+    NotDone(String),
+    /// Nothing was launched because the availability domain is full. A new launch with the next sequence number uses
+    /// another domain.
+    #[error("{0}")]
+    NoCapacity(String),
+    /// The call may have taken effect.
+    #[error("{0}")]
+    Uncertain(String),
+    /// The call changed nothing. Until the delay has passed, further calls fail without sending a request.
+    #[error("rate limited for {} s", retry_after.as_secs().max(1))]
+    RateLimited { retry_after: Duration },
+}
+
+/// A provider of machines. Every call has a timeout, and retries only what is safe to repeat.
+#[async_trait]
+pub(crate) trait Cloud: Send + Sync {
+    fn capabilities(&self) -> Capabilities;
+
+    /// Checks that the provider can launch and recognise the machines of a group. `groups` names the provider's
+    /// existing groups, and may include this one.
+    ///
+    /// # Errors
+    /// Returns a message that names the field of the group's definition.
+    fn check(&self, _target: &Target, _groups: &[String]) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Returns the scope whose list contains the group's machines.
+    fn scope(&self, _target: &Target) -> Scope {
+        Scope::default()
+    }
+
+    /// Returns the name for a new machine. `suffix` consists of at most 16 random ASCII letters and digits.
+    fn machine_name(&self, group: &str, suffix: &str) -> String {
+        format!("{group}-{suffix}")
+    }
+
+    /// Launches a machine with the tags `group` and `roompin`, and returns its ID.
+    async fn launch(&self, launch: &Launch) -> Result<String, Error>;
+
+    /// Returns all existing machines in the scope that have a `group` tag or are [ours](Machine::ours). If a page
+    /// fails, the list fails.
+    ///
+    /// `groups` names the provider's groups, so that a provider whose tags ignore case can restore their spelling.
+    /// Machines of other groups are listed too. Lists can lag, so a single list does not prove that a machine is gone.
+    async fn list(&self, scope: &Scope, groups: &[String]) -> Result<Vec<Machine>, Error>;
+
+    /// Deletes a machine. The caller must have verified its tags. The call is safe to repeat.
+    async fn delete(&self, target: &Target, id: &str) -> Result<(), Error>;
+}
