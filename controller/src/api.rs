@@ -11,12 +11,16 @@ mod autoscaling;
 mod component;
 mod edge;
 mod media;
+mod outside;
+mod pod_template;
 mod scaling;
 pub(crate) mod schema;
+mod services;
 mod status;
 mod template;
 mod time;
 mod turn;
+mod visitors;
 
 pub use autoscaling::{AutoscalingSpec, AutoscalingStatus};
 pub use component::{
@@ -26,15 +30,19 @@ pub use component::{
 pub use edge::{GatewayParent, GatewaySpec, IngressSpec, NetworkPolicySpec, ProxyServiceSpec, ProxySpec};
 use kube::{CustomResource, KubeSchema};
 pub use media::{Failover, MediaServiceSpec, MediaSpec};
+pub use outside::*;
+pub use pod_template::*;
 pub use scaling::{
     DesiredOverride, GroupKind, GroupSpec, GroupStatus, OptionsSpec, PeriodSpec, ScalingSpec, ScheduleSpec,
 };
 pub use schema::{HostName, ObjectName, RegionName, TimeText};
 use serde::{Deserialize, Serialize};
+pub use services::*;
 pub use status::{Condition, Counts, JitsiStatus, Phase, ShardState, ShardStatus, ShardSummary};
 pub use template::{AccountsSpec, ImageSpec, JwtSpec, ShardTemplate};
 pub use time::{parse_time, write_time};
 pub use turn::{TurnServerSpec, TurnServiceSpec, TurnSpec};
+pub use visitors::*;
 
 /// API group of both resources, and prefix of Roompin's labels and annotations.
 pub const GROUP: &str = "apps.jit.si";
@@ -207,6 +215,14 @@ pub struct JitsiSpec {
     /// Settings for the Gateway API HTTPRoute that exposes the proxies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<GatewaySpec>,
+
+    /// Settings for the whiteboard server, which all shards share. See docs/reference/services.md.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub whiteboard: Option<WhiteboardSpec>,
+
+    /// Settings for the Etherpad server, which all shards share. See docs/reference/services.md.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etherpad: Option<EtherpadSpec>,
 
     /// Settings for reconciling this resource.
     #[serde(flatten)]

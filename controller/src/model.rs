@@ -2,9 +2,12 @@
 
 mod bridges;
 mod component;
+mod outside;
 mod pod;
 mod recorders;
+mod services;
 mod turn;
+mod visitors;
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
@@ -13,9 +16,12 @@ use k8s_openapi::api::{core::v1::SecretKeySelector, networking::v1::NetworkPolic
 pub use self::{
     bridges::{BridgesModel, MediaModel, Strategy},
     component::Component,
+    outside::*,
     pod::PodModel,
     recorders::{BucketModel, JigasiModel, RecordersModel},
+    services::*,
     turn::TurnServerModel,
+    visitors::*,
 };
 use crate::{
     api::{ExposureType, GatewayParent, JitsiShardSpec, ReconcileSettings, ShardTemplate, TimeText, write_time},
@@ -138,6 +144,12 @@ pub struct ShardModel {
     pub prosody_config: Option<String>,
     /// Pod settings of Jicofo.
     pub jicofo: PodModel,
+    /// Visitor nodes, if enabled.
+    pub visitors: Option<VisitorsModel>,
+    /// Subtitles, if enabled.
+    pub subtitles: Option<SubtitlesModel>,
+    /// Access to Prosody from outside the cluster, if enabled.
+    pub outside: Option<OutsideModel>,
     /// Whether metrics and PodMonitors are enabled.
     pub metrics: bool,
     /// Custom labels of the PodMonitors.
@@ -251,6 +263,8 @@ pub struct JitsiModel {
     pub drain_deadline: Duration,
     /// The proxies and their routes, or `None` if the user runs their own proxies.
     pub edge: Option<EdgeModel>,
+    /// The services that all shards share.
+    pub services: ServicesModel,
     /// Whether metrics and PodMonitors are enabled.
     pub metrics: bool,
     /// Settings of the NetworkPolicies, or `None` if they are disabled.

@@ -7,8 +7,8 @@ use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    BridgeSpec, JicofoSpec, JigasiSpec, MediaSpec, NetworkPolicySpec, ProsodySpec, RecorderSpec, TurnServerSpec,
-    TurnSpec, WebSpec,
+    BridgeSpec, JicofoSpec, JigasiSpec, MediaSpec, NetworkPolicySpec, OutsideSpec, PodOverlay, ProsodySpec,
+    RecorderSpec, SubtitlesSpec, TurnServerSpec, TurnSpec, VisitorsSpec, WebSpec,
     schema::{self, HostName, ObjectName, RegionName},
 };
 
@@ -107,6 +107,25 @@ pub struct ShardTemplate {
     /// Settings for each shard's conference focus (Jicofo). By default, Jicofo requests 100m CPU and 512Mi memory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jicofo: Option<JicofoSpec>,
+
+    /// Adds Prosody servers for visitors, who watch and chat in very large conferences. See
+    /// docs/reference/visitors.md.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub visitors: Option<VisitorsSpec>,
+
+    /// Settings for live subtitles. See docs/reference/services.md.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subtitles: Option<SubtitlesSpec>,
+
+    /// Allows bridges, recorders and gateways outside the cluster to connect to every shard's Prosody. Requires
+    /// `existingSecret`. See docs/machines.md.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outside: Option<OutsideSpec>,
+
+    /// Overlay that is merged into the template of every pod, before the `podTemplate` of the pod's component. See
+    /// docs/reference/pod-template.md.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod_template: Option<PodOverlay>,
 
     /// Creates PodMonitors for Prometheus, if the PodMonitor CRD is installed. Defaults to false.
     #[serde(default, skip_serializing_if = "schema::is_false")]

@@ -25,6 +25,16 @@ pub enum Component {
     Media,
     /// The TURN server.
     Turn,
+    /// Prosody servers for visitors.
+    Visitors,
+    /// The whiteboard server.
+    Whiteboard,
+    /// The Etherpad server.
+    Etherpad,
+    /// The service that creates subtitles.
+    Subtitles,
+    /// The Service through which machines outside the cluster reach Prosody.
+    Outside,
 }
 
 impl Component {
@@ -41,6 +51,11 @@ impl Component {
             Self::Proxy => "proxy",
             Self::Media => "media",
             Self::Turn => "turn",
+            Self::Visitors => "visitors",
+            Self::Whiteboard => "whiteboard",
+            Self::Etherpad => "etherpad",
+            Self::Subtitles => "subtitles",
+            Self::Outside => "xmpp",
         }
     }
 }
