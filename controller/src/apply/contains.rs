@@ -9,7 +9,36 @@ const MERGE_KEYS: [&str; 8] = ["name", "mountPath", "containerPort", "port", "ke
 
 /// Fields that hold a quantity or a map of quantities. The API server stores quantities in canonical form: `0.5`
 /// becomes `500m`.
-const QUANTITY_FIELDS: [&str; 4] = ["limits", "requests", "sizeLimit", "divisor"];
+const QUANTITY_FIELDS: [&str; 5] = ["limits", "requests", "sizeLimit", "divisor", "overhead"];
+
+/// Fields of a pod for which the API server treats `false`, `0` or an empty string as unset. It omits such a value or
+/// replaces it with a default.
+const UNSET_WHEN_ZERO: [&str; 24] = [
+    "chapAuthDiscovery",
+    "chapAuthSession",
+    "dnsPolicy",
+    "failureThreshold",
+    "hostIPC",
+    "hostNetwork",
+    "hostPID",
+    "hostPort",
+    "imagePullPolicy",
+    "initialDelaySeconds",
+    "partition",
+    "periodSeconds",
+    "protocol",
+    "readOnly",
+    "schedulerName",
+    "scheme",
+    "sslEnabled",
+    "stdin",
+    "stdinOnce",
+    "successThreshold",
+    "terminationMessagePath",
+    "terminationMessagePolicy",
+    "timeoutSeconds",
+    "tty",
+];
 
 /// Returns whether `live` contains everything in `desired`. Additional fields in `live` are defaults or belong to other
 /// managers.
@@ -19,6 +48,8 @@ const QUANTITY_FIELDS: [&str; 4] = ["limits", "requests", "sizeLimit", "divisor"
 pub fn contains(live: &Value, desired: &Value) -> bool {
     match (live, desired) {
         (Value::Object(live), Value::Object(desired)) => desired.iter().all(|(key, desired)| match live.get(key) {
+            // No boolean among these fields defaults to true, so a true value is a manual change.
+            live if UNSET_WHEN_ZERO.contains(&key.as_str()) && is_zero(desired) => live != Some(&Value::Bool(true)),
             None => is_empty(desired),
             Some(live) if QUANTITY_FIELDS.contains(&key.as_str()) => {
                 quantity::same(live, desired) || contains(live, desired)
@@ -29,6 +60,10 @@ pub fn contains(live: &Value, desired: &Value) -> bool {
         (Value::Number(live), Value::Number(desired)) => live.as_f64() == desired.as_f64(),
         (live, desired) => live == desired || (is_empty(live) && is_empty(desired)),
     }
+}
+
+fn is_zero(value: &Value) -> bool {
+    value.as_bool() == Some(false) || value.as_i64() == Some(0) || value.as_str() == Some("")
 }
 
 fn is_empty(value: &Value) -> bool {
@@ -94,6 +129,14 @@ mod tests {
             &json!({"env": [{"name": "A", "value": "500m"}]}),
             &json!({"env": [{"name": "A", "value": "0.5"}]})
         ));
+    }
+
+    #[test]
+    fn zero_value_equals_an_absent_field_only_where_the_api_server_omits_it() {
+        let desired = json!({"hostNetwork": false, "initialDelaySeconds": 0, "periodSeconds": 0});
+        assert!(contains(&json!({"periodSeconds": 10}), &desired));
+        assert!(!contains(&json!({"hostNetwork": true}), &desired));
+        assert!(!contains(&json!({}), &json!({"automountServiceAccountToken": false})));
     }
 
     #[test]
