@@ -31,7 +31,8 @@ pub use edge::{GatewayParent, GatewaySpec, IngressSpec, NetworkPolicySpec, Proxy
 use kube::{CustomResource, KubeSchema};
 pub use media::{Failover, MediaServiceSpec, MediaSpec};
 pub use outside::*;
-pub use pod_template::*;
+pub use pod_template::PodOverlay;
+pub(crate) use pod_template::{BUILT_IN_CONTAINERS, BUILT_IN_INIT_CONTAINERS};
 pub use scaling::{
     DesiredOverride, GroupKind, GroupSpec, GroupStatus, OptionsSpec, PeriodSpec, ScalingSpec, ScheduleSpec,
 };

@@ -8,9 +8,11 @@ mod groups;
 mod jitsi;
 mod mounts;
 mod objects;
+mod overlay;
 mod secrets;
 mod shard;
 
+pub(crate) use self::mounts::{check_jitsi_pods, check_shard_pods};
 pub use self::{
     groups::{brewery_address, bridge, bridge_revision, jigasi_pod, jigasi_revision, recorder, recorder_revision},
     jitsi::{jitsi, routers},

@@ -3,6 +3,7 @@
 mod bridges;
 mod component;
 mod outside;
+mod overlay;
 mod pod;
 mod recorders;
 mod services;
@@ -13,10 +14,12 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 
 use k8s_openapi::api::{core::v1::SecretKeySelector, networking::v1::NetworkPolicyPeer};
 
+pub(crate) use self::overlay::Overlay;
 pub use self::{
     bridges::{BridgesModel, MediaModel, Strategy},
     component::Component,
     outside::*,
+    overlay::Overlays,
     pod::PodModel,
     recorders::{BucketModel, JigasiModel, RecordersModel},
     services::*,
@@ -74,6 +77,8 @@ pub struct WebModel {
     pub pod: PodModel,
     /// Number of pods.
     pub replicas: i32,
+    /// Whether an autoscaler owns the number of pods, so that `replicas` is only the initial number.
+    pub external_scaling: bool,
     /// Custom files to mount.
     pub files: Vec<WebFile>,
 }
@@ -154,6 +159,8 @@ pub struct ShardModel {
     pub metrics: bool,
     /// Custom labels of the PodMonitors.
     pub monitor_labels: BTreeMap<String, String>,
+    /// Overlays for the pods of the shard.
+    pub overlays: Overlays,
     /// Settings of the NetworkPolicies, or `None` if they are disabled.
     pub network: Option<NetworkModel>,
     /// Copy of `spec.drain`: the shard accepts no new conferences. The controller does not read this field.
@@ -269,6 +276,8 @@ pub struct JitsiModel {
     pub metrics: bool,
     /// Settings of the NetworkPolicies, or `None` if they are disabled.
     pub network: Option<NetworkModel>,
+    /// Overlays for the pods that exist once per Jitsi.
+    pub overlays: Overlays,
     /// The model of a representative shard, built from `template`.
     pub sample: Box<ShardModel>,
     /// Settings that are accepted but have no effect, or probably not the intended one.

@@ -6,6 +6,7 @@ pub(crate) mod input;
 pub(crate) mod labels;
 pub(crate) mod monitor;
 pub(crate) mod object;
+pub(crate) mod overlay;
 pub(crate) mod pod;
 pub(crate) mod policy;
 pub(crate) mod secrets;

@@ -6,6 +6,7 @@
 
 mod autoscaling;
 mod jitsi;
+mod overlay;
 mod shard;
 
 pub use self::{

@@ -15,7 +15,8 @@ pub use self::bridge::{
     BridgePorts, BridgeServiceSpec, BridgeSpec, BridgeStrategy, ExposureType, MoveEndpoints, StrategyType,
 };
 use super::{
-    ScalingSpec,
+    PodOverlay, ScalingSpec,
+    pod_template::only_main_container,
     schema::{self, ObjectName, TimeText},
 };
 
@@ -112,11 +113,16 @@ pub struct PodSettings {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::string_map")]
     pub pod_labels: BTreeMap<String, String>,
+
+    /// Overlay that is merged into the finished pod template. See docs/reference/pod-template.md.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod_template: Option<PodOverlay>,
 }
 
 /// Settings for the recorders (Jibri).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = only_main_container(&["jibri", "sip-jibri"]))]
 pub struct RecorderSpec {
     /// Pod settings.
     #[serde(flatten)]
@@ -188,10 +194,16 @@ pub struct WebSpec {
     #[serde(flatten)]
     pub pod: PodSettings,
 
-    /// Number of web pods per shard. Defaults to 1.
+    /// Number of web pods per shard. With `externalScaling`, this is the initial number in a new shard, and the default
+    /// is 2. Defaults to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = schema::within("a number of web pods", 1..=100))]
     pub replicas: Option<i32>,
+
+    /// Leaves the number of web pods to a HorizontalPodAutoscaler or another tool that scales each shard's Deployment
+    /// `SHARD-web`. See docs/scaling.md. Defaults to false.
+    #[serde(default, skip_serializing_if = "schema::is_false")]
+    pub external_scaling: bool,
 
     /// ConfigMap with a `custom-config.js` key, whose content is appended to `config.js`.
     #[serde(default, rename = "customConfigCM", skip_serializing_if = "Option::is_none")]
@@ -246,6 +258,7 @@ pub struct JicofoSpec {
 /// Settings for the SIP telephony gateway (Jigasi).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = only_main_container(&["jigasi"]))]
 pub struct JigasiSpec {
     /// Pod settings.
     #[serde(flatten)]

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     BridgeSpec, JicofoSpec, JigasiSpec, MediaSpec, NetworkPolicySpec, OutsideSpec, PodOverlay, ProsodySpec,
     RecorderSpec, SubtitlesSpec, TurnServerSpec, TurnSpec, VisitorsSpec, WebSpec,
+    pod_template::only_built_in_containers,
     schema::{self, HostName, ObjectName, RegionName},
 };
 
@@ -125,6 +126,7 @@ pub struct ShardTemplate {
     /// Overlay that is merged into the template of every pod, before the `podTemplate` of the pod's component. See
     /// docs/reference/pod-template.md.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[x_kube(validation = only_built_in_containers())]
     pub pod_template: Option<PodOverlay>,
 
     /// Creates PodMonitors for Prometheus, if the PodMonitor CRD is installed. Defaults to false.

@@ -9,7 +9,7 @@ use crate::{
         labels::Target,
         monitor::pod_monitor,
         object::{Kinds, Object},
-        policy,
+        overlay, policy,
         wiring::Wiring,
     },
 };
@@ -28,7 +28,7 @@ pub fn jitsi(input: JitsiInput<'_>) -> JitsiObjects {
             None => continue,
         };
         for object in built {
-            objects.insert(component, object);
+            objects.insert(component, overlay::apply_to_object(&model.overlays, component, object));
         }
     }
     objects
@@ -37,7 +37,9 @@ pub fn jitsi(input: JitsiInput<'_>) -> JitsiObjects {
 /// Builds the objects of the media routers in the order in which they are applied, even if the spec no longer enables
 /// the routers.
 pub fn routers(model: &JitsiModel, kinds: Kinds) -> Vec<Object> {
-    with_derived(model, Component::Media, &media_router::wiring(model), media_router::objects::all(model), kinds)
+    let objects = media_router::objects::all(model).into_iter();
+    let objects = objects.map(|object| overlay::apply_to_object(&model.overlays, Component::Media, object)).collect();
+    with_derived(model, Component::Media, &media_router::wiring(model), objects, kinds)
 }
 
 /// Adds the objects that are derived from a component's wiring. Policies precede the workloads that they protect.

@@ -1,4 +1,4 @@
-//! Finds duplicate volumes and mounts without a volume.
+//! Finds duplicate volumes and mounts without a volume, and runs the checks of the overlays.
 //!
 //! Kubernetes rejects such a pod, often only when the pod is created. The available volumes depend on the component, so
 //! the check runs on built pods.
@@ -7,46 +7,71 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::{PodSpec, PodTemplateSpec};
 
+use super::overlay;
 use crate::{
-    components::{self, definition::Definition},
-    model::{JitsiModel, Problem, ShardModel},
+    checks::problems::Problems,
+    components,
+    model::{JitsiModel, Overlays, Problem, ShardModel},
     resources::{
         input::{JitsiInput, ShardContext},
         object::{Kinds, Object},
+        overlay::stages,
         secrets::JitsiSecrets,
+        wiring::Descriptor,
     },
 };
 
-/// Returns the volume and mount errors in the pods of a shard.
+/// Returns the errors in the volumes, mounts and overlays of a shard's pods.
 pub fn of_shard(model: &ShardModel) -> Vec<Problem> {
+    errors(|problems| check_shard_pods(model, problems))
+}
+
+/// Like [`of_shard`], for the pods that exist once per Jitsi, such as the proxies.
+pub fn of_proxies(model: &JitsiModel) -> Vec<Problem> {
+    errors(|problems| check_jitsi_pods(model, problems))
+}
+
+fn errors(check: impl FnOnce(&mut Problems)) -> Vec<Problem> {
+    let mut problems = Problems::default();
+    check(&mut problems);
+    problems.finish().err().map(|invalid| invalid.0).unwrap_or_default()
+}
+
+/// Checks the volumes, mounts and overlays of a shard's pods.
+pub(crate) fn check_shard_pods(model: &ShardModel, problems: &mut Problems) {
     let shard = components::wire(model);
     let context = ShardContext { shard: &shard, state: None, running: None, revision: "" };
-    components::in_shard(model)
-        .flat_map(|definition| {
-            check_component(
-                definition,
-                &definition.shard_objects(&context),
-                definition.bare_pod_template(&shard).as_ref(),
-            )
-        })
-        .collect()
+    for definition in components::in_shard(model) {
+        let (objects, bare_pod) = (definition.shard_objects(&context), definition.bare_pod_template(&shard));
+        for template in objects.iter().filter_map(Object::pod_template).chain(&bare_pod) {
+            check_template(definition.descriptor(), &model.overlays, template, problems);
+        }
+    }
 }
 
-/// Returns the volume and mount errors in the pods that exist once per Jitsi, such as the proxies.
-pub fn of_proxies(model: &JitsiModel) -> Vec<Problem> {
+/// Like [`check_shard_pods`], for the pods that exist once per Jitsi.
+pub(crate) fn check_jitsi_pods(model: &JitsiModel, problems: &mut Problems) {
     let input = JitsiInput { model, secrets: &JitsiSecrets::empty(), kinds: Kinds::default() };
-    let enabled = components::ALL.iter().filter(|definition| definition.jitsi_wiring(model).is_some());
-    enabled.flat_map(|definition| check_component(*definition, &definition.jitsi_objects(&input), None)).collect()
+    for definition in components::ALL.iter().filter(|definition| definition.jitsi_wiring(model).is_some()) {
+        for template in definition.jitsi_objects(&input).iter().filter_map(Object::pod_template) {
+            check_template(definition.descriptor(), &model.overlays, template, problems);
+        }
+    }
 }
 
-fn check_component(
-    definition: &dyn Definition,
-    objects: &[Object],
-    bare_pod: Option<&PodTemplateSpec>,
-) -> Vec<Problem> {
-    let templates = objects.iter().filter_map(Object::pod_template).chain(bare_pod);
-    let pods = templates.filter_map(|template| template.spec.as_ref());
-    pods.flat_map(|pod| check_pod(definition.descriptor().spec_path, pod)).collect()
+fn check_template(descriptor: &Descriptor, overlays: &Overlays, template: &PodTemplateSpec, problems: &mut Problems) {
+    let check = |template: &PodTemplateSpec| {
+        template.spec.as_ref().map(|pod| check_pod(descriptor.spec_path, pod)).unwrap_or_default()
+    };
+    let stages = stages(overlays, descriptor.component, template);
+    let mut found = check(template);
+    if let Some((_, merged)) = stages.last() {
+        // An overlay can provide the volume for one of the component's mounts.
+        let remaining = check(merged);
+        found.retain(|problem| remaining.contains(problem));
+    }
+    problems.extend(found);
+    overlay::check(descriptor.component, template, &stages, problems);
 }
 
 fn check_pod(path: &str, pod: &PodSpec) -> Vec<Problem> {

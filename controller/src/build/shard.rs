@@ -16,7 +16,7 @@ use crate::{
         labels::Target,
         monitor::pod_monitor,
         object::{Kinds, checksum},
-        policy,
+        overlay, policy,
     },
 };
 
@@ -46,8 +46,9 @@ pub fn shard(input: ShardInput<'_>) -> ShardObjects {
     let context = ShardContext { shard: &shard, state, running, revision: &signalling_revision(model) };
     let mut objects = ShardObjects::new(shard.env_config_map());
     for definition in components::in_shard(model) {
+        let component = definition.descriptor().component;
         for object in definition.shard_objects(&context) {
-            objects.insert(definition.descriptor().component, object);
+            objects.insert(component, overlay::apply_to_object(&model.overlays, component, object));
         }
     }
     objects.secret = model.secret_is_ours.then(|| secrets::shard(model, secrets));
@@ -73,7 +74,10 @@ pub fn signalling_revision(model: &ShardModel) -> String {
         neutral.secret = format!("{}-secrets", neutral.name);
     }
     let shard = components::wire(&neutral);
-    let templates = components::in_shard(&neutral).filter_map(|definition| definition.signalling_template(&shard));
+    let templates = components::in_shard(&neutral).filter_map(|definition| {
+        let template = definition.signalling_template(&shard)?;
+        Some(overlay::apply(&model.overlays, definition.descriptor().component, template))
+    });
     // Convert the templates to `Value`s first. Serialising them directly would order their keys differently and change
     // the checksum.
     let templates: Vec<_> = templates.map(|template| serde_json::to_value(template).unwrap_or_default()).collect();

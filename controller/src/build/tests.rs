@@ -4,6 +4,7 @@ mod checksums;
 mod declarations;
 mod escaping;
 mod examples;
+mod overlay;
 mod properties;
 mod released;
 mod rules;

@@ -18,7 +18,7 @@ use crate::{
 ///
 /// A component with pods in every shard implements the `shard` methods, and one with pods for the whole Jitsi
 /// implements the `jitsi` methods. Objects are built only for a component that returns a wiring, so no pod lacks a
-/// NetworkPolicy.
+/// NetworkPolicy. Pod templates are returned without `podTemplate` overlays, which `build` merges in.
 pub(crate) trait Definition {
     /// Returns the component's static properties, which do not depend on the spec.
     fn descriptor(&self) -> &'static Descriptor;

@@ -13,6 +13,7 @@ mod finalizer;
 mod observation;
 mod reconciler;
 mod report;
+mod web_scaling;
 
 use std::{sync::Arc, time::Duration};
 
@@ -202,6 +203,7 @@ impl ShardReconciler<'_> {
     async fn write_objects(&self, state: Option<ShardState>, held: &Signalling) -> Result<(), Error> {
         let (context, name) = (self.context, self.shard.name_any());
         let Ok(model) = &self.model else { return self.publish_state(state).await };
+        let model = &*web_scaling::with_current_replicas(model, &self.live);
         let existing = self.live.typed("Secret", &model.secret);
         let secrets = Secrets::keep_or_generate(existing.as_ref(), &mut crate::random::generator());
         let in_use = self.eviction().is_refused();
@@ -209,10 +211,12 @@ impl ShardReconciler<'_> {
         let running = running.as_ref();
         let mut objects =
             build::shard(ShardInput { model, secrets: &secrets, state, in_use, running, kinds: self.kinds });
-        build::add_web_replicas(
-            &mut objects.web,
-            self.observation.cordoned.as_ref().map_or(0, |cordoned| cordoned.web_pods),
-        );
+        if model.web.external_scaling {
+            web_scaling::release_replicas(context, model, &self.live, &mut objects.web).await?;
+        } else {
+            let cordoned = self.observation.cordoned.as_ref().map_or(0, |cordoned| cordoned.web_pods);
+            build::add_web_replicas(&mut objects.web, cordoned);
+        }
         objects.bridges = objects.bridges.map(|desired| self.without_needless_restart(desired, model));
         let together = objects.held_together();
         let keeps = |object: &build::Object| {

@@ -114,6 +114,16 @@ impl Object {
             _ => None,
         }
     }
+
+    /// Like [`Self::pod_template`], but returns a mutable reference.
+    pub(crate) fn pod_template_mut(&mut self) -> Option<&mut PodTemplateSpec> {
+        match self {
+            Self::DaemonSet(object) => object.spec.as_mut().map(|spec| &mut spec.template),
+            Self::Deployment(object) => object.spec.as_mut().map(|spec| &mut spec.template),
+            Self::StatefulSet(object) => object.spec.as_mut().map(|spec| &mut spec.template),
+            _ => None,
+        }
+    }
 }
 
 /// Serialises an object. This cannot fail for k8s-openapi types; if it did, applying the resulting null would report an

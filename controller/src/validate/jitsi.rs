@@ -4,6 +4,7 @@ use kube::ResourceExt;
 
 use super::{
     autoscaling::autoscaling,
+    overlay,
     shard::{self, ShardIdentity},
 };
 use crate::{
@@ -70,6 +71,7 @@ pub fn jitsi(jitsi: &Jitsi, defaults: &Defaults, existing: Option<&Existing>) ->
         drain_deadline,
         metrics: spec.template.metrics,
         network: shard::network(spec.template.network_policy.as_ref()),
+        overlays: overlay::collect(spec, &mut problems),
         sample: Box::new(sample),
         name,
         namespace,
@@ -79,7 +81,7 @@ pub fn jitsi(jitsi: &Jitsi, defaults: &Defaults, existing: Option<&Existing>) ->
     for component in components::ALL {
         component.validate_jitsi(spec, defaults, &mut model, &mut problems);
     }
-    problems.extend(build::proxy_mounts(&model));
+    build::check_jitsi_pods(&model, &mut problems);
     model.warnings = problems.finish()?;
     Ok(model)
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use k8s_openapi::{api::networking::v1::NetworkPolicyPeer, apimachinery::pkg::apis::meta::v1::LabelSelector};
 use kube::ResourceExt;
 
+use super::overlay;
 use crate::{
     api::{JITSI_LABEL, JitsiShard, NetworkPolicySpec, ReconcileSettings, ShardTemplate, parse_time},
     build,
@@ -141,6 +142,7 @@ pub(super) fn template(input: &SpecInput<'_>, identity: ShardIdentity, problems:
         },
         metrics: spec.metrics,
         monitor_labels: spec.monitor_labels.clone(),
+        overlays: overlay::collect(spec, problems),
         network: network(spec.network_policy.as_ref()),
         graceful_upgrade: true,
         drain_deadline: DEFAULT_DRAIN_DEADLINE,
@@ -153,7 +155,7 @@ pub(super) fn template(input: &SpecInput<'_>, identity: ShardIdentity, problems:
     for component in components::ALL {
         component.validate_shard(input, &mut model, problems);
     }
-    problems.extend(build::shard_mounts(&model));
+    build::check_shard_pods(&model, problems);
     model
 }
 

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use controller::{
     api::{GroupKind, Jitsi, JitsiShard, ShardState},
+    apply::contains,
     build::{self, InstanceSettings, JitsiInput, JitsiSecrets, Kinds, Object, RecorderSettings, Secrets, ShardInput},
     validate::{self, Defaults},
 };
@@ -45,6 +46,7 @@ fn built_objects(jitsi: &Jitsi) -> Vec<Value> {
     all.push(serde_json::to_value(&shard).unwrap());
     let settings = InstanceSettings { name: "bridge".into(), port: Some(10_000), ..InstanceSettings::default() };
     let mut pods = vec![build::bridge(&model, &settings, true)];
+    pods.extend(model.gateways.iter().map(|jigasi| build::jigasi_pod(&model, jigasi, &settings, true)));
     let settings = RecorderSettings { name: "recorder", webhook: None, protected_until: None, unsettled: false };
     pods.extend(build::recorder(&model, GroupKind::Jibri, &settings));
     all.extend(pods.into_iter().map(|pod| {
@@ -65,13 +67,18 @@ async fn api_server_accepts_all_built_objects_unchanged() {
         apply(&client, &object, "jitsi", ApplyMode::Persist).await.unwrap();
     }
     let mut errors = Vec::new();
-    for mut sample in samples().chain([serde_saphyr::from_str(include_str!("../data/turn.yaml")).unwrap()]) {
+    let recent = [include_str!("../data/turn.yaml"), include_str!("../data/overlay.yaml")];
+    for mut sample in samples().chain(recent.map(|text| serde_saphyr::from_str(text).unwrap())) {
         sample["metadata"]["namespace"] = json!("jitsi");
         sample["metadata"]["uid"] = json!("1");
         let objects = built_objects(&serde_json::from_value(sample).unwrap());
         assert!(objects.len() > 15, "{}", objects.len());
         for mut object in objects {
-            errors.extend(apply(&client, &object, "jitsi", ApplyMode::DryRun).await.err());
+            match apply(&client, &object, "jitsi", ApplyMode::DryRun).await {
+                // The controller would apply such an object again in every reconcile.
+                Ok(stored) if !contains(&stored, &object) => errors.push(format!("{object}\nis stored as\n{stored}")),
+                result => errors.extend(result.err()),
+            }
             // Init containers come from the user's spec, so they are not checked.
             object["spec"]["initContainers"].take();
             errors.extend(pod_security_violations(&client, &object).await);

@@ -17,7 +17,7 @@ fn committed_crds_match_code() {
         let file = format!("{}.yaml", crd.spec.names.plural);
         let generated = crds::document(&crd).unwrap();
         let bytes = serde_json::to_string(&crd).unwrap().len();
-        assert!(bytes < 200_000, "{file}: {bytes} bytes; kubectl apply's annotation is limited to 262144");
+        assert!(bytes < 245_000, "{file}: {bytes} bytes; kubectl apply's annotation is limited to 262144");
         let path = crd_directory().join(&file);
         if env::var_os("ROOMPIN_WRITE_CRDS").is_some() {
             fs::write(&path, &generated).unwrap();
@@ -69,7 +69,7 @@ async fn dry_run(cluster: &Cluster, kind: &str, name: &str, spec: &Value) -> Rep
 #[tokio::test]
 async fn published_samples_are_accepted_unchanged() {
     let cluster = Cluster::start(0).await;
-    for text in ["sample", "earlier", "maximal", "turn"] {
+    for text in ["sample", "earlier", "maximal", "turn", "overlay"] {
         let text = fs::read_to_string(format!("{}/tests/data/{text}.yaml", env!("CARGO_MANIFEST_DIR"))).unwrap();
         let document: Value = serde_saphyr::from_str(&text).unwrap();
         let parsed: Jitsi = serde_saphyr::from_str(&text).unwrap();

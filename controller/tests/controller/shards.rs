@@ -7,6 +7,7 @@ mod load;
 mod repair;
 mod shard;
 mod status;
+mod web_scaling;
 
 use std::time::Duration;
 

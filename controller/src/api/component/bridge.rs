@@ -9,12 +9,14 @@ use serde::{Deserialize, Serialize};
 use super::PodSettings;
 use crate::api::{
     ScalingSpec,
+    pod_template::only_main_container,
     schema::{self, TimeText},
 };
 
 /// Settings for the bridges (JVB).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = only_main_container(&["jvb"]))]
 pub struct BridgeSpec {
     /// Pod settings.
     #[serde(flatten)]

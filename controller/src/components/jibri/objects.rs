@@ -14,6 +14,7 @@ use crate::{
         env,
         labels::{name, shard_meta, shard_pods},
         object::{Object, checksum},
+        overlay,
         pod::{self, Parts},
         shard::WiredShard,
     },
@@ -89,7 +90,7 @@ pub struct RecorderSettings<'a> {
 /// Builds the pod of one recorder, if recorders of this kind are enabled.
 pub(crate) fn recorder(shard: &WiredShard<'_>, kind: GroupKind, settings: &RecorderSettings<'_>) -> Option<Pod> {
     let model = shard.model;
-    let template = template(shard, kind)?;
+    let template = with_overlays(shard, kind)?;
     let (meta, mut spec) = (template.metadata.unwrap_or_default(), template.spec.unwrap_or_default());
     // The kubelet restarts a crashed process with back-off. A process that exits successfully stays stopped.
     spec.restart_policy = Some("OnFailure".to_owned());
@@ -112,7 +113,11 @@ pub(crate) fn recorder(shard: &WiredShard<'_>, kind: GroupKind, settings: &Recor
 
 /// Returns the checksum of the pod template.
 pub(crate) fn revision(shard: &WiredShard<'_>, kind: GroupKind) -> Option<String> {
-    template(shard, kind).map(|template| checksum(&template))
+    with_overlays(shard, kind).map(|template| checksum(&template))
+}
+
+fn with_overlays(shard: &WiredShard<'_>, kind: GroupKind) -> Option<PodTemplateSpec> {
+    template(shard, kind).map(|template| overlay::apply(&shard.model.overlays, kind.into(), template))
 }
 
 pub(super) fn template(shard: &WiredShard<'_>, kind: GroupKind) -> Option<PodTemplateSpec> {

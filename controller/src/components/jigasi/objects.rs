@@ -9,6 +9,7 @@ use crate::{
         env,
         labels::{name, shard_pods},
         object::checksum,
+        overlay,
         pod::{self, Parts},
         shard::WiredShard,
     },
@@ -55,12 +56,16 @@ pub(crate) fn instance(
     settled: bool,
 ) -> Pod {
     let revision = settled.then(|| revision(shard, jigasi));
-    bare(shard.model, JIGASI, template(shard, jigasi), settings, revision)
+    bare(shard.model, JIGASI, with_overlays(shard, jigasi), settings, revision)
 }
 
 /// Returns the checksum of the pod template.
 pub(crate) fn revision(shard: &WiredShard<'_>, jigasi: &JigasiModel) -> String {
-    checksum(&template(shard, jigasi))
+    checksum(&with_overlays(shard, jigasi))
+}
+
+fn with_overlays(shard: &WiredShard<'_>, jigasi: &JigasiModel) -> PodTemplateSpec {
+    overlay::apply(&shard.model.overlays, JIGASI, template(shard, jigasi))
 }
 
 /// Returns the non-empty value of a variable from the pod's `env` or from `spec.variables`.

@@ -20,6 +20,7 @@ use crate::{
         env,
         labels::{name, pods_in_all_shards, selector, shard_meta, shard_pods},
         object::{Object, checksum},
+        overlay,
         pod::{self, Parts},
         shard::WiredShard,
     },
@@ -38,8 +39,12 @@ const READINESS: pod::ProbeTiming = pod::ProbeTiming { period: 2, failures: 8 };
 
 pub(super) fn daemon_set(shard: &WiredShard<'_>) -> Object {
     let model = shard.model;
+    let template = template(shard, &InstanceSettings { port: daemon_set_port(model), ..InstanceSettings::default() });
+    let mut metadata = shard_meta(model, name(&model.name, JVB), JVB.as_str());
+    metadata.annotations =
+        stop_hook::overlay_annotation(&template, &overlay::apply(&model.overlays, JVB, template.clone()));
     DaemonSet {
-        metadata: shard_meta(model, name(&model.name, JVB), JVB.as_str()),
+        metadata,
         spec: Some(DaemonSetSpec {
             selector: selector(shard_pods(model, JVB)),
             update_strategy: Some(DaemonSetUpdateStrategy {
@@ -49,10 +54,7 @@ pub(super) fn daemon_set(shard: &WiredShard<'_>) -> Object {
                     max_unavailable: Some(IntOrString::Int(1)),
                 }),
             }),
-            template: template(
-                shard,
-                &InstanceSettings { port: daemon_set_port(model), ..InstanceSettings::default() },
-            ),
+            template,
             ..Default::default()
         }),
         ..Default::default()
@@ -72,7 +74,7 @@ fn daemon_set_port(model: &ShardModel) -> Option<i32> {
 /// Builds the pod of one bridge. Unless `settled`, it gets a revision that matches no template and is replaced later.
 pub(crate) fn bridge(shard: &WiredShard<'_>, instance: &InstanceSettings, settled: bool) -> Pod {
     let model = shard.model;
-    let mut pod = bare(model, JVB, template(shard, instance), instance, settled.then(|| revision(shard)));
+    let mut pod = bare(model, JVB, with_overlays(shard, instance), instance, settled.then(|| revision(shard)));
     match (model.bridges.exposure, &mut pod.metadata) {
         (ExposureType::NodePort, metadata) => {
             metadata.labels.get_or_insert_default().insert(exposure::POD_LABEL.to_owned(), instance.name.clone());
@@ -98,7 +100,7 @@ pub(crate) fn bridge(shard: &WiredShard<'_>, instance: &InstanceSettings, settle
 
 /// Returns the checksum of the pod template, which excludes the name, the port and the served shards.
 pub(crate) fn revision(shard: &WiredShard<'_>) -> String {
-    let template = template(shard, &InstanceSettings::default());
+    let template = with_overlays(shard, &InstanceSettings::default());
     checksum(&(template, shard.model.bridges.exposure == ExposureType::NodePort))
 }
 
@@ -106,6 +108,10 @@ pub(crate) fn revision(shard: &WiredShard<'_>) -> String {
 pub(crate) fn brewery_address(shard: &WiredShard<'_>, pod: &str) -> String {
     let shared = |key: &str| shard.shared_env.get(key).map(String::as_str).unwrap_or_default();
     format!("{}@{}/{pod}", shared("JVB_BREWERY_MUC"), shared("XMPP_INTERNAL_MUC_DOMAIN"))
+}
+
+fn with_overlays(shard: &WiredShard<'_>, instance: &InstanceSettings) -> PodTemplateSpec {
+    overlay::apply(&shard.model.overlays, JVB, template(shard, instance))
 }
 
 pub(super) fn template(shard: &WiredShard<'_>, instance: &InstanceSettings) -> PodTemplateSpec {

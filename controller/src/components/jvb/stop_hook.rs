@@ -15,12 +15,16 @@ use std::time::Duration;
 
 use k8s_openapi::api::{
     apps::v1::DaemonSet,
-    core::v1::{ExecAction, Lifecycle, LifecycleHandler},
+    core::v1::{ExecAction, Lifecycle, LifecycleHandler, PodTemplateSpec},
 };
 
 use crate::{
     model::BridgesModel,
-    resources::{bare_pod::EXIT_MARGIN_SECONDS, object::Object},
+    resources::{
+        bare_pod::EXIT_MARGIN_SECONDS,
+        labels::Labels,
+        object::{Object, checksum},
+    },
 };
 
 pub(super) fn lifecycle() -> Lifecycle {
@@ -32,6 +36,16 @@ pub(super) fn lifecycle() -> Lifecycle {
 /// Termination grace period of a bridge that waits up to `timeout` for its calls.
 pub(super) fn grace_seconds(timeout: Duration) -> i64 {
     i64::try_from(timeout.as_secs()).unwrap_or(i64::MAX).saturating_add(EXIT_MARGIN_SECONDS)
+}
+
+/// Returns an annotation for the DaemonSet if an overlay changes the hooks or the grace period. [`with_existing`]
+/// ignores these fields, so without the annotation such an overlay could not be added, changed or removed.
+pub(super) fn overlay_annotation(base: &PodTemplateSpec, merged: &PodTemplateSpec) -> Option<Labels> {
+    let [base, merged] = [base, merged].map(|template| {
+        let pod = template.spec.as_ref()?;
+        Some((&pod.containers.first()?.lifecycle, pod.termination_grace_period_seconds))
+    });
+    (base != merged).then(|| [("apps.jit.si/stop-hook-checksum".to_owned(), checksum(&merged))].into())
 }
 
 /// Returns the `desired` DaemonSet, but with the preStop hook of the `existing` DaemonSet. A termination grace period

@@ -28,7 +28,7 @@ pub(super) fn template(shard: &WiredShard<'_>, with_brewery_module: bool) -> Pod
         ("PROSODY_TRUSTED_PROXIES", trusted.as_str()),
         ("PROSODY_ENABLE_METRICS", metrics),
         // The image accepts only one network in this variable, so all addresses are allowed and the NetworkPolicy
-        // restricts access instead.
+        // restricts access instead. Prosody matches IPv6 addresses too if the prefix length is 0.
         ("PROSODY_METRICS_ALLOWED_CIDR", "0.0.0.0/0"),
     ];
     let turn_port = model.turn.as_ref().map(|(_, _, port)| port.to_string()).unwrap_or_default();

@@ -160,3 +160,122 @@
       JWT_APP_ID: a"b
       TOKEN_AUTH_URL: https://a.org/it's
   warned: [spec.variables.ETHERPAD_PUBLIC_URL, spec.variables.JWT_APP_ID, spec.variables.TOKEN_AUTH_URL]
+
+# An overlay is checked against the schema of a pod template, even if its component is disabled.
+- spec:
+    jibri:
+      podTemplate:
+        spec:
+          hostAlias: []
+          image: x
+          hostNetwork: "true"
+          tolerations: {key: a}
+          hostAliases: [{hostnames: [a]}]
+          imagePullSecrets: [{name: a, $patch: delete}]
+          securityContext: {$patch: merge}
+          volumes: [{name: tmp, $patch: replace, emptyDir: {}}, {emptyDir: {}}, {name: run, $retainKeys: [name]}]
+          containers:
+          - name: jibri
+            readynessProbe: null
+            env: [{name: A, value: 1}]
+            resources: {limits: {memory: 1GB}}
+            startupProbe: {periodSeconds: 1.5, tcpSocket: {port: [1]}}
+  refused:
+  - "spec.jibri.podTemplate.spec.containers[jibri].env[A].value: must be a string; put a number, 'true' or 'false' in quotes"
+  - "spec.jibri.podTemplate.spec.containers[jibri].readynessProbe: unknown field; did you mean 'readinessProbe'?"
+  - "spec.jibri.podTemplate.spec.containers[jibri].resources.limits.memory: must be a quantity, such as 2, '500m' or '1Gi'"
+  - "spec.jibri.podTemplate.spec.containers[jibri].startupProbe.periodSeconds: must be a whole number up to 2147483647, without quotes"
+  - "spec.jibri.podTemplate.spec.containers[jibri].startupProbe.tcpSocket.port: must be a port's number or name"
+  - "spec.jibri.podTemplate.spec.hostAlias: unknown field; did you mean 'hostAliases'?"
+  - "spec.jibri.podTemplate.spec.hostAliases[0].ip: is required; add it"
+  - "spec.jibri.podTemplate.spec.hostNetwork: must be true or false, without quotes"
+  - "spec.jibri.podTemplate.spec.image: unknown field; check its spelling and indentation"
+  - "spec.jibri.podTemplate.spec.imagePullSecrets[0]: this list is replaced as a whole; list the items to keep instead"
+  - "spec.jibri.podTemplate.spec.securityContext.$patch: is not supported; use '$patch: replace' or '$patch: delete'"
+  - "spec.jibri.podTemplate.spec.tolerations: must be a list"
+  - "spec.jibri.podTemplate.spec.volumes[1]: has no 'name', which identifies the items of this list; add it"
+  - "spec.jibri.podTemplate.spec.volumes[run].$retainKeys: is not supported; use '$patch: replace' or '$patch: delete'"
+  - "spec.jibri.podTemplate.spec.volumes[tmp]: '$patch: replace' in a list replaces the whole list, and must be an item of its own; to replace one item, list it with '$patch: delete' and then again with its new fields"
+# An overlay must not remove or change what the controller relies on.
+- spec:
+    podTemplate:
+      metadata: {name: x, labels: {apps.jit.si/shard: null, team: a b}, annotations: {$patch: replace}}
+      spec: {restartPolicy: Never, serviceAccount: x, containers: [{name: shipper, image: x}]}
+    jicofo: {podTemplate: {spec: {$patch: replace}}}
+    jvb: {podTemplate: {spec: {containers: [{name: jvb, ports: [{containerPort: 10000, protocol: UDP}]}]}}}
+    proxy: {podTemplate: {spec: {containers: [{name: proxy, $patch: delete}]}}}
+  refused:
+  - "spec.jicofo.podTemplate.spec: has contents that the controller needs, so they cannot be deleted or replaced; change single fields instead"
+  - "spec.jvb.podTemplate.spec.containers[jvb].ports: the controller chooses the UDP port of each bridge; use 'jvb.ports' and 'jvb.exposure'"
+  - "spec.podTemplate.metadata.annotations: has contents that the controller needs, so they cannot be deleted or replaced; change single fields instead"
+  - "spec.podTemplate.metadata.labels: 'apps.jit.si/shard' is set by the controller; choose a key outside apps.jit.si and app.kubernetes.io"
+  - "spec.podTemplate.metadata.labels: 'team: a b' is not a valid label; use the form 'example.org/team: video'"
+  - "spec.podTemplate.metadata.name: cannot be set; the metadata may have only 'labels' and 'annotations'"
+  - "spec.podTemplate.spec.containers[shipper]: no component has this container; use one of coturn, etherpad, jibri, jicofo, jigasi, jvb, media, prosody, proxy, sip-jibri, subtitles, visitors, web, whiteboard, or add a sidecar to 'initContainers' with 'restartPolicy: Always'"
+  - "spec.podTemplate.spec.restartPolicy: is set by the controller; remove it"
+  - "spec.podTemplate.spec.serviceAccount: is deprecated; use 'serviceAccountName'"
+  - "spec.proxy.podTemplate.spec.containers: has contents that the controller needs, so they cannot be deleted or replaced; change single fields instead"
+# Errors that show only after the merge are reported at the overlay that causes them.
+- spec:
+    podTemplate:
+      spec:
+        containers: [{name: prosody, readinessProbe: {tcpSocket: {port: c2s}}}]
+    jvb:
+      exposure: router
+      podTemplate:
+        spec:
+          containers:
+          - {name: shipper, image: x}
+          - {name: jvb, livenessProbe: {periodSeconds: 5}, env: [{name: JDK_JAVA_OPTIONS, value: x}]}
+    jicofo:
+      podTemplate:
+        spec:
+          initContainers: [{name: jicofo, image: x}]
+          containers:
+          - name: jicofo
+            env: [{name: JICOFO_AUTH_PASSWORD, value: x}]
+            envFrom: [{secretRef: {name: a}}]
+            ports: [{containerPort: 1, name: http}]
+            startupProbe: {tcpSocket: {port: "8888"}}
+    web:
+      podTemplate:
+        spec:
+          volumes: [{name: tmp, hostPath: {path: /tmp}}, {name: run, $patch: delete}]
+          containers: [{name: nginx}]
+    proxy:
+      podTemplate:
+        spec:
+          containers: [{name: proxy, ports: [{containerPort: 8080, $patch: delete}], startupProbe: {httpGet: {path: /}}}]
+  refused:
+  - "spec.jicofo.podTemplate.spec.containers[jicofo].envFrom: would replace the existing sources of variables; use the component's own 'envFrom' field"
+  - "spec.jicofo.podTemplate.spec.containers[jicofo].env[JICOFO_AUTH_PASSWORD]: has both 'value' and 'valueFrom' after the merge; set one of them to '{$patch: delete}'"
+  - "spec.jicofo.podTemplate.spec.containers[jicofo].ports: two ports are named 'http'; rename yours"
+  - "spec.jicofo.podTemplate.spec.containers[jicofo].startupProbe.tcpSocket.port: the container has no port named '8888'; use a number without quotes"
+  - "spec.jicofo.podTemplate.spec.initContainers[jicofo]: this name is used in both 'containers' and 'initContainers'; rename your container"
+  - "spec.jvb.podTemplate.spec.containers[jvb].env[JDK_JAVA_OPTIONS]: is already set; use JAVA_TOOL_OPTIONS instead"
+  - "spec.jvb.podTemplate.spec.containers[jvb].livenessProbe: has no action; add 'exec', 'httpGet' or 'tcpSocket'"
+  - "spec.jvb.podTemplate.spec.containers[shipper]: another container would keep the pod running after its main container has exited; move it to 'initContainers' and set 'restartPolicy: Always' (Kubernetes 1.29 or later)"
+  - "spec.podTemplate.spec.containers[prosody].readinessProbe: has the actions 'httpGet' and 'tcpSocket' after the merge; add '$patch: replace' to discard the existing settings"
+  - "spec.proxy.podTemplate.spec.containers[proxy].ports: port 8080 must keep the name 'http', by which Services and probes refer to it"
+  - "spec.proxy.podTemplate.spec.containers[proxy].startupProbe.httpGet.port: must be a port's name or a number from 1 to 65535"
+  - "spec.web.podTemplate.spec.containers[nginx]: has no 'image'; add it, or to change the controller's container, name it 'web'"
+  - "spec.web.podTemplate.spec.containers[web].volumeMounts[/run]: there is no volume 'run'; add it to 'volumes', or delete the mount"
+  - "spec.web.podTemplate.spec.volumes[tmp]: has the sources 'emptyDir' and 'hostPath' after the merge; rename your volume, or set the existing source to '{$patch: delete}'"
+# Overlays that can interrupt calls or expose ports cause warnings.
+- spec:
+    jvb:
+      podTemplate:
+        spec:
+          hostNetwork: true
+          terminationGracePeriodSeconds: 30
+          containers: [{name: jvb, lifecycle: null, resources: {limits: {memory: 1Gi}}}]
+  warned:
+  - spec.jvb.podTemplate.spec.containers[jvb].lifecycle.preStop
+  - spec.jvb.podTemplate.spec.containers[jvb].resources
+  - spec.jvb.podTemplate.spec.hostNetwork
+  - spec.jvb.podTemplate.spec.terminationGracePeriodSeconds
+# A component can mount a volume from the overlay for all pods.
+- spec:
+    podTemplate: {spec: {volumes: [{name: shared, emptyDir: {}}]}}
+    web: {volumeMounts: [{name: shared, mountPath: /shared}]}
+  warned: []

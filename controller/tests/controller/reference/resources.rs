@@ -55,6 +55,7 @@ fn kubernetes_type(field: &str, schema: &Value) -> Option<&'static str> {
         "env" => "EnvVar",
         "envFrom" => "EnvFromSource",
         "initContainers" => "Container",
+        "podTemplate" => "partial PodTemplateSpec",
         "resources" => "ResourceRequirements",
         "tolerations" => "Toleration",
         "topologySpreadConstraints" => "TopologySpreadConstraint",

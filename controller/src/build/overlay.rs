@@ -1,0 +1,233 @@
+//! Finds the mistakes in an overlay that show only after it has been merged into a pod.
+//!
+//! Kubernetes would reject most of these pods, but only when they are created. By then, a bridge or a whole shard may
+//! already be draining.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::{
+    api::core::v1::{Container, EnvVar, PodSpec, PodTemplateSpec},
+    apimachinery::pkg::api::resource::Quantity,
+};
+use serde_json::{Value, json};
+
+use crate::{
+    api::GroupKind,
+    checks::problems::Problems,
+    components::jvb::routed::JAVA_OPTIONS,
+    model::{Component, Overlay, Problem},
+};
+
+/// The actions of a probe or a lifecycle hook, of which it must have exactly one.
+const ACTIONS: [&str; 5] = ["exec", "grpc", "httpGet", "sleep", "tcpSocket"];
+/// The fields of a container that hold an action.
+const HANDLERS: [&str; 5] =
+    ["livenessProbe", "readinessProbe", "startupProbe", "lifecycle.postStart", "lifecycle.preStop"];
+
+/// Reports the problems of the last of `stages`, each at the overlay that introduced it. `base` is the template without
+/// overlays.
+pub(super) fn check(
+    component: Component,
+    base: &PodTemplateSpec,
+    stages: &[(&Overlay, PodTemplateSpec)],
+    problems: &mut Problems,
+) {
+    let (Some(base), false) = (&base.spec, stages.is_empty()) else { return };
+    let without_overlays = findings(component, base, base);
+    let by_stage: Vec<_> = stages
+        .iter()
+        .filter_map(|(overlay, merged)| Some((overlay, findings(component, base, merged.spec.as_ref()?))))
+        .collect();
+    let remaining = by_stage.last().into_iter().flat_map(|(_, found)| found);
+    for finding in remaining.filter(|finding| !without_overlays.contains(finding)) {
+        let Some((overlay, _)) = by_stage.iter().find(|(_, found)| found.contains(finding)) else { continue };
+        let problem =
+            Problem { path: format!("{}.spec.{}", overlay.path, finding.field), advice: finding.advice.clone() };
+        if !finding.is_warning {
+            problems.add(problem.path, problem.advice);
+        } else if !problems.warnings.contains(&problem) {
+            problems.warnings.push(problem);
+        }
+    }
+}
+
+#[derive(PartialEq)]
+struct Finding {
+    /// Path within the pod's spec.
+    field: String,
+    advice: String,
+    is_warning: bool,
+}
+
+#[derive(Default)]
+struct Findings(Vec<Finding>);
+
+impl Findings {
+    fn refuse(&mut self, field: impl Into<String>, advice: impl Into<String>) {
+        self.0.push(Finding { field: field.into(), advice: advice.into(), is_warning: false });
+    }
+
+    fn warn(&mut self, field: impl Into<String>, advice: impl Into<String>) {
+        self.0.push(Finding { field: field.into(), advice: advice.into(), is_warning: true });
+    }
+}
+
+fn findings(component: Component, base: &PodSpec, pod: &PodSpec) -> Vec<Finding> {
+    let mut found = Findings::default();
+    let must_end = GroupKind::ALL.iter().any(|kind| Component::from(*kind) == component);
+    let built_in: Vec<&str> = base.containers.iter().map(|container| container.name.as_str()).collect();
+    let hint = format!("to change the controller's container, name it '{}'", built_in.join("' or '"));
+    let mut names = BTreeSet::new();
+    let containers = pod.containers.iter().map(|container| ("containers", container));
+    let init_containers = pod.init_containers.iter().flatten().map(|container| ("initContainers", container));
+    for (list, container) in containers.chain(init_containers) {
+        let path = format!("{list}[{}]", container.name);
+        let is_init = list == "initContainers";
+        if !names.insert(&container.name) {
+            found.refuse(&path, "this name is used in both 'containers' and 'initContainers'; rename your container");
+        } else if container.image.as_deref().is_none_or(str::is_empty) {
+            found.refuse(
+                &path,
+                if is_init {
+                    "has no 'image'; add it".to_owned()
+                } else {
+                    format!("has no 'image'; add it, or {hint}")
+                },
+            );
+        } else if must_end && !is_init && !built_in.contains(&container.name.as_str()) {
+            let advice = "another container would keep the pod running after its main container has exited; move it to \
+                          'initContainers' and set 'restartPolicy: Always' (Kubernetes 1.29 or later)";
+            found.refuse(&path, advice);
+        }
+        check_container(&path, container, pod, &mut found);
+        if let Some(original) = base.containers.iter().find(|original| !is_init && original.name == container.name) {
+            check_changes(&path, component, original, container, &mut found);
+        }
+    }
+    for volume in pod.volumes.iter().flatten() {
+        let fields = json!(volume);
+        let sources = fields.as_object().into_iter().flatten().map(|(field, _)| field.as_str());
+        let sources: Vec<&str> = sources.filter(|field| *field != "name").collect();
+        if sources.len() > 1 {
+            let advice = format!(
+                "has the sources '{}' after the merge; rename your volume, or set the existing source to \
+                 '{{$patch: delete}}'",
+                sources.join("' and '")
+            );
+            found.refuse(format!("volumes[{}]", volume.name), advice);
+        }
+    }
+    if pod.host_network == Some(true) {
+        let mut advice = "the pod's ports are open on the node, where NetworkPolicies do not protect them, and the \
+                          policies of other components may block the pod; protect the node with a firewall, and set \
+                          'networkPolicy.enabled: false' if connections fail"
+            .to_owned();
+        if component == Component::Jvb {
+            advice = format!(
+                "only one bridge fits on each node, and anyone who can reach port 8080 of the node can shut it down; \
+                 {advice}"
+            );
+        }
+        found.warn("hostNetwork", advice);
+    }
+    // Without a value, Kubernetes allows 30 seconds.
+    let grace = |pod: &PodSpec| pod.termination_grace_period_seconds.unwrap_or(30);
+    if base.termination_grace_period_seconds.is_some() && grace(pod) < grace(base) {
+        let advice = format!(
+            "{} needs up to {} seconds to drain, so a shorter period can interrupt calls; remove it",
+            component.as_str(),
+            grace(base)
+        );
+        found.warn("terminationGracePeriodSeconds", advice);
+    }
+    found.0
+}
+
+/// Checks that a container is valid.
+fn check_container(path: &str, container: &Container, pod: &PodSpec, found: &mut Findings) {
+    for mount in container.volume_mounts.iter().flatten() {
+        if !pod.volumes.iter().flatten().any(|volume| volume.name == mount.name) {
+            let advice = format!("there is no volume '{}'; add it to 'volumes', or delete the mount", mount.name);
+            found.refuse(format!("{path}.volumeMounts[{}]", mount.mount_path), advice);
+        }
+    }
+    for variable in container.env.iter().flatten() {
+        if variable.value_from.is_some() && variable.value.as_ref().is_some_and(|value| !value.is_empty()) {
+            let advice = "has both 'value' and 'valueFrom' after the merge; set one of them to '{$patch: delete}'";
+            found.refuse(format!("{path}.env[{}]", variable.name), advice);
+        }
+    }
+    let mut ports = BTreeSet::new();
+    for name in container.ports.iter().flatten().filter_map(|port| port.name.as_deref()) {
+        if !ports.insert(name) {
+            found.refuse(format!("{path}.ports"), format!("two ports are named '{name}'; rename yours"));
+        }
+    }
+    let fields = json!(container);
+    for field in HANDLERS {
+        let Some(handler) = fields.pointer(&format!("/{}", field.replace('.', "/"))) else { continue };
+        let path = format!("{path}.{field}");
+        let actions: Vec<&str> = ACTIONS.into_iter().filter(|action| handler.get(action).is_some()).collect();
+        match actions.as_slice() {
+            [] => found.refuse(path, "has no action; add 'exec', 'httpGet' or 'tcpSocket'"),
+            [action] => match &handler[action]["port"] {
+                Value::String(name) if !ports.contains(name.as_str()) => {
+                    let advice = format!("the container has no port named '{name}'; use a number without quotes");
+                    found.refuse(format!("{path}.{action}.port"), advice);
+                }
+                Value::Number(number) if !matches!(number.as_u64(), Some(1..=65_535)) => {
+                    found.refuse(format!("{path}.{action}.port"), "must be a port's name or a number from 1 to 65535");
+                }
+                _ => {}
+            },
+            several => {
+                let advice = format!(
+                    "has the actions '{}' after the merge; add '$patch: replace' to discard the existing settings",
+                    several.join("' and '")
+                );
+                found.refuse(path, advice);
+            }
+        }
+    }
+}
+
+/// Checks that one of the controller's containers keeps what the controller relies on.
+fn check_changes(path: &str, component: Component, original: &Container, merged: &Container, found: &mut Findings) {
+    for port in original.ports.iter().flatten() {
+        let is_kept = merged.ports.iter().flatten().any(|other| {
+            (&other.name, other.container_port, other.protocol.as_deref().unwrap_or("TCP"))
+                == (&port.name, port.container_port, port.protocol.as_deref().unwrap_or("TCP"))
+        });
+        if !is_kept {
+            let (name, number) = (port.name.as_deref().unwrap_or_default(), port.container_port);
+            let advice = format!("port {number} must keep the name '{name}', by which Services and probes refer to it");
+            found.refuse(format!("{path}.ports"), advice);
+        }
+    }
+    if original.env_from.iter().flatten().any(|source| !merged.env_from.iter().flatten().any(|other| other == source)) {
+        let advice = "would replace the existing sources of variables; use the component's own 'envFrom' field";
+        found.refuse(format!("{path}.envFrom"), advice);
+    }
+    if java_options(original).is_some() && java_options(original) != java_options(merged) {
+        found.refuse(format!("{path}.env[{JAVA_OPTIONS}]"), "is already set; use JAVA_TOOL_OPTIONS instead");
+    }
+    let hook = |container: &Container| container.lifecycle.as_ref().and_then(|hooks| hooks.pre_stop.clone());
+    if hook(original).is_some() && hook(original) != hook(merged) {
+        let advice = "replaces the hook that lets calls finish when the pod is deleted or evicted; remove it";
+        found.warn(format!("{path}.lifecycle.preStop"), advice);
+    }
+    if component == Component::Jvb && memory(original) != memory(merged) {
+        let advice = "the heap size is not adjusted to this amount of memory; use 'jvb.resources'";
+        found.warn(format!("{path}.resources"), advice);
+    }
+}
+
+fn java_options(container: &Container) -> Option<&EnvVar> {
+    container.env.iter().flatten().find(|variable| variable.name == JAVA_OPTIONS)
+}
+
+/// Returns the memory request and the memory limit.
+fn memory(container: &Container) -> [Option<&Quantity>; 2] {
+    let Some(resources) = &container.resources else { return [None, None] };
+    [&resources.requests, &resources.limits].map(|list| list.as_ref()?.get("memory"))
+}
