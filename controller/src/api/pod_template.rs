@@ -41,7 +41,10 @@ impl JsonSchema for PodOverlay {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        let forbidden = |message: &str| json!({ "type": "string", "x-kubernetes-validations": [{ "rule": "false", "message": message }] });
+        let forbidden = |message: &str| {
+            let rule = json!({ "rule": "false", "message": message });
+            json!({ "type": "string", "x-kubernetes-validations": [rule] })
+        };
         let keys = json!({
             "type": "object",
             "additionalProperties": { "type": "string", "nullable": true },

@@ -71,7 +71,8 @@ fn check(path: &str, overlay: &Value, problems: &mut Problems) {
         problems.check(
             !is_deletion(value) && !is_replacement(value) && items(value).iter().all(|item| item[DIRECTIVE].is_null()),
             &format!("{path}{field}"),
-            "has contents that the controller needs, so they cannot be deleted or replaced; change single fields instead",
+            "has contents that the controller needs, so they cannot be deleted or replaced; change single fields \
+             instead",
         );
     }
     for (field, advice) in FORBIDDEN {

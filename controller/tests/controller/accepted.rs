@@ -77,6 +77,10 @@ async fn api_server_accepts_all_built_objects_unchanged() {
             match apply(&client, &object, "jitsi", ApplyMode::DryRun).await {
                 // The controller would apply such an object again in every reconcile.
                 Ok(stored) if !contains(&stored, &object) => errors.push(format!("{object}\nis stored as\n{stored}")),
+                // In an overlay, a null value differs from an absent field.
+                Ok(stored) if object["kind"] == "JitsiShard" => {
+                    assert!(is_subset(&object["spec"], &stored["spec"]), "{object}\nis stored as\n{stored}");
+                }
                 result => errors.extend(result.err()),
             }
             // Init containers come from the user's spec, so they are not checked.

@@ -14,6 +14,7 @@ mod deploy;
 mod lease_simulation;
 mod media;
 mod program;
+mod prosody_metrics;
 mod recorders;
 mod reference;
 mod rest;
