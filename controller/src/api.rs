@@ -30,7 +30,7 @@ pub use component::{
 pub use edge::{GatewayParent, GatewaySpec, IngressSpec, NetworkPolicySpec, ProxyServiceSpec, ProxySpec};
 use kube::{CustomResource, KubeSchema};
 pub use media::{Failover, MediaServiceSpec, MediaSpec};
-pub use outside::*;
+pub use outside::{OutsideServiceSpec, OutsideSpec, OutsideStatus};
 pub use pod_template::PodOverlay;
 pub(crate) use pod_template::{BUILT_IN_CONTAINERS, BUILT_IN_INIT_CONTAINERS};
 pub use scaling::{
@@ -43,7 +43,8 @@ pub use status::{Condition, Counts, JitsiStatus, Phase, ShardState, ShardStatus,
 pub use template::{AccountsSpec, ImageSpec, JwtSpec, ShardTemplate};
 pub use time::{parse_time, write_time};
 pub use turn::{TurnServerSpec, TurnServiceSpec, TurnSpec};
-pub use visitors::*;
+pub(crate) use visitors::VISITOR_VARIABLES;
+pub use visitors::VisitorsSpec;
 
 /// API group of both resources, and prefix of Roompin's labels and annotations.
 pub const GROUP: &str = "apps.jit.si";
@@ -73,6 +74,8 @@ pub const MEDIA_LABEL: &str = "apps.jit.si/media";
 /// Label on a bridge that advertises the address for `turn.server`. Its value is `routed` if participants without TURN
 /// also use the media routers, and `direct` otherwise.
 pub(crate) const TURN_LABEL: &str = "apps.jit.si/turn";
+/// Label on the objects and the pod of a visitor node: the node's index.
+pub(crate) const VISITOR_NODE_LABEL: &str = "apps.jit.si/visitor-node";
 /// Label that the PodDisruptionBudget selects: `true` while evicting the pod would disconnect participants.
 pub const PROTECTED_LABEL: &str = "apps.jit.si/protected";
 /// Annotation on a pod: the hash of the template that it was created from.
@@ -183,6 +186,11 @@ pub const RECONFIGURE_REQUESTED: &str = "apps.jit.si/reconfigure-requested";
 #[x_kube(validation = Rule::new("!has(self.autoscaling) || !has(oldSelf.autoscaling) || self.shards == oldSelf.shards").message(
     "'autoscaling' decides the number of shards, so 'shards' cannot change: change 'minShards' or 'maxShards', or remove 'autoscaling'"
 ))]
+#[x_kube(validation = visitors::jwt_allows_guests())]
+#[x_kube(validation = visitors::accounts_allow_guests())]
+#[x_kube(validation = visitors::variables_allow_guests())]
+#[x_kube(validation = visitors::variables_do_not_conflict())]
+#[x_kube(validation = outside::has_existing_secret())]
 pub struct JitsiSpec {
     /// Template for every shard.
     #[serde(flatten)]
@@ -313,6 +321,11 @@ pub struct JitsiSpec {
     )
 )]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = visitors::jwt_allows_guests())]
+#[x_kube(validation = visitors::accounts_allow_guests())]
+#[x_kube(validation = visitors::variables_allow_guests())]
+#[x_kube(validation = visitors::variables_do_not_conflict())]
+#[x_kube(validation = outside::has_existing_secret())]
 pub struct JitsiShardSpec {
     /// Components and settings of the shard.
     #[serde(flatten)]

@@ -7,9 +7,11 @@ mod jicofo;
 pub(crate) mod jigasi;
 pub(crate) mod jvb;
 pub(crate) mod media_router;
+mod outside;
 mod prosody;
 mod proxy;
 pub(crate) mod turn;
+mod visitors;
 pub(crate) mod web;
 
 use self::definition::Definition;
@@ -28,6 +30,8 @@ pub(crate) const ALL: &[&dyn Definition] = &[
     &jibri::Jibri::Sip,
     &jigasi::Jigasi,
     &turn::Turn,
+    &visitors::Visitors,
+    &outside::Outside,
 ];
 
 /// Collects the wiring of all components for a shard.

@@ -18,13 +18,13 @@ pub(crate) use self::overlay::Overlay;
 pub use self::{
     bridges::{BridgesModel, MediaModel, Strategy},
     component::Component,
-    outside::*,
+    outside::OutsideModel,
     overlay::Overlays,
     pod::PodModel,
     recorders::{BucketModel, JigasiModel, RecordersModel},
     services::*,
     turn::TurnServerModel,
-    visitors::*,
+    visitors::VisitorsModel,
 };
 use crate::{
     api::{ExposureType, GatewayParent, JitsiShardSpec, ReconcileSettings, ShardTemplate, TimeText, write_time},

@@ -1,6 +1,7 @@
 //! Reads the current state of the cluster. Reads bypass caches, because decisions that affect calls must not use stale
 //! data.
 
+mod outside;
 mod pod_view;
 pub mod recorder;
 mod shard_pods;
@@ -17,8 +18,8 @@ use kube::{
     api::{ApiResource, DynamicObject, ListParams},
 };
 
-pub(crate) use self::pod_view::PodView;
 pub use self::shard_pods::ShardPods;
+pub(crate) use self::{outside::outside_status, pod_view::PodView};
 use crate::{
     api::{Counts, JITSI_LABEL, Jitsi, JitsiShard, SHARD_STATE_LABEL, SIGNALLING_REVISION, ShardState},
     apply::{Error, LiveObjects, read},

@@ -15,6 +15,8 @@ pub mod kinds {
     pub const BRIDGES: &str = "BridgesAvailable";
     /// At least one recorder is ready, or recording is disabled.
     pub const RECORDERS: &str = "RecordersAvailable";
+    /// All visitor nodes are ready. This condition is present only with `spec.visitors`.
+    pub const VISITORS: &str = "VisitorsAvailable";
     /// A group is below its desired size and cannot grow.
     pub const LIMITED: &str = "ScalingLimited";
     /// Prosody or Jicofo of the shard runs on a cordoned node.

@@ -6,7 +6,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AutoscalingStatus, GroupStatus, schema};
+use super::{AutoscalingStatus, GroupStatus, OutsideStatus, schema};
 
 /// Lifecycle phase of a Jitsi or a shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
@@ -139,6 +139,15 @@ pub struct JitsiStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxies: Option<Counts>,
 
+    /// Number of visitors that one conference can have: `visitors.nodes` times `visitors.perNode`. More shards do not
+    /// raise this number, because a conference never spans shards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub visitor_capacity: Option<i64>,
+
+    /// Addresses at which machines outside the cluster reach the shards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outside: Option<OutsideStatus>,
+
     /// Summary of each shard.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
@@ -210,9 +219,13 @@ pub struct ShardStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conferences: Option<i64>,
 
-    /// Number of participants in the shard's conferences.
+    /// Number of participants in the shard's conferences, excluding visitors.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub people: Option<i64>,
+
+    /// Number of visitors in the shard's conferences. Absent if the shard has no visitor nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub visitors: Option<i64>,
 
     /// Number of rooms that the proxies have pinned to this shard. Absent if any proxy cannot be queried.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -229,6 +242,19 @@ pub struct ShardStatus {
     /// Desired and ready replica counts for the recorders.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorders: Option<Counts>,
+
+    /// Desired and ready counts for the visitor nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub visitor_nodes: Option<Counts>,
+
+    /// Number of visitors that one conference can have: `visitors.nodes` times `visitors.perNode`. More shards do not
+    /// raise this number, because a conference never spans shards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub visitor_capacity: Option<i64>,
+
+    /// Address at which machines outside the cluster reach a standalone shard.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outside: Option<OutsideStatus>,
 
     /// State of the shard's scaling groups (its bridges, recorders and Jigasi pods). The controller writes this field
     /// with a separate field manager.

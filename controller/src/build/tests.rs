@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::{SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 
+pub(crate) use self::properties::assert_valid;
 use super::*;
 use crate::{
     api::{GroupKind, Jitsi, JitsiShard, JitsiShardSpec, ShardState},
@@ -37,6 +38,10 @@ pub(crate) fn sample() -> Jitsi {
 
 pub(crate) fn maximal() -> Jitsi {
     jitsi_resource(include_str!("../../tests/data/maximal.yaml"))
+}
+
+fn visitors() -> Jitsi {
+    jitsi_resource(include_str!("../../tests/data/visitors.yaml"))
 }
 
 pub(crate) fn from_spec(spec: &Value) -> Jitsi {

@@ -34,7 +34,10 @@ impl JicofoClient for HttpPodClient {
 #[derive(Deserialize)]
 struct JicofoStatsResponse {
     conferences: u64,
+    /// Number of participants, including visitors.
     participants: Option<u64>,
+    #[serde(default)]
+    visitors: u64,
     #[serde(default)]
     bridge_selector: BridgeSelector,
 }
@@ -53,7 +56,8 @@ impl From<JicofoStatsResponse> for JicofoStats {
         let BridgeSelector { operational_bridge_count, in_shutdown_bridge_count } = stats.bridge_selector;
         Self {
             conferences: stats.conferences,
-            people: stats.participants,
+            people: stats.participants.map(|all| all.saturating_sub(stats.visitors)),
+            visitors: stats.visitors,
             bridges: operational_bridge_count.map(|count| count.saturating_sub(in_shutdown_bridge_count)),
             stopping_bridges: in_shutdown_bridge_count,
         }
@@ -71,18 +75,25 @@ mod tests {
     use super::*;
 
     #[test]
+    fn visitors_are_not_counted_as_participants() {
+        let response = r#"{"conferences": 1, "participants": 3050, "visitors": 3000}"#;
+        let stats = JicofoStats::from(serde_json::from_str::<JicofoStatsResponse>(response).unwrap());
+        assert_eq!((stats.conferences, stats.people, stats.visitors), (1, Some(50), 3000));
+    }
+
+    #[test]
     fn missing_bridge_count_is_unknown_not_zero() {
         let focus = |text: &str| serde_json::from_str::<JicofoStatsResponse>(text).map(JicofoStats::from).ok();
         let stats = r#"{"conferences": 2, "participants": 7, "bridge_selector": {"bridge_count": 3, "operational_bridge_count": 1}}"#;
         assert_eq!(
             focus(stats),
-            Some(JicofoStats { conferences: 2, people: Some(7), bridges: Some(1), stopping_bridges: 0 })
+            Some(JicofoStats { conferences: 2, people: Some(7), visitors: 0, bridges: Some(1), stopping_bridges: 0 })
         );
         let stopping =
             r#"{"conferences": 1, "bridge_selector": {"operational_bridge_count": 1, "in_shutdown_bridge_count": 1}}"#;
         assert_eq!(
             focus(stopping),
-            Some(JicofoStats { conferences: 1, people: None, bridges: Some(0), stopping_bridges: 1 })
+            Some(JicofoStats { conferences: 1, people: None, visitors: 0, bridges: Some(0), stopping_bridges: 1 })
         );
         assert_eq!(focus(r#"{"conferences": 0}"#), Some(JicofoStats::default()));
         assert_eq!(focus(r#"{"bridge_selector": {"operational_bridge_count": 1}}"#), None);

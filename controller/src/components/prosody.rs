@@ -3,7 +3,7 @@
 mod accounts;
 mod admission;
 mod brewery;
-mod objects;
+pub(super) mod objects;
 mod validate;
 
 use k8s_openapi::api::core::v1::PodTemplateSpec;
@@ -43,12 +43,16 @@ impl Definition for Prosody {
     }
 
     fn shard_wiring(&self, model: &ShardModel) -> Option<Wiring> {
+        let mut listeners = vec![
+            Listener::tcp(objects::XMPP_PORT, &[Client::XmppClients]),
+            Listener::tcp(objects::HTTP_PORT, &[Client::Pods(Component::Web), Client::Prometheus]).with_metrics("http"),
+        ];
+        if model.visitors.is_some() {
+            // Prosody trusts any peer on this port that claims the domain of a visitor node.
+            listeners.push(Listener::tcp(objects::S2S_PORT, &[Client::Pods(Component::Visitors)]));
+        }
         Some(Wiring {
-            listeners: vec![
-                Listener::tcp(objects::XMPP_PORT, &[Client::XmppClients]),
-                Listener::tcp(objects::HTTP_PORT, &[Client::Pods(Component::Web), Client::Prometheus])
-                    .with_metrics("http"),
-            ],
+            listeners,
             budget: Some(Budget::NoneWhileInUse),
             shared_variables: vec![("XMPP_SERVER", name(&model.name, Component::Prosody))],
             ..Wiring::default()

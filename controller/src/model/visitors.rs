@@ -1,5 +1,23 @@
 //! Desired state of the visitor nodes.
 
-/// Desired state of the visitor nodes.
+use super::pod::PodModel;
+
+/// Desired state of a shard's visitor nodes.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct VisitorsModel {}
+pub struct VisitorsModel {
+    /// Pod settings.
+    pub pod: PodModel,
+    /// Number of nodes.
+    pub nodes: i32,
+    /// Number of participants after which newcomers to a conference become visitors.
+    pub after: i32,
+    /// Number of a conference's visitors on one node after which the next node is used.
+    pub per_node: i32,
+}
+
+impl VisitorsModel {
+    /// Returns the number of visitors that one conference is sized for. A conference never spans shards.
+    pub(crate) fn capacity(&self) -> i64 {
+        i64::from(self.nodes) * i64::from(self.per_node)
+    }
+}

@@ -93,8 +93,11 @@ impl ComponentHealth {
 pub struct JicofoStats {
     /// Number of conferences.
     pub conferences: u64,
-    /// Number of participants, if reported.
+    /// Number of participants, if reported. Visitors are excluded, because they do not load the shard's Prosody and
+    /// another shard could not take any of them.
     pub people: Option<u64>,
+    /// Number of visitors.
+    pub visitors: u64,
     /// Number of usable bridges, if reported.
     pub bridges: Option<u64>,
     /// Bridges that are in graceful shutdown. They refuse new conferences and are not included in `bridges`.
@@ -111,6 +114,7 @@ impl JicofoStats {
         let all = responses.iter().flatten().copied().reduce(|all, one| Self {
             conferences: all.conferences + one.conferences,
             people: all.people.zip(one.people).map(|(all, one)| all + one),
+            visitors: all.visitors + one.visitors,
             bridges: all.bridges.max(one.bridges),
             stopping_bridges: all.stopping_bridges.max(one.stopping_bridges),
         });
@@ -176,6 +180,9 @@ pub struct View {
     pub bridges_run: bool,
     /// Whether a bridge is shutting down and may still carry calls.
     pub bridges_stopping: bool,
+    /// Whether the shard is new and has visitor nodes that are not ready. Once a shard has been announced, losing a
+    /// node does not change its state, because most conferences need none.
+    pub awaits_visitor_nodes: bool,
     /// Whether another shard behind the same proxies accepts new conferences.
     pub elsewhere: bool,
     /// Whether the shard must drain.
@@ -191,6 +198,11 @@ pub struct View {
 }
 
 impl View {
+    /// Returns whether the shard has everything that it needs to accept conferences.
+    pub(crate) fn is_up(&self) -> bool {
+        self.answers.all() && !self.awaits_visitor_nodes
+    }
+
     /// Returns how long a component has been unavailable.
     fn outage_duration(&self) -> Duration {
         self.silent_since.map_or(Duration::ZERO, |since| elapsed(since, self.now))
@@ -236,7 +248,7 @@ pub fn state(view: &View) -> Option<ShardState> {
         return Some(ShardState::Draining);
     }
     let up = if view.standby { ShardState::Draining } else { ShardState::Ready };
-    if view.answers.all() {
+    if view.is_up() {
         return Some(up);
     }
     match view.told {
@@ -261,9 +273,9 @@ pub fn phase(view: &View, progress: &Progress) -> Phase {
         Phase::Drained
     } else if view.draining || matches!(progress, Progress::Waiting(_)) {
         Phase::Draining
-    } else if view.answers.all() && view.standby {
+    } else if view.is_up() && view.standby {
         Phase::Spare
-    } else if view.answers.all() {
+    } else if view.is_up() {
         Phase::Ready
     } else if view.told.is_some() {
         Phase::Degraded

@@ -1,6 +1,7 @@
 //! Reconciler for a Jitsi resource: manages its shards and the objects that they share.
 
 mod act;
+mod outside;
 mod reconciler;
 mod report;
 mod shared_objects;
@@ -133,6 +134,7 @@ impl JitsiReconciler<'_> {
 
     async fn run(mut self) -> Result<Action, Error> {
         let (context, jitsi) = (self.context, self.jitsi);
+        self.fit_outside_ports();
         let view = self.view();
         let scaled = self.autoscale(&view);
         if let Some(scaled) = &scaled {

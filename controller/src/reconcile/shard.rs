@@ -13,6 +13,7 @@ mod finalizer;
 mod observation;
 mod reconciler;
 mod report;
+mod visitors;
 mod web_scaling;
 
 use std::{sync::Arc, time::Duration};
@@ -97,9 +98,8 @@ impl ShardReconciler<'_> {
         } else {
             drain::evaluate(drain_state, &drain_input)
         };
-        if shard.spec.standby && !should_drain && !paused && self.observation.health.all() {
-            drain.progress = drain::standing_by(&drain_input, self.observation.shard_pods.recordings);
-        }
+        let signalling = self.signalling(announced);
+        let visitor_nodes = self.visitor_nodes(signalling == Signalling::Apply && !paused);
         let mut view = View {
             answers: self.observation.health,
             told: self.published_state,
@@ -107,6 +107,7 @@ impl ShardReconciler<'_> {
             occupied: self.observation.occupied,
             bridges_run: self.observation.bridges_run,
             bridges_stopping: self.observation.stopping_bridges > 0,
+            awaits_visitor_nodes: !announced && visitor_nodes.as_ref().is_some_and(|nodes| !nodes.all_ready()),
             elsewhere: true,
             draining: should_drain,
             standby: shard.spec.standby,
@@ -114,6 +115,9 @@ impl ShardReconciler<'_> {
             complete: self.live.get("StatefulSet", &build::name(&name, Component::Prosody)).is_some(),
             now,
         };
+        if shard.spec.standby && !should_drain && !paused && view.is_up() {
+            drain.progress = drain::standing_by(&drain_input, self.observation.shard_pods.recordings);
+        }
         if shard::state(&view) != shard::state(&View { elsewhere: false, ..view }) {
             view.elsewhere = observation::elsewhere(context, shard).await?;
         }
@@ -135,8 +139,7 @@ impl ShardReconciler<'_> {
             // Adding the finalizer triggers another reconcile.
             return Ok(Action::requeue(Duration::from_secs(1)));
         }
-        let signalling = self.signalling(announced);
-        let status = self.status(&view, &drain, state, &signalling);
+        let status = self.status(&view, &drain, state, &signalling, visitor_nodes.as_ref());
         let mut notes = std::mem::take(&mut drain.notes);
         notes.extend(self.notes(&status));
 
@@ -220,8 +223,10 @@ impl ShardReconciler<'_> {
         objects.bridges = objects.bridges.map(|desired| self.without_needless_restart(desired, model));
         let together = objects.held_together();
         let keeps = |object: &build::Object| {
-            let waits = matches!(held, Signalling::Hold(_)) && together.iter().any(|one| **one == *object);
-            waits && self.live.get(&object.kind(), object.name()).is_some()
+            let waits = || {
+                together.iter().any(|one| **one == *object) && self.live.get(&object.kind(), object.name()).is_some()
+            };
+            matches!(held, Signalling::Hold(_)) && (waits() || self.depends_on_prosody_restart(object))
         };
         let all = objects.all();
         let old = self.old_bridges(model);

@@ -35,7 +35,8 @@ pub(super) trait WithCounts: Serialize + PartialEq + Sized {
 
 impl WithCounts for ShardStatus {
     fn without_counts(&self) -> Self {
-        let mut rest = Self { conferences: None, people: None, rooms: None, tunnels: None, ..self.clone() };
+        let mut rest =
+            Self { conferences: None, people: None, visitors: None, rooms: None, tunnels: None, ..self.clone() };
         if is_draining(self) {
             // The messages of a draining shard contain participant counts.
             rest.waiting_for = None;

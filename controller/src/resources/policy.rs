@@ -3,7 +3,7 @@
 use k8s_openapi::{
     api::{
         networking::v1::{
-            NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort, NetworkPolicySpec,
+            IPBlock, NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort, NetworkPolicySpec,
         },
         policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec},
     },
@@ -35,10 +35,11 @@ pub(crate) fn for_shard(shard: &WiredShard<'_>, in_use: bool) -> Vec<Object> {
         network,
         metrics: model.metrics,
         xmpp_clients: &xmpp_clients,
+        xmpp_networks: model.outside.as_ref().map_or(&[], |outside| outside.from.as_slice()),
         pods: &pods,
     });
     let (mut policies, mut budgets) = (Vec::new(), Vec::new());
-    for (descriptor, wiring) in shard.enabled() {
+    for (descriptor, wiring) in shard.enabled().filter(|(_, wiring)| !wiring.is_sidecar) {
         let target = || Target::in_shard(model, descriptor.component);
         policies.extend(peers.as_ref().map(|peers| network_policy(target(), wiring, peers)));
         budgets.extend(wiring.budget.map(|budget| disruption_budget(target(), budget, in_use)));
@@ -50,8 +51,13 @@ pub(crate) fn for_shard(shard: &WiredShard<'_>, in_use: bool) -> Vec<Object> {
 pub(crate) fn for_jitsi(model: &JitsiModel, component: Component, wiring: &Wiring) -> Vec<Object> {
     let target = || Target::in_jitsi(model, component);
     let pods = |client: Component| jitsi_pods(model, client);
-    let peers =
-        model.network.as_ref().map(|network| Peers { network, metrics: model.metrics, xmpp_clients: &[], pods: &pods });
+    let peers = model.network.as_ref().map(|network| Peers {
+        network,
+        metrics: model.metrics,
+        xmpp_clients: &[],
+        xmpp_networks: &[],
+        pods: &pods,
+    });
     let policy = peers.map(|peers| network_policy(target(), wiring, &peers));
     policy.into_iter().chain(wiring.budget.map(|budget| disruption_budget(target(), budget, true))).collect()
 }
@@ -61,6 +67,8 @@ struct Peers<'a> {
     network: &'a NetworkModel,
     metrics: bool,
     xmpp_clients: &'a [Component],
+    /// Networks of the XMPP clients outside the cluster.
+    xmpp_networks: &'a [String],
     pods: &'a dyn Fn(Component) -> Labels,
 }
 
@@ -70,12 +78,18 @@ impl Peers<'_> {
             pod_selector: Some(selector((self.pods)(*component))),
             ..Default::default()
         };
+        let network = |cidr: &String| NetworkPolicyPeer {
+            ip_block: Some(IPBlock { cidr: cidr.clone(), except: None }),
+            ..Default::default()
+        };
         match client {
             Client::Controller => self.network.controller_from.clone(),
             Client::Prometheus if self.metrics => self.network.metrics_from.clone(),
             Client::Anyone | Client::Prometheus => Vec::new(),
             Client::Pods(component) => vec![pods(&component)],
-            Client::XmppClients => self.xmpp_clients.iter().map(pods).collect(),
+            Client::XmppClients => {
+                self.xmpp_clients.iter().map(pods).chain(self.xmpp_networks.iter().map(network)).collect()
+            }
         }
     }
 
@@ -157,7 +171,8 @@ mod tests {
     fn listener_without_clients_stays_closed() {
         let network = NetworkModel { metrics_from: vec![NetworkPolicyPeer::default()], controller_from: Vec::new() };
         let rule = |metrics| {
-            let peers = Peers { network: &network, metrics, xmpp_clients: &[], pods: &|_| Labels::new() };
+            let peers =
+                Peers { network: &network, metrics, xmpp_clients: &[], xmpp_networks: &[], pods: &|_| Labels::new() };
             peers.rule(&Listener::tcp(9090, &[Client::Prometheus]))
         };
         assert_eq!(rule(false), None);

@@ -67,7 +67,11 @@ async fn api_server_accepts_all_built_objects_unchanged() {
         apply(&client, &object, "jitsi", ApplyMode::Persist).await.unwrap();
     }
     let mut errors = Vec::new();
-    let recent = [include_str!("../data/turn.yaml"), include_str!("../data/overlay.yaml")];
+    let recent = [
+        include_str!("../data/turn.yaml"),
+        include_str!("../data/overlay.yaml"),
+        include_str!("../data/visitors.yaml"),
+    ];
     for mut sample in samples().chain(recent.map(|text| serde_saphyr::from_str(text).unwrap())) {
         sample["metadata"]["namespace"] = json!("jitsi");
         sample["metadata"]["uid"] = json!("1");

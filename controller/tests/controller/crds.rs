@@ -69,7 +69,7 @@ async fn dry_run(cluster: &Cluster, kind: &str, name: &str, spec: &Value) -> Rep
 #[tokio::test]
 async fn published_samples_are_accepted_unchanged() {
     let cluster = Cluster::start(0).await;
-    for text in ["sample", "earlier", "maximal", "turn", "overlay"] {
+    for text in ["sample", "earlier", "maximal", "turn", "overlay", "visitors"] {
         let text = fs::read_to_string(format!("{}/tests/data/{text}.yaml", env!("CARGO_MANIFEST_DIR"))).unwrap();
         let document: Value = serde_saphyr::from_str(&text).unwrap();
         let parsed: Jitsi = serde_saphyr::from_str(&text).unwrap();
@@ -84,6 +84,13 @@ async fn published_samples_are_accepted_unchanged() {
     }
     let alone = json!({"domain": "m.org", "retire": true, "drainDeadline": "30m"});
     dry_run(&cluster, "JitsiShard", "alone", &alone).await.ok();
+    for (field, with_guests) in [
+        ("jwt", json!({"appId": "a", "asapKeyServer": "https://keys.org", "allowEmpty": true})),
+        ("variables", json!({"ENABLE_AUTH": "1", "ENABLE_GUESTS": "true"})),
+    ] {
+        let spec = json!({"domain": "m.org", "visitors": {}, field: with_guests});
+        dry_run(&cluster, "JitsiShard", "alone", &spec).await.ok();
+    }
 }
 
 #[tokio::test]

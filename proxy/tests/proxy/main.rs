@@ -22,3 +22,4 @@ mod support;
 mod tls;
 mod tunnels;
 mod upgrade;
+mod visitors;

@@ -50,6 +50,7 @@ fn cases() -> Vec<(String, Jitsi)> {
     cases.push(("all components, no policies".to_owned(), all_components(&json!({"exposure": "router"}), false)));
     let examples = examples::load().into_iter().enumerate();
     cases.extend(examples.map(|(index, example)| (format!("examples.yaml, entry {}", index + 1), example.jitsi)));
+    cases.push(("visitors.yaml".to_owned(), visitors()));
     cases
 }
 

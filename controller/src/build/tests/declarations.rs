@@ -2,9 +2,9 @@
 
 use super::{checksums::all_components, *};
 
-fn resources() -> [Jitsi; 3] {
+fn resources() -> [Jitsi; 4] {
     let turn = jitsi_resource(include_str!("../../../tests/data/turn.yaml"));
-    [maximal(), all_components(&json!({"exposure": "router"}), true), turn]
+    [maximal(), all_components(&json!({"exposure": "router"}), true), turn, visitors()]
 }
 
 fn pod_templates(objects: &[Object]) -> impl Iterator<Item = Value> {

@@ -1,6 +1,6 @@
 //! Compares built objects with the expectations in `examples.yaml`.
 
-use super::{properties::assert_valid, *};
+use super::*;
 
 /// An entry of `examples.yaml`.
 pub(super) struct Example {

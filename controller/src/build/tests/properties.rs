@@ -73,7 +73,7 @@ fn assert_unique<'a>(what: &str, keys: impl Iterator<Item = &'a Value>) {
     }
 }
 
-pub(super) fn assert_valid(object: &Object) {
+pub(crate) fn assert_valid(object: &Object) {
     let document = object.document();
     let name = object.name();
     let subject = format!("{} {name}", object.kind());

@@ -1,9 +1,13 @@
-//! The StatefulSet and Service of Prosody.
+//! The StatefulSet and Service of Prosody, and the parts that visitor nodes share with it.
 
-use k8s_openapi::api::{apps::v1::StatefulSetSpec, core::v1::PodTemplateSpec};
+use k8s_openapi::api::{
+    apps::v1::StatefulSetSpec,
+    core::v1::{EnvVar, PodTemplateSpec, ServicePort, Volume, VolumeMount},
+};
 
 use super::{accounts, brewery};
 use crate::{
+    components::outside,
     model::{Component, ShardModel},
     resources::{
         env,
@@ -17,10 +21,19 @@ use crate::{
 };
 
 const PROSODY: Component = Component::Prosody;
-pub(super) const XMPP_PORT: i32 = 5222;
-pub(super) const HTTP_PORT: i32 = 5280;
+pub(crate) const XMPP_PORT: i32 = 5222;
+pub(crate) const XMPP_PORT_NAME: &str = "c2s";
+/// Port for the server-to-server connections between Prosody and the visitor nodes.
+pub(crate) const S2S_PORT: i32 = 5269;
+pub(crate) const HTTP_PORT: i32 = 5280;
 
-pub(super) fn template(shard: &WiredShard<'_>, with_brewery_module: bool) -> PodTemplateSpec {
+/// Returns the variables of a Prosody server, including its own `extra_defaults` and `passwords`.
+pub(crate) fn server_env(
+    shard: &WiredShard<'_>,
+    component: Component,
+    extra_defaults: &[(&str, &str)],
+    passwords: &[&str],
+) -> Vec<EnvVar> {
     let model = shard.model;
     let metrics = if model.metrics { "true" } else { "false" };
     let trusted = model.trusted_proxies.join(",");
@@ -36,13 +49,61 @@ pub(super) fn template(shard: &WiredShard<'_>, with_brewery_module: bool) -> Pod
         let names = if *prefix == "TURNS" { ("TURNS_HOST", "TURNS_PORT") } else { ("TURN_HOST", "TURN_PORT") };
         defaults.extend([(names.0, host.as_str()), (names.1, turn_port.as_str())]);
     }
-    let mut env = shard.container_env(PROSODY, &defaults);
-    env.extend(env::passwords(model, &shard.passwords()));
+    defaults.extend_from_slice(extra_defaults);
+    let mut env = shard.container_env(component, &defaults);
+    env.extend(env::passwords(model, passwords));
     env.extend(model.turn_secret.clone().map(|selector| env::from_secret("TURN_CREDENTIALS", selector)));
-    env.extend(model.jwt_secret.clone().map(|selector| env::from_secret("JWT_APP_SECRET", selector)));
+    env
+}
 
+/// Returns the writable volumes of a Prosody server.
+pub(crate) fn server_volumes() -> Vec<(Volume, Vec<VolumeMount>)> {
     let mut volumes = pod::official_volumes("16Mi");
     volumes.push(pod::empty_dir("data", "/var/lib/prosody", None, false));
+    volumes
+}
+
+/// Returns the names and numbers of a Prosody server's ports. `xmpp` is the name of the port for clients.
+fn ports<'a>(model: &ShardModel, xmpp: &'a str) -> Vec<(&'a str, i32)> {
+    let s2s = model.visitors.as_ref().map(|_| ("s2s", S2S_PORT));
+    [(xmpp, XMPP_PORT), ("http", HTTP_PORT)].into_iter().chain(s2s).collect()
+}
+
+/// Returns the ports of a Prosody server's Service.
+pub(crate) fn service_ports(model: &ShardModel, xmpp_port_name: &str) -> Vec<ServicePort> {
+    ports(model, xmpp_port_name).into_iter().map(|(name, number)| service_port(name, number)).collect()
+}
+
+/// Returns the parts of a Prosody server's pod.
+pub(crate) fn server_parts(
+    shard: &WiredShard<'_>,
+    component: Component,
+    env: Vec<EnvVar>,
+    volumes: Vec<(Volume, Vec<VolumeMount>)>,
+    xmpp_port_name: &str,
+) -> Parts {
+    Parts {
+        ports: ports(shard.model, xmpp_port_name).into_iter().map(|(name, number)| pod::port(name, number)).collect(),
+        volumes,
+        readiness: Some(pod::http_get("http", "/http-bind", pod::READINESS)),
+        liveness: Some(pod::tcp(xmpp_port_name, pod::LIVENESS)),
+        startup: Some(pod::tcp(xmpp_port_name, pod::STARTUP)),
+        ..shard.pod_parts(component, env, pod::never_evict())
+    }
+}
+
+/// Returns the name of the main server's port for clients. A container can declare a port number only once, so the name
+/// that `outside` needs replaces the usual one.
+fn xmpp_port_name(model: &ShardModel) -> String {
+    outside::port::of_shard(model).unwrap_or_else(|| XMPP_PORT_NAME.to_owned())
+}
+
+pub(crate) fn template(shard: &WiredShard<'_>, with_brewery_module: bool) -> PodTemplateSpec {
+    let model = shard.model;
+    let mut env = server_env(shard, PROSODY, &[], &shard.passwords());
+    env.extend(model.jwt_secret.clone().map(|selector| env::from_secret("JWT_APP_SECRET", selector)));
+
+    let mut volumes = server_volumes();
     if let Some(config_map) = &model.prosody_config {
         // Replace the image's template, because `/config/conf.d` is overwritten at each start.
         let path = "/defaults/conf.d/jitsi-meet.cfg.lua";
@@ -52,17 +113,7 @@ pub(super) fn template(shard: &WiredShard<'_>, with_brewery_module: bool) -> Pod
     if with_brewery_module {
         brewery::add(model, &mut env, &mut volumes);
     }
-    pod::template(
-        &model.prosody,
-        Parts {
-            ports: vec![pod::port("c2s", XMPP_PORT), pod::port("http", HTTP_PORT)],
-            volumes,
-            readiness: Some(pod::http_get("http", "/http-bind", pod::READINESS)),
-            liveness: Some(pod::tcp("c2s", pod::LIVENESS)),
-            startup: Some(pod::tcp("c2s", pod::STARTUP)),
-            ..shard.pod_parts(PROSODY, env, pod::never_evict())
-        },
-    )
+    pod::template(&model.prosody, server_parts(shard, PROSODY, env, volumes, &xmpp_port_name(model)))
 }
 
 pub(super) fn stateful_set(shard: &WiredShard<'_>, with_brewery_module: bool) -> Object {
@@ -76,6 +127,5 @@ pub(super) fn stateful_set(shard: &WiredShard<'_>, with_brewery_module: bool) ->
 }
 
 pub(super) fn service(model: &ShardModel) -> Object {
-    cluster_ip(Target::in_shard(model, PROSODY), vec![service_port("c2s", XMPP_PORT), service_port("http", HTTP_PORT)])
-        .into()
+    cluster_ip(Target::in_shard(model, PROSODY), service_ports(model, &xmpp_port_name(model))).into()
 }

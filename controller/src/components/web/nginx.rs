@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, path::Path};
 use k8s_openapi::api::core::v1::{ConfigMap, EnvVar};
 
 use crate::{
+    components::visitors,
     model::{Component, ShardModel, WebFile},
     resources::{
         labels::{name, shard_meta},
@@ -48,7 +49,8 @@ pub(super) fn data(model: &ShardModel) -> BTreeMap<&'static str, String> {
     // Pass on each client's own address. Otherwise Prosody would apply its per-address limits to all clients together.
     let trusted: String = model.trusted_proxies.iter().map(|net| format!("set_real_ip_from {net};\n")).collect();
     let real_ip = format!("{trusted}real_ip_header X-Forwarded-For;\nreal_ip_recursive on;\n");
-    [("open-files.conf", OPEN_FILES.to_owned()), ("real-ip.conf", real_ip)].into()
+    let visitors = visitors::nginx::content(model).map(|content| (visitors::nginx::KEY, content));
+    [("open-files.conf", OPEN_FILES.to_owned()), ("real-ip.conf", real_ip)].into_iter().chain(visitors).collect()
 }
 
 fn config_name(model: &ShardModel) -> String {
@@ -62,7 +64,7 @@ pub(super) fn config_map(model: &ShardModel) -> Object {
 }
 
 /// Returns the files to mount. A file is omitted if a custom mount covers the same part of the configuration, because
-/// nginx does not start if one of these directives appears twice.
+/// nginx does not start if one of these directives appears twice. The file that routes visitors is never omitted.
 pub(super) fn files(model: &ShardModel) -> impl Iterator<Item = WebFile> {
     let all = [
         ("/etc/nginx", "roompin-open-files", "open-files.conf", "/etc/nginx/modules-enabled/open-files.conf"),
@@ -72,10 +74,8 @@ pub(super) fn files(model: &ShardModel) -> impl Iterator<Item = WebFile> {
         let mut mounts = model.web.pod.mounts.iter().map(|mount| &mount.mount_path);
         mounts.any(|mount| mount.starts_with(part) || Path::new(path).starts_with(mount))
     };
-    all.into_iter().filter(move |(part, _, _, path)| !is_overridden(part, path)).map(|(_, volume, key, path)| WebFile {
-        volume,
-        config_map: config_name(model),
-        key,
-        path,
-    })
+    let optional = all.into_iter().filter(move |(part, _, _, path)| !is_overridden(part, path));
+    let visitors = model.visitors.as_ref().map(|_| ("roompin-visitors", visitors::nginx::KEY, visitors::nginx::PATH));
+    let files = optional.map(|(_, volume, key, path)| (volume, key, path)).chain(visitors);
+    files.map(|(volume, key, path)| WebFile { volume, config_map: config_name(model), key, path })
 }

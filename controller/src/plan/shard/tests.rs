@@ -11,6 +11,7 @@ fn view(seconds: i64) -> View {
         occupied: false,
         bridges_run: false,
         bridges_stopping: false,
+        awaits_visitor_nodes: false,
         elsewhere: true,
         draining: false,
         standby: false,
@@ -92,6 +93,14 @@ fn shard_is_announced_once_jicofo_has_a_bridge() {
     assert_eq!(state(&new), None);
     assert_eq!(new.answers.missing(), "a bridge to be ready");
     assert_eq!(state(&View { answers: ALL, ..new }), Some(ShardState::Ready));
+}
+
+#[test]
+fn new_shard_waits_for_its_visitor_nodes() {
+    for standby in [false, true] {
+        let new = View { told: None, answers: ALL, awaits_visitor_nodes: true, standby, ..view(0) };
+        assert_eq!((state(&new), phase(&new, &Progress::Idle)), (None, Phase::Starting));
+    }
 }
 
 #[test]

@@ -190,3 +190,46 @@ fn jitsi_status_includes_what_its_shards_are_waiting_for() {
     let summary = summarize(Wanted { shards: 1, ..Wanted::default() }, &one);
     assert_eq!(summary, format!("x-1 to finish draining, x-0 to be ready: {web}"));
 }
+
+/// By default, `spec.outside` has twice as many ports as the Jitsi has shards, including spares.
+#[test]
+fn ordinals_stay_below_twice_the_shard_count_through_repeated_upgrades() {
+    for (count, spares) in [(1, None), (2, None), (5, None), (1, Some(1)), (2, Some(2))] {
+        // Upgrades arrive both before and after the previous one has finished.
+        for upgrade_interval in [2, 3, 5, 7, 11, 60] {
+            let (wanted, mut shards) = (Wanted { shards: count, spares, at_once: false }, Vec::<Shard>::new());
+            let mut created = 0;
+            for step in 0..240 {
+                for one in &mut shards {
+                    if step % upgrade_interval == 0 {
+                        (one.current, one.differs) = (false, true);
+                    }
+                    let idle = if one.standby { Phase::Spare } else { Phase::Ready };
+                    let draining = if step % 8 == 0 { Phase::Drained } else { Phase::Draining };
+                    (one.announced, one.phase) = (true, Some(if one.drain { draining } else { idle }));
+                }
+                for action in plan(wanted, &shards).actions {
+                    let mut set = |name: &str, flags| {
+                        let one = shards.iter_mut().find(|one| one.name == name).unwrap();
+                        (one.drain, one.standby) = flags;
+                    };
+                    match action {
+                        Action::Drain(name) => set(&name, (true, false)),
+                        Action::StandBy(name) => set(&name, (false, true)),
+                        Action::Undrain(name) => set(&name, (false, false)),
+                        Action::Delete(name) => shards.retain(|one| one.name != name),
+                        Action::Update(_) => {}
+                        Action::Create(ordinal) => {
+                            let limit = 2 * (count + spares.unwrap_or(0));
+                            assert!((ordinal as usize) < limit, "{wanted:?}, interval {upgrade_interval}: {shards:?}");
+                            let (name, ordinal) = (format!("x-{ordinal}"), Some(ordinal));
+                            shards.push(Shard { name, ordinal, current: true, ..Shard::default() });
+                            created += 1;
+                        }
+                    }
+                }
+            }
+            assert!(created > 3 * count, "{wanted:?}, interval {upgrade_interval}: only {created} shards were created");
+        }
+    }
+}

@@ -7,9 +7,10 @@ use crate::{
     api::{Counts, JitsiShard, JitsiStatus, Phase, ShardSummary},
     apply,
     build::{Component, jitsi_selector},
+    model::VisitorsModel,
     observe,
     plan::shards::{Plan, Shard},
-    status::{Fact, conditions, holds, kinds, warnings},
+    status::{Fact, conditions, false_since, holds, kinds, warnings},
 };
 
 impl JitsiReconciler<'_> {
@@ -106,6 +107,8 @@ impl JitsiReconciler<'_> {
             conferences,
             selector: Some(jitsi_selector(&self.model.name)),
             proxies,
+            visitor_capacity: self.model.sample.visitors.as_ref().map(VisitorsModel::capacity),
+            outside: self.outside_service().as_ref().map(observe::outside_status),
             shard_statuses: summaries,
             last_applied_revision: if phase == Phase::Ready { revision.clone() } else { old.last_applied_revision },
             last_attempted_revision: revision,
@@ -172,7 +175,25 @@ impl JitsiReconciler<'_> {
                 Fact::new(kinds::PAUSED, false, "NotAsked", "Reconciliation is active.")
             },
         ];
+        facts.extend(self.model.sample.visitors.as_ref().map(|_| visitors_condition(owned)));
         facts.extend(warnings(&self.model.warnings));
         facts
     }
+}
+
+/// Returns the `VisitorsAvailable` condition. It holds if a shard has visitor nodes and no shard has lost one. Nodes
+/// that are starting together with their shard do not count as lost.
+fn visitors_condition(shards: &[&JitsiShard]) -> Fact {
+    let statuses = || shards.iter().filter_map(|shard| Some((shard, shard.status.as_ref()?)));
+    let available = statuses().filter(|(_, status)| holds(&status.conditions, kinds::VISITORS)).count();
+    let degraded: Vec<_> = statuses()
+        .filter(|(_, status)| status.state.is_some() && false_since(&status.conditions, kinds::VISITORS).is_some())
+        .map(|(shard, _)| shard.name_any())
+        .collect();
+    if !degraded.is_empty() {
+        let text = format!("A visitor node is not ready in {}.", degraded.join(", "));
+        return Fact::new(kinds::VISITORS, false, "NodesNotReady", text);
+    }
+    let reason = if available > 0 { "Available" } else { "NoneAvailable" };
+    Fact::new(kinds::VISITORS, available > 0, reason, format!("Available on {available} of {} shards.", shards.len()))
 }

@@ -59,6 +59,7 @@ impl JitsiReconciler<'_> {
                 in_use.push(Service { metadata: named(name), ..Service::default() }.into());
             }
         }
+        in_use.extend(self.outside_service_in_use());
         Ok(in_use)
     }
 

@@ -17,7 +17,8 @@ pub(super) async fn observe(context: &Context, pods: &[Pod], now: Timestamp) -> 
         let of_component = pods.iter().map(PodView).filter(move |pod| pod.component() == Some(component.as_str()));
         of_component.filter(|pod| !pod.is_deleting() && !pod.has_terminated()).filter_map(PodView::node_name)
     };
-    let signalling = || scheduled(Component::Prosody).chain(scheduled(Component::Jicofo));
+    // Visitor nodes have the same disruption budget as Prosody, so only replacing the shard can move them.
+    let signalling = || [Component::Prosody, Component::Visitors, Component::Jicofo].into_iter().flat_map(&scheduled);
     let names: Vec<&str> = signalling().chain(scheduled(Component::Web)).collect();
     let nodes = context.fleet.nodes.states(&context.client, &names, now).await;
     let is_cordoned = |name: &&str| nodes.get(*name).is_some_and(|node| node.cordoned);

@@ -34,6 +34,7 @@ pub(super) struct ShardObservation {
     /// Whether Jicofo may have conferences: it has reported some, and it has not been confirmed that they ended.
     pub(super) occupied: bool,
     pub(super) participants: Option<u64>,
+    pub(super) visitors: Option<u64>,
     /// Reports from Jicofo and the proxies, or `None` if the shard has not been published to the proxies.
     pub(super) reports: Option<Reports>,
 }
@@ -101,6 +102,7 @@ pub(super) async fn observe_shard(
         silent_since: silent_since.into_iter().chain(known.degraded_since).min(),
         // Assume that the shard is occupied unless it was reported as empty.
         occupied: known.busy.unwrap_or_else(|| status.conferences.is_none_or(|number| number > 0)),
+        visitors: jicofo.as_ref().ok().map(|jicofo| jicofo.visitors),
         participants: jicofo.ok().and_then(|jicofo| jicofo.people),
         reports,
     })

@@ -3,10 +3,10 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
-use super::{cordon, observation, reconciler::ShardReconciler};
+use super::{cordon, observation, reconciler::ShardReconciler, visitors::VisitorNodes};
 use crate::{
     api::{Counts, GroupKind, Phase, ShardState, ShardStatus},
-    build::{Component, signalling_revision},
+    build::{self, Component, signalling_revision},
     observe::{self, OwnerState},
     plan::{
         Note,
@@ -25,6 +25,7 @@ impl ShardReconciler<'_> {
         drain: &drain::Outcome,
         state: Option<ShardState>,
         held: &Signalling,
+        visitor_nodes: Option<&VisitorNodes>,
     ) -> ShardStatus {
         let name = self.shard.name_any();
         let counts = |kind, component| observation::counts(&self.status, &self.live, &name, kind, component);
@@ -34,7 +35,7 @@ impl ShardReconciler<'_> {
             Progress::Waiting(why) => Some(why.clone()),
             Progress::Drained | Progress::Overdue(_) => None,
             Progress::Idle if phase == Phase::Pending => Some("its objects to be created".to_owned()),
-            Progress::Idle if !view.answers.all() && phase != Phase::Paused => Some(self.missing()),
+            Progress::Idle if !view.is_up() && phase != Phase::Paused => Some(self.missing()),
             Progress::Idle => None,
         };
         if let (Signalling::Hold(why), true) = (held, waiting_for.is_none()) {
@@ -42,6 +43,7 @@ impl ShardReconciler<'_> {
         }
         waiting_for = self.with_cordon(waiting_for, &drain.progress);
         let mut facts = self.facts(view, drain, held, bridges.as_ref(), recorders.as_ref());
+        facts.extend(visitor_nodes.map(|nodes| self.visitors_condition(nodes)));
         if let Err(invalid) = &self.model
             && !view.draining
         {
@@ -61,6 +63,7 @@ impl ShardReconciler<'_> {
             (Signalling::Apply, Ok(model)) if !view.paused => Some(signalling_revision(model)),
             _ => self.status.signalling_revision.clone(),
         };
+        let outside_service = self.live.typed("Service", &build::name(&name, Component::Outside));
         ShardStatus {
             observed_generation: self.shard.metadata.generation,
             phase: Some(phase),
@@ -68,10 +71,14 @@ impl ShardReconciler<'_> {
             region: self.model.as_ref().ok().map(|model| model.region.clone()).or_else(|| self.status.region.clone()),
             conferences: reports.and_then(|reports| i64::try_from(*reports.conferences.as_ref().ok()?).ok()),
             people: reports.and(self.observation.participants).and_then(|people| people.try_into().ok()),
+            visitors: reports.and(visitor_nodes).and(self.observation.visitors).and_then(|all| all.try_into().ok()),
             rooms: max_of_proxies(|shard| shard.rooms),
             tunnels: max_of_proxies(|shard| shard.tunnels),
             bridges,
             recorders,
+            visitor_nodes: visitor_nodes.map(|nodes| nodes.counts.clone()),
+            visitor_capacity: visitor_nodes.and_then(|nodes| nodes.capacity),
+            outside: outside_service.as_ref().map(observe::outside_status),
             // The group reconciler owns `groups`.
             groups: Vec::new(),
             state: state.or(self.status.state),
@@ -103,7 +110,7 @@ impl ShardReconciler<'_> {
         bridges: Option<&Counts>,
         recorders: Option<&Counts>,
     ) -> Vec<Fact> {
-        let up = view.answers.all();
+        let up = view.is_up();
         let waiting_message = || format!("Waiting for {}.", self.missing());
         let ready = match &drain.progress {
             Progress::Idle if view.paused && view.told == Some(ShardState::Draining) => {
@@ -197,6 +204,9 @@ impl ShardReconciler<'_> {
     /// Describes the components that participants need and that are not ready, with the cause that Kubernetes reports.
     pub(super) fn missing(&self) -> String {
         let health = self.observation.health;
+        if health.all() {
+            return format!("every visitor node to have a ready pod{}", self.why_no_visitor_node());
+        }
         let mut why = if health.signalling() {
             self.why_no_bridge()
         } else {
@@ -214,6 +224,10 @@ impl ShardReconciler<'_> {
         let shard_pods = &self.observation.shard_pods;
         if shard_pods.bridges > 0 {
             return " (running, but not registered with Jicofo)".to_owned();
+        }
+        let uses_machines = self.model.as_ref().is_ok_and(|model| model.outside.is_some());
+        if uses_machines && self.observation.bridges.wanted == Some(0) {
+            return " (none has connected from outside the cluster)".to_owned();
         }
         let stopping = self.observation.stopping_bridges;
         let stopping = (stopping > 0).then(|| format!("{} shutting down", count(stopping, "bridge")));

@@ -279,3 +279,31 @@
     podTemplate: {spec: {volumes: [{name: shared, emptyDir: {}}]}}
     web: {volumeMounts: [{name: shared, mountPath: /shared}]}
   warned: []
+
+# Visitors.
+- spec:
+    visitors: {nodes: 0, env: [{name: PROSODY_VISITOR_INDEX, value: "1"}]}
+    variables: {VISITORS_MAX_VISITORS_PER_NODE: "9"}
+    accounts: {secretName: users}
+    web: {volumes: [{name: mine}], volumeMounts: [{name: mine, mountPath: /config/nginx-custom/}]}
+  refused:
+  - "spec.variables.VISITORS_MAX_VISITORS_PER_NODE: conflicts with 'visitors'; remove it, and set 'nodes', 'after' and 'perNode' in 'visitors'"
+  - "spec.visitors: a login is required, but visitor nodes check none, so anyone could watch a conference; to allow that, set 'guests: true' in 'accounts'; otherwise remove 'visitors'"
+  - "spec.visitors.env: the controller sets PROSODY_VISITOR_INDEX for each node; remove it"
+  - "spec.visitors.nodes: must be a number from 1 to 32"
+  - "spec.web.volumeMounts: '/config/nginx-custom/' would hide /config/nginx-custom/visitors.conf, which routes visitors; mount each of your files with 'subPath' instead"
+- spec:
+    visitors: {perNode: 2001}
+    prosody: {envFrom: [{secretRef: {name: more}}]}
+  warned: [spec.visitors.perNode, spec.visitors]
+
+# Machines outside the cluster.
+- spec:
+    outside: {from: [10.0.0.0/33], service: {type: ClusterIP, externalTrafficPolicy: Local, loadBalancerClass: a}}
+  refused:
+  - "spec.outside: machines use the same passwords for all shards, but generated passwords differ per shard; set 'existingSecret'"
+  - "spec.outside.from: '10.0.0.0/33' is not an IP address or network; use the form '10.20.0.0/16'"
+  - "spec.outside.service.externalTrafficPolicy: requires 'type: NodePort' or 'type: LoadBalancer'; set one of them or remove this field"
+  - "spec.outside.service.loadBalancerClass: requires 'type: LoadBalancer'; set that or remove this field"
+- spec: {shards: 2, existingSecret: a, outside: {from: [0.0.0.0/0], ports: 2}}
+  warned: [spec.outside.from, spec.outside.ports]

@@ -57,6 +57,7 @@ impl PodClient for FakePodClient {
             response.map(|conferences| JicofoStats {
                 conferences,
                 people: Some(3 * conferences),
+                visitors: 100 * conferences,
                 bridges,
                 stopping_bridges: 0,
             })

@@ -87,6 +87,7 @@ impl SimShard {
             occupied,
             bridges_run,
             bridges_stopping: false,
+            awaits_visitor_nodes: false,
             elsewhere,
             draining,
             standby,

@@ -97,6 +97,7 @@ impl World {
             occupied: reports.conferences != Ok(0),
             bridges_run: false,
             bridges_stopping: false,
+            awaits_visitor_nodes: false,
             // Like the real controller, read the other shards without a cache.
             elsewhere: self.objects.iter().any(|(other, object)| *other != ordinal && accepts_rooms(object)),
             draining: wanted,

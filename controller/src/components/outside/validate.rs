@@ -1,0 +1,90 @@
+//! Validates `spec.outside`.
+
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+
+use crate::{
+    api::{JitsiSpec, ShardTemplate},
+    checks::problems::Problems,
+    model::{JitsiModel, OutsideModel},
+};
+
+const MAX_PORTS: i32 = 200;
+
+pub(super) fn settings(template: &ShardTemplate, problems: &mut Problems) -> Option<OutsideModel> {
+    let spec = template.outside.as_ref()?;
+    problems.check(
+        template.existing_secret.is_some(),
+        "spec.outside",
+        "machines use the same passwords for all shards, but generated passwords differ per shard; set \
+         'existingSecret'",
+    );
+    problems.check(
+        spec.ports.is_none_or(|ports| (1..=MAX_PORTS).contains(&ports)),
+        "spec.outside.ports",
+        &format!("must be a number from 1 to {MAX_PORTS}"),
+    );
+    let service = spec.service.clone().unwrap_or_default();
+    let service_type = service.kind.unwrap_or_else(|| "LoadBalancer".to_owned());
+    let default_policy = match service_type.as_str() {
+        "LoadBalancer" => Some("Local"),
+        // Machines use one node's address for all shards.
+        "NodePort" => Some("Cluster"),
+        _ => None,
+    };
+    problems.check(
+        service.external_traffic_policy.is_none() || default_policy.is_some(),
+        "spec.outside.service.externalTrafficPolicy",
+        "requires 'type: NodePort' or 'type: LoadBalancer'; set one of them or remove this field",
+    );
+    problems.check(
+        service.balancer.load_balancer_class.is_none() || service_type == "LoadBalancer",
+        "spec.outside.service.loadBalancerClass",
+        "requires 'type: LoadBalancer'; set that or remove this field",
+    );
+    Some(OutsideModel {
+        from: networks(&spec.from, problems),
+        ports: 1,
+        service_type,
+        external_traffic_policy: service.external_traffic_policy.or(default_policy.map(str::to_owned)),
+        balancer: service.balancer,
+    })
+}
+
+/// Returns the networks with a prefix length and without host bits, as Kubernetes requires.
+fn networks(from: &[String], problems: &mut Problems) -> Vec<String> {
+    const PATH: &str = "spec.outside.from";
+    problems.check(!from.is_empty(), PATH, "must list the networks of the machines, such as '10.20.0.0/16'");
+    let mut networks = Vec::new();
+    for text in from {
+        let Some(network) = text.parse::<IpNet>().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from)) else {
+            problems.add(PATH, format!("'{text}' is not an IP address or network; use the form '10.20.0.0/16'"));
+            continue;
+        };
+        if network.prefix_len() == 0 {
+            let advice = "admits every address, but bridges do not verify Prosody's certificate; use a private network";
+            problems.warn(PATH, format!("'{text}' {advice}"));
+        }
+        networks.push(network.trunc().to_string());
+    }
+    networks
+}
+
+/// Sets the number of ports of a Jitsi's Service.
+pub(super) fn ports(spec: &JitsiSpec, model: &mut JitsiModel, problems: &mut Problems) {
+    let (Some(settings), Some(outside)) = (&spec.template.outside, &mut model.sample.outside) else { return };
+    let max_shards = spec.autoscaling.as_ref().map_or(spec.shards, |autoscaling| autoscaling.max_shards).max(1);
+    // A new shard takes the lowest free ordinal, and each active shard can have a draining predecessor.
+    let recommended = max_shards.saturating_mul(2).min(MAX_PORTS);
+    let ports = settings.ports.unwrap_or(recommended).clamp(1, MAX_PORTS);
+    if ports < max_shards.saturating_add(i32::from(model.graceful_upgrade)) {
+        problems.warn(
+            "spec.outside.ports",
+            format!(
+                "every shard needs a port, also one that replaces another in an upgrade; set this to {recommended}"
+            ),
+        );
+    }
+    outside.ports = ports.unsigned_abs();
+}

@@ -1,0 +1,78 @@
+//! Reports the readiness of a shard's visitor nodes, and protects them while a change is deferred.
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use kube::ResourceExt;
+
+use super::reconciler::ShardReconciler;
+use crate::{
+    api::{Counts, VISITOR_NODE_LABEL},
+    build::{self, Component, Object},
+    status::{Fact, kinds},
+};
+
+/// The visitor nodes of the spec that is in effect.
+pub(super) struct VisitorNodes {
+    pub(super) counts: Counts,
+    pub(super) capacity: Option<i64>,
+}
+
+impl VisitorNodes {
+    pub(super) fn all_ready(&self) -> bool {
+        self.counts.ready >= self.counts.desired
+    }
+}
+
+impl ShardReconciler<'_> {
+    /// Returns the state of the nodes, if the shard has any. Unless the current spec `is_applied`, the desired numbers
+    /// are those of the previous status.
+    pub(super) fn visitor_nodes(&self, is_applied: bool) -> Option<VisitorNodes> {
+        let (desired, capacity) = match &self.model {
+            Ok(model) if is_applied => model.visitors.as_ref().map(|all| (all.nodes, Some(all.capacity())))?,
+            _ => (self.status.visitor_nodes.as_ref()?.desired, self.status.visitor_capacity),
+        };
+        let is_ready = |name: &String| {
+            let found = self.live.typed::<StatefulSet>("StatefulSet", name);
+            found.and_then(|found| found.status?.ready_replicas).is_some_and(|ready| ready > 0)
+        };
+        let nodes = self.live.of_kind("StatefulSet").filter(|one| {
+            let index = one.labels().get(VISITOR_NODE_LABEL).and_then(|index| index.parse::<i32>().ok());
+            index.is_some_and(|index| index < desired)
+        });
+        let ready = nodes.map(ResourceExt::name_any).filter(is_ready).count().try_into().unwrap_or(desired);
+        Some(VisitorNodes { counts: Counts { desired, ready }, capacity })
+    }
+
+    /// Returns the reason that Kubernetes reports for a node that is not ready, for appending to a sentence.
+    pub(super) fn why_no_visitor_node(&self) -> String {
+        self.observation.shard_pods.reasons([Component::Visitors.as_str()].into_iter())
+    }
+
+    /// Returns the `VisitorsAvailable` condition.
+    pub(super) fn visitors_condition(&self, nodes: &VisitorNodes) -> Fact {
+        let text = format!("{} of {} visitor nodes are ready", nodes.counts.ready, nodes.counts.desired);
+        if nodes.all_ready() {
+            let capacity = nodes.capacity.unwrap_or_default();
+            Fact::new(kinds::VISITORS, true, "Available", format!("{text}, for {capacity} visitors of one conference."))
+        } else {
+            Fact::new(kinds::VISITORS, false, "NodesNotReady", format!("{text}{}.", self.why_no_visitor_node()))
+        }
+    }
+
+    /// Returns whether `object` must not be written while a restart of Prosody is deferred.
+    ///
+    /// A new node would start with the old shared environment and never reread it. Prosody's Service and NetworkPolicy
+    /// must keep the ports of the running pod, which `visitors` and `outside` change.
+    pub(super) fn depends_on_prosody_restart(&self, object: &Object) -> bool {
+        let prosody = build::name(&self.shard.name_any(), Component::Prosody);
+        let exists = |kind: &str| self.live.get(kind, &prosody).is_some();
+        let is_prosody = object.name() == prosody && exists(&object.kind()) && exists("StatefulSet");
+        let loses_nodes =
+            self.status.visitor_nodes.is_some() && self.model.as_ref().is_ok_and(|model| model.visitors.is_none());
+        match object {
+            Object::StatefulSet(workload) => workload.labels().contains_key(VISITOR_NODE_LABEL),
+            Object::Service(_) => is_prosody,
+            Object::NetworkPolicy(_) => is_prosody && loses_nodes,
+            _ => false,
+        }
+    }
+}
