@@ -10,12 +10,15 @@ use crate::api::JitsiStatus;
 pub struct LoadSample {
     /// Numbers of participants, conferences and phone calls on each shard, where known.
     pub shards: Vec<([String; 2], [Option<i64>; 3])>,
+    /// Number of visitors on each shard that has visitor nodes, where known.
+    pub visitors: Vec<([String; 2], i64)>,
     /// Status of each Jitsi resource.
     pub jitsis: Vec<([String; 2], JitsiStatus)>,
 }
 
 pub(super) struct LoadMetrics {
     shards: [IntGaugeVec; 3],
+    visitors: IntGaugeVec,
     desired: IntGaugeVec,
     stress: GaugeVec,
 }
@@ -23,12 +26,21 @@ pub(super) struct LoadMetrics {
 impl LoadMetrics {
     pub(super) fn new(registry: &Registry) -> Self {
         let shards = [
-            ("roompin_controller_shard_people", "Participants on the shard, as reported by Jicofo."),
+            (
+                "roompin_controller_shard_people",
+                "Participants on the shard, as reported by Jicofo. Visitors are excluded.",
+            ),
             ("roompin_controller_shard_conferences", "Conferences on the shard, as reported by Jicofo."),
             ("roompin_controller_shard_calls", "Phone calls on the shard's Jigasi instances."),
         ];
         Self {
             shards: shards.map(|(name, help)| gauges(registry, name, help, &["namespace", "shard"])),
+            visitors: gauges(
+                registry,
+                "roompin_controller_shard_visitors",
+                "Visitors on the shard's visitor nodes, as reported by Jicofo.",
+                &["namespace", "shard"],
+            ),
             desired: gauges(
                 registry,
                 "roompin_controller_jitsi_desired_shards",
@@ -46,7 +58,7 @@ impl LoadMetrics {
 
     /// Replaces all series, so that deleted resources are no longer exported.
     pub(super) fn update(&self, sample: &LoadSample) {
-        self.shards.iter().chain([&self.desired]).for_each(IntGaugeVec::reset);
+        self.shards.iter().chain([&self.visitors, &self.desired]).for_each(IntGaugeVec::reset);
         self.stress.reset();
         for (labels, figures) in &sample.shards {
             for (family, figure) in self.shards.iter().zip(figures) {
@@ -54,6 +66,9 @@ impl LoadMetrics {
                     family.with_label_values(labels).set(*figure);
                 }
             }
+        }
+        for (labels, visitors) in &sample.visitors {
+            self.visitors.with_label_values(labels).set(*visitors);
         }
         for (labels @ [namespace, name], status) in &sample.jitsis {
             let autoscaling = status.autoscaling.as_ref();
@@ -65,5 +80,25 @@ impl LoadMetrics {
                 self.stress.with_label_values(labels).set(stress);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prometheus::TextEncoder;
+
+    use super::*;
+
+    #[test]
+    fn visitors_are_exported_only_while_they_are_reported() {
+        let registry = Registry::new();
+        let metrics = LoadMetrics::new(&registry);
+        let scrape = |visitors| {
+            metrics.update(&LoadSample { visitors, ..LoadSample::default() });
+            TextEncoder::new().encode_to_string(&registry.gather()).unwrap()
+        };
+        let page = scrape(vec![(["video", "meet-0"].map(str::to_owned), 3000)]);
+        assert!(page.contains(r#"roompin_controller_shard_visitors{namespace="video",shard="meet-0"} 3000"#), "{page}");
+        assert_eq!(scrape(Vec::new()), "");
     }
 }

@@ -8,8 +8,8 @@ use super::{Rest, instance::Instance};
 use crate::{api::GroupKind, metrics::LoadSample};
 
 impl Rest {
-    /// Returns the participants, conferences and calls of each shard and the status of each Jitsi, for the status page
-    /// and metrics.
+    /// Returns the participants, visitors, conferences and calls of each shard and the status of each Jitsi, for the
+    /// status page and metrics.
     #[must_use]
     pub fn load(&self) -> LoadSample {
         let mut calls = BTreeMap::<_, u64>::new();
@@ -26,12 +26,15 @@ impl Rest {
             let calls = calls.get(&key).copied().unwrap_or(0).try_into().ok();
             Some((key, [status.people, status.conferences, calls]))
         });
+        let all = self.shards.state();
+        let visitors =
+            all.iter().filter_map(|shard| Some((key(&**shard), shard.0.as_ref().ok()?.status.as_ref()?.visitors?)));
         let jitsis = self
             .jitsis
             .state()
             .into_iter()
             .filter_map(|jitsi| Some((key(&*jitsi), jitsi.0.as_ref().ok()?.status.clone()?)));
-        LoadSample { shards: shards.collect(), jitsis: jitsis.collect() }
+        LoadSample { shards: shards.collect(), visitors: visitors.collect(), jitsis: jitsis.collect() }
     }
 }
 
