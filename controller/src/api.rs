@@ -38,7 +38,7 @@ pub use scaling::{
 };
 pub use schema::{HostName, ObjectName, RegionName, TimeText};
 use serde::{Deserialize, Serialize};
-pub use services::*;
+pub use services::{EtherpadSpec, PadNames, SubtitlesSpec, WhiteboardSpec};
 pub use status::{Condition, Counts, JitsiStatus, Phase, ShardState, ShardStatus, ShardSummary};
 pub use template::{AccountsSpec, ImageSpec, JwtSpec, ShardTemplate};
 pub use time::{parse_time, write_time};
@@ -227,11 +227,11 @@ pub struct JitsiSpec {
 
     /// Settings for the whiteboard server, which all shards share. See docs/reference/services.md.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub whiteboard: Option<WhiteboardSpec>,
+    pub whiteboard: Option<Box<WhiteboardSpec>>,
 
     /// Settings for the Etherpad server, which all shards share. See docs/reference/services.md.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub etherpad: Option<EtherpadSpec>,
+    pub etherpad: Option<Box<EtherpadSpec>>,
 
     /// Settings for reconciling this resource.
     #[serde(flatten)]
@@ -326,6 +326,9 @@ pub struct JitsiSpec {
 #[x_kube(validation = visitors::variables_allow_guests())]
 #[x_kube(validation = visitors::variables_do_not_conflict())]
 #[x_kube(validation = outside::has_existing_secret())]
+#[x_kube(validation = Rule::new("!has(self.subtitles) || !has(self.subtitles.secretName)").message(
+    "only a Jitsi runs the subtitles server: write 'subtitles.url' instead of 'subtitles.secretName'"
+))]
 pub struct JitsiShardSpec {
     /// Components and settings of the shard.
     #[serde(flatten)]

@@ -2,6 +2,7 @@
 //! [`ALL`]. `docs/architecture.md` describes how to add one.
 
 pub(crate) mod definition;
+mod etherpad;
 pub(crate) mod jibri;
 mod jicofo;
 pub(crate) mod jigasi;
@@ -10,9 +11,12 @@ pub(crate) mod media_router;
 mod outside;
 mod prosody;
 mod proxy;
+pub(crate) mod services;
+mod subtitles;
 pub(crate) mod turn;
 mod visitors;
 pub(crate) mod web;
+mod whiteboard;
 
 use self::definition::Definition;
 use crate::{model::ShardModel, resources::shard::WiredShard};
@@ -31,6 +35,9 @@ pub(crate) const ALL: &[&dyn Definition] = &[
     &jigasi::Jigasi,
     &turn::Turn,
     &visitors::Visitors,
+    &whiteboard::Whiteboard,
+    &etherpad::Etherpad,
+    &subtitles::Subtitles,
     &outside::Outside,
 ];
 

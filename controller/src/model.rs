@@ -22,7 +22,7 @@ pub use self::{
     overlay::Overlays,
     pod::PodModel,
     recorders::{BucketModel, JigasiModel, RecordersModel},
-    services::*,
+    services::{EtherpadModel, ServicesModel, SubtitlesModel, SubtitlesServerModel},
     turn::TurnServerModel,
     visitors::VisitorsModel,
 };

@@ -116,12 +116,12 @@ pub struct ShardTemplate {
 
     /// Settings for live subtitles. See docs/reference/services.md.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub subtitles: Option<SubtitlesSpec>,
+    pub subtitles: Option<Box<SubtitlesSpec>>,
 
     /// Allows bridges, recorders and gateways outside the cluster to connect to every shard's Prosody. Requires
     /// `existingSecret`. See docs/machines.md.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub outside: Option<OutsideSpec>,
+    pub outside: Option<Box<OutsideSpec>>,
 
     /// Overlay that is merged into the template of every pod, before the `podTemplate` of the pod's component. See
     /// docs/reference/pod-template.md.

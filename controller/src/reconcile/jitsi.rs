@@ -4,6 +4,7 @@ mod act;
 mod outside;
 mod reconciler;
 mod report;
+mod services;
 mod shared_objects;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -121,10 +122,12 @@ impl JitsiReconciler<'_> {
         )
     }
 
-    async fn write_objects(&self, plan: &Plan, execute: bool, refusals: &mut Refusals) -> Result<(), apply::Error> {
+    async fn write_objects(&mut self, plan: &Plan, execute: bool, refusals: &mut Refusals) -> Result<(), apply::Error> {
         refusals.keep(self.propagate_settings(plan).await)?;
         if !self.model.paused {
-            refusals.keep(self.apply_shared_objects().await)?;
+            if refusals.keep(self.apply_shared_objects().await)?.is_none() {
+                self.defer_missing_services();
+            }
             if execute {
                 refusals.keep(self.execute(plan).await)?;
             }
@@ -135,7 +138,11 @@ impl JitsiReconciler<'_> {
     async fn run(mut self) -> Result<Action, Error> {
         let (context, jitsi) = (self.context, self.jitsi);
         self.fit_outside_ports();
-        let view = self.view();
+        let mut view = self.view();
+        let deferred = self.defer_new_services(&view);
+        if !deferred.is_empty() {
+            view = self.view();
+        }
         let scaled = self.autoscale(&view);
         if let Some(scaled) = &scaled {
             self.model.shards = usize::try_from(scaled.desired).unwrap_or_default();
@@ -171,7 +178,11 @@ impl JitsiReconciler<'_> {
         };
         let proxy = self.missing_proxy().await?;
         let turn = if proxy.is_none() { self.missing_turn_server().await? } else { None };
-        let mut status = self.status(&view, &plan, refusals.first(), proxy.as_deref(), turn);
+        // Conferences work without the TURN server and the shared services, so the Jitsi is ready without them.
+        let optional: Vec<_> = turn.into_iter().chain(self.missing_services(&deferred).await?).collect();
+        let optional = (!optional.is_empty()).then(|| optional.join(", "));
+        let waits_for_pods = optional.is_some() || !self.obsolete_services().is_empty();
+        let mut status = self.status(&view, &plan, refusals.first(), proxy.as_deref(), optional);
         status.autoscaling = scaled.map(|scaled| scaled.status);
         status::write(context, jitsi, jitsi.status.as_ref(), &status).await?;
         let old_conditions = jitsi.status.as_ref().map_or(&[][..], |old| &old.conditions);
@@ -182,8 +193,8 @@ impl JitsiReconciler<'_> {
             return Ok(Action::requeue(GROUP_POLL_INTERVAL));
         }
         // Requeue soon if the status differs from the stored one, because writing the new participant counts may have
-        // been deferred.
+        // been deferred. Also poll while waiting for pods to start or terminate, because this loop does not watch pods.
         let written = jitsi.status.as_ref() == Some(&status);
-        Ok(Action::requeue(if written { RESYNC_INTERVAL } else { COUNTS_INTERVAL }))
+        Ok(Action::requeue(if written && !waits_for_pods { RESYNC_INTERVAL } else { COUNTS_INTERVAL }))
     }
 }

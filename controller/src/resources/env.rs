@@ -57,6 +57,19 @@ pub(crate) fn set_default(env: &mut Vec<EnvVar>, variable: EnvVar) {
     }
 }
 
+/// Adds `item` to the front of the list in the variable `name`, which is part of a component's custom `env`. If `env`
+/// lacks the variable, the rest of the list is `shared`, its value in the shared environment.
+///
+/// Returns false, and changes nothing, if the variable reads its value from another object.
+pub(crate) fn prepend(env: &mut Vec<EnvVar>, name: &str, item: &str, separator: char, shared: Option<&String>) -> bool {
+    // The kubelet does not expand the shared environment, so that value must be escaped here.
+    set_default(env, value(name, &literal(shared.map_or("", String::as_str))));
+    let Some(variable) = env.iter_mut().find(|one| one.name == name && one.value_from.is_none()) else { return false };
+    let (item, rest) = (literal(item), variable.value.take().unwrap_or_default());
+    variable.value = Some(if rest.is_empty() { item } else { format!("{item}{separator}{rest}") });
+    true
+}
+
 /// Returns variables that read the passwords with these keys from the shard's Secret.
 pub(crate) fn passwords(model: &ShardModel, keys: &[&str]) -> Vec<EnvVar> {
     keys.iter().map(|key| secret(key, &model.secret, key)).collect()

@@ -47,6 +47,8 @@ pub(crate) struct Parts {
     pub(crate) service_account: Option<String>,
     /// User ID of the image.
     pub(crate) user: i64,
+    /// Whether the image needs a writable root file system.
+    pub(crate) writable_root: bool,
 }
 
 pub(crate) fn template(model: &PodModel, parts: Parts) -> PodTemplateSpec {
@@ -89,7 +91,10 @@ pub(crate) fn template(model: &PodModel, parts: Parts) -> PodTemplateSpec {
         liveness_probe: parts.liveness,
         startup_probe: parts.startup,
         lifecycle: parts.lifecycle,
-        security_context: Some(security_context()),
+        security_context: Some(SecurityContext {
+            read_only_root_filesystem: Some(!parts.writable_root),
+            ..security_context()
+        }),
         ..Default::default()
     };
     PodTemplateSpec {

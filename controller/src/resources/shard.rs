@@ -11,7 +11,7 @@ use super::{
     labels::{Labels, of_shard, shard_meta},
     object::{Object, checksum},
     pod::Parts,
-    wiring::{Descriptor, Wiring, unique_passwords},
+    wiring::{Descriptor, MountedVolume, Wiring, unique_passwords},
 };
 use crate::{
     api::GroupKind,
@@ -52,6 +52,12 @@ impl<'a> WiredShard<'a> {
     /// Returns the password variables of all enabled components.
     pub(crate) fn passwords(&self) -> Vec<&'static str> {
         unique_passwords(self.enabled().map(|(descriptor, _)| descriptor))
+    }
+
+    /// Returns the volumes that other components export to `component`.
+    pub(crate) fn exported_volumes(&self, component: Component) -> impl Iterator<Item = MountedVolume> {
+        let exports = self.enabled().flat_map(|(_, wiring)| &wiring.exported_volumes);
+        exports.filter(move |(receiver, _)| *receiver == component).map(|(_, volume)| volume.clone())
     }
 
     /// Returns the ConfigMap with the shared environment.

@@ -1,6 +1,6 @@
 //! Declarations of a component, from which generic code derives policies, monitors, passwords and the environment.
 
-use k8s_openapi::api::core::v1::EnvVar;
+use k8s_openapi::api::core::v1::{EnvVar, Volume, VolumeMount};
 
 use crate::model::Component;
 
@@ -63,11 +63,16 @@ pub(crate) struct Wiring {
     pub(crate) shared_variables: Vec<(&'static str, String)>,
     /// Default variables that the component adds to the container of another component of the shard.
     pub(crate) exports: Vec<(Component, EnvVar)>,
+    /// Volumes that the component adds to the pod of another component of the shard. Only Prosody receives them.
+    pub(crate) exported_volumes: Vec<(Component, MountedVolume)>,
     /// Whether the pods connect to every shard of the Jitsi, not only to their own.
     pub(crate) serves_all_shards: bool,
     /// Whether the component runs in another component's pods, whose policies and monitor then apply to it.
     pub(crate) is_sidecar: bool,
 }
+
+/// A volume and its mounts in the main container.
+pub(crate) type MountedVolume = (Volume, Vec<VolumeMount>);
 
 /// A port and the clients that may connect to it.
 pub(crate) struct Listener {

@@ -40,6 +40,12 @@ fn invalid_and_ineffective_settings_are_reported() {
     assert!(failures.is_empty(), "{failures}");
 }
 
+/// In a debug build, kube's watcher needs about 200 times the size of a resource on a thread's stack of 2 MiB.
+#[test]
+fn resource_is_small_enough_for_the_stack_of_a_watcher() {
+    assert!(size_of::<Jitsi>() < 10_000, "{} bytes; put the specs of new components in a `Box`", size_of::<Jitsi>());
+}
+
 #[test]
 fn defaults_are_resolved() {
     let model = model(&json!({ "domain": "meet.example.org" }));

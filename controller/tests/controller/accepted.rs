@@ -71,6 +71,7 @@ async fn api_server_accepts_all_built_objects_unchanged() {
         include_str!("../data/turn.yaml"),
         include_str!("../data/overlay.yaml"),
         include_str!("../data/visitors.yaml"),
+        include_str!("../data/services.yaml"),
     ];
     for mut sample in samples().chain(recent.map(|text| serde_saphyr::from_str(text).unwrap())) {
         sample["metadata"]["namespace"] = json!("jitsi");
@@ -94,6 +95,8 @@ async fn api_server_accepts_all_built_objects_unchanged() {
     }
     // Participants reach a bridge through its host port.
     errors.retain(|error| error != r#"hostPort (container "jvb" uses hostPort 10000)"#);
+    // Etherpad writes into its installation directory, which the `restricted` standard allows.
+    errors.retain(|error| error != r#""etherpad" has a writable root file system"#);
     assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
 

@@ -69,7 +69,7 @@ async fn dry_run(cluster: &Cluster, kind: &str, name: &str, spec: &Value) -> Rep
 #[tokio::test]
 async fn published_samples_are_accepted_unchanged() {
     let cluster = Cluster::start(0).await;
-    for text in ["sample", "earlier", "maximal", "turn", "overlay", "visitors"] {
+    for text in ["sample", "earlier", "maximal", "turn", "overlay", "visitors", "services"] {
         let text = fs::read_to_string(format!("{}/tests/data/{text}.yaml", env!("CARGO_MANIFEST_DIR"))).unwrap();
         let document: Value = serde_saphyr::from_str(&text).unwrap();
         let parsed: Jitsi = serde_saphyr::from_str(&text).unwrap();
@@ -91,6 +91,9 @@ async fn published_samples_are_accepted_unchanged() {
         let spec = json!({"domain": "m.org", "visitors": {}, field: with_guests});
         dry_run(&cluster, "JitsiShard", "alone", &spec).await.ok();
     }
+    let url = "wss://[2001:db8::1]:8443/a-b_c~/{{REGION}}?id={{MEETING_ID}}&key=$a'%20(*+,;!@)";
+    let subtitles = json!({"domain": "m.org", "subtitles": {"enabled": true, "url": url}});
+    dry_run(&cluster, "JitsiShard", "alone", &subtitles).await.ok();
 }
 
 #[tokio::test]
@@ -104,6 +107,9 @@ async fn validation_rules_reject_with_advice() {
         let message = refused.body["message"].as_str().unwrap_or_default();
         assert!(refused.code == 422 && message.contains(&advice), "{spec}: {refused:?}");
     }
+    let subtitles = json!({"domain": "m.org", "subtitles": {"enabled": true, "secretName": "speech"}});
+    let refused = dry_run(&cluster, "JitsiShard", "alone", &subtitles).await;
+    assert!(refused.body["message"].as_str().unwrap_or_default().contains("write 'subtitles.url'"), "{refused:?}");
     for name in ["0meet", "meet.org", "a-name-that-is-by-far-too-long-to-be-useful"] {
         let refused = dry_run(&cluster, "Jitsi", name, &json!({"domain": "m.org"})).await;
         let message = refused.body["message"].as_str().unwrap_or_default();

@@ -21,6 +21,7 @@ mod reference;
 mod rest;
 mod schemathesis;
 mod server;
+mod services;
 mod shards;
 mod support;
 mod turn;

@@ -10,6 +10,7 @@ mod outage;
 mod participant;
 mod resumption;
 pub(crate) mod session;
+mod subtitles;
 mod websocket;
 
 use loadtest::xmpp::xml;

@@ -60,6 +60,11 @@ impl Prosody {
                 "modules/mod_roompin_brewery.lua",
                 include_str!("../../../controller/src/components/prosody/mod_roompin_brewery.lua"),
             ),
+            ("modules/mod_room_metadata_features.lua", include_str!("prosody/mod_room_metadata_features.lua")),
+            (
+                "modules/mod_roompin_subtitles.lua",
+                include_str!("../../../controller/src/components/subtitles/mod_roompin_subtitles.lua"),
+            ),
             ("prosody.cfg.lua", &configuration),
         ] {
             fs::write(directory.path().join(file), text).expect("write Prosody's files");

@@ -51,6 +51,7 @@ fn cases() -> Vec<(String, Jitsi)> {
     let examples = examples::load().into_iter().enumerate();
     cases.extend(examples.map(|(index, example)| (format!("examples.yaml, entry {}", index + 1), example.jitsi)));
     cases.push(("visitors.yaml".to_owned(), visitors()));
+    cases.push(("services.yaml".to_owned(), jitsi_resource(include_str!("../../../tests/data/services.yaml"))));
     cases
 }
 

@@ -2,9 +2,10 @@
 
 use super::{checksums::all_components, *};
 
-fn resources() -> [Jitsi; 4] {
+fn resources() -> Vec<Jitsi> {
     let turn = jitsi_resource(include_str!("../../../tests/data/turn.yaml"));
-    [maximal(), all_components(&json!({"exposure": "router"}), true), turn, visitors()]
+    let services = jitsi_resource(include_str!("../../../tests/data/services.yaml"));
+    vec![maximal(), all_components(&json!({"exposure": "router"}), true), turn, visitors(), services]
 }
 
 fn pod_templates(objects: &[Object]) -> impl Iterator<Item = Value> {

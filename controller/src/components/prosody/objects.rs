@@ -110,6 +110,7 @@ pub(crate) fn template(shard: &WiredShard<'_>, with_brewery_module: bool) -> Pod
         volumes.push(pod::file("prosody-config", config_map, "jitsi-meet.cfg.lua", path, None));
     }
     accounts::add(model, &mut env, &mut volumes);
+    volumes.extend(shard.exported_volumes(PROSODY));
     if with_brewery_module {
         brewery::add(model, &mut env, &mut volumes);
     }

@@ -28,7 +28,8 @@ impl JitsiReconciler<'_> {
         // No objects are pruned after a rejected write, because an old object may still be needed in place of the
         // rejected one.
         let written = apply(client, leadership, &self.live, &all).await?;
-        let in_use = self.still_in_use(&all).await?;
+        let mut in_use = self.still_in_use(&all).await?;
+        in_use.extend(self.services_in_use().await?);
         let all: Vec<_> = all.into_iter().chain(&in_use).collect();
         let deleted = prune(client, leadership, &self.live, &self.jitsi.uid().unwrap_or_default(), &all).await?;
         let name = &self.model.name;
@@ -94,7 +95,7 @@ impl JitsiReconciler<'_> {
     }
 
     /// Returns `Some` if the component is needed but has no ready pod. The text holds any known reasons.
-    async fn why_unready(&self, component: Component) -> Result<Option<String>, apply::Error> {
+    pub(super) async fn why_unready(&self, component: Component) -> Result<Option<String>, apply::Error> {
         let model = &self.model;
         let ready = observe::counts(&self.live, &model.name, component).is_some_and(|counts| counts.ready > 0);
         if ready || model.paused || model.shards == 0 {

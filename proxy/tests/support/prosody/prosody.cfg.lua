@@ -40,3 +40,8 @@ Component "conference.meet.test" "muc"
 Component "internal.meet.test" "muc"
     modules_enabled = { "roompin_brewery" }
     muc_room_locking = false
+
+Component "subtitles.meet.test" "muc"
+    modules_enabled = { "room_metadata_features", "roompin_subtitles" }
+    restrict_room_creation = false
+    muc_room_locking = false

@@ -1,0 +1,120 @@
+//! Orders the creation and removal of the shared services (whiteboard, Etherpad and subtitles) relative to the shards
+//! that use them.
+//!
+//! nginx does not start if it cannot resolve Etherpad's name. A Service therefore exists before any shard receives its
+//! address, and remains until no shard and no web pod has that address.
+
+use k8s_openapi::api::{
+    apps::v1::Deployment,
+    core::v1::{Pod, Service},
+    networking::v1::NetworkPolicy,
+};
+use kube::{ResourceExt, api::ObjectMeta};
+
+use super::reconciler::JitsiReconciler;
+use crate::{
+    api::JITSI_LABEL,
+    apply,
+    build::Object,
+    components::services::{self, SharedService},
+    observe,
+    plan::shards::Shard,
+};
+
+impl JitsiReconciler<'_> {
+    /// Removes a new service's address from the desired shards while an outdated shard without it still accepts new
+    /// rooms. The proxies place a pad or a whiteboard like a new room, so some would reach that shard and fail. Returns
+    /// the titles of the affected services.
+    pub(super) fn defer_new_services(&mut self, view: &[Shard]) -> Vec<&'static str> {
+        let mut deferred = Vec::new();
+        for (service, variable) in self.web_services() {
+            let has_address = |shard: &Shard| {
+                let resource = self.shards_in_namespace.iter().find(|resource| resource.name_any() == shard.name);
+                resource.is_some_and(|resource| resource.spec.template.variables.contains_key(variable))
+            };
+            let keeps_its_spec = |shard: &Shard| !shard.current && shard.announced && self.model.graceful_upgrade;
+            let is_blocked = view
+                .iter()
+                .any(|shard| keeps_its_spec(shard) && !shard.drains() && !shard.standby && !has_address(shard));
+            let is_offered = view.iter().any(|shard| shard.current && has_address(shard));
+            if is_blocked && !is_offered {
+                self.model.template.variables.remove(variable);
+                deferred.push(service.title);
+            }
+        }
+        deferred
+    }
+
+    /// Removes the address of each Service that did not exist at the start of this reconcile from the desired shards.
+    /// Call this after a failure to apply the Services.
+    pub(super) fn defer_missing_services(&mut self) {
+        for (service, variable) in self.web_services() {
+            if self.live.get("Service", &service.name(&self.model.name)).is_none() {
+                self.model.template.variables.remove(variable);
+            }
+        }
+    }
+
+    /// Returns the desired services to which the web servers forward requests, and the variables with their addresses.
+    fn web_services(&self) -> Vec<(&'static SharedService, &'static str)> {
+        let model = &self.model;
+        let used =
+            services::ALL.into_iter().filter(|one| one.is_desired(model) && one.is_used_by(model, &model.template));
+        used.filter_map(|service| Some((service, service.web_variable()?))).collect()
+    }
+
+    /// Returns the services that are disabled but still exist.
+    pub(super) fn obsolete_services(&self) -> Vec<&'static SharedService> {
+        let exists = |service: &SharedService| self.live.get("Service", &service.name(&self.model.name)).is_some();
+        services::ALL.into_iter().filter(|service| !service.is_desired(&self.model) && exists(service)).collect()
+    }
+
+    /// Returns placeholders for the objects of disabled services that must not be pruned yet.
+    pub(super) async fn services_in_use(&self) -> Result<Vec<Object>, apply::Error> {
+        let mut in_use = Vec::<Object>::new();
+        for service in self.obsolete_services() {
+            if self.has_clients(service).await? {
+                let metadata = ObjectMeta { name: Some(service.name(&self.model.name)), ..ObjectMeta::default() };
+                in_use.push(Service { metadata: metadata.clone(), ..Service::default() }.into());
+                in_use.push(Deployment { metadata: metadata.clone(), ..Deployment::default() }.into());
+                in_use.push(NetworkPolicy { metadata, ..NetworkPolicy::default() }.into());
+            }
+        }
+        Ok(in_use)
+    }
+
+    async fn has_clients(&self, service: &SharedService) -> Result<bool, apply::Error> {
+        let model = &self.model;
+        let mut shards = self.shards_in_namespace.iter().filter(|shard| self.owns(shard));
+        if shards.any(|shard| service.is_used_by(model, &shard.spec.template)) {
+            return Ok(true);
+        }
+        if service.web_variable().is_none() {
+            return Ok(false);
+        }
+        // A web pod outlives the spec that it was created from, and its container may restart in the meantime.
+        let selector = format!("{JITSI_LABEL}={},app.kubernetes.io/component=web", model.name);
+        let pods = observe::pods(&self.context.client, &model.namespace, &selector).await?;
+        let url = service.url(&model.name, &model.sample);
+        Ok(pods.iter().any(|pod| has_variable_with_value(pod, &url)))
+    }
+
+    /// Describes each desired service that has no ready pod or is `deferred`.
+    pub(super) async fn missing_services(&self, deferred: &[&str]) -> Result<Vec<String>, apply::Error> {
+        let mut missing = Vec::new();
+        for service in services::ALL.into_iter().filter(|service| service.is_desired(&self.model)) {
+            let title = service.title;
+            if let Some(why) = self.why_unready(service.descriptor.component).await? {
+                missing.push(format!("{title} to be ready{why}"));
+            } else if deferred.contains(&title) {
+                missing.push(format!("the outdated shards to drain before {title} is offered"));
+            }
+        }
+        Ok(missing)
+    }
+}
+
+fn has_variable_with_value(pod: &Pod, value: &str) -> bool {
+    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    containers.flat_map(|container| container.env.iter().flatten()).any(|one| one.value.as_deref() == Some(value))
+}
