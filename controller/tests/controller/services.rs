@@ -62,9 +62,12 @@ async fn etherpad_exists_before_and_after_the_shards_that_use_it() {
     let pods = kit.api().get("v1/pods?labelSelector=app.kubernetes.io/component%3Detherpad").await.ok();
     let pod = pods["items"][0]["metadata"]["name"].as_str().unwrap();
     kit.nodes().set_ready(pod, false);
-    wait_for_status(&kit, "Etherpad to be ready").await;
-    let conditions = kit.jitsis().get("jitsi-sample").await.unwrap().status.unwrap().conditions;
-    assert!(conditions.iter().any(|one| one.type_ == "Ready" && one.status == "True"), "{conditions:?}");
+    kit.eventually("the Jitsi is ready without Etherpad", async || {
+        let status = kit.jitsis().get("jitsi-sample").await.unwrap().status.unwrap();
+        let is_ready = status.conditions.iter().any(|one| one.type_ == "Ready" && one.status == "True");
+        is_ready && status.waiting_for.unwrap_or_default().contains("Etherpad to be ready")
+    })
+    .await;
 
     kit.set_conferences("jitsi-sample-1", 1);
     kit.nodes().stops_after("web", MINUTE / 3);
