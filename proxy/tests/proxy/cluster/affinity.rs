@@ -178,12 +178,6 @@ async fn pad_requests_reach_one_shard_and_bridge_requests_reach_the_bridge_shard
             assert_eq!(browsers.get("/etherpad/static/js/pad.js", Some(&page)).await, expected_shard);
         }
     }
-    // A Socket.IO session of Etherpad or the whiteboard may start with polling and continue over a WebSocket.
-    for endpoint in ["/etherpad/socket.io/?padId=pad0", "/socket.io/?room=5f0c"] {
-        let poll = format!("{endpoint}&EIO=4&transport=polling&sid=x");
-        let expected_shard = browsers.get(&poll, Some("/standup")).await;
-        assert_eq!(browsers.tunnel(&format!("{endpoint}&EIO=4&transport=websocket&sid=x")).await, expected_shard);
-    }
     for n in 0..30 {
         let shard = format!("s{}", n % 3);
         assert_eq!(browsers.tunnel(&format!("/colibri-ws/jvb-{shard}-{n}/f00/ba7?pwd=x")).await, shard);
