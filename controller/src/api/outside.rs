@@ -13,7 +13,8 @@ use super::{BridgeServiceSpec, schema};
 ))]
 pub struct OutsideSpec {
     /// Networks of the machines, in CIDR notation. The load balancer and Prosody's NetworkPolicy admit these networks.
-    /// This field is required.
+    /// If the Service's external traffic policy is `Cluster`, also list the addresses from which the cluster's nodes
+    /// forward connections. This field is required.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100), inner(length(max = 64)))]
     #[x_kube(validation = Rule::new("self.all(one, one.matches('^([0-9.]{7,15}|[0-9a-fA-F]*:[0-9a-fA-F:.]+)(/[0-9]{1,3})?$'))").message(
@@ -43,10 +44,10 @@ pub struct OutsideServiceSpec {
     #[x_kube(validation = Rule::new("self in ['ClusterIP', 'NodePort', 'LoadBalancer']").message("write 'LoadBalancer', 'NodePort' or 'ClusterIP'"))]
     pub kind: Option<String>,
 
-    /// External traffic policy of the Service. `Local` preserves the machines' addresses, but a shard's port works only
-    /// on the node that runs the shard's Prosody. With `Cluster`, every node forwards every port, and `from` must also
-    /// contain the source addresses that the nodes use. Defaults to `Local` for a load balancer, and to `Cluster` for
-    /// node ports.
+    /// External traffic policy of a `LoadBalancer` or `NodePort` Service. With `Cluster`, every node forwards every
+    /// port, and replaces the machine's address with its own. `Local` preserves the address, but a shard's port works
+    /// only on the node that runs the shard's Prosody. Use `Local` only for a standalone shard, or with a load balancer
+    /// that sends traffic directly to pods. Defaults to `Cluster`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     #[x_kube(validation = Rule::new("self in ['Local', 'Cluster']").message("write 'Local' or 'Cluster'"))]

@@ -41,6 +41,7 @@ impl Definition for Outside {
 
     fn validate_jitsi(&self, spec: &JitsiSpec, _defaults: &Defaults, model: &mut JitsiModel, problems: &mut Problems) {
         validate::ports(spec, model, problems);
+        validate::overlays(model, problems);
     }
 
     /// The machines are among the XMPP clients that Prosody's NetworkPolicy admits.

@@ -20,7 +20,7 @@ fn each_port_leads_to_the_prosody_of_one_shard() {
     let parent = jitsi(&json!({"from": ["10.20.3.4/16", "fd00::7"]}));
     let service = find(build_jitsi(&parent).all(), "Service", "meet-xmpp")["spec"].clone();
     let expected = json!({
-        "type": "LoadBalancer", "externalTrafficPolicy": "Local",
+        "type": "LoadBalancer", "externalTrafficPolicy": "Cluster",
         "loadBalancerSourceRanges": ["10.20.0.0/16", "fd00::7/128"],
     });
     assert_contains(&service, &expected);
@@ -44,10 +44,11 @@ fn each_port_leads_to_the_prosody_of_one_shard() {
 
 #[test]
 fn standalone_shard_has_its_own_service_with_one_port() {
-    let spec = jitsi(&json!({"from": ["10.0.0.0/8"], "service": {"type": "NodePort"}})).shard_spec(None);
+    let settings = json!({"type": "NodePort", "externalTrafficPolicy": "Local"});
+    let spec = jitsi(&json!({"from": ["10.0.0.0/8"], "service": settings})).shard_spec(None);
     let objects = build_shard(&named_shard("alone", spec, None), None);
     let service = find(objects.all(), "Service", "alone-xmpp")["spec"].clone();
-    assert_contains(&service, &json!({"externalTrafficPolicy": "Cluster", "loadBalancerSourceRanges": null}));
+    assert_contains(&service, &json!({"externalTrafficPolicy": "Local", "loadBalancerSourceRanges": null}));
     assert_eq!(list(&service["ports"]).len(), 1);
     assert_eq!(service["ports"][0]["targetPort"], container(&objects.prosody)["ports"][0]["name"]);
 }

@@ -3,11 +3,12 @@
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use serde_json::json;
 
 use crate::{
     api::{JitsiSpec, ShardTemplate},
     checks::problems::Problems,
-    model::{JitsiModel, OutsideModel},
+    model::{Component, JitsiModel, OutsideModel},
 };
 
 const MAX_PORTS: i32 = 200;
@@ -27,12 +28,9 @@ pub(super) fn settings(template: &ShardTemplate, problems: &mut Problems) -> Opt
     );
     let service = spec.service.clone().unwrap_or_default();
     let service_type = service.kind.unwrap_or_else(|| "LoadBalancer".to_owned());
-    let default_policy = match service_type.as_str() {
-        "LoadBalancer" => Some("Local"),
-        // Machines use one node's address for all shards.
-        "NodePort" => Some("Cluster"),
-        _ => None,
-    };
+    // A load balancer knows which nodes run a Prosody, but not which node serves which port, so every node must forward
+    // every port.
+    let default_policy = (service_type != "ClusterIP").then_some("Cluster");
     problems.check(
         service.external_traffic_policy.is_none() || default_policy.is_some(),
         "spec.outside.service.externalTrafficPolicy",
@@ -69,6 +67,18 @@ fn networks(from: &[String], problems: &mut Problems) -> Vec<String> {
         networks.push(network.trunc().to_string());
     }
     networks
+}
+
+/// Rejects an overlay that refers to Prosody's XMPP port by the name that it has in the first shard.
+pub(super) fn overlays(model: &JitsiModel, problems: &mut Problems) {
+    let overlays = &model.sample.overlays;
+    for overlay in overlays.all_pods.iter().chain(overlays.by_component.get(&Component::Prosody)) {
+        problems.check(
+            model.sample.outside.is_none() || !json!(overlay.patch).to_string().contains(r#""port":"xmpp-"#),
+            &overlay.path,
+            "with 'outside', Prosody's XMPP port has a different name in each shard; use 'port: 5222'",
+        );
+    }
 }
 
 /// Sets the number of ports of a Jitsi's Service.

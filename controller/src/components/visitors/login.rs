@@ -34,37 +34,41 @@ pub(super) fn check(spec: &ShardTemplate, model: &ShardModel, nodes: &PodModel, 
     let template = overlay::apply(&model.overlays, Component::Prosody, prosody::template(&shard, false));
     let container = template.spec.and_then(|pod| pod.containers.into_iter().next()).unwrap_or_default();
     let own = container.env.unwrap_or_default();
+    // The first source is the shared environment. Custom sources override it, and their contents are not known.
+    let has_custom_sources = container.env_from.is_some_and(|sources| sources.len() > 1);
     let get = |name: &str| value(&own, name).or(shard.shared_env.get(name).map(String::as_str)).unwrap_or_default();
+    let switch = |name: &str| if has_custom_sources { value(&own, name).unwrap_or(UNKNOWN) } else { get(name) };
 
     let method = Some(get("PROSODY_AUTH_TYPE")).filter(|method| !method.is_empty()).unwrap_or(get("AUTH_TYPE"));
-    let allows_empty_token = matches!(method, "jwt" | "hybrid_matrix_token") && is_true(get("JWT_ALLOW_EMPTY"));
-    let allows_guests =
-        is_true(get("ENABLE_GUESTS")) && matches!(get("PROSODY_GUEST_AUTH_TYPE"), "" | "jitsi-anonymous" | "anonymous");
-    if allows_guests || allows_empty_token {
-        return;
-    }
+    let allows_empty_token = matches!(method, "jwt" | "hybrid_matrix_token") && is_true(switch("JWT_ALLOW_EMPTY"));
+    let allows_guests = is_true(switch("ENABLE_GUESTS"))
+        && matches!(get("PROSODY_GUEST_AUTH_TYPE"), "" | "jitsi-anonymous" | "anonymous");
     let mut in_other_pods =
         [&model.jicofo, &model.web.pod, nodes].into_iter().filter_map(|pod| value(&pod.env, "ENABLE_AUTH"));
-    // The first source is the shared environment.
-    let has_custom_sources = container.env_from.is_some_and(|sources| sources.len() > 1);
-    if may_be_true(get("ENABLE_AUTH")) || in_other_pods.any(may_be_true) {
+    let requires_login = may_be_true(switch("ENABLE_AUTH")) || in_other_pods.any(may_be_true);
+    if requires_login && !allows_guests && !allows_empty_token {
         let advice = match (&spec.jwt, &spec.accounts) {
+            _ if has_custom_sources => {
+                "set ENABLE_GUESTS to '1' or ENABLE_AUTH to '0' in 'prosody.env', because 'prosody.envFrom' can \
+                 override all other settings"
+            }
             (Some(jwt), _) if !jwt.guests => "set 'guests: true' in 'jwt'",
             (_, Some(accounts)) if !accounts.guests => "set 'guests: true' in 'accounts'",
             _ => "set ENABLE_GUESTS to '1' in 'variables', and override neither it nor PROSODY_GUEST_AUTH_TYPE",
         };
+        let verb = if has_custom_sources { "may be" } else { "is" };
         problems.add(
             "spec.visitors",
             format!(
-                "a login is required, but visitor nodes check none, so anyone could watch a conference; to allow \
+                "a login {verb} required, but visitor nodes check none, so anyone could watch a conference; to allow \
                  that, {advice}; otherwise remove 'visitors'"
             ),
         );
-    } else if has_custom_sources || model.prosody_config.is_some() {
+    }
+    if model.prosody_config.is_some() {
         problems.warn(
             "spec.visitors",
-            "visitor nodes check no login; make sure that 'envFrom' and 'customProsodyConfigCM' of 'prosody' do not \
-             require one",
+            "visitor nodes check no login; make sure that 'prosody.customProsodyConfigCM' does not require one",
         );
     }
 }

@@ -126,6 +126,10 @@ fn visitors_are_rejected_wherever_only_authenticated_users_may_join() {
     let hidden =
         |name: &str| json!({"env": [{"name": name, "valueFrom": {"secretKeyRef": {"name": "a", "key": "b"}}}]});
     let overlay = json!({"spec": {"containers": [{"name": "prosody", "env": env("ENABLE_AUTH", "1")["env"]}]}});
+    let with_source = |mut pod: Value| {
+        pod["envFrom"] = json!([{"secretRef": {"name": "a"}}]);
+        pod
+    };
     let login = json!({"ENABLE_AUTH": "true"});
     let guests = json!({"ENABLE_AUTH": "1", "ENABLE_GUESTS": "1"});
     for (is_accepted, extra) in [
@@ -145,13 +149,17 @@ fn visitors_are_rejected_wherever_only_authenticated_users_may_join() {
         (false, json!({"variables": login, "web": env("ENABLE_GUESTS", "1")})),
         (false, json!({"prosody": env("ENABLE_AUTH", "1")})),
         (false, json!({"prosody": hidden("ENABLE_AUTH")})),
+        (true, json!({"prosody": with_source(env("ENABLE_AUTH", "0"))})),
+        (true, json!({"jwt": jwt("guests"), "prosody": with_source(env("ENABLE_GUESTS", "1"))})),
+        (false, json!({"jwt": jwt("guests"), "prosody": with_source(json!({}))})),
+        (false, json!({"prosody": with_source(json!({}))})),
         (false, json!({"podTemplate": overlay})),
         (false, json!({"jicofo": env("ENABLE_AUTH", "1")})),
         (false, json!({"visitors": env("ENABLE_AUTH", "1")})),
     ] {
         match validate::jitsi(&with_visitors(&extra), &Defaults::default(), None) {
             Ok(_) => assert!(is_accepted, "{extra}"),
-            Err(error) => assert!(!is_accepted && error.to_string().contains("login is required"), "{extra}: {error}"),
+            Err(error) => assert!(!is_accepted && error.to_string().contains("nodes check none"), "{extra}: {error}"),
         }
     }
 }

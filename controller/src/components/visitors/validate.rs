@@ -41,6 +41,12 @@ pub(super) fn settings(input: &SpecInput<'_>, model: &ShardModel, problems: &mut
     for variable in spec.pod.env.iter().filter(|one| ["PROSODY_MODE", "PROSODY_VISITOR_INDEX"].contains(&&*one.name)) {
         problems.add(format!("{PATH}.env"), format!("the controller sets {} for each node; remove it", variable.name));
     }
+    if model.variables.contains_key("OCTO_BRIDGE_SELECTION_STRATEGY") {
+        problems.warn(
+            "spec.variables.OCTO_BRIDGE_SELECTION_STRATEGY",
+            "has no effect with 'visitors', because Jicofo then selects bridges by region and role; remove it",
+        );
+    }
     check_web_mounts(model, problems);
 
     let mut pod = input.official_pod("prosody", PATH, Some(&*spec.pod), requests("100m", "256Mi"), problems);

@@ -227,7 +227,8 @@ impl ShardReconciler<'_> {
         }
         let uses_machines = self.model.as_ref().is_ok_and(|model| model.outside.is_some());
         if uses_machines && self.observation.bridges.wanted == Some(0) {
-            return " (none has connected from outside the cluster)".to_owned();
+            let advice = "spec.outside.from must include the machines, and the nodes that forward their connections";
+            return format!(" (none has connected from outside the cluster; {advice})");
         }
         let stopping = self.observation.stopping_bridges;
         let stopping = (stopping > 0).then(|| format!("{} shutting down", count(stopping, "bridge")));

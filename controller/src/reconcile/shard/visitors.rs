@@ -61,17 +61,20 @@ impl ShardReconciler<'_> {
     /// Returns whether `object` must not be written while a restart of Prosody is deferred.
     ///
     /// A new node would start with the old shared environment and never reread it. Prosody's Service and NetworkPolicy
-    /// must keep the ports of the running pod, which `visitors` and `outside` change.
+    /// must keep the ports and clients of the running pod, which `visitors` and `outside` change.
     pub(super) fn depends_on_prosody_restart(&self, object: &Object) -> bool {
         let prosody = build::name(&self.shard.name_any(), Component::Prosody);
         let exists = |kind: &str| self.live.get(kind, &prosody).is_some();
         let is_prosody = object.name() == prosody && exists(&object.kind()) && exists("StatefulSet");
-        let loses_nodes =
-            self.status.visitor_nodes.is_some() && self.model.as_ref().is_ok_and(|model| model.visitors.is_none());
+        let loses_clients = self.model.as_ref().is_ok_and(|model| {
+            let has_machines = self.live.get("Service", &build::name(&model.name, Component::Outside)).is_some();
+            (self.status.visitor_nodes.is_some() && model.visitors.is_none())
+                || (has_machines && model.outside.is_none())
+        });
         match object {
             Object::StatefulSet(workload) => workload.labels().contains_key(VISITOR_NODE_LABEL),
             Object::Service(_) => is_prosody,
-            Object::NetworkPolicy(_) => is_prosody && loses_nodes,
+            Object::NetworkPolicy(_) => is_prosody && loses_clients,
             _ => false,
         }
     }

@@ -294,8 +294,10 @@
   - "spec.web.volumeMounts: '/config/nginx-custom/' would hide /config/nginx-custom/visitors.conf, which routes visitors; mount each of your files with 'subPath' instead"
 - spec:
     visitors: {perNode: 2001}
-    prosody: {envFrom: [{secretRef: {name: more}}]}
-  warned: [spec.visitors.perNode, spec.visitors]
+    accounts: {secretName: users, guests: true}
+    prosody: {customProsodyConfigCM: {name: mine}}
+    variables: {OCTO_BRIDGE_SELECTION_STRATEGY: SplitBridgeSelectionStrategy}
+  warned: [spec.visitors.perNode, spec.variables.OCTO_BRIDGE_SELECTION_STRATEGY, spec.visitors]
 
 # Machines outside the cluster.
 - spec:
@@ -305,5 +307,11 @@
   - "spec.outside.from: '10.0.0.0/33' is not an IP address or network; use the form '10.20.0.0/16'"
   - "spec.outside.service.externalTrafficPolicy: requires 'type: NodePort' or 'type: LoadBalancer'; set one of them or remove this field"
   - "spec.outside.service.loadBalancerClass: requires 'type: LoadBalancer'; set that or remove this field"
+- spec:
+    existingSecret: a
+    outside: {from: [10.0.0.0/8]}
+    prosody: {podTemplate: {spec: {containers: [{name: prosody, startupProbe: {tcpSocket: {port: xmpp-0}}}]}}}
+  refused:
+  - "spec.prosody.podTemplate: with 'outside', Prosody's XMPP port has a different name in each shard; use 'port: 5222'"
 - spec: {shards: 2, existingSecret: a, outside: {from: [0.0.0.0/0], ports: 2}}
   warned: [spec.outside.from, spec.outside.ports]
