@@ -14,6 +14,8 @@ pub struct OutsideModel {
     pub service_type: String,
     /// External traffic policy of the Service, unless its type is `ClusterIP`.
     pub external_traffic_policy: Option<String>,
+    /// Whether a load balancer gets node ports, or `None` for the cluster's default.
+    pub allocate_node_ports: Option<bool>,
     /// Load balancer settings.
     pub balancer: BridgeServiceSpec,
 }

@@ -12,4 +12,7 @@ spec:
   visitors: {nodes: 2, after: 20, perNode: 500, resources: {requests: {cpu: "1"}}}
   outside:
     from: [10.20.0.0/16, 192.0.2.7, "fd00::1/64"]
-    service: {annotations: {example.org/scheme: internal}, loadBalancerClass: example.org/nlb}
+    service:
+      annotations: {example.org/scheme: internal}
+      loadBalancerClass: example.org/nlb
+      allocateLoadBalancerNodePorts: false

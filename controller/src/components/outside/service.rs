@@ -37,6 +37,7 @@ fn service(outside: &OutsideModel, metadata: ObjectMeta, pods: Labels) -> Object
             load_balancer_class: outside.balancer.load_balancer_class.clone(),
             load_balancer_source_ranges: (outside.service_type == "LoadBalancer").then(|| outside.from.clone()),
             external_traffic_policy: outside.external_traffic_policy.clone(),
+            allocate_load_balancer_node_ports: outside.allocate_node_ports,
             selector: Some(pods),
             ip_family_policy: Some("PreferDualStack".to_owned()),
             ports: Some(ports.collect()),

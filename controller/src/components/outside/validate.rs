@@ -36,16 +36,22 @@ pub(super) fn settings(template: &ShardTemplate, problems: &mut Problems) -> Opt
         "spec.outside.service.externalTrafficPolicy",
         "requires 'type: NodePort' or 'type: LoadBalancer'; set one of them or remove this field",
     );
-    problems.check(
-        service.balancer.load_balancer_class.is_none() || service_type == "LoadBalancer",
-        "spec.outside.service.loadBalancerClass",
-        "requires 'type: LoadBalancer'; set that or remove this field",
-    );
+    for (field, is_set) in [
+        ("loadBalancerClass", service.balancer.load_balancer_class.is_some()),
+        ("allocateLoadBalancerNodePorts", service.allocate_load_balancer_node_ports.is_some()),
+    ] {
+        problems.check(
+            !is_set || service_type == "LoadBalancer",
+            &format!("spec.outside.service.{field}"),
+            "requires 'type: LoadBalancer'; set that or remove this field",
+        );
+    }
     Some(OutsideModel {
         from: networks(&spec.from, problems),
         ports: 1,
         service_type,
         external_traffic_policy: service.external_traffic_policy.or(default_policy.map(str::to_owned)),
+        allocate_node_ports: service.allocate_load_balancer_node_ports,
         balancer: service.balancer,
     })
 }
