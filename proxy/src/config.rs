@@ -36,12 +36,13 @@ mod value;
 pub(crate) mod x509;
 
 pub use acme::Acme;
+pub(crate) use address::loops_back_to;
 pub use haproxy_names::HaproxyNames;
 pub use hosts::HostError;
 pub use list_file::ListFile;
 pub(crate) use load::Checked;
 pub use load::{Loaded, MAX_FILE_BYTES};
-pub use media::{BridgeSource, Media};
+pub use media::{BridgeSource, MachinesSource, Media};
 pub(crate) use relays::{MAX_PASSTHROUGH, TURN_SERVER};
 pub use relays::{Passthrough, Relays};
 pub use report::{At, ConfigErrors, Finding};

@@ -163,7 +163,7 @@ async fn run(mut configured: watch::Receiver<Media>, port: MediaPort, parts: &Me
         // clients that send little.
         flows.wait_for_clients();
     }
-    let mut sources = Sources::start(&config, discovery_events);
+    let mut sources = Sources::start(&config, discovery_events, &flows.bridges());
     sources.apply(&flows, readiness);
     let threads = Threads::start(relays)?;
     tracing::info!(listen = %config.listen, threads = public.len(), restored, "routing media");
@@ -175,14 +175,14 @@ async fn run(mut configured: watch::Receiver<Media>, port: MediaPort, parts: &Me
                 metrics.update(&config, &flows.bridges(), &flows.sweep(clock.now()));
                 file.write_if_due(&flows, clock.now()).await;
             }
-            () = sources.changed() => sources.apply(&flows, readiness),
+            () = sources.changed(&flows, metrics) => sources.apply(&flows, readiness),
             changed = configured.changed() => {
                 if changed.is_err() {
                     break;
                 }
                 config = configured.borrow_and_update().clone();
                 flows.set_bounds(config.bounds);
-                sources = Sources::start(&config, discovery_events);
+                sources = Sources::start(&config, discovery_events, &flows.bridges());
                 sources.apply(&flows, readiness);
             }
         }

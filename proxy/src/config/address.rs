@@ -53,6 +53,13 @@ fn invalid(expected: &str, text: &str) -> String {
     format!("must be {expected}, not \"{}\"{hint}", clip(text))
 }
 
+/// Returns whether a connection to `address` would reach the local socket bound to `listen`.
+pub(crate) fn loops_back_to(address: SocketAddr, listen: SocketAddr) -> bool {
+    let (to, at) = (address.ip().to_canonical(), listen.ip().to_canonical());
+    let wildcard_match = at.is_unspecified() && (to.is_loopback() || to.is_unspecified());
+    address.port() == listen.port() && listen.port() != 0 && (to == at || wildcard_match)
+}
+
 impl Field<'_> {
     /// Parses an address to bind. Port 0 selects a free port.
     pub(super) fn bind_address(&self) -> Result<SocketAddr, String> {

@@ -35,6 +35,11 @@ pub const MEDIA_PORT: u16 = 10_000;
 pub const MEDIA_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), MEDIA_PORT);
 /// Pod label in which roompin-controller stores a bridge's name.
 pub const MEDIA_LABEL: &str = "apps.jit.si/media";
+/// A bridge that DNS or the machines process stops listing is kept for several of the sidecar's reporting intervals,
+/// because a restarted machines process lists a bridge only after its next report.
+pub const BRIDGE_HOLD_DOWN: Duration = secs(300);
+/// The machines process is polled often, because a new bridge gets conferences as soon as it has joined a shard.
+pub const MACHINES_POLL_INTERVAL: Duration = secs(2);
 /// The flow limit exceeds the number of participants that the network interface of one machine can serve.
 pub const MAX_FLOWS: usize = 20_000;
 /// Maximum number of unconfirmed flows per source address. A flow is unconfirmed for only one round trip, so this is

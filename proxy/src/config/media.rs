@@ -4,6 +4,8 @@ use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use router_core::media::{Bounds, Bridges};
 
+use super::DnsSource;
+
 /// The `media` section: the media router.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Media {
@@ -13,6 +15,10 @@ pub struct Media {
     pub fixed: Bridges,
     /// Kubernetes discovery sources for bridges.
     pub kubernetes: Vec<BridgeSource>,
+    /// SRV names whose targets are bridges. The fields that describe shards are unused.
+    pub dns: Vec<DnsSource>,
+    /// Machines processes that list bridges.
+    pub machines: Vec<MachinesSource>,
     /// File in which flows are saved across restarts; `None` keeps them in memory only.
     pub state: Option<PathBuf>,
     /// The flow limits `max_flows` and `source_asking`.
@@ -32,4 +38,19 @@ pub struct BridgeSource {
     pub name_label: String,
     /// Kubeconfig for the API server; `None` uses the pod's service account.
     pub kubeconfig: Option<PathBuf>,
+}
+
+/// A `roompin-controller machines` process to poll for bridges (`media.bridges.machines[]`).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MachinesSource {
+    /// Host and port of the process's status page.
+    pub address: String,
+    /// Groups whose bridges are used; if empty, all groups.
+    pub groups: Vec<String>,
+    /// UDP port on which the bridges receive media. Default 10000.
+    pub port: u16,
+    /// Interval between requests. Default 2 s.
+    pub interval: Duration,
+    /// Minimum time for which a bridge is kept after the process stops listing it. Default 5 min.
+    pub hold_down: Duration,
 }

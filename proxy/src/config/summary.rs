@@ -115,6 +115,17 @@ fn media(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     for source in &media.kubernetes {
         writeln!(f, "  bridges  pods with {}, named by their label {}", source.selector, source.name_label)?;
     }
+    for source in &media.dns {
+        if let DnsRecord::Srv { service } = &source.record {
+            let held = format_duration(source.hold_down);
+            writeln!(f, "  bridges  one per SRV target of {service}; kept at least {held} when missing")?;
+        }
+    }
+    for source in &media.machines {
+        let groups = if source.groups.is_empty() { "all groups".to_owned() } else { format!("{:?}", source.groups) };
+        let (address, port, held) = (&source.address, source.port, format_duration(source.hold_down));
+        writeln!(f, "  bridges  machines of {groups} from {address}, port {port}; kept at least {held} when missing")?;
+    }
     writeln!(
         f,
         "  drains   on SIGTERM: ready until the last flow has ended, for up to {}",

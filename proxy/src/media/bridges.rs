@@ -1,54 +1,77 @@
-//! Bridge discovery from the configuration file and from Kubernetes pods.
+//! Bridge discovery from the configuration file, Kubernetes pods, DNS and machines processes.
 
+mod known;
 mod pods;
+mod polled;
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
-use router_core::media::Bridges;
-use tokio::{sync::mpsc, task::JoinSet};
+use router_core::media::{BridgeName, Bridges};
+use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
-use super::relay::SharedFlows;
+use self::{
+    known::{Candidates, Known},
+    polled::Reporter,
+};
+use super::{MediaMetrics, relay::SharedFlows};
 use crate::{config::Media, liveness::TASKS, readiness::Readiness, shards::discovery::DiscoveryEvents};
 
 /// The running bridge sources. Dropping this value stops them.
 pub(super) struct Sources {
     fixed: Bridges,
-    /// The name and the latest bridge list of each Kubernetes source.
-    lists: Vec<(Arc<str>, Option<Bridges>)>,
-    inbox: mpsc::Receiver<(usize, Bridges)>,
+    /// The name and the bridges of each discovery source. Later sources take precedence.
+    lists: Vec<(Arc<str>, Known)>,
+    inbox: mpsc::Receiver<(usize, Candidates)>,
     _tasks: JoinSet<()>,
 }
 
 impl Sources {
-    pub(super) fn start(config: &Media, events: &DiscoveryEvents) -> Self {
+    /// Starts the sources. `inherited` are the bridges from before a restart or a reload.
+    pub(super) fn start(config: &Media, events: &DiscoveryEvents, inherited: &Bridges) -> Self {
         let (outbox, inbox) = mpsc::channel(1);
         let (mut lists, mut tasks) = (Vec::new(), JoinSet::new());
-        for (number, source) in config.kubernetes.iter().enumerate() {
-            let name: Arc<str> = format!("media.bridges.kubernetes[{number}]").into();
-            lists.push((Arc::clone(&name), None));
-            let task = format!("discovery {name}");
-            let (source, events, outbox) = (source.clone(), Arc::clone(events), outbox.clone());
+        let mut register = |field: &str, index: usize, hold_down| {
+            let (name, number): (Arc<str>, _) = (format!("media.bridges.{field}[{index}]").into(), lists.len());
+            lists.push((Arc::clone(&name), Known::new(hold_down, inherited)));
+            let (task, events, outbox) = (format!("discovery {name}"), Arc::clone(events), outbox.clone());
+            (task, Reporter { name, number, listen: config.listen, events, outbox })
+        };
+        for (index, source) in config.machines.iter().cloned().enumerate() {
+            let (task, reporter) = register("machines", index, Some(source.hold_down));
+            tasks.spawn(TASKS.restarting(&task, move || polled::machines(source.clone(), reporter.clone())));
+        }
+        for (index, source) in config.dns.iter().cloned().enumerate() {
+            let (task, reporter) = register("dns", index, Some(source.hold_down));
+            tasks.spawn(TASKS.restarting(&task, move || polled::dns(source.clone(), reporter.clone())));
+        }
+        for (index, source) in config.kubernetes.iter().cloned().enumerate() {
+            let (task, Reporter { name, number, events, outbox, .. }) = register("kubernetes", index, None);
             let start = move || pods::watch(source.clone(), name.clone(), events.clone(), number, outbox.clone());
             tasks.spawn(TASKS.restarting(&task, start));
         }
         Self { fixed: config.fixed.clone(), lists, inbox, _tasks: tasks }
     }
 
-    pub(super) async fn changed(&mut self) {
-        match self.inbox.recv().await {
-            Some((number, bridges)) => self.lists[number].1 = Some(bridges),
-            None => std::future::pending().await,
-        }
+    /// Waits for the next response of a source and records it.
+    pub(super) async fn changed(&mut self, flows: &SharedFlows, metrics: &MediaMetrics) {
+        let Some((number, candidates)) = self.inbox.recv().await else { return std::future::pending().await };
+        let busy: Option<BTreeSet<_>> = metrics
+            .view()
+            .map(|view| view.bridges.into_iter().filter(|bridge| bridge.open > 0).map(|bridge| bridge.name).collect());
+        // Until the first sweep has counted the restored flows, any bridge may have some.
+        let has_open_flows = |name: &BridgeName| busy.as_ref().is_none_or(|busy| busy.contains(name));
+        self.lists[number].1.update(candidates, &flows.bridges(), has_open_flows, Instant::now());
     }
 
     /// Applies the merged bridge list to the flows and to readiness. No bridge is removed until every source has
     /// responded, so a restart during an API server outage interrupts no conference.
     pub(super) fn apply(&self, flows: &SharedFlows, readiness: &Readiness) {
         let before = flows.bridges();
-        let pending = self.lists.iter().find(|(_, list)| list.is_none());
-        let listed = self.lists.iter().filter_map(|(_, list)| list.as_ref());
-        let bridges: Bridges =
-            pending.map(|_| &*before).into_iter().chain(listed).chain([&self.fixed]).flat_map(Clone::clone).collect();
+        let pending = self.lists.iter().find(|(_, known)| known.listed.is_none());
+        let missing = self.lists.iter().flat_map(|(_, known)| known.missing());
+        let listed = self.lists.iter().filter_map(|(_, known)| known.listed.as_ref());
+        let complete = pending.map(|_| &*before).into_iter().chain(listed).chain([&self.fixed]).flatten();
+        let bridges: Bridges = missing.chain(complete).map(|(name, address)| (name.clone(), *address)).collect();
         for (these, others, what) in [(&*before, &bridges, "removed"), (&bridges, &*before, "added")] {
             for (name, address) in these.iter().filter(|(name, address)| others.get(*name) != Some(address)) {
                 tracing::info!(bridge = name.as_str(), %address, "bridge {what}");

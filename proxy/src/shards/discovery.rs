@@ -32,7 +32,7 @@ use crate::{
     liveness::TASKS,
 };
 
-pub(crate) use dns::Hosts;
+pub(crate) use dns::{Hosts, Resolved, Targets};
 pub use error::DiscoveryError;
 pub(crate) use problems::ProblemLog;
 

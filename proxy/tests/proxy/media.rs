@@ -6,6 +6,7 @@ mod lifecycle;
 pub(crate) mod namespace;
 mod packets;
 mod peers;
+mod sources;
 pub(crate) mod turn;
 
 use std::{net::SocketAddr, time::Duration};

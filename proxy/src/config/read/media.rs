@@ -6,18 +6,22 @@ use router_core::media::{Bounds, BridgeName, Bridges};
 
 use super::{
     super::{
-        BridgeSource, Config, Media, defaults,
+        BridgeSource, Config, DnsRecord, DnsSource, MachinesSource, Media, Peer, defaults, loops_back_to,
         report::clip,
         section::{Field, Section},
     },
-    DAY,
+    DAY, HOUR, MILLISECOND,
     shards::{
-        MAX_KUBERNETES, MAX_STATIC,
+        MAX_DNS, MAX_KUBERNETES, MAX_STATIC, dns_lookup,
         kubernetes::{label_key, namespace, selector},
-        loops_back_to,
     },
     systemd_default, systemd_dir,
 };
+
+/// Maximum number of machines processes.
+const MAX_MACHINES: usize = 64;
+/// Maximum number of groups that one source selects.
+const MAX_GROUPS: usize = 1024;
 
 pub(super) fn read(mut s: Section<'_>, config: &Config) -> Media {
     let listen = s.read("listen", defaults::MEDIA_LISTEN, Field::bind_address);
@@ -26,8 +30,11 @@ pub(super) fn read(mut s: Section<'_>, config: &Config) -> Media {
     }
     let mut bridges = s.section("bridges");
     let (listed, watched) = (bridges.sections("static", MAX_STATIC), bridges.sections("kubernetes", MAX_KUBERNETES));
-    if listed.is_empty() && watched.is_empty() && bridges.all_valid(&["static", "kubernetes"]) {
-        s.error("bridges", "no source of bridges: set media.bridges.static or media.bridges.kubernetes");
+    let (dns, machines) = (bridges.sections("dns", MAX_DNS), bridges.sections("machines", MAX_MACHINES));
+    if [&listed, &watched, &dns, &machines].iter().all(|sources| sources.is_empty())
+        && bridges.all_valid(&["static", "kubernetes", "dns", "machines"])
+    {
+        s.error("bridges", "no source of bridges: set static, kubernetes, dns or machines");
     }
     let mut fixed = Bridges::new();
     for mut item in listed {
@@ -73,7 +80,36 @@ pub(super) fn read(mut s: Section<'_>, config: &Config) -> Media {
         flows: s.number("max_flows", defaults::MAX_FLOWS, 1, Bounds::MOST_FLOWS),
         asking_per_source: s.number("source_asking", defaults::SOURCE_ASKING, 1, Bounds::MOST_FLOWS),
     };
-    Media { listen, fixed, kubernetes: watched.into_iter().map(source).collect(), state, bounds, drain }
+    let kubernetes = watched.into_iter().map(source).collect();
+    let dns = dns.into_iter().filter_map(dns_source).collect();
+    let machines = machines.into_iter().filter_map(machines_source).collect();
+    Media { listen, fixed, kubernetes, dns, machines, state, bounds, drain }
+}
+
+fn dns_source(mut s: Section<'_>) -> Option<DnsSource> {
+    let service = s.require("srv", |field| {
+        let text = field.text()?;
+        field
+            .dns_name()
+            .map_err(|_| format!("must be a DNS name such as _jvb._udp.example.org, not \"{}\"", clip(text)))
+    });
+    dns_lookup(&mut s, service.map(|service| DnsRecord::Srv { service }), defaults::BRIDGE_HOLD_DOWN)
+}
+
+fn machines_source(mut s: Section<'_>) -> Option<MachinesSource> {
+    let address = s.require("address", |field| {
+        let text = field.text()?;
+        match field.host_address() {
+            Ok(Peer::Address(address)) => Ok(address.to_string()),
+            Ok(Peer::Name { host, port }) => Ok(format!("{host}:{port}")),
+            Err(_) => Err(format!("must be a host and a port, such as 10.0.0.5:9091, not \"{}\"", clip(text))),
+        }
+    });
+    let groups = s.values("groups", MAX_GROUPS, |field| field.text().map(str::to_owned));
+    let port = s.number("port", defaults::MEDIA_PORT, 1, u16::MAX);
+    let interval = s.duration("interval", defaults::MACHINES_POLL_INTERVAL, 100 * MILLISECOND, HOUR);
+    let hold_down = s.duration("hold_down", defaults::BRIDGE_HOLD_DOWN, Duration::ZERO, DAY);
+    Some(MachinesSource { address: address?, groups, port, interval, hold_down })
 }
 
 fn source(mut s: Section<'_>) -> BridgeSource {

@@ -4,12 +4,12 @@ use std::net::{IpAddr, SocketAddr};
 
 use super::{
     super::{
-        MAX_PASSTHROUGH, Passthrough, Peer, ProxyVersion, Relays, defaults,
+        MAX_PASSTHROUGH, Passthrough, Peer, ProxyVersion, Relays, defaults, loops_back_to,
         section::{Field, Section},
         value::parse_switch,
     },
     DAY, SECOND,
-    shards::{loops_back_to, send_proxy},
+    shards::send_proxy,
 };
 
 /// Returns whether the `tls` section names a server to relay to, even if that field is invalid.

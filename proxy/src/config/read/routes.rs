@@ -7,7 +7,7 @@ use http::HeaderValue;
 
 use super::{
     super::{
-        Backend, FixedResponse, Peer, Redirect, Route, RouteAction,
+        Backend, FixedResponse, Peer, Redirect, Route, RouteAction, loops_back_to,
         node::Value,
         report::clip,
         section::{Field, Section},
@@ -116,7 +116,7 @@ fn action(s: &mut Section<'_>, listen: Listen<'_, '_>) -> RouteAction {
 fn backend(s: &mut Section<'_>, listen: Listen<'_, '_>) -> Backend {
     let servers = s.values("to", MAX_SERVERS, |field| {
         let server = field.host_address()?;
-        let is_own = |own: &SocketAddr| matches!(server, Peer::Address(to) if shards::loops_back_to(to, *own));
+        let is_own = |own: &SocketAddr| matches!(server, Peer::Address(to) if loops_back_to(to, *own));
         match listen.iter().map(|(_, own)| *own).find(is_own) {
             Some(own) => Err(format!("{server} is this proxy itself, which listens on {own}")),
             None => Ok(server),

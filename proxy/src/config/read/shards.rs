@@ -8,7 +8,7 @@ use router_core::shard::{Labels, ShardName, ShardSpec, ShardState};
 
 use super::{
     super::{
-        DnsRecord, DnsSource, MAX_SHARD_ADDRESSES, Peer, ProxyVersion, ShardTls, Shards, defaults,
+        DnsRecord, DnsSource, MAX_SHARD_ADDRESSES, Peer, ProxyVersion, ShardTls, Shards, defaults, loops_back_to,
         section::{Field, Section, Switch},
         shard_tls::ClientTls,
         static_hosts::host_source,
@@ -20,7 +20,7 @@ use super::{
 /// Maximum number of static shards. Larger installations should use DNS discovery.
 pub(super) const MAX_STATIC: usize = 4096;
 /// Maximum number of DNS sources.
-const MAX_DNS: usize = 256;
+pub(super) const MAX_DNS: usize = 256;
 /// Maximum number of Kubernetes sources.
 pub(super) const MAX_KUBERNETES: usize = 64;
 /// Maximum number of DNS servers per source.
@@ -152,13 +152,6 @@ fn addresses(s: &mut Section<'_>, own: &[SocketAddr]) -> Option<Vec<Peer>> {
     Some(many.into_iter().map(|(_, address)| address).collect())
 }
 
-/// Returns whether a connection to `address` would reach the local socket bound to `listen`.
-pub(super) fn loops_back_to(address: SocketAddr, listen: SocketAddr) -> bool {
-    let (to, at) = (address.ip().to_canonical(), listen.ip().to_canonical());
-    let wildcard_match = at.is_unspecified() && (to.is_loopback() || to.is_unspecified());
-    address.port() == listen.port() && listen.port() != 0 && (to == at || wildcard_match)
-}
-
 fn weight(s: &mut Section<'_>) -> u16 {
     s.number("weight", defaults::WEIGHT, 0, MAX_WEIGHT)
 }
@@ -173,18 +166,24 @@ fn port(s: &mut Section<'_>, name: &'static str) -> Option<u16> {
 
 fn dns_source(mut s: Section<'_>, names: &mut Names, lookups: &mut HashMap<String, String>) -> Option<DnsSource> {
     let record = record(&mut s, names, lookups);
-    let servers = s.list("servers", MAX_SERVERS, Field::dns_server).unwrap_or_default();
-    let hold_down = s.duration("hold_down", defaults::HOLD_DOWN, Duration::ZERO, DAY);
+    let source = dns_lookup(&mut s, record, defaults::HOLD_DOWN);
+    let weight = weight(&mut s);
+    let agent_port = port(&mut s, "agent_port");
+    let labels = labels(&mut s);
+    Some(DnsSource { weight, agent_port, labels, ..source? })
+}
+
+/// Reads the fields that determine where and how often a record is looked up. `hold_down` is that field's default.
+pub(super) fn dns_lookup(s: &mut Section<'_>, record: Option<DnsRecord>, hold_down: Duration) -> Option<DnsSource> {
+    let servers = s.values("servers", MAX_SERVERS, Field::dns_server);
+    let hold_down = s.duration("hold_down", hold_down, Duration::ZERO, DAY);
     let min_refresh = s.duration("min_refresh", defaults::MIN_REFRESH, 100 * MILLISECOND, HOUR);
     let longest = defaults::MAX_REFRESH.max(min_refresh);
     let max_refresh = s.duration("max_refresh", longest, 100 * MILLISECOND, DAY);
     if max_refresh < min_refresh && s.all_valid(&["min_refresh", "max_refresh"]) {
         s.error("max_refresh", format!("must not be shorter than min_refresh, {}", format_duration(min_refresh)));
     }
-    let weight = weight(&mut s);
-    let agent_port = port(&mut s, "agent_port");
-    let labels = labels(&mut s);
-    let servers = servers.into_iter().map(|(_, server)| server).collect();
+    let (weight, agent_port, labels) = (defaults::WEIGHT, None, Labels::default());
     Some(DnsSource { record: record?, servers, hold_down, min_refresh, max_refresh, weight, agent_port, labels })
 }
 

@@ -11,6 +11,7 @@ use tokio::{
     time::{MissedTickBehavior, sleep},
 };
 
+use super::known::Candidates;
 use crate::{
     config::{BridgeSource, defaults},
     shards::discovery::{
@@ -26,7 +27,7 @@ pub(super) async fn watch(
     name: Arc<str>,
     events: DiscoveryEvents,
     number: usize,
-    outbox: mpsc::Sender<(usize, Bridges)>,
+    outbox: mpsc::Sender<(usize, Candidates)>,
 ) {
     let mut log = ProblemLog::default();
     let failed = |log: &mut ProblemLog, error: DiscoveryError| {
@@ -63,7 +64,7 @@ pub(super) async fn watch(
                 let (bridges, problems) = bridges(pods.state(), &source.name_label);
                 log.report(problems, &name);
                 events(DiscoveryEvent::Answered { source: Arc::clone(&name), shards: bridges.len() });
-                let _ = outbox.send((number, bridges)).await;
+                let _ = outbox.send((number, bridges.into_iter().collect())).await;
             }
         }
         sleep(kube_api::RELIST_DELAY).await;

@@ -14,6 +14,7 @@ mod listing;
 mod lookup;
 mod schedule;
 mod static_hosts;
+mod targets;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,13 +26,16 @@ use futures_util::{StreamExt, stream};
 use router_core::shard::{ShardName, ShardSpec};
 use tokio::time::Instant;
 
-pub(crate) use self::hosts::Hosts;
 pub(super) use self::static_hosts::{KnownAddresses, StaticHosts};
 use self::{
     answer::Defaults,
     families::{merge_families, resolve_both_families},
     listing::Listing,
     lookup::{LookupError, Servers},
+};
+pub(crate) use self::{
+    hosts::Hosts,
+    targets::{Resolved, Targets},
 };
 use super::{DiscoveryError, Reporter, problems::ProblemLog};
 use crate::config::{DnsRecord, DnsSource};
