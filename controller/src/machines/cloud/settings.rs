@@ -15,6 +15,9 @@ use super::{
 const CUSTOM: &str = "custom";
 const DIGITALOCEAN: &str = "digitalocean";
 const ORACLE: &str = "oracle";
+/// A provider of jitsi-autoscaler that needs a launch script here.
+const NOMAD: &str = "nomad";
+const MAX_SCRIPT_TIMEOUT_MS: u64 = 3_600_000;
 /// jitsi-autoscaler's default.
 const DEFAULT_LAUNCH_SCRIPT: &str = "./scripts/custom-launch.sh";
 
@@ -58,10 +61,11 @@ pub(crate) struct CloudArgs {
     /// Program that deletes a machine. Without it, machines of the custom provider must delete themselves.
     #[arg(long, value_name = "FILE", env = "ROOMPIN_DELETE_SCRIPT")]
     delete_script: Option<String>,
-    /// Number of milliseconds after which a script and its child processes are killed.
+    /// Number of milliseconds after which a script and its child processes are killed. 0 selects the maximum, which is
+    /// one hour.
     #[arg(long, value_name = "MILLISECONDS", default_value_t = 60_000,
         env = "CUSTOM_CONFIGURATION_LAUNCH_SCRIPT_TIMEOUT_MS",
-        value_parser = clap::value_parser!(u64).range(1..=3_600_000))]
+        value_parser = clap::value_parser!(u64).range(..=MAX_SCRIPT_TIMEOUT_MS))]
     script_timeout_ms: u64,
     /// JSON file with the fields of a new droplet for each instance type.
     #[arg(long, value_name = "FILE", env = "DIGITALOCEAN_CONFIGURATION_FILE_PATH")]
@@ -112,11 +116,16 @@ impl CloudArgs {
     /// Returns a message for the operator if a flag or a file is invalid.
     pub(crate) fn clouds(&self, owner: &str) -> Result<Clouds, String> {
         let mut clouds = Clouds::default();
-        for name in self.enabled() {
+        let enabled = self.enabled();
+        for name in &enabled {
             let cloud: Arc<dyn Cloud> = match name.as_str() {
                 CUSTOM => Arc::new(self.custom(owner)?),
                 DIGITALOCEAN => Arc::new(self.digitalocean(owner)?),
                 ORACLE => Arc::new(self.oracle(owner)?),
+                NOMAD if enabled.iter().any(|other| other != NOMAD) => {
+                    tracing::warn!("ignoring the unsupported provider nomad; use custom with a launch script instead");
+                    continue;
+                }
                 _ => {
                     return Err(format!(
                         "--cloud-providers (CLOUD_PROVIDERS): {name:?} is not supported; use digitalocean, oracle, or \
@@ -124,7 +133,7 @@ impl CloudArgs {
                     ));
                 }
             };
-            clouds.insert(&name, cloud);
+            clouds.insert(name, cloud);
         }
         if clouds.0.is_empty() {
             return Err("no cloud is configured: set --launch-script, --digitalocean-config or --oracle-config".into());
@@ -152,7 +161,12 @@ impl CloudArgs {
             list: optional("--list-script (ROOMPIN_LIST_SCRIPT)", self.list_script.as_ref())?,
             delete: optional("--delete-script (ROOMPIN_DELETE_SCRIPT)", self.delete_script.as_ref())?,
         };
-        Ok(Custom::new(scripts, Duration::from_millis(self.script_timeout_ms), owner))
+        Ok(Custom::new(scripts, self.script_timeout(), owner))
+    }
+
+    /// In jitsi-autoscaler, 0 disables the timeout.
+    fn script_timeout(&self) -> Duration {
+        Duration::from_millis(if self.script_timeout_ms == 0 { MAX_SCRIPT_TIMEOUT_MS } else { self.script_timeout_ms })
     }
 
     fn digitalocean(&self, owner: &str) -> Result<DigitalOcean, String> {

@@ -38,6 +38,8 @@ async fn providers_are_enabled_by_name_or_by_their_files() {
         names(&["--cloud-providers=custom, DigitalOcean", "--cloud-provider=oracle"]),
         ["custom", "digitalocean"]
     );
+    assert_eq!(names(&["--cloud-providers=nomad,oracle"]), ["oracle"]);
+    assert_eq!(parse(&server.url, &["--script-timeout-ms=0"]).script_timeout(), Duration::from_secs(3600));
     assert!(!enabled(&[]).get("custom").unwrap().capabilities().list);
     assert!(enabled(&[]).get("nomad").err().unwrap().ends_with("custom, digitalocean, oracle"));
     assert!(server.take_requests().is_empty());
@@ -56,6 +58,7 @@ async fn errors_and_debug_output_name_the_setting_but_not_the_token() {
     for (flags, owner, expected) in [
         (vec![], "prod", "no cloud is configured"),
         (vec!["--cloud-providers=nomad"], "prod", "\"nomad\" is not supported"),
+        (vec![&*custom, "--cloud-providers=custom,orcale"], "prod", "\"orcale\" is not supported"),
         (vec!["--cloud-provider=custom"], "prod", "cannot run ./scripts/custom-launch.sh"),
         (vec!["--launch-script=no-such-script"], "prod", "use ./no-such-script"),
         (vec![&*custom, &not_executable], "prod", "not an executable file"),
