@@ -130,6 +130,21 @@ function show() {
   text($("f-recorders-note"), `${count(of(recorders, "spare"), "spare", "spares")}, ${count(recorders.length, "recorder", "recorders")} in total`);
   text($("bridges-count"), count(bridges.length, "instance", "instances") + (picture.more ? `, ${number(picture.more)} more not shown` : ""));
   text($("recorders-count"), count(recorders.length, "recorder", "recorders"));
+  if (picture.machines) showMachines(picture.machines, groups);
+}
+
+/** Replaces the parts about shards, because a process that manages virtual machines has none. */
+function showMachines(machines, groups) {
+  $("shards-card").hidden = true;
+  $("skip").href = "#groups";
+  text($("skip"), "Skip to the groups");
+  text($("f-shards-title"), "Machines");
+  text($("f-shards"), number(machines.existing));
+  text($("f-shards-note"), `in ${count(groups.length, "group", "groups")}, limit ${number(machines.limit)}`);
+  text($("f-conferences"), number(machines.conferences));
+  text($("f-conferences-note"), "sum over all bridges");
+  $("problems").hidden = machines.problems.length === 0;
+  text($("problems"), machines.problems.join(" · "));
 }
 
 theme($("theme"));

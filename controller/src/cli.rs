@@ -1,5 +1,6 @@
 //! Command-line parsing, and all subcommands except the server itself.
 
+mod machines;
 mod recorders;
 
 use std::{
@@ -13,6 +14,7 @@ use std::{
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
+pub(crate) use self::machines::Machines;
 pub use self::recorders::Recorders;
 use crate::{
     jwt::Rules,
@@ -23,6 +25,8 @@ use crate::{
 pub const EXIT_USAGE: u8 = 64;
 /// `EX_UNAVAILABLE` of sysexits.h: the controller cannot start, or one of its tasks has failed.
 pub const EXIT_UNAVAILABLE: u8 = 69;
+/// `EX_CONFIG` of sysexits.h: the groups file is invalid, so a restart will not help.
+pub(crate) const EXIT_CONFIG: u8 = 78;
 
 /// clap wraps this text at the terminal's width, so each line must fit into 80 columns.
 const AFTER_HELP: &str = "\
@@ -66,16 +70,20 @@ enum Command {
     Run(Box<Run>),
     /// Print the Jitsi and JitsiShard CRDs as YAML, for use with kubectl apply --server-side.
     Crds,
+    /// Scale bridges, recorders and gateways on virtual machines, in place of jitsi-autoscaler. Needs no Kubernetes.
+    // Machines share one key and may be behind NAT, so the ownership check for pods does not apply.
+    #[command(after_help = machines::AFTER_HELP, mut_arg("sidecar_ownership", |arg| arg.hide(true)))]
+    Machines(Box<Machines>),
 }
 
 /// Boolean flag value that accepts the spellings common in environment variables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Switch {
     /// Enabled.
-    #[value(name = "true", aliases = ["on", "yes", "1"])]
+    #[value(name = "true", aliases = ["on", "yes", "t", "1"])]
     On,
     /// Disabled.
-    #[value(name = "false", aliases = ["off", "no", "0"])]
+    #[value(name = "false", aliases = ["off", "no", "f", "0"])]
     Off,
 }
 
@@ -220,7 +228,8 @@ impl Rest {
     }
 }
 
-/// Runs the program: parses the process arguments and calls `serve` for the `run` subcommand.
+/// Parses the process arguments and calls `serve` for the `run` subcommand. Only [`crate::start::main`] also runs the
+/// `machines` subcommand.
 pub fn main(serve: impl FnOnce(Run) -> ExitCode) -> ExitCode {
     dispatch(std::env::args_os(), &mut io::stdout(), &mut io::stderr(), serve)
 }
@@ -232,6 +241,17 @@ pub fn dispatch(
     err: &mut impl Write,
     serve: impl FnOnce(Run) -> ExitCode,
 ) -> ExitCode {
+    dispatch_all(args, out, err, serve, None)
+}
+
+/// Like [`dispatch`], and calls `manage_machines` for the `machines` subcommand.
+pub(crate) fn dispatch_all(
+    args: impl IntoIterator<Item = OsString>,
+    out: &mut impl Write,
+    err: &mut impl Write,
+    serve: impl FnOnce(Run) -> ExitCode,
+    manage_machines: Option<fn(&Machines) -> ExitCode>,
+) -> ExitCode {
     let command = match Cli::try_parse_from(args) {
         Ok(cli) => cli.command,
         Err(error) => {
@@ -242,6 +262,13 @@ pub fn dispatch(
     };
     match command {
         Command::Run(run) => serve(*run),
+        Command::Machines(machines) => match manage_machines {
+            Some(manage) => manage(&machines),
+            None => {
+                let _ = writeln!(err, "this program does not include the machines command");
+                ExitCode::from(EXIT_USAGE)
+            }
+        },
         Command::Crds => match crate::crds::yaml() {
             Ok(yaml) => {
                 let _ = out.write_all(yaml.as_bytes());
@@ -263,7 +290,7 @@ mod tests {
         let all = ["roompin-controller", "run"].iter().chain(args);
         Cli::try_parse_from(all).map(|cli| match cli.command {
             Command::Run(run) => *run,
-            Command::Crds => panic!("expected the run subcommand"),
+            Command::Crds | Command::Machines(_) => panic!("expected the run subcommand"),
         })
     }
 

@@ -188,4 +188,4 @@ pub fn file_of(kid: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -3,5 +3,5 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    controller::cli::main(controller::start::start)
+    controller::start::main()
 }

@@ -1,6 +1,7 @@
 //! The metrics that `/metrics` exports, in a dedicated registry.
 
 mod load;
+mod machines;
 mod rest;
 mod scaling;
 
@@ -10,6 +11,7 @@ use common::metrics::{counters, float_gauge, float_gauges, gauge, gauges, histog
 use parking_lot::Mutex;
 use prometheus::{Encoder, Gauge, HistogramVec, IntCounterVec, IntGauge, IntGaugeVec, Registry, TextEncoder};
 
+pub(crate) use self::machines::{MachineGroupSample, MachineMetrics, MachinesSample};
 use self::{load::LoadMetrics, scaling::ScalingCounters};
 pub use self::{
     load::LoadSample,

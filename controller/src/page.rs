@@ -3,6 +3,7 @@
 
 mod changes;
 mod live;
+mod machines;
 mod view;
 
 use std::sync::{Arc, OnceLock};
@@ -17,7 +18,7 @@ use axum::{
 use common::status_page::{CONTROLLER, Page};
 
 use self::live::Live;
-use crate::{lease::Leadership, rest::Rest};
+use crate::{lease::Leadership, machines::Groups, rest::Rest};
 
 /// Data source of the page: the REST API's watch caches, which every replica maintains.
 #[derive(Clone)]
@@ -69,7 +70,15 @@ impl PageUpdater {
 
 /// Returns the page's routes and the updater that feeds them.
 pub fn start(source: Source) -> (Router, PageUpdater) {
-    let live = Live::new(source);
+    routes(Live::new(Arc::new(move |now| live::cluster_view(&source, now))))
+}
+
+/// Like [`start`], for the groups of machines of the installation `name`.
+pub(crate) fn start_for_machines(name: String, groups: Arc<Groups>) -> (Router, PageUpdater) {
+    routes(Live::new(Arc::new(move |now| machines::view(&name, &groups, now))))
+}
+
+fn routes(live: Live) -> (Router, PageUpdater) {
     let router = Router::new()
         .route("/", get(async || Page::html(CONTROLLER.index)))
         .route("/page/{file}", get(file))

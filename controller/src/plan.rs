@@ -8,6 +8,7 @@
 //! - [`scaling`]: the desired number of bridges, recorders and Jigasi instances.
 //! - [`bridges`]: which bridges to create, drain and shut down.
 //! - [`recorders`]: which recorders to create, isolate and delete.
+//! - `machines`: which virtual machines to launch, shut down and delete.
 //! - [`report`]: the status that an instance reports.
 //!
 //! This module keeps no state between reconciles. Persistent state, such as the time a drain started or a shard became
@@ -17,6 +18,7 @@ pub mod bridges;
 pub(crate) mod cordon;
 pub mod demand;
 pub mod drain;
+pub(crate) mod machines;
 pub mod recorders;
 pub mod report;
 pub mod scaling;

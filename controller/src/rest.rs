@@ -235,7 +235,6 @@ pub fn router(rest: &Arc<Rest>) -> Router {
 }
 
 /// Returns the routes of jitsi-autoscaler's API for any backend.
-#[allow(dead_code, reason = "the machines command serves these routes")]
 pub(crate) fn routes(backend: Arc<dyn Backend>) -> Router {
     routes_with(backend, Router::new())
 }

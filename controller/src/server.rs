@@ -3,6 +3,7 @@
 
 mod control;
 mod http;
+pub(crate) mod machines;
 mod secret;
 mod supervisor;
 

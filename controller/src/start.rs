@@ -5,6 +5,7 @@ mod repeats;
 use std::process::ExitCode;
 
 use anyhow::Context;
+use futures_util::future::BoxFuture;
 use kube::Config;
 use rand::RngExt;
 use tokio::signal::unix::{SignalKind, signal};
@@ -12,62 +13,107 @@ use tracing_subscriber::{EnvFilter, layer::SubscriberExt, util::SubscriberInitEx
 
 use self::repeats::Repeats;
 use crate::{
-    cli::{EXIT_UNAVAILABLE, EXIT_USAGE, LogFormat, Run, Switch},
+    cli::{self, EXIT_CONFIG, EXIT_UNAVAILABLE, EXIT_USAGE, LogFormat, Machines, Run, Switch},
+    machines::{self, Groups},
+    metrics::MachineMetrics,
+    plan::machines::Reason,
     rest::{Settings, auth::Guard},
     server::{self, Options, SHUTDOWN_TIMEOUT},
     validate::Defaults,
 };
 
+/// Stack size of the runtime's threads. Reconciliation keeps whole resources on the stack, and a debug build needs almost
+/// all of the default 2 MiB.
+const STACK_SIZE: usize = 8 * 1024 * 1024;
+
+/// An exit code and the message that explains it.
+type Failure = (u8, String);
+
+/// Runs the program with the process arguments.
+#[must_use]
+pub fn main() -> ExitCode {
+    cli::dispatch_all(std::env::args_os(), &mut std::io::stdout(), &mut std::io::stderr(), start, Some(start_machines))
+}
+
 /// Runs until SIGTERM.
 #[must_use]
 pub fn start(run: Run) -> ExitCode {
-    let filter = common::log_filter::parse(&run.log_level);
+    run_process(&run.log_level.clone(), run.log_format, async {
+        // Creating the key server's client spawns a task, which requires a runtime.
+        let guard = run.rest.guard().map_err(usage)?;
+        let defaults = defaults(&run).map_err(usage)?;
+        serve(run, guard, defaults).await.map_err(|error| unavailable(&error))
+    })
+}
+
+/// Runs the `machines` command until SIGTERM.
+fn start_machines(args: &Machines) -> ExitCode {
+    run_process(args.log_level(), args.log_format, async {
+        let options = server::machines::Options {
+            name: args.name.clone(),
+            listen: args.listen(),
+            rest_listen: args.rest.address(),
+            guard: args.rest.guard().map_err(usage)?,
+            sidecars: args.sidecars.access().map_err(usage)?,
+        };
+        let (settings, clouds) = (args.settings().map_err(usage)?, args.clouds.clouds(&args.name).map_err(usage)?);
+        let metrics = MachineMetrics::new(args.rest.autoscaler_metrics, &Reason::ALL.map(Reason::label));
+        let groups = Groups::open(settings, clouds, metrics, Box::new(jiff::Timestamp::now)).map_err(|error| {
+            (
+                if matches!(error, machines::Error::Invalid(_)) { EXIT_CONFIG } else { EXIT_UNAVAILABLE },
+                error.to_string(),
+            )
+        })?;
+        let served = until_signal(async |shutdown| server::machines::run(options, groups, shutdown).await);
+        served.await.map_err(|error| unavailable(&error))
+    })
+}
+
+fn usage(message: String) -> Failure {
+    (EXIT_USAGE, message)
+}
+
+fn unavailable(error: &anyhow::Error) -> Failure {
+    (EXIT_UNAVAILABLE, format!("{error:#}"))
+}
+
+/// Sets up logging and the runtime, and runs `work` in it.
+fn run_process(log_level: &str, log_format: LogFormat, work: impl Future<Output = Result<(), Failure>>) -> ExitCode {
+    let filter = common::log_filter::parse(log_level);
     let filter = match filter.and_then(|filter| EnvFilter::try_new(filter).map_err(|error| error.to_string())) {
         Ok(filter) => filter,
         Err(error) => {
-            eprintln!("--log-level {}: {error}", run.log_level);
+            eprintln!("--log-level {log_level}: {error}");
             return ExitCode::from(EXIT_USAGE);
         }
     };
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false);
     let repeats = Repeats::default();
-    match run.log_format {
+    match log_format {
         LogFormat::Text => lines.finish().with(repeats.clone()).init(),
         LogFormat::Json => lines.json().flatten_event(true).finish().with(repeats.clone()).init(),
     }
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let runtime = match tokio::runtime::Builder::new_multi_thread().thread_stack_size(STACK_SIZE).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
             tracing::error!(%error, "failed to start the async runtime");
             return ExitCode::from(EXIT_UNAVAILABLE);
         }
     };
-    // Creating the key server's client spawns a task, which requires a runtime.
-    let guard = {
-        let _inside = runtime.enter();
-        run.rest.guard()
-    };
-    let (guard, defaults) = match guard.and_then(|guard| Ok((guard, defaults(&run)?))) {
-        Ok(valid) => valid,
-        Err(why) => {
-            tracing::error!("{why}");
-            return ExitCode::from(EXIT_USAGE);
-        }
-    };
     let outcome = runtime.block_on(async {
         tokio::select! {
-            outcome = serve(run, guard, defaults) => outcome,
+            outcome = work => outcome,
             never = repeats.clone().run() => match never {},
         }
     });
     repeats.summarise();
-    // A stuck task must not keep the pod from terminating.
+    // A stuck task must not keep the process from terminating.
     runtime.shutdown_timeout(std::time::Duration::from_secs(1));
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            tracing::error!("{error:#}");
-            ExitCode::from(EXIT_UNAVAILABLE)
+        Err((code, message)) => {
+            tracing::error!("{message}");
+            ExitCode::from(code)
         }
     }
 }
@@ -103,6 +149,11 @@ async fn serve(run: Run, guard: Guard, defaults: Defaults) -> anyhow::Result<()>
         autoscaler_metrics: run.rest.autoscaler_metrics,
         defaults,
     };
+    until_signal(async |shutdown| server::run(options, guard, config, shutdown).await).await
+}
+
+/// Runs a server with a future that completes at SIGTERM or SIGINT, and limits the duration of its shutdown.
+async fn until_signal(run: impl AsyncFnOnce(BoxFuture<'static, ()>) -> anyhow::Result<()>) -> anyhow::Result<()> {
     let (mut term, mut int) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     let (shutdown_tx, shutdown_rx) = tokio::sync::watch::channel(false);
     let signals = async move {
@@ -118,7 +169,7 @@ async fn serve(run: Run, guard: Guard, defaults: Defaults) -> anyhow::Result<()>
         tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
     };
     tokio::select! {
-        outcome = server::run(options, guard, config, signals) => outcome,
+        outcome = run(Box::pin(signals)) => outcome,
         () = shutdown_timeout => {
             tracing::warn!("graceful shutdown timed out, exiting");
             Ok(())

@@ -17,7 +17,11 @@ fn encode(value: &Value) -> String {
 
 /// Signs an arbitrary header and claims with the test key.
 fn token(header: &Value, claims: &Value) -> String {
-    let pem = include_str!("../../tests/data/jwt/signer.pem");
+    sign(include_str!("../../tests/data/jwt/signer.pem"), header, claims)
+}
+
+/// Signs an arbitrary header and claims with a PKCS#8 key.
+pub(crate) fn sign(pem: &str, header: &Value, claims: &Value) -> String {
     let body: String = pem.lines().filter(|line| !line.starts_with("-----")).collect();
     let der = base64::engine::general_purpose::STANDARD.decode(body).unwrap();
     let key = ring::signature::RsaKeyPair::from_pkcs8(&der).unwrap();

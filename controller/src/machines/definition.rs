@@ -1,10 +1,12 @@
 //! The definition of a group of machines, and its conversion from jitsi-autoscaler's JSON format. No I/O.
 
-use common::text;
+mod file;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+pub(crate) use self::file::parse_file;
 use crate::{
     api::{GroupKind, GroupSpec, GroupStatus},
     checks::{
@@ -64,6 +66,7 @@ pub(crate) struct GroupDefaults {
 }
 
 fn time_zone(name: &str) -> Result<String, &'static str> {
+    let name = if name.is_empty() { "UTC" } else { name };
     jiff::tz::TimeZone::get(name).map(|_| name.to_owned()).map_err(|_| "use an IANA time zone such as Europe/Paris")
 }
 
@@ -88,8 +91,11 @@ impl Definition {
         let invalid = |field: &str, why: String| Refusal::invalid(Problem::body(field, why, body.get(field)));
         let text = |field: &str| body.get(field).and_then(Value::as_str).unwrap_or_default();
         let name = text("name");
-        if name.is_empty() || name.len() > MAX_NAME_LEN || name.contains(char::is_control) {
-            return Err(invalid("name", format!("must have 1 to {MAX_NAME_LEN} bytes and no control characters")));
+        if name.is_empty() || name.len() > MAX_NAME_LEN || name.contains(char::is_control) || name.trim() != name {
+            return Err(invalid(
+                "name",
+                format!("must have 1 to {MAX_NAME_LEN} bytes, no control characters, and no spaces at either end"),
+            ));
         }
         let Some((_, kind)) = TYPES.into_iter().find(|(known, _)| known.eq_ignore_ascii_case(text("type"))) else {
             let known = TYPES.map(|(name, _)| name).join(", ");
@@ -256,38 +262,6 @@ impl Definition {
 struct Findings {
     errors: Vec<Problem>,
     warnings: Vec<Problem>,
-}
-
-/// Converts the content of a groups file: `{"groupEntries": […]}`, or the response of `GET /groups`. The error lists
-/// every invalid group and field, and is meant to follow the file's name.
-pub(crate) fn parse_file(bytes: &[u8], defaults: &GroupDefaults) -> Result<Vec<Definition>, String> {
-    let text =
-        String::from_utf8(text::utf8(bytes.to_vec())).unwrap_or_else(|error| text::windows_1252(error.as_bytes()));
-    let document: Value = serde_json::from_str(&text).map_err(|error| format!("invalid JSON: {error}"))?;
-    let list = ["groupEntries", "instanceGroups"].into_iter().find_map(|key| Some((key, document[key].as_array()?)));
-    let (key, entries) = list.ok_or(r#"the list of groups is missing; write {"groupEntries": [...]}"#)?;
-    if entries.len() > MAX_GROUPS {
-        return Err(format!("{key} has {} groups, but at most {MAX_GROUPS} are supported", entries.len()));
-    }
-    let (mut groups, mut errors) = (Vec::<Definition>::new(), Vec::new());
-    for (index, entry) in entries.iter().enumerate() {
-        let name = entry["name"].as_str().filter(|name| name.len() <= MAX_NAME_LEN);
-        let place = name.map_or_else(|| format!("{key}[{index}]"), |name| format!("{key}[{index}] ({name:?})"));
-        match Definition::parse(entry, defaults) {
-            Ok(group) if groups.iter().any(|other| other.name == group.name) => {
-                errors.push(format!("{place}: name: another group has the same name"));
-            }
-            Ok(group) => groups.push(group),
-            Err(Refusal::Invalid(problems)) => {
-                errors.extend(problems.iter().map(|problem| match problem.path.as_str() {
-                    "" => format!("{place}: {}", problem.msg),
-                    path => format!("{place}: {path}: {}", problem.msg),
-                }));
-            }
-            Err(other) => errors.push(format!("{place}: {other}")),
-        }
-    }
-    if errors.is_empty() { Ok(groups) } else { Err(errors.join("; ")) }
 }
 
 #[cfg(test)]

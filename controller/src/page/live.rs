@@ -27,10 +27,13 @@ const TREND_INTERVAL_SECS: i64 = 60;
 /// Number of trend samples to keep (six hours).
 const MAX_TREND_SAMPLES: usize = 360;
 
+/// Function that builds the view at the given time.
+type ViewBuilder = Arc<dyn Fn(Timestamp) -> PageView + Send + Sync>;
+
 /// Builds and broadcasts the page's updates. Clones share their state.
 #[derive(Clone)]
 pub(super) struct Live {
-    source: Source,
+    build_view: ViewBuilder,
     latest: Arc<Mutex<Latest>>,
     viewers: Viewers,
 }
@@ -49,8 +52,8 @@ struct Latest {
 }
 
 impl Live {
-    pub(super) fn new(source: Source) -> Self {
-        Self { source, latest: Arc::default(), viewers: Viewers::default() }
+    pub(super) fn new(build_view: ViewBuilder) -> Self {
+        Self { build_view, latest: Arc::default(), viewers: Viewers::default() }
     }
 
     /// Closes all event streams.
@@ -65,26 +68,11 @@ impl Live {
         loop {
             tick.tick().await;
             let now = Timestamp::now();
-            let view = self.build_view(now);
+            let view = (self.build_view)(now);
             let mut latest = self.latest();
             let message = latest.update(view, now.as_millisecond());
             self.viewers.tell(message);
         }
-    }
-
-    fn build_view(&self, now: Timestamp) -> PageView {
-        let leads = match self.source.leadership.state() {
-            lease::State::Leading { .. } => "this replica is the leader".to_owned(),
-            lease::State::Following { holder: Some(holder) } => format!("{holder} is the leader"),
-            lease::State::Following { holder: None } => "there is no leader".to_owned(),
-        };
-        let rest = match self.source.in_sync() {
-            Ok(rest) => rest,
-            Err(why) => return PageView { leads, waits: Some(why), ..PageView::default() },
-        };
-        let (shards, pods) = (rest.shards.state(), rest.pods.state());
-        let parsed = shards.iter().filter_map(|guard| guard.0.as_ref().ok());
-        PageView { leads, ..PageView::new(parsed, pods.iter().map(AsRef::as_ref), &rest.load(), now) }
     }
 
     /// Returns the full state and a receiver for subsequent updates.
@@ -97,6 +85,22 @@ impl Live {
     fn latest(&self) -> MutexGuard<'_, Latest> {
         self.latest.lock()
     }
+}
+
+/// Builds the view of a Kubernetes cluster.
+pub(super) fn cluster_view(source: &Source, now: Timestamp) -> PageView {
+    let leads = match source.leadership.state() {
+        lease::State::Leading { .. } => "this replica is the leader".to_owned(),
+        lease::State::Following { holder: Some(holder) } => format!("{holder} is the leader"),
+        lease::State::Following { holder: None } => "there is no leader".to_owned(),
+    };
+    let rest = match source.in_sync() {
+        Ok(rest) => rest,
+        Err(why) => return PageView { leads, waits: Some(why), ..PageView::default() },
+    };
+    let (shards, pods) = (rest.shards.state(), rest.pods.state());
+    let parsed = shards.iter().filter_map(|guard| guard.0.as_ref().ok());
+    PageView { leads, ..PageView::new(parsed, pods.iter().map(AsRef::as_ref), &rest.load(), now) }
 }
 
 impl Latest {

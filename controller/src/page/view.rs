@@ -29,6 +29,20 @@ pub(super) struct PageView {
     pub(super) instances: Vec<InstanceRow>,
     /// Number of instances omitted from the list.
     pub(super) more: usize,
+    /// Present if the instances are virtual machines. There are no shards then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) machines: Option<MachineTotals>,
+}
+
+/// Figures about all virtual machines.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub(super) struct MachineTotals {
+    pub(super) existing: usize,
+    pub(super) limit: usize,
+    /// Sum of the bridges' conference counts.
+    pub(super) conferences: u64,
+    /// Faults that need an operator.
+    pub(super) problems: Vec<String>,
 }
 
 /// Table row of a shard.
@@ -100,12 +114,16 @@ impl PageView {
             view.shards.push(row);
         }
         view.instances.extend(pods.filter_map(|pod| InstanceRow::new(pod, now)));
-        view.shards.sort_by(|a, b| a.key.cmp(&b.key));
-        view.groups.sort_by(|a, b| a.key.cmp(&b.key));
-        view.instances.sort_by(|a, b| a.key.cmp(&b.key));
-        view.more = view.instances.len().saturating_sub(MAX_INSTANCES);
-        view.instances.truncate(MAX_INSTANCES);
+        view.sort_and_truncate();
         view
+    }
+
+    pub(super) fn sort_and_truncate(&mut self) {
+        self.shards.sort_by(|a, b| a.key.cmp(&b.key));
+        self.groups.sort_by(|a, b| a.key.cmp(&b.key));
+        self.instances.sort_by(|a, b| a.key.cmp(&b.key));
+        self.more = self.instances.len().saturating_sub(MAX_INSTANCES);
+        self.instances.truncate(MAX_INSTANCES);
     }
 }
 
@@ -146,9 +164,12 @@ impl GroupRow {
     }
 
     fn new(shard: &str, group: &GroupStatus) -> Self {
-        let group = group.clone();
+        Self::named(format!("{shard}-{}", group.kind.as_str()), group.clone())
+    }
+
+    pub(super) fn named(key: String, group: GroupStatus) -> Self {
         Self {
-            key: format!("{shard}-{}", group.kind.as_str()),
+            key,
             kind: display_name(group.kind),
             desired: group.desired,
             count: group.count,
@@ -189,7 +210,7 @@ fn name(namespace: Option<String>, name: &str) -> String {
     namespace.map_or_else(|| name.to_owned(), |namespace| format!("{namespace}/{name}"))
 }
 
-fn display_name(kind: GroupKind) -> &'static str {
+pub(super) fn display_name(kind: GroupKind) -> &'static str {
     match kind {
         GroupKind::Jvb => "bridge",
         GroupKind::Jibri => "recorder",

@@ -1,7 +1,6 @@
 //! Authentication of API clients with RS256 Bearer tokens, compatible with jitsi-autoscaler.
 
 mod keys;
-#[allow(dead_code, reason = "the machines command has these flags")]
 mod sidecars;
 
 use std::{
@@ -19,7 +18,6 @@ use axum::{
 };
 
 pub use self::keys::{Fetch, KeyError, KeyServer, http as key_server};
-#[allow(unused_imports, reason = "the machines command has these flags")]
 pub(crate) use self::sidecars::{SidecarAccess, SidecarArgs};
 use super::{backend::Backend, refusal::Refusal};
 use crate::jwt::{Claims, Rules, Token};

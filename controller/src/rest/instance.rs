@@ -55,8 +55,13 @@ pub struct SidecarState {
 /// Trims and truncates a reported string and removes control characters. Returns `None` if it is missing or blank.
 #[must_use]
 pub fn sanitize_text(text: Option<&str>) -> Option<String> {
+    sanitize(text, MAX_TEXT_LEN)
+}
+
+/// Like [`sanitize_text`], with another maximum length.
+pub(super) fn sanitize(text: Option<&str>, max_len: usize) -> Option<String> {
     let text = text.map(str::trim).filter(|text| !text.is_empty())?;
-    Some(text.chars().filter(|c| !c.is_control()).take(MAX_TEXT_LEN).collect())
+    Some(text.chars().filter(|c| !c.is_control()).take(max_len).collect())
 }
 
 /// View of a pod as an instance of a group.

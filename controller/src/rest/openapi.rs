@@ -109,7 +109,9 @@ pub fn document() -> Value {
 fn describe(platform: Platform) -> Value {
     let (dependency, group) = match platform {
         Platform::Pods => ("the connection to the API server", "the bridges, recorders or Jigasi pods of one shard"),
-        Platform::Machines => ("that the machines are known", "a set of machines of one type in one cloud region"),
+        Platform::Machines => {
+            ("that the state directory is writable", "a set of machines of one type in one cloud region")
+        }
     };
     let settings = SchemaSettings::draft2020_12().with(|settings| {
         settings.definitions_path = "/components/schemas".into();

@@ -37,12 +37,21 @@ pub(super) async fn serve(
     supervisor: Supervisor,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) {
-    let (page, page_updater) = page::start(source.clone());
-    let router = Router::new()
-        .merge(page)
-        .route("/healthz", get(healthy).with_state(supervisor.clone()))
-        .route("/readyz", get(ready).with_state((source, supervisor.clone())))
+    let routes = Router::new()
+        .route("/readyz", get(ready).with_state((source.clone(), supervisor.clone())))
         .route("/metrics", get(render_metrics).with_state(metrics));
+    serve_routes(listener, routes, page::start(source), supervisor, shutdown).await;
+}
+
+/// Serves `routes`, the liveness check and a status page until `shutdown`.
+pub(super) async fn serve_routes(
+    listener: TcpListener,
+    routes: Router,
+    (page, page_updater): (Router, page::PageUpdater),
+    supervisor: Supervisor,
+    shutdown: impl Future<Output = ()> + Send + 'static,
+) {
+    let router = routes.merge(page).route("/healthz", get(healthy).with_state(supervisor.clone()));
     let work = supervisor.spawn("status page", page_updater.clone().run());
     let shutdown = async move {
         shutdown.await;
@@ -54,7 +63,7 @@ pub(super) async fn serve(
 
 /// Liveness check. Fails once a long-running task has failed. An unreachable API server does not fail it, because a
 /// restart would not help.
-async fn healthy(State(supervisor): State<Supervisor>) -> Result<&'static str, (StatusCode, String)> {
+pub(super) async fn healthy(State(supervisor): State<Supervisor>) -> Result<&'static str, (StatusCode, String)> {
     supervisor.failure().map_or(Ok("ok\n"), |reason| Err((StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n"))))
 }
 
@@ -71,7 +80,11 @@ async fn ready(State((source, supervisor)): State<(page::Source, Supervisor)>) -
 }
 
 async fn render_metrics(State(metrics): State<Arc<Metrics>>) -> impl IntoResponse {
-    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], metrics.text())
+    metrics_response(metrics.text())
+}
+
+pub(super) fn metrics_response(text: String) -> impl IntoResponse {
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text)
 }
 
 #[cfg(test)]

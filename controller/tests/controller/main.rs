@@ -12,6 +12,7 @@ mod crash;
 mod crds;
 mod deploy;
 mod lease_simulation;
+mod machines;
 mod media;
 mod outside;
 mod program;

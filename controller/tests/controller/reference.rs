@@ -15,7 +15,7 @@ use serde_json::json;
 use testkit::eventually;
 use tokio::process::Command;
 
-use crate::program::ports::Port;
+use crate::{machines::kit::Site, program::ports::Port};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_roompin-controller");
 
@@ -39,6 +39,11 @@ const METRIC_GROUPS: &[metrics::Group] = &[
         &["roompin_controller_group_"],
     ),
     ("REST API", "", &["roompin_controller_rest_", "roompin_controller_sidecar_", "roompin_controller_webhooks_"]),
+    (
+        "Machines",
+        "[`roompin-controller machines`](machines.md) exports these metrics and those of the REST API.",
+        &["roompin_machines_"],
+    ),
     (
         "jitsi-autoscaler metric names",
         "With `--autoscaler-metrics`, the controller also exports these metrics under jitsi-autoscaler's names.",
@@ -73,13 +78,23 @@ async fn metrics_page_is_current() {
     let read_log = || fs::read_to_string(&log).unwrap();
     let poll = async || scrape().await.map_err(|error| format!("{error}\n{}", read_log()));
     let scrape = eventually("a scrape", Duration::from_secs(60), poll).await;
-    metrics::check("roompin-controller", &read_log(), &scrape, METRIC_GROUPS, &["phase"]);
+
+    // Only the log of the other command is used, because the values of its `phase` label depend on its groups.
+    let site = Site::new(&[]);
+    let _machines = site.start(site.command().args(["--log-format", "json", "--log-level", metrics::LOG_FILTER]));
+    site.wait_for_metric("existing 0").await;
+    metrics::check("roompin-controller", &(site.log() + &read_log()), &scrape, METRIC_GROUPS, &["phase"]);
 }
 
 #[test]
 fn cli_page_is_current() {
     let other_variables = [
         ("KUBECONFIG", "Path of the kubeconfig. Without a kubeconfig, the controller uses its pod's service account."),
+        ("CLOUD_PROVIDER", "Provider of `machines` if `--cloud-providers` is not set, as in jitsi-autoscaler."),
+        ("DIGITALOCEAN_API_TOKEN", "Sets `--digitalocean-token`."),
+        ("LOG_LEVEL", "Log level of `machines` if `--log-level` is not set, as in jitsi-autoscaler."),
+        ("METRICS_PORT", "Port for the metrics of `machines` if `--listen` is not set, as in jitsi-autoscaler."),
+        ("STATE_DIRECTORY", "State directory of `machines` if `--state` is not set. systemd sets it."),
         ("NAMESPACE", "Namespace to manage if `--namespace` is not set, as in jibri-pod-controller."),
         ("POD_NAMESPACE", "Namespace of the controller's Service in the default of `--webhook-url`."),
         ("PORT", "Port of the REST API if `--rest-listen` is not set, as in jitsi-autoscaler."),

@@ -46,10 +46,10 @@ fn groups_file_may_be_in_any_common_encoding() {
 }
 
 #[test]
-fn errors_in_the_groups_file_name_the_group_and_field() {
+fn errors_in_the_groups_file_name_the_line_group_and_field() {
     for (invalid, expected) in [
         (group(), "name: another group has the same name"),
-        (with("name", json!("a\nb")), r#"groupEntries[1] ("a\nb"): name: must have 1 to 128 bytes"#),
+        (with("name", json!("a\nb")), r#"group "a\nb": name: must have 1 to 128 bytes"#),
         (with("type", json!("selenium-grid")), "type: Invalid type of instance; use one of JVB, jibri"),
         (with("cloud", Value::Null), "cloud: is required"),
         (with("region", json!("a\0")), "region: must not contain control characters"),
@@ -57,10 +57,16 @@ fn errors_in_the_groups_file_name_the_group_and_field() {
         (json!(7), "groupEntries[1]: name: must have"),
     ] {
         let error = load(&[group(), invalid]).unwrap_err();
-        assert!(error.starts_with("groupEntries[1]") && error.contains(expected), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
     let error = |text: &str| parse_file(text.as_bytes(), &GroupDefaults::default()).unwrap_err();
     assert!(error("{\"groupEntries\":\n[,]}").contains("line 2 column 2"));
+    let invalid =
+        with("scalingOptions", json!({"minDesired": 0, "maxDesired": 1, "desiredCount": 1, "scalePeriod": "x"}));
+    let file = format!("{:#}", json!({"groupEntries": [group(), invalid]}));
+    let line = file.lines().position(|line| line.contains("scalePeriod")).unwrap() + 1;
+    let place = format!(r#"line {line}: group "Eu West/Bridges_1.a": scalingOptions.scalePeriod"#);
+    assert_eq!(error(&file), format!("{place}: Value must be positive"));
     assert!(error("[]").contains("the list of groups is missing"));
 }
 

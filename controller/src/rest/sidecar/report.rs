@@ -7,7 +7,7 @@ use super::missing;
 use crate::{
     plan::report::{Busy, Report},
     rest::{
-        instance::{SidecarState, sanitize_text},
+        instance::{SidecarState, sanitize, sanitize_text},
         refusal::Problem,
     },
 };
@@ -16,6 +16,8 @@ use crate::{
 pub const REFRESH_INTERVAL: SignedDuration = SignedDuration::from_secs(45);
 /// Smallest change in stress that causes a report to be stored.
 const MIN_STRESS_CHANGE: f64 = 0.05;
+/// Maximum length of an instance ID, in characters. A launch script may print an ID of this length.
+const MAX_ID_LEN: usize = 255;
 /// Upper bound for reported participant and conference counts.
 const MAX_COUNT: u64 = 1_000_000;
 
@@ -51,7 +53,7 @@ impl Details {
 
     fn at(body: &Value, path: &str) -> Result<Self, Problem> {
         let field = |name: &str| sanitize_text(body.get(name).and_then(Value::as_str));
-        let id = field("instanceId").ok_or_else(|| missing(path))?;
+        let id = sanitize(body.get("instanceId").and_then(Value::as_str), MAX_ID_LEN).ok_or_else(|| missing(path))?;
         Ok(Self {
             instance_id: Some(id),
             pod_name: field("podName"),

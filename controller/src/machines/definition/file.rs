@@ -1,0 +1,67 @@
+//! Parses the groups file, and locates its errors. No I/O.
+
+use std::collections::BTreeMap;
+
+use common::text;
+use serde_json::{Value, value::RawValue};
+
+use super::{Definition, GroupDefaults, MAX_GROUPS, MAX_NAME_LEN};
+use crate::rest::refusal::{Problem, Refusal};
+
+/// Maximum number of errors in one message.
+const MAX_ERRORS: usize = 20;
+
+/// Converts the content of a groups file: `{"groupEntries": […]}`, or the response of `GET /groups`. The error lists
+/// the line, group and field of each problem, and is meant to follow the file's name.
+pub(crate) fn parse_file(bytes: &[u8], defaults: &GroupDefaults) -> Result<Vec<Definition>, String> {
+    let text =
+        String::from_utf8(text::utf8(bytes.to_vec())).unwrap_or_else(|error| text::windows_1252(error.as_bytes()));
+    let document: Value = serde_json::from_str(&text).map_err(|error| format!("invalid JSON: {error}"))?;
+    let list = ["groupEntries", "instanceGroups"].into_iter().find_map(|key| Some((key, document[key].as_array()?)));
+    let (key, entries) = list.ok_or(r#"the list of groups is missing; write {"groupEntries": [...]}"#)?;
+    if entries.len() > MAX_GROUPS {
+        return Err(format!("{key} has {} groups, but at most {MAX_GROUPS} are supported", entries.len()));
+    }
+    let (mut groups, mut problems) = (Vec::<Definition>::new(), Vec::new());
+    for (index, entry) in entries.iter().enumerate() {
+        match Definition::parse(entry, defaults) {
+            Ok(group) if groups.iter().any(|other| other.name == group.name) => {
+                problems.push((index, Problem::body("name", "another group has the same name", None)));
+            }
+            Ok(group) => groups.push(group),
+            Err(Refusal::Invalid(found)) => problems.extend(found.into_iter().map(|problem| (index, problem))),
+            Err(other) => problems.push((index, Problem::body("", other.to_string(), None))),
+        }
+    }
+    if problems.is_empty() {
+        return Ok(groups);
+    }
+    let describe = |(index, problem): &(usize, Problem)| {
+        let line = line_of(&text, &format!("{key}[{index}].{}", problem.path));
+        let name = entries[*index]["name"].as_str().filter(|name| name.len() <= MAX_NAME_LEN);
+        let group = name.map_or_else(|| format!("{key}[{index}]"), |name| format!("group {name:?}"));
+        let field = if problem.path.is_empty() { String::new() } else { format!("{}: ", problem.path) };
+        format!("line {line}: {group}: {field}{}", problem.msg)
+    };
+    let mut errors: Vec<_> = problems.iter().take(MAX_ERRORS).map(describe).collect();
+    errors.extend((problems.len() > MAX_ERRORS).then(|| format!("and {} more", problems.len() - MAX_ERRORS)));
+    Err(errors.join("; "))
+}
+
+/// Returns the line of the value at a path such as `a[1].b`. For a missing value, returns the line of its parent.
+fn line_of(text: &str, path: &str) -> usize {
+    let mut value = text;
+    for step in path.split(['.', '[', ']']).filter(|step| !step.is_empty()) {
+        let child = match step.parse::<usize>() {
+            Ok(index) => serde_json::from_str::<Vec<&RawValue>>(value).ok().and_then(|list| list.get(index).copied()),
+            Err(_) => {
+                serde_json::from_str::<BTreeMap<String, &RawValue>>(value).ok().and_then(|mut map| map.remove(step))
+            }
+        };
+        let Some(child) = child else { break };
+        value = child.get();
+    }
+    // `value` is a slice of `text`.
+    let offset = value.as_ptr().addr() - text.as_ptr().addr();
+    text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1
+}

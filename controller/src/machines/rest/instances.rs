@@ -1,0 +1,54 @@
+//! Describes a group's machines for the group report and the instance audit. No I/O.
+
+use jiff::Timestamp;
+
+use crate::{
+    machines::group::Group,
+    plan::machines::{Machine, Phase, Power, Timeouts},
+    rest::backend::InstanceState,
+};
+
+/// Cloud status of a machine that no list shows, as in jitsi-autoscaler.
+const UNLISTED: &str = "unknown";
+
+/// Returns the group's machines and its pending launches. A launch has no ID yet, so its name is used instead.
+pub(super) fn all(group: &Group, timeouts: &Timeouts, now: Timestamp) -> Vec<InstanceState> {
+    let launches = group.stored.state.launches.iter().map(|(name, launch)| InstanceState {
+        id: name.clone(),
+        name: name.clone(),
+        cloud_status: UNLISTED,
+        created: Some(launch.started),
+        starting: true,
+        protected: launch.protected_until.is_some_and(|until| until > now),
+        ..InstanceState::default()
+    });
+    group.snapshot(timeouts, now).machines.iter().map(|machine| one(group, machine, now)).chain(launches).collect()
+}
+
+pub(super) fn one(group: &Group, machine: &Machine<'_>, now: Timestamp) -> InstanceState {
+    let (record, details) = (machine.record, group.details.get(machine.id));
+    InstanceState {
+        id: machine.id.to_owned(),
+        name: record.name.clone(),
+        private_ip: details.and_then(|details| details.private_ip.clone()),
+        cloud_status: match machine.listed.map(|listed| listed.power) {
+            _ if record.deleted.is_some() => "TERMINATING",
+            Some(Power::Starting) => "PROVISIONING",
+            Some(Power::Running) => "RUNNING",
+            Some(Power::Stopped) => "STOPPED",
+            Some(Power::Terminating) => "TERMINATING",
+            None => UNLISTED,
+        },
+        created: Some(record.created),
+        starting: machine.phase() == Phase::Starting,
+        report: machine.report().cloned(),
+        sidecar: details.filter(|_| machine.reporting).map(|details| details.state.clone()),
+        draining: false,
+        shutdown_requested: record.shutdown.is_some(),
+        shutdown_requested_at: record.shutdown.map(|shutdown| shutdown.requested),
+        terminated: machine.phase() == Phase::Ended,
+        terminated_at: record.confirmed.or(record.deleted),
+        protected: record.is_protected(now),
+        reconfigure: record.reconfigure.clone(),
+    }
+}

@@ -1,0 +1,168 @@
+//! Handles the messages of sidecars that run on machines.
+//!
+//! A sidecar's token has no subject, and all machines share one signing key. A machine is therefore identified only by
+//! the `group` and `instanceId` of its messages. Reports are kept in memory, because sidecars repeat them every minute.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use crate::{
+    audit::Entry,
+    machines::{
+        group::Group,
+        groups::{Error, Groups, Settings, Shared},
+    },
+    metrics::SidecarOutcome,
+    rest::{
+        backend::{SidecarMessage, SidecarReply},
+        sidecar::report::{Details, StatsReport},
+        wire::Command,
+    },
+};
+
+/// The group to which jitsi-autoscaler assigns a sidecar that names none.
+const DEFAULT_GROUP: &str = "default";
+/// Number of sidecars beyond `--max-machines`, in all groups together, above which unknown sidecars are ignored.
+pub(super) const MAX_EXTRA_SIDECARS: usize = 2000;
+
+/// Records a sidecar's message, and returns the pending commands of its machine.
+pub(super) async fn receive(groups: &Arc<Groups>, message: &SidecarMessage) -> SidecarReply {
+    let details = message.details();
+    let unknown = SidecarReply::without_commands(SidecarOutcome::Unknown);
+    let Some(shared) = find_group(groups, details) else { return unknown };
+    let (name, id, is_new) = {
+        let group = shared.lock();
+        let state = &group.stored.state;
+        let id = state.machine_id(instance_id(details), machine_name(details));
+        let is_new = !state.machines.contains_key(id) && !group.details.contains_key(id);
+        (group.stored.definition.name.clone(), id.to_owned(), is_new)
+    };
+    let report = match message {
+        SidecarMessage::Shutdown(_) if is_new => return unknown,
+        SidecarMessage::Shutdown(_) => return SidecarReply::without_commands(confirm(groups, &name, &id).await),
+        SidecarMessage::Poll(_) => None,
+        SidecarMessage::Report(report) => Some(&**report),
+    };
+    if is_new && is_full(groups) {
+        return unknown;
+    }
+    let command = record(&mut shared.lock(), &id, details, report, &groups.settings, groups.now());
+    let Some(command) = command else { return unknown };
+    let outcome = if report.is_some() { SidecarOutcome::Written } else { SidecarOutcome::Same };
+    let mut reply = SidecarReply { command, outcome, reconfigured: false };
+    let requested = &reply.command.reconfigure;
+    if let Some(report) = report.filter(|report| !requested.is_empty() && report.reconfigured_since(requested)) {
+        match complete_reconfiguration(groups, &name, &id, report).await {
+            Ok(completed) => reply.reconfigured = completed,
+            Err(error) => reply.outcome = failure(&name, &error),
+        }
+        reply.command.reconfigure.clear();
+    }
+    reply
+}
+
+fn instance_id(details: &Details) -> &str {
+    details.instance_id.as_deref().unwrap_or_default()
+}
+
+fn machine_name(details: &Details) -> Option<&str> {
+    details.name.as_deref().or(details.hostname.as_deref())
+}
+
+/// Returns the group that a sidecar names. If there is no such group, returns the only group that has a machine with
+/// the sidecar's ID. That machine may be in use, and would otherwise be deleted for never reporting.
+fn find_group(groups: &Groups, details: &Details) -> Option<Shared> {
+    let name = details.group.as_deref().unwrap_or(DEFAULT_GROUP);
+    groups.get(name).or_else(|| {
+        groups.note_unknown_group(name);
+        let mut owners = groups.all();
+        owners.retain(|group| group.lock().stored.state.machines.contains_key(instance_id(details)));
+        owners.pop().filter(|_| owners.is_empty())
+    })
+}
+
+/// Returns whether the process already tracks as many sidecars as it may.
+fn is_full(groups: &Groups) -> bool {
+    let tracked: usize = groups.all().iter().map(|group| group.lock().details.len()).sum();
+    tracked >= groups.settings.max_machines.saturating_add(MAX_EXTRA_SIDECARS)
+}
+
+/// Records a poll or report in memory, and returns the machine's commands. Returns `None` if the machine has no record.
+/// Its messages are still kept, because the next plan or list may add it.
+fn record(
+    group: &mut Group,
+    id: &str,
+    details: &Details,
+    report: Option<&StatsReport>,
+    settings: &Settings,
+    now: Timestamp,
+) -> Option<Command> {
+    if !group.observed.record_poll(id, instance_id(details), machine_name(details), now) {
+        return None;
+    }
+    let known = group.details.entry(id.to_owned()).or_default();
+    for (field, reported) in [
+        (&mut known.private_ip, &details.private_ip),
+        (&mut known.hostname, &details.hostname),
+        (&mut known.state.name, &details.name),
+        (&mut known.state.version, &details.version),
+        (&mut known.state.public_ip, &details.public_ip),
+    ] {
+        if reported.is_some() {
+            field.clone_from(reported);
+        }
+    }
+    if let Some(report) = report {
+        known.state = report.said(&known.state);
+        group.observed.record_report(id, report.stats.clone(), known.state.shutdown_status, now);
+    }
+    let snapshot = group.snapshot(&settings.timeouts, now);
+    let machine = snapshot.machine(id)?;
+    let is_recorder = group.stored.definition.kind().is_recorder();
+    Some(Command {
+        shutdown: !settings.dry_run && machine.gets_shutdown_command(is_recorder),
+        reconfigure: machine.record.reconfigure.clone().filter(|_| !settings.dry_run).unwrap_or_default(),
+    })
+}
+
+/// Records that a machine has shut down.
+async fn confirm(groups: &Arc<Groups>, name: &str, id: &str) -> SidecarOutcome {
+    let now = groups.now();
+    match groups.update(name, |stored, _| Ok::<_, Error>(stored.state.confirm_shutdown(id, now))).await {
+        Ok(true) => {
+            tracing::info!(group = name, id, "received the confirmation of a shutdown");
+            SidecarOutcome::Written
+        }
+        Ok(false) => SidecarOutcome::Unknown,
+        Err(error) => failure(name, &error),
+    }
+}
+
+/// Clears the reconfiguration request, unless a newer one has replaced it. Returns whether it was cleared.
+async fn complete_reconfiguration(
+    groups: &Arc<Groups>,
+    name: &str,
+    id: &str,
+    report: &StatsReport,
+) -> Result<bool, Error> {
+    let now = groups.now();
+    let update = groups.update(name, |stored, _| {
+        let record = stored.state.machines.get_mut(id);
+        let cleared =
+            record.and_then(|record| record.reconfigure.take_if(|at| report.reconfigured_since(at))).is_some();
+        if cleared && !report.reconfigure_failed() {
+            stored.record(Entry::Reconfigured { instances: vec![id.to_owned()] }, now);
+        }
+        Ok(cleared)
+    });
+    update.await
+}
+
+fn failure(name: &str, error: &Error) -> SidecarOutcome {
+    if *error == Error::NotFound {
+        return SidecarOutcome::Unknown;
+    }
+    tracing::warn!(%error, group = name, "cannot store a sidecar's message");
+    SidecarOutcome::Failed
+}

@@ -1,0 +1,233 @@
+//! The state directory. All functions block.
+//!
+//! | path | content |
+//! |---|---|
+//! | `lock` | locked while a process uses the directory |
+//! | `groups/NAME.json` | one [`StoredGroup`] |
+//! | `scopes.json` | the parts of the clouds that are searched for orphans |
+//! | `tmp/` | files that are being written |
+
+use std::{
+    collections::BTreeMap,
+    fmt::Write as _,
+    fs::{self, DirBuilder, File, OpenOptions, TryLockError},
+    io::{self, Read, Write},
+    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
+    path::{Path, PathBuf},
+};
+
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use super::{
+    cloud::Scope,
+    group::{FORMAT, StoredGroup},
+};
+
+/// Maximum size of a file that is read. A group with 1000 machines and a full audit log takes less than 1 MiB.
+const MAX_FILE_BYTES: u64 = 32 * 1024 * 1024;
+/// Maximum length of an encoded group name. File systems allow 255 bytes.
+const MAX_STEM_LEN: usize = 200;
+
+/// A provider's name, and a part of its cloud that one list covers.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Location {
+    pub(super) cloud: String,
+    pub(super) scope: Scope,
+}
+
+/// The groups in a state directory.
+#[derive(Debug, Default)]
+pub(super) struct Contents {
+    pub(super) groups: Vec<StoredGroup>,
+    /// Error messages by file name.
+    pub(super) damaged: BTreeMap<String, String>,
+}
+
+/// A locked state directory.
+#[derive(Debug)]
+pub(super) struct Store {
+    root: PathBuf,
+    _lock: File,
+}
+
+impl Store {
+    /// Creates and locks the directory.
+    pub(super) fn open(root: &Path) -> Result<Self, String> {
+        let failed = |error: io::Error| format!("cannot use the state directory {}: {error}", root.display());
+        create_directory(&root.join("groups")).map_err(failed)?;
+        let lock = OpenOptions::new().create(true).append(true).mode(0o600).open(root.join("lock")).map_err(failed)?;
+        match lock.try_lock() {
+            Ok(()) => {}
+            Err(TryLockError::WouldBlock) => {
+                return Err(format!("the state directory {} is in use by another process", root.display()));
+            }
+            Err(TryLockError::Error(error)) => return Err(failed(error)),
+        }
+        create_directory(&root.join("tmp")).map_err(failed)?;
+        sync_directory(root).map_err(failed)?;
+        Ok(Self { root: root.to_owned(), _lock: lock })
+    }
+
+    /// Reads all groups. Files whose names do not end in `.json` are ignored.
+    pub(super) fn load(&self) -> Result<Contents, String> {
+        let directory = self.root.join("groups");
+        let failed = |error: io::Error| format!("cannot read {}: {error}", directory.display());
+        let mut contents = Contents::default();
+        for entry in fs::read_dir(&directory).map_err(failed)? {
+            let entry = entry.map_err(failed)?;
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if !name.ends_with(".json") || name.starts_with('.') {
+                continue;
+            }
+            match read_group(&entry.path(), &name) {
+                Ok(group) => contents.groups.push(group),
+                Err(error) => drop(contents.damaged.insert(name, format!("{}: {error}", entry.path().display()))),
+            }
+        }
+        Ok(contents)
+    }
+
+    /// Replaces a group's file atomically.
+    pub(super) fn save(&self, group: &StoredGroup) -> Result<(), String> {
+        self.replace(&self.path(&group.definition.name), group)
+    }
+
+    /// Writes the first groups. After a crash either all or none of them exist; otherwise the directory would no longer
+    /// be empty, and the remaining groups would never be loaded.
+    pub(super) fn import(&self, groups: &[StoredGroup]) -> Result<(), String> {
+        let (staging, directory) = (self.root.join("tmp/groups"), self.root.join("groups"));
+        let import = || {
+            if staging.exists() {
+                fs::remove_dir_all(&staging)?;
+            }
+            create_directory(&staging)?;
+            for group in groups {
+                write_file(&staging.join(file_name(&group.definition.name)), group)?;
+            }
+            sync_directory(&staging)?;
+            // A rename replaces only an empty directory, so keep files such as backups under another name.
+            if fs::read_dir(&directory)?.next().is_some() {
+                let unused = (1..).map(|number| self.root.join(format!("groups.{number}"))).find(|path| !path.exists());
+                fs::rename(&directory, unused.unwrap_or_default())?;
+            }
+            fs::rename(&staging, &directory)?;
+            sync_directory(&self.root)
+        };
+        import().map_err(|error| format!("cannot write {}: {error}", directory.display()))
+    }
+
+    /// Deletes a group's file.
+    pub(super) fn remove(&self, name: &str) -> Result<(), String> {
+        let path = self.path(name);
+        let removed = match fs::remove_file(&path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            _ => sync_directory(&self.root.join("groups")),
+        };
+        removed.map_err(|error| format!("cannot delete {}: {error}", path.display()))
+    }
+
+    pub(super) fn load_locations(&self) -> Result<Vec<Location>, String> {
+        let path = self.root.join("scopes.json");
+        if !path.exists() {
+            return Ok(Vec::new());
+        }
+        let locations = read(&path).and_then(|bytes| parse(&common::text::utf8(bytes)));
+        locations.map_err(|error| format!("{}: {error}", path.display()))
+    }
+
+    pub(super) fn save_locations(&self, locations: &[Location]) -> Result<(), String> {
+        self.replace(&self.root.join("scopes.json"), &locations)
+    }
+
+    /// Checks that a file can be written.
+    pub(super) fn probe(&self) -> Result<(), String> {
+        self.replace(&self.root.join("tmp/probe"), &FORMAT)
+    }
+
+    fn path(&self, group: &str) -> PathBuf {
+        self.root.join("groups").join(file_name(group))
+    }
+
+    /// Replaces a file atomically. The caller must prevent concurrent calls.
+    fn replace(&self, path: &Path, content: &impl Serialize) -> Result<(), String> {
+        let temporary = self.root.join("tmp/file");
+        let replaced = write_file(&temporary, content)
+            .and_then(|()| fs::rename(&temporary, path))
+            .and_then(|()| sync_directory(path.parent().unwrap_or(&self.root)));
+        replaced.map_err(|error| format!("cannot write {}: {error}", path.display()))
+    }
+}
+
+/// Returns the name of a group's file. Different groups have different files, and no name leaves the directory.
+pub(super) fn file_name(group: &str) -> String {
+    let mut stem = String::new();
+    for (index, byte) in group.bytes().enumerate() {
+        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_') || (byte == b'.' && index > 0) {
+            stem.push(char::from(byte));
+        } else {
+            let _ = write!(stem, "%{byte:02X}");
+        }
+    }
+    if stem.len() > MAX_STEM_LEN {
+        stem.truncate(MAX_STEM_LEN);
+        let _ = write!(stem, "~{}", &blake3::hash(group.as_bytes()).to_hex()[..32]);
+    }
+    stem + ".json"
+}
+
+/// Reads a file of limited size.
+pub(super) fn read(path: &Path) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    let result = File::open(path).and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes));
+    if result.map_err(|error| error.to_string())? as u64 > MAX_FILE_BYTES {
+        return Err(format!("the file is larger than {} MiB", MAX_FILE_BYTES >> 20));
+    }
+    Ok(bytes)
+}
+
+fn read_group(path: &Path, name: &str) -> Result<StoredGroup, String> {
+    #[derive(Deserialize)]
+    struct Header {
+        format: u32,
+    }
+    let bytes = common::text::utf8(read(path)?);
+    // A later format may have other fields, and errors about those would be misleading.
+    if let Ok(Header { format }) = serde_json::from_slice(&bytes)
+        && format != FORMAT
+    {
+        return Err(format!("format: this release reads format {FORMAT}, but the file has format {format}"));
+    }
+    let group: StoredGroup = parse(&bytes)?;
+    let expected = file_name(&group.definition.name);
+    if expected != name {
+        return Err(format!("definition.name: the file of group {:?} must be named {expected}", group.definition.name));
+    }
+    Ok(group)
+}
+
+/// Parses JSON. The error names the field, the line and the column.
+fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    let mut deserializer = serde_json::Deserializer::from_slice(bytes);
+    let value = serde_path_to_error::deserialize(&mut deserializer).map_err(|error| error.to_string())?;
+    deserializer.end().map_err(|error| error.to_string())?;
+    Ok(value)
+}
+
+fn write_file(path: &Path, content: &impl Serialize) -> io::Result<()> {
+    let mut bytes = serde_json::to_vec_pretty(content)?;
+    bytes.push(b'\n');
+    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
+    file.write_all(&bytes)?;
+    file.sync_all()
+}
+
+fn create_directory(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path)
+}
+
+fn sync_directory(path: &Path) -> io::Result<()> {
+    File::open(path)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,79 @@
+//! Read-only views of all groups: the metrics, and the bridges for media routers.
+
+use super::{bridges::Bridge, groups::Groups};
+use crate::{
+    api::GroupKind,
+    metrics::{GroupSample, MachineGroupSample, MachinesSample},
+    plan::machines::Phase,
+};
+
+impl Groups {
+    /// Returns the number of machines that count towards `--max-machines`.
+    pub(crate) fn existing(&self) -> usize {
+        self.all().iter().map(|group| group.lock().stored.state.size()).sum::<usize>() + self.metrics.orphans()
+    }
+
+    /// Renders all metrics in the Prometheus text format.
+    pub(crate) fn metrics_text(&self) -> String {
+        let (timeouts, now) = (&self.settings.timeouts, self.now());
+        let sample = |shared: &super::groups::Shared| {
+            let group = shared.lock();
+            let (definition, state) = (&group.stored.definition, &group.stored.state);
+            let model = definition.model(&self.settings.defaults);
+            let options = group.summary.options.unwrap_or(model.options);
+            let snapshot = group.snapshot(timeouts, now);
+            let periods = model.schedule.iter().flat_map(|schedule| &schedule.periods);
+            MachineGroupSample {
+                group: GroupSample {
+                    namespace: String::new(),
+                    shard: definition.name.clone(),
+                    kind: definition.kind(),
+                    name: definition.name.clone(),
+                    min: options.min,
+                    max: options.max,
+                    status: group.status(timeouts, now),
+                    periods: periods.map(|period| period.name.clone()).collect(),
+                },
+                phases: Phase::ALL.map(Phase::label).into_iter().zip(group.phases(timeouts, now)).collect(),
+                failed_starts: state.failed_starts.as_ref().map_or(0, |failed| failed.count),
+                failed_launches: group.observed.failed_launch_rounds(),
+                outage: group.summary.outage,
+                undeletable: group.summary.undeletable.len(),
+                untracked: snapshot.untracked(),
+                // Without a list, a sidecar's report is the usual way in which a machine becomes known.
+                unmatched_sidecars: group.observed.list().map_or(0, |_| snapshot.unmatched_sidecars().count()),
+            }
+        };
+        self.metrics.text(&MachinesSample {
+            groups: self.all().iter().map(sample).collect(),
+            existing: self.existing(),
+            limit: self.settings.max_machines,
+            damaged_files: self.damaged_files().len(),
+            unwritable: self.is_unwritable(),
+            dry_run: self.settings.dry_run,
+        })
+    }
+
+    /// Returns the bridges whose sidecars have reported.
+    pub(crate) fn bridges(&self) -> Vec<Bridge> {
+        let (mut bridges, now) = (Vec::new(), self.now());
+        for shared in self.all() {
+            let group = shared.lock();
+            if group.stored.definition.kind() != GroupKind::Jvb {
+                continue;
+            }
+            for machine in group.snapshot(&self.settings.timeouts, now).machines {
+                let Some(details) = group.details.get(machine.id) else { continue };
+                let name = details.state.name.as_ref().or(details.hostname.as_ref());
+                bridges.push(Bridge {
+                    id: machine.id.to_owned(),
+                    name: name.unwrap_or(&machine.record.name).clone(),
+                    group: group.stored.definition.name.clone(),
+                    address: details.private_ip.as_ref().and_then(|address| address.parse().ok()),
+                    draining: matches!(machine.phase(), Phase::Stopping | Phase::Ended),
+                });
+            }
+        }
+        bridges
+    }
+}

@@ -1,0 +1,88 @@
+//! Tests of `roompin-controller machines` with the script provider, in real time. Machines are processes that report as
+//! sidecars; see `tests/data/machines/cloud.sh`.
+
+mod benchmark;
+mod crash;
+pub(crate) mod kit;
+
+use std::{fs, process::Command};
+
+use jiff::{SignedDuration, Timestamp};
+use serde_json::{Value, json};
+
+use self::kit::{Site, group, wait_until};
+
+#[tokio::test]
+async fn group_grows_under_load_and_shrinks_without_stopping_a_busy_machine_early() {
+    const DEADLINE: SignedDuration = SignedDuration::from_secs(5);
+    let site = Site::new(&[group("eu west", true, 1)]);
+    site.set_stress(0.9);
+    let mut process =
+        site.start(site.command().env("STAYING", "2").args(["--drain-deadline", &DEADLINE.as_secs().to_string()]));
+    site.wait_for_metric(r#"group_machines{group="eu west",phase="active"} 3"#).await;
+
+    let bridges: Value = serde_json::from_str(&site.get("/v1/bridges").await.unwrap()).unwrap();
+    assert_eq!(bridges["bridges"][2]["address"], "10.0.0.3", "{bridges}");
+    wait_until("the status page shows the machines", async || {
+        let view = site.page_view().await?;
+        let shown = (&view["machines"]["existing"], &view["groups"][0]["ready"], &view["instances"][2]["state"]);
+        if shown == (&json!(3), &json!(3), &json!("active")) { Ok(()) } else { Err(view.to_string()) }
+    })
+    .await;
+
+    site.set_stress(0.05);
+    site.wait_for_metric("existing 1").await;
+    assert_eq!((site.launched(), site.machines()), (3, vec!["3".to_owned()]), "the busiest machine stays");
+    let stored = site.stored("eu%20west");
+    let deleted = site.deleted();
+    assert!(deleted.iter().any(|(id, busy, _)| id == "2" && *busy), "{deleted:?}");
+    for (id, _, deleted_at) in deleted.iter().filter(|(_, busy, _)| *busy) {
+        let is_retirement = |item: &&Value| item["what"] == "retired" && item["instances"] == json!([id]);
+        let item = stored["audit"].as_array().unwrap().iter().find(is_retirement).unwrap();
+        let retired_at: Timestamp = item["at"].as_str().unwrap().parse().unwrap();
+        assert!(deleted_at.duration_since(retired_at) >= DEADLINE, "machine {id}: {retired_at}, {deleted_at}");
+    }
+
+    assert!(Command::new("kill").arg(process.0.id().to_string()).status().unwrap().success());
+    assert!(wait_until("the process exits", async || process.0.try_wait().unwrap()).await.success());
+}
+
+#[tokio::test]
+async fn invalid_input_is_refused_with_its_exit_code() {
+    let site = Site::new(&[group("eu", false, 0)]);
+    let refusal = |command: &mut Command| {
+        let status = command.status().unwrap();
+        (status.code().unwrap(), site.log().lines().last().unwrap_or_default().to_owned())
+    };
+    let valid = fs::read(site.path("groups.json")).unwrap();
+    fs::write(site.path("groups.json"), "{\"groupEntries\": [\n{,}]}").unwrap();
+    let (code, message) = refusal(&mut site.command());
+    assert!(code == 78 && message.contains("groups.json") && message.contains("line 2"), "{code}: {message}");
+    fs::write(site.path("groups.json"), valid).unwrap();
+
+    let (code, message) = refusal(site.command().env("CLOUD_PROVIDER", "nomad"));
+    assert!(code == 64 && message.contains("nomad"), "{code}: {message}");
+
+    let _process = site.start(&mut site.command());
+    site.wait_for_metric("existing 0").await;
+    let (code, _) = refusal(&mut site.command());
+    assert!(code == 69 && site.log().contains("is in use by another process"), "{code}: {}", site.log());
+}
+
+#[tokio::test]
+async fn variables_of_the_autoscaler_configure_a_dry_run_that_logs_no_credentials() {
+    const TOKEN: &str = "dop_v1_0123456789abcdef";
+    let site = Site::new(&[group("eu", false, 2)]);
+    fs::write(site.path("droplets.json"), r#"{"JVB": {"size": "s-1vcpu-1gb", "image": "debian-13-x64"}}"#).unwrap();
+    let mut command = site.command();
+    command.envs([("DRY_RUN", "t"), ("LOG_LEVEL", "silly"), ("CLOUD_PROVIDERS", "custom,digitalocean")]);
+    command
+        .env("DIGITALOCEAN_CONFIGURATION_FILE_PATH", site.path("droplets.json"))
+        .env("DIGITALOCEAN_API_TOKEN", TOKEN);
+    command.envs([("SCHEDULED_SCALING_DEFAULT_TIMEZONE", ""), ("CUSTOM_CONFIGURATION_LAUNCH_SCRIPT_TIMEOUT_MS", "0")]);
+    // No group uses this provider. If it sent a request, it would go to the process's own port.
+    let _process = site.start(command.env("ROOMPIN_DIGITALOCEAN_URL", format!("http://{}", site.http.address())));
+    let has_planned = async || Some(site.log()).filter(|log| log.contains("would launch 2 machines")).ok_or(site.log());
+    let log = wait_until("the launches are logged", has_planned).await;
+    assert!(site.launched() == 0 && !log.contains(TOKEN), "{log}");
+}
