@@ -251,8 +251,8 @@ impl Backend for MachineBackend {
                 // jitsi-autoscaler also succeeds for a missing group.
                 Err(Error::NotFound) => {}
                 Err(Error::Conflict(_)) => {
-                    let why = "This group has active instances. Set minDesired and maxDesired to 0, and wait until \
-                        its report lists no machines.";
+                    let why = "This group has active instances. Set minDesired, maxDesired and desiredCount to 0, and \
+                        wait until its report lists no machines.";
                     return Err(Refusal::invalid(Problem::name(why)));
                 }
                 Err(error) => return Err(error.into()),

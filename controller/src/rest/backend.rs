@@ -109,7 +109,7 @@ pub(crate) struct InstanceState {
 /// Warning for an instance whose sidecar reports a failed reconfiguration. The sidecar sends the same report for a
 /// missing script and for one that fails.
 pub(super) const SCRIPT_FAILED: &str = "the last reconfiguration failed: the sidecar's RECONFIGURE_SCRIPT is missing \
-    or exited with an error; see the sidecar's log";
+    or exited with an error";
 const NO_SIDECAR: &str = "no sidecar reports for this instance, so no reconfiguration script can run; \
     the request stays pending until a sidecar confirms it";
 

@@ -24,7 +24,7 @@ pub(crate) fn parse_file(bytes: &[u8], defaults: &GroupDefaults) -> Result<Vec<D
     }
     let (mut groups, mut problems) = (Vec::<Definition>::new(), Vec::new());
     for (index, entry) in entries.iter().enumerate() {
-        match Definition::parse(entry, defaults) {
+        match Definition::parse(&with_count_in_bounds(entry), defaults) {
             Ok(group) if groups.iter().any(|other| other.name == group.name) => {
                 problems.push((index, Problem::body("name", "another group has the same name", None)));
             }
@@ -46,6 +46,19 @@ pub(crate) fn parse_file(bytes: &[u8], defaults: &GroupDefaults) -> Result<Vec<D
     let mut errors: Vec<_> = problems.iter().take(MAX_ERRORS).map(describe).collect();
     errors.extend((problems.len() > MAX_ERRORS).then(|| format!("and {} more", problems.len() - MAX_ERRORS)));
     Err(errors.join("; "))
+}
+
+/// Returns a group with its desired count clamped to its bounds. jitsi-autoscaler can leave the count outside of them,
+/// so a file that was exported from it would otherwise be rejected.
+fn with_count_in_bounds(group: &Value) -> Value {
+    let mut group = group.clone();
+    for section in ["scalingOptions", "scheduledScalingBaseOptions"] {
+        let numbers = ["minDesired", "maxDesired", "desiredCount"].map(|field| group[section][field].as_u64());
+        if let [Some(min), Some(max), Some(count)] = numbers {
+            group[section]["desiredCount"] = count.max(min).min(max).into();
+        }
+    }
+    group
 }
 
 /// Returns the line of the value at a path such as `a[1].b`. For a missing value, returns the line of its parent.

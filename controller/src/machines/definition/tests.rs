@@ -93,3 +93,12 @@ fn group_exported_during_a_period_keeps_its_base_options() {
     let definition = parse_file(file.as_bytes(), &GroupDefaults::default()).unwrap().remove(0);
     assert_eq!((definition.spec.max_desired, definition.initial_count), (Some(2), 0));
 }
+
+#[test]
+fn exported_count_outside_of_the_bounds_is_clamped() {
+    let count = |min: i32, max: i32, count: i32| {
+        let options = json!({"minDesired": min, "maxDesired": max, "desiredCount": count});
+        load(&[with("scalingOptions", options)]).ok().map(|groups| groups[0].initial_count)
+    };
+    assert_eq!([count(2, 5, 0), count(2, 5, 9), count(5, 2, 3)], [Some(2), Some(5), None]);
+}

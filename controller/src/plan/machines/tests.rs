@@ -264,6 +264,17 @@ fn lost_state_deletes_nothing_although_no_sidecar_reports() {
 }
 
 #[test]
+fn launches_pause_while_too_many_machines_have_no_sidecar() {
+    for (untracked, launches, limit) in [(39, 6, None), (40, 0, Some(Limit::Untracked(40)))] {
+        let mut group = Group::new(CLOUD, 45);
+        group.model.options.max = 50;
+        let listed = |id: String| (id.clone(), Listed { name: id, ours: true, power: Power::Running });
+        group.cloud.extend((0..untracked).map(|number| listed(format!("old-{number}"))));
+        assert_eq!((group.run(3).limit, group.launches.len()), (limit, launches));
+    }
+}
+
+#[test]
 fn stopped_machines_count_towards_the_maximum() {
     let mut group = Group::new(CLOUD, 6).with(false, &[("a", bridge(0)), ("b", bridge(0))]);
     group.sidecars.clear();
