@@ -22,8 +22,8 @@ use crate::{
     validate::Defaults,
 };
 
-/// Stack size of the runtime's threads. Reconciliation keeps whole resources on the stack, and a debug build needs almost
-/// all of the default 2 MiB.
+/// Stack size of the runtime's threads. Reconciliation keeps whole resources on the stack, and a debug build needs
+/// almost all of the default 2 MiB.
 const STACK_SIZE: usize = 8 * 1024 * 1024;
 
 /// An exit code and the message that explains it.

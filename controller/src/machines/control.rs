@@ -1,7 +1,7 @@
 //! The control loop: plans one group after another, stores the result, and then calls the providers.
 //!
-//! Calls run as separate tasks, so a slow provider delays only the machines that wait for it. Planning is sequential, so
-//! the limit on all machines needs no further coordination.
+//! Calls run as separate tasks, so a slow provider delays only the machines that wait for it. Planning is sequential,
+//! so the limit on all machines needs no further coordination.
 
 mod step;
 #[cfg(test)]

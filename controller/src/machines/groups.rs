@@ -1,5 +1,5 @@
-//! All groups of the process, shared by the control loop and the routes. A change becomes visible only after it has been
-//! written to the state directory.
+//! All groups of the process, shared by the control loop and the routes. A change becomes visible only after it has
+//! been written to the state directory.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

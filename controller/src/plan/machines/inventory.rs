@@ -76,12 +76,7 @@ fn apply_calls(state: &mut GroupState, observed: &Observed, events: &mut Vec<Eve
             Call::Finished(Outcome::Done(id), at)
                 if state.machines.get(id).is_none_or(|known| known.origin != Origin::Launched) =>
             {
-                let event = complete_launch(state, name, id, Origin::Launched);
-                // A slow or repeated call may create the machine only at its end, so timeouts count from there.
-                if let Some(record) = state.machines.get_mut(id).filter(|_| event.is_some()) {
-                    record.requested = Some(std::mem::replace(&mut record.created, *at));
-                }
-                events.extend(event);
+                events.extend(complete_launch(state, name, id, Origin::Launched, *at));
             }
             _ => {}
         }
@@ -93,18 +88,19 @@ fn apply_calls(state: &mut GroupState, observed: &Observed, events: &mut Vec<Eve
     }
 }
 
-/// Converts a pending launch into the record of machine `id`.
-fn complete_launch(state: &mut GroupState, name: &str, id: &str, origin: Origin) -> Option<Event> {
+/// Converts a pending launch into the record of machine `id`. A slow or repeated call may have created the machine
+/// only just before `at`, so its timeouts count from there.
+fn complete_launch(state: &mut GroupState, name: &str, id: &str, origin: Origin, at: Timestamp) -> Option<Event> {
     let launch = state.launches.remove(name)?;
-    let record = state.machines.entry(id.to_owned()).or_insert_with(|| Record::new(name, origin, launch.started));
+    let record = state.machines.entry(id.to_owned()).or_insert_with(|| Record::new(name, origin, at));
     (record.name, record.origin) = (name.to_owned(), origin);
-    (record.created, record.protected_until) = (launch.started, launch.protected_until);
+    (record.created, record.requested, record.protected_until) = (at, Some(launch.started), launch.protected_until);
     Some(Event::Launched { id: id.to_owned() })
 }
 
 fn apply_list(state: &mut GroupState, list: &List, now: Timestamp, events: &mut Vec<Event>) {
     for (id, listed) in &list.machines {
-        events.extend(complete_launch(state, &listed.name, id, Origin::Launched));
+        events.extend(complete_launch(state, &listed.name, id, Origin::Launched, now));
         match state.machines.get_mut(id) {
             Some(record) if record.origin == Origin::Reported => {
                 (record.name, record.origin) = (listed.name.clone(), Origin::Listed);
@@ -134,7 +130,7 @@ fn adopt(input: &Input<'_>, state: &mut GroupState, id: &str, sidecar: &Sidecar)
         // is adopted when it reports, and the count is correct again.
         let earlier = state.launches.iter().find(|(_, launch)| launch.started <= sidecar.first_seen);
         if let Some(launch) = named_launch.or(earlier.map(|(name, _)| name)).cloned() {
-            return complete_launch(state, &launch, id, Origin::Reported);
+            return complete_launch(state, &launch, id, Origin::Reported, input.now);
         }
         // A delete script needs the ID that the launch script printed, so that ID is never replaced.
         let is_candidate = |record: &Record| {

@@ -291,15 +291,22 @@ impl World {
     }
 
     fn check_end(&self) -> Result<(), String> {
-        let mut existing: Vec<_> = self.cloud.existing().map(|machine| &machine.id).collect();
+        let summary = &self.last_plan.summary;
+        // Without a list, the record of a machine that needs an operator can outlast the machine.
+        let is_managed = |id: &&String| !summary.undeletable.contains(id);
+        let mut existing: Vec<_> = self.cloud.existing().map(|machine| &machine.id).filter(is_managed).collect();
         existing.sort();
-        if !existing.iter().copied().eq(self.disk.machines.keys()) || !self.disk.launches.is_empty() {
+        if !existing.iter().copied().eq(self.disk.machines.keys().filter(is_managed)) || !self.disk.launches.is_empty()
+        {
             return Err(format!("the records differ from the machines {existing:?}: {:#?}", self.disk));
         }
-        let summary = &self.last_plan.summary;
+        if self.provider.list && self.cloud.existing().any(|machine| machine.ours && !is_managed(&&machine.id)) {
+            return Err(format!("a machine of this installation is left over: {summary:?}"));
+        }
         let desired = usize::try_from(self.disk.scaling.desired.unwrap()).unwrap();
-        let reachable = desired.min(usize::try_from(self.model.options.max).unwrap() - summary.undeletable.len());
-        if existing.len() - summary.undeletable.len() != reachable {
+        let reachable =
+            desired.min(usize::try_from(self.model.options.max).unwrap().saturating_sub(summary.undeletable.len()));
+        if existing.len() != reachable {
             return Err(format!(
                 "{desired} machines are desired, but {existing:?} exist: {summary:?} {:#?}",
                 self.disk

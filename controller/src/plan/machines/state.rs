@@ -65,9 +65,9 @@ pub(crate) enum Origin {
 pub(crate) struct Record {
     pub(crate) name: String,
     pub(crate) origin: Origin,
-    /// Time of the launch, or at which the machine became known.
+    /// Time at which the machine's ID became known.
     pub(crate) created: Timestamp,
-    /// Start of the launch, if `created` is its end.
+    /// Start of the launch, if the machine is the result of one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) requested: Option<Timestamp>,
     /// Whether the machine's sidecar has ever reported.

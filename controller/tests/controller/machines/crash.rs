@@ -1,7 +1,7 @@
 //! Kills the controller at its writes, and checks that a successor loses no machine and launches none twice.
 //!
-//! A preloaded library kills the process at its n-th `fsync`. A write has two: one before the rename, at which the write
-//! is lost, and one after it, at which the write is stored but has had no effect. By default every third point is
+//! A preloaded library kills the process at its n-th `fsync`. A write has two: one before the rename, at which the
+//! write is lost, and one after it, at which the write is stored but has had no effect. By default every third point is
 //! tested. `ROOMPIN_CRASH_EVERY=n` tests every n-th point (1 for all).
 
 use std::{fs, path::Path, process::Command};
