@@ -192,6 +192,8 @@ def controller():
     c, g = CONTROLLER, GROUP
     jitsi = f'{c}, namespace=~"$namespace"'
     jvb, recorder = f'kind="jvb", {g}', f'kind=~"jibri|sip-jibri", {g}'
+    pods = 'namespace=~"$namespace", apps_jit_si_shard=~"$shard"'
+    scraped = "Reported by Jitsi's own pods. Needs `metrics: true` in the Jitsi resource."
 
     def group(metric, of, legend):
         return (f"sum by (namespace, shard, kind) (roompin_controller_group_{metric}{{{of}}})", f"{{{{shard}}}} {{{{kind}}}} {legend}")
@@ -215,6 +217,9 @@ def controller():
             ("Shards", [
                 *[area(title, "short", (f"sum by (namespace, shard) (roompin_controller_shard_{what}{{{g}}})", "{{shard}}"))
                   for title, what in [("People", "people"), ("Conferences", "conferences"), ("Telephone calls", "calls")]],
+                area("Prosody sessions", "short",
+                     (f"sum by (namespace, apps_jit_si_shard, app_kubernetes_io_component) (prosody_mod_c2s__connections{{{pods}}})",
+                      "{{apps_jit_si_shard}} {{app_kubernetes_io_component}}"), note=scraped + " BOSH sessions are not included."),
                 graph("Shards wanted, and why", "short",
                       (f"sum by (namespace, jitsi, reason) (roompin_controller_jitsi_desired_shards{{{jitsi}}})", "{{jitsi}}: {{reason}}"),
                       note="spec: written or scaled by somebody. With autoscaling: load, minimum, maximum or schedule."),
@@ -233,6 +238,12 @@ def controller():
                 graph("Bridges on their way", "short", group("starting", jvb, "start"), group("draining", jvb, "drain")),
                 graph("Stress", "percentunit", group("stress", jvb, ""), note="Mean of those that take work; absent without reports."),
                 graph("Room to grow", "short", group("max", jvb, "at most"), group("instances", jvb, "there are"), group("min", jvb, "at least")),
+                graph("Bit rate of bridges", "bps",
+                      *[(f"sum by (namespace, apps_jit_si_shard) (jitsi_jvb_{way}_bitrate{{{pods}}})", f"{{{{apps_jit_si_shard}}}} {way}")
+                        for way in ["incoming", "outgoing"]], note=scraped),
+                graph("Highest packet loss of a bridge", "percentunit",
+                      *[(f"max by (namespace, apps_jit_si_shard) (jitsi_jvb_{way}_loss_fraction{{{pods}}})", f"{{{{apps_jit_si_shard}}}} {way}")
+                        for way in ["incoming", "outgoing"]], note=scraped),
             ]),
             ("Recorders", [
                 area("Recorders", "short", group("busy", recorder, "record"), group("idle", recorder, "free"), group("starting", recorder, "start")),

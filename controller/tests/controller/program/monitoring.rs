@@ -6,7 +6,10 @@ use super::{Process, alerts, cluster, dashboards, prometheus::Prometheus, set_co
 
 /// Panels that are expected to be empty, with the reason. Bridges and recorders have no stubs here, so their load is
 /// unknown, and no key server is configured.
-const EMPTY_PANELS: [(&str, &str); 5] = [
+const EMPTY_PANELS: [(&str, &str); 8] = [
+    ("Bit rate of bridges", "no bridge is scraped"),
+    ("Highest packet loss of a bridge", "no bridge is scraped"),
+    ("Prosody sessions", "no Prosody is scraped"),
     ("Stress", "simulated bridges report no load"),
     ("Errors of the API", "no API request fails"),
     ("Calls of sidecars", "without keys every sidecar is rejected"),
