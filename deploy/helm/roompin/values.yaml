@@ -1,4 +1,4 @@
-# The chart has three parts, which you can enable independently: `controller`, `jitsi` and `proxy`.
+# The chart has four parts, which you can enable independently: `controller`, `jitsi`, `proxy` and `machines`.
 #
 # Helm installs the CRDs in crds/, but never upgrades them. Before you upgrade the chart, apply them with
 # `kubectl apply --server-side --force-conflicts -f crds/`. Without --force-conflicts, kubectl refuses to change the
@@ -71,7 +71,8 @@ controller:
   nodeSelector: {}
   # Tolerations for the pods.
   tolerations: []
-  # Affinity rules for the pods.
+  # Affinity rules for the pods. Unless you set `podAntiAffinity`, the replicas are scheduled on different nodes and in
+  # different zones where possible.
   affinity: {}
   # Settings for the controller's ServiceAccount.
   serviceAccount:
@@ -155,12 +156,78 @@ proxy:
   # Creates a PodMonitor for the proxies. Requires the Prometheus Operator CRDs.
   podMonitor: false
 
-# The chart can install alerts, dashboards and a PodMonitor for the controller.
+# The chart can deploy `roompin-controller machines`, which scales bridges, recorders and gateways on virtual machines.
+# It runs as one pod with a persistent volume, and needs no access to the Kubernetes API. See docs/machines.md.
+machines:
+  # Deploys the autoscaler for machines.
+  enabled: false
+  # Name with which the autoscaler tags its machines. Required. Each installation that uses the same cloud account needs
+  # its own name.
+  name: ""
+  # Entries of jitsi-autoscaler's `groupEntries` list. They are loaded at the first start. To apply later changes, send
+  # `POST /groups/actions/reset` after `helm upgrade`.
+  groups: []
+  # Name of a Secret whose keys become environment variables, such as `CLOUD_PROVIDERS` and `DIGITALOCEAN_API_TOKEN`.
+  # See docs/reference/clouds.md.
+  envSecret: ""
+  # Name of a Secret whose keys become files in `/files`, such as a cloud's configuration file and API key.
+  filesSecret: ""
+  # Additional environment variables, in the same format as a container's `env` field.
+  extraEnv: []
+  # Image with its tag. If empty, defaults to the chart's image. That image has no shell, so the `custom` provider needs
+  # an image of your own that contains your scripts and `/usr/local/bin/roompin-controller`.
+  image: ""
+  # Settings for the REST API on port 3000. They have the same meaning as in `controller.rest`.
+  rest:
+    # Requires clients to present a signed token.
+    protected: true
+    # Base URL of the server that provides the public keys for verifying tokens.
+    keyServer: ""
+    # Name of a Secret whose `public.pem` key contains the public keys for verifying tokens.
+    keySecret: ""
+    # Accepted value of a token's audience (`aud`) claim.
+    audience: ""
+    # Accepted values of a token's issuer (`iss`) claim.
+    issuers: []
+  # Settings for the Service through which sidecars reach the REST API. The API does not use TLS, so keep it private.
+  service:
+    # Type of the Service: `ClusterIP`, `NodePort` or `LoadBalancer`.
+    type: ClusterIP
+    # Annotations to add to the Service, such as the one that makes a load balancer internal.
+    annotations: {}
+    # Networks that may connect to the load balancer, in CIDR notation.
+    loadBalancerSourceRanges: []
+  # Settings for the PersistentVolumeClaim that stores the state. `helm uninstall` does not delete the claim.
+  storage:
+    # Size of the volume.
+    size: 1Gi
+    # Name of the StorageClass. If empty, the cluster's default class applies.
+    className: ""
+  # Log format: `text` or `json`.
+  logFormat: json
+  # Log level (`error`, `warn`, `info` or `debug`), or a filter.
+  logLevel: info
+  # Compute resources for the container.
+  resources:
+    # Resource requests.
+    requests: {cpu: 50m, memory: 64Mi}
+    # Resource limits.
+    limits: {memory: 256Mi}
+  # Additional annotations for the pod.
+  podAnnotations: {}
+  # Labels that a node must have to run the pod.
+  nodeSelector: {}
+  # Tolerations for the pod.
+  tolerations: []
+  # Affinity rules for the pod.
+  affinity: {}
+
+# The chart can install alerts, dashboards and PodMonitors.
 monitoring:
   # Creates a PrometheusRule with the alerts. Requires the Prometheus Operator CRDs. See docs/alerts.md.
   alerts: false
-  # Creates a PodMonitor for the controller. Requires the Prometheus Operator CRDs. To monitor the pods that belong to a
-  # Jitsi resource, set `metrics: true` in that resource's spec.
+  # Creates PodMonitors for the controller and for `machines`. Requires the Prometheus Operator CRDs. To monitor the pods
+  # that belong to a Jitsi resource, set `metrics: true` in that resource's spec.
   podMonitor: false
   # Creates a ConfigMap that contains the Grafana dashboards and has the `grafana_dashboard` label.
   dashboards: false

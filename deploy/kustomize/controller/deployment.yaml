@@ -26,6 +26,24 @@ spec:
         runAsUser: 65532
         runAsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
+      # Unlike topology spread constraints, these rules also work on nodes that have no zone label.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: roompin
+                    app.kubernetes.io/component: controller
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: roompin
+                    app.kubernetes.io/component: controller
       containers:
         - name: controller
           image: ghcr.io/roompin/roompin

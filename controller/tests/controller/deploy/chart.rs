@@ -99,3 +99,51 @@ fn installed_pods_have_the_probe_settings_of_the_pods_that_the_controller_builds
         }
     }
 }
+
+#[tokio::test]
+async fn api_server_and_command_line_accept_the_machines_values() {
+    let values = "
+controller: {enabled: false}
+monitoring: {podMonitor: true}
+machines:
+  enabled: true
+  name: 2026
+  groups: [{name: 7, tags: {release: 20261226}, scalingOptions: {maxDesired: 3, scaleUpThreshold: 0.8}}]
+  envSecret: cloud
+  filesSecret: files
+  rest: {keySecret: keys, audience: autoscaler, issuers: [operators]}
+  service: {type: LoadBalancer, loadBalancerSourceRanges: [10.20.0.0/16]}
+  storage: {className: fast}
+";
+    let objects = template(values, &[]).unwrap();
+    check("machines", &prepare(&prometheus_operator_crds()).await, &objects).await;
+    assert_eq!(of_kind(&objects, "PodMonitor").len(), 1);
+    let groups = of_kind(&objects, "ConfigMap")[0]["data"]["groups.json"].as_str().unwrap();
+    let options = json!({"maxDesired": 3, "scaleUpThreshold": 0.8});
+    let entry = json!({"name": "7", "tags": {"release": "20261226"}, "scalingOptions": options});
+    assert_eq!(serde_json::from_str::<Value>(groups).unwrap(), json!({"groupEntries": [entry]}));
+
+    // The parser rejects an unknown flag before it reaches --help.
+    let args = container(&objects, "StatefulSet")["args"].as_array().unwrap().iter().map(|arg| arg.as_str().unwrap());
+    let output = Command::new(env!("CARGO_BIN_EXE_roompin-controller")).args(args).arg("--help").output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+
+    let error = template("machines: {enabled: true}", &[]).unwrap_err();
+    assert!(error.contains("machines.name is missing"), "{error}");
+}
+
+#[test]
+fn controller_replicas_prefer_different_nodes_and_zones() {
+    let topologies = |objects: &[Value]| -> Vec<Value> {
+        let pod = &of_kind(objects, "Deployment")[0]["spec"]["template"];
+        let terms = &pod["spec"]["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"];
+        let terms = terms.as_array().into_iter().flatten().map(|term| &term["podAffinityTerm"]);
+        let own = terms.filter(|term| term["labelSelector"]["matchLabels"] == pod["metadata"]["labels"]);
+        own.map(|term| term["topologyKey"].clone()).collect()
+    };
+    let with_node_affinity = template("controller: {affinity: {nodeAffinity: {}}}", &[]).unwrap();
+    for objects in [kustomize("base"), with_node_affinity] {
+        assert_eq!(topologies(&objects), ["kubernetes.io/hostname", "topology.kubernetes.io/zone"]);
+    }
+    assert!(topologies(&template("controller: {affinity: {podAntiAffinity: {}}}", &[]).unwrap()).is_empty());
+}

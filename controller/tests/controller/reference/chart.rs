@@ -9,9 +9,9 @@ use super::page;
 const HEAD: &str = "\
 # Helm chart reference
 
-This page lists every value of the chart `deploy/helm/roompin`. The chart has three parts, which you can enable
-independently: the controller, a `Jitsi` resource, and proxies for shards that you manage yourself. See
-[Install on Kubernetes](../install-kubernetes.md) for the installation and upgrade steps.";
+This page lists every value of the chart `deploy/helm/roompin`. The chart has four parts, which you can enable
+independently: the controller, a `Jitsi` resource, proxies for shards that you manage yourself, and the autoscaler for
+machines. See [Install on Kubernetes](../install-kubernetes.md) for the installation and upgrade steps.";
 
 #[test]
 fn chart_page_is_current() {

@@ -37,6 +37,28 @@ release's namespace does not exist yet, the namespace "default".
 {{- dig "data" .key .new $old -}}
 {{- end -}}
 
+{{/* Returns a `logLevel` value as text. Helm reads an unquoted `off` as false. */}}
+{{- define "roompin.logLevel" -}}
+{{- eq (toString .) "false" | ternary "off" (toString .) -}}
+{{- end -}}
+
+{{/* Environment variables for the REST API. Call with a `rest` value. The pod must mount its `keySecret` at /keys. */}}
+{{- define "roompin.restEnv" -}}
+- {name: PROTECTED_API, value: {{ .protected | quote }}}
+{{- with .keyServer }}
+- {name: ASAP_PUB_KEY_BASE_URL, value: {{ . | quote }}}
+{{- end }}
+{{- if .keySecret }}
+- {name: ROOMPIN_ASAP_PUB_KEY_FILE, value: /keys/public.pem}
+{{- end }}
+{{- with .audience }}
+- {name: ASAP_JWT_AUD, value: {{ . | quote }}}
+{{- end }}
+{{- with .issuers }}
+- {name: ASAP_JWT_ACCEPTED_HOOK_ISS, value: {{ join "," . | quote }}}
+{{- end }}
+{{- end -}}
+
 {{/* Security contexts that satisfy the Pod Security Standard "restricted". */}}
 {{- define "roompin.podSecurity" -}}
 runAsNonRoot: true

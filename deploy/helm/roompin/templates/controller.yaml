@@ -3,9 +3,6 @@
 {{- $labels := dict "root" . "component" "controller" }}
 {{- $name := printf "%s-controller" (include "roompin.name" .) }}
 {{- $rest := .Values.controller.rest }}
-{{- /* Helm reads an unquoted `off` as false. */}}
-{{- $level := toString .Values.controller.logLevel }}
-{{- $level = eq $level "false" | ternary "off" $level }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -50,7 +47,7 @@ spec:
             - --all-namespaces
             {{- end }}
             - --log-format={{ .Values.controller.logFormat }}
-            - --log-level={{ $level }}
+            - --log-level={{ include "roompin.logLevel" .Values.controller.logLevel }}
             {{- if $rest.autoscalerMetrics }}
             - --autoscaler-metrics
             {{- end }}
@@ -65,20 +62,7 @@ spec:
             # URL to which recorders send their webhooks.
             - name: ROOMPIN_WEBHOOK_URL
               value: http://{{ $name }}.{{ .Release.Namespace }}.svc:3000
-            # Quoted, because the value of an environment variable must be a string.
-            - {name: PROTECTED_API, value: {{ $rest.protected | quote }}}
-            {{- with $rest.keyServer }}
-            - {name: ASAP_PUB_KEY_BASE_URL, value: {{ . | quote }}}
-            {{- end }}
-            {{- if $rest.keySecret }}
-            - {name: ROOMPIN_ASAP_PUB_KEY_FILE, value: /keys/public.pem}
-            {{- end }}
-            {{- with $rest.audience }}
-            - {name: ASAP_JWT_AUD, value: {{ . | quote }}}
-            {{- end }}
-            {{- with $rest.issuers }}
-            - {name: ASAP_JWT_ACCEPTED_HOOK_ISS, value: {{ join "," . | quote }}}
-            {{- end }}
+            {{- include "roompin.restEnv" $rest | nindent 12 }}
             {{- with .Values.controller.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -117,9 +101,22 @@ spec:
       {{- with .Values.controller.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.controller.affinity }}
-      affinity: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      affinity:
+        {{- with .Values.controller.affinity }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- if not (hasKey (.Values.controller.affinity | default dict) "podAntiAffinity") }}
+        # Unlike topology spread constraints, these rules also work on nodes that have no zone label.
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: {{ . }}
+                labelSelector:
+                  matchLabels: {{- include "roompin.selector" $labels | nindent 20 }}
+            {{- end }}
+        {{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -14,22 +14,24 @@ metadata:
 spec:
   {{- .Files.Get "files/alerts.yaml" | nindent 2 }}
 {{- end }}
-{{- if and .Values.monitoring.podMonitor .Values.controller.enabled }}
+{{- range $component := list "controller" "machines" }}
+{{- if and $.Values.monitoring.podMonitor (index $.Values $component | default dict).enabled }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ $name }}-controller
+  name: {{ $name }}-{{ $component }}
   labels:
     {{- include "roompin.labels" $labels | nindent 4 }}
-    {{- with .Values.monitoring.labels }}
+    {{- with $.Values.monitoring.labels }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
   selector:
-    matchLabels: {{- include "roompin.selector" (dict "root" . "component" "controller") | nindent 6 }}
+    matchLabels: {{- include "roompin.selector" (dict "root" $ "component" $component) | nindent 6 }}
   podMetricsEndpoints:
     - {port: http, path: /metrics}
+{{- end }}
 {{- end }}
 {{- if .Values.monitoring.dashboards }}
 ---
