@@ -311,3 +311,93 @@ spec:
             summary: Shard {{ $labels.shard }} has reached its maximum number of bridges, and they are under high load.
             description: Video quality may degrade if more participants join.
             runbook: docs/alerts.md#roompinbridgesatmost
+
+    - name: roompin-machines
+      rules:
+        - alert: RoompinMachinesDown
+          expr: count by (job) (max_over_time(roompin_machines_limit[1d])) unless count by (job) (roompin_machines_limit)
+          for: 10m
+          labels: {severity: critical}
+          annotations:
+            summary: The autoscaler {{ $labels.job }} is unreachable.
+            description: Machines keep running, but none is launched or deleted. After a planned removal, the alert clears within a day.
+            runbook: docs/alerts.md#roompinmachinesdown
+
+        - alert: RoompinMachinesFailToStart
+          expr: roompin_machines_group_failed_starts >= 3
+          labels: {severity: critical}
+          annotations:
+            summary: New machines of group {{ $labels.group }} do not report.
+            description: Machines are launched one at a time, at growing intervals, until one of them reports.
+            runbook: docs/alerts.md#roompinmachinesfailtostart
+
+        - alert: RoompinMachineLaunchesFail
+          expr: roompin_machines_group_failed_launches >= 3
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: The cloud rejects launches for group {{ $labels.group }}.
+            description: The group cannot grow.
+            runbook: docs/alerts.md#roompinmachinelaunchesfail
+
+        - alert: RoompinMachineListFailing
+          expr: roompin_machines_list_failing == 1
+          for: 15m
+          labels: {severity: critical}
+          annotations:
+            summary: The machines of cloud {{ $labels.cloud }} cannot be listed.
+            description: No machine is launched or deleted in this cloud.
+            runbook: docs/alerts.md#roompinmachinelistfailing
+
+        - alert: RoompinSidecarsSilent
+          expr: roompin_machines_group_sidecar_outage == 1
+          for: 10m
+          labels: {severity: critical}
+          annotations:
+            summary: Fewer than half of the sidecars of group {{ $labels.group }} report.
+            description: Silent machines are kept, because they may be in use.
+            runbook: docs/alerts.md#roompinsidecarssilent
+
+        - alert: RoompinSidecarsUnmatched
+          expr: roompin_machines_group_unmatched_sidecars > 0
+          for: 15m
+          labels: {severity: warning}
+          annotations:
+            summary: Sidecars of group {{ $labels.group }} report IDs that the cloud does not list.
+            description: Their load is ignored, and their machines cannot be shut down.
+            runbook: docs/alerts.md#roompinsidecarsunmatched
+
+        - alert: RoompinMachinesLeftOver
+          expr: roompin_machines_orphans > 0 or roompin_machines_group_undeletable > 0
+          for: 30m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $value }} machines of {{ $labels.job }} are no longer needed, but still exist."
+            description: They cost money until you delete them.
+            runbook: docs/alerts.md#roompinmachinesleftover
+
+        - alert: RoompinMachineLost
+          expr: increase(roompin_machines_lost_total[1h]) > 0
+          labels: {severity: warning}
+          annotations:
+            summary: A machine of {{ $labels.job }} stopped reporting and may still exist.
+            description: Without a list script, the autoscaler cannot check whether the machine is gone.
+            runbook: docs/alerts.md#roompinmachinelost
+
+        - alert: RoompinMachineLimitReached
+          expr: roompin_machines_existing >= roompin_machines_limit
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: The groups of {{ $labels.job }} have reached the limit of machines.
+            description: No group can grow.
+            runbook: docs/alerts.md#roompinmachinelimitreached
+
+        - alert: RoompinMachineStateFailing
+          expr: roompin_machines_damaged_files > 0 or roompin_machines_state_unwritable == 1
+          for: 5m
+          labels: {severity: critical}
+          annotations:
+            summary: The state directory of {{ $labels.job }} is damaged or cannot be written.
+            description: The affected groups do not scale. Their machines keep running.
+            runbook: docs/alerts.md#roompinmachinestatefailing

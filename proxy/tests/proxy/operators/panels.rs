@@ -69,11 +69,11 @@ fn alerts_fire_when_they_should() {
     let tests = fs::read_dir(file("deploy/prometheus/tests")).unwrap().map(|entry| entry.unwrap().path());
     let output = Command::new(require("promtool", "prometheus")).args(["test", "rules"]).args(tests).output().unwrap();
     let report = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && report.matches("SUCCESS").count() == 2, "{report}");
+    assert!(output.status.success() && report.matches("SUCCESS").count() == 3, "{report}");
     // Every alert must fire in at least one rule test.
     let rules: serde_json::Value =
         serde_saphyr::from_str(&fs::read_to_string(file("deploy/prometheus/alerts.yaml")).unwrap()).unwrap();
-    let tests: Vec<_> = ["proxy", "controller"]
+    let tests: Vec<_> = ["proxy", "controller", "machines"]
         .map(|name| fs::read_to_string(file(&format!("deploy/prometheus/tests/{name}.yaml"))).unwrap())
         .into();
     for rule in rules["groups"].as_array().unwrap().iter().flat_map(|group| group["rules"].as_array().unwrap()) {
