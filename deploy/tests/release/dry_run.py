@@ -98,7 +98,7 @@ def check_files(release):
     expected = {f"roompin-{VERSION}.tgz", "install.yaml"}
     for platform, machine in PLATFORMS.items():
         suffix = f"{VERSION}-{machine}"
-        expected |= {f"roompin_{DEBIAN_VERSION}_{platform.removeprefix('linux/')}.deb"}
+        expected |= {f"{name}_{DEBIAN_VERSION}_{platform.removeprefix('linux/')}.deb" for name in ("roompin", "roompin-machines")}
         expected |= {f"roompin-{suffix}.tar.gz", f"roompin-image-{suffix}.tar.gz"}
         for program in ("proxy", "controller"):
             expected |= {f"roompin-{program}-{suffix}.debug", f"roompin-{program}-{suffix}.cdx.json"}
@@ -131,11 +131,13 @@ def check_packages(release, state):
         assert run("dpkg-deb", "--field", package, "Architecture").strip() == architecture
         from_package, from_archive = state / f"deb-{machine}", state / f"tar-{machine}"
         run("dpkg-deb", "--extract", package, from_package)
+        run("dpkg-deb", "--extract", release / f"roompin-machines_{DEBIAN_VERSION}_{architecture}.deb", from_package)
         from_archive.mkdir()
         run("tar", "-xf", release / f"roompin-{VERSION}-{machine}.tar.gz", "-C", from_archive)
         for root in (from_package, from_archive):
-            assert f"built for {machine}".encode() in (root / "usr/bin/roompin-proxy").read_bytes()
-            assert run(root / "usr/bin/roompin-proxy", "--version").startswith("roompin-proxy")
+            for program in ("roompin-proxy", "roompin-controller"):
+                assert f"built for {machine}".encode() in (root / "usr/bin" / program).read_bytes()
+                assert run(root / "usr/bin" / program, "--version").startswith(program)
             check_manual(root)
 
 
