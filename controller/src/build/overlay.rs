@@ -3,7 +3,7 @@
 //! Kubernetes would reject most of these pods, but only when they are created. By then, a bridge or a whole shard may
 //! already be draining.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::Path};
 
 use k8s_openapi::{
     api::core::v1::{Container, EnvVar, PodSpec, PodTemplateSpec},
@@ -12,7 +12,7 @@ use k8s_openapi::{
 use serde_json::{Value, json};
 
 use crate::{
-    api::GroupKind,
+    api::{BUILT_IN_INIT_CONTAINERS, GroupKind},
     checks::problems::Problems,
     components::jvb::routed::JAVA_OPTIONS,
     model::{Component, Overlay, Problem},
@@ -23,6 +23,17 @@ const ACTIONS: [&str; 5] = ["exec", "grpc", "httpGet", "sleep", "tcpSocket"];
 /// The fields of a container that hold an action.
 const HANDLERS: [&str; 5] =
     ["livenessProbe", "readinessProbe", "startupProbe", "lifecycle.postStart", "lifecycle.preStop"];
+/// Variables that the controller extends or validates. It sees their values in a component's `env`, but not in an
+/// overlay.
+const CHECKED_VARIABLES: [&str; 7] = [
+    "GLOBAL_CONFIG",
+    "JVB_ADVERTISE_IPS",
+    "PROSODY_MODE",
+    "PROSODY_VISITOR_INDEX",
+    "VISITORS_XMPP_SERVER",
+    "XMPP_BREAKOUT_MUC_MODULES",
+    "XMPP_MUC_MODULES",
+];
 
 /// Reports the problems of the last of `stages`, each at the overlay that introduced it. `base` is the template without
 /// overlays.
@@ -102,8 +113,10 @@ fn findings(component: Component, base: &PodSpec, pod: &PodSpec) -> Vec<Finding>
         check_container(&path, container, pod, &mut found);
         if let Some(original) = base.containers.iter().find(|original| !is_init && original.name == container.name) {
             check_changes(&path, component, original, container, &mut found);
+            check_hidden_files(&path, original, container, pod, &mut found);
         }
     }
+    check_shared_image(base, pod, &mut found);
     for volume in pod.volumes.iter().flatten() {
         let fields = json!(volume);
         let sources = fields.as_object().into_iter().flatten().map(|(field, _)| field.as_str());
@@ -208,7 +221,12 @@ fn check_changes(path: &str, component: Component, original: &Container, merged:
         let advice = "would replace the existing sources of variables; use the component's own 'envFrom' field";
         found.refuse(format!("{path}.envFrom"), advice);
     }
-    if java_options(original).is_some() && java_options(original) != java_options(merged) {
+    let is_changed = |name: &str| variable(original, name) != variable(merged, name);
+    for name in CHECKED_VARIABLES.into_iter().filter(|name| is_changed(name)) {
+        let advice = "the controller needs to know this variable's value; set it in the component's own 'env' field";
+        found.refuse(format!("{path}.env[{name}]"), advice);
+    }
+    if variable(original, JAVA_OPTIONS).is_some() && is_changed(JAVA_OPTIONS) {
         found.refuse(format!("{path}.env[{JAVA_OPTIONS}]"), "is already set; use JAVA_TOOL_OPTIONS instead");
     }
     let hook = |container: &Container| container.lifecycle.as_ref().and_then(|hooks| hooks.pre_stop.clone());
@@ -222,8 +240,45 @@ fn check_changes(path: &str, component: Component, original: &Container, merged:
     }
 }
 
-fn java_options(container: &Container) -> Option<&EnvVar> {
-    container.env.iter().flatten().find(|variable| variable.name == JAVA_OPTIONS)
+/// Checks that the controller's files can still be mounted. The runtime cannot create a mount point in a read-only
+/// directory.
+fn check_hidden_files(path: &str, original: &Container, merged: &Container, pod: &PodSpec, found: &mut Findings) {
+    let mounts = || merged.volume_mounts.iter().flatten();
+    for mount in mounts() {
+        let volume = pod.volumes.iter().flatten().find(|volume| volume.name == mount.name);
+        let is_read_only = mount.read_only == Some(true)
+            || volume.is_some_and(|one| one.config_map.is_some() || one.secret.is_some() || one.projected.is_some());
+        let mut files = original.volume_mounts.iter().flatten().filter(|file| file.sub_path.is_some());
+        let inside = files.find(|file| {
+            Path::new(&file.mount_path).parent().is_some_and(|parent| parent.starts_with(&mount.mount_path))
+                && mounts().any(|kept| kept == *file)
+        });
+        if let Some(file) = inside.filter(|_| is_read_only) {
+            let advice = format!(
+                "is read-only, so the controller cannot mount {} into it; mount your files individually with 'subPath'",
+                file.mount_path
+            );
+            found.refuse(format!("{path}.volumeMounts[{}]", mount.mount_path), advice);
+        }
+    }
+}
+
+/// Warns if an init container ran the main container's image, and no longer does.
+fn check_shared_image(base: &PodSpec, pod: &PodSpec, found: &mut Findings) {
+    let uses_main_image = |pod: &PodSpec, name: &str| {
+        let main = pod.containers.first().map(|main| &main.image);
+        pod.init_containers.iter().flatten().any(|init| init.name == name && Some(&init.image) == main)
+    };
+    for name in BUILT_IN_INIT_CONTAINERS {
+        if uses_main_image(base, name) && !uses_main_image(pod, name) {
+            let advice = "has a different image from the main container; use the component's own 'image' field";
+            found.warn(format!("initContainers[{name}]"), advice);
+        }
+    }
+}
+
+fn variable<'a>(container: &'a Container, name: &str) -> Option<&'a EnvVar> {
+    container.env.iter().flatten().find(|variable| variable.name == name)
 }
 
 /// Returns the memory request and the memory limit.

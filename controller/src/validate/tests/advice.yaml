@@ -215,6 +215,20 @@
   - "spec.podTemplate.spec.restartPolicy: is set by the controller; remove it"
   - "spec.podTemplate.spec.serviceAccount: is deprecated; use 'serviceAccountName'"
   - "spec.proxy.podTemplate.spec.containers: has contents that the controller needs, so they cannot be deleted or replaced; change single fields instead"
+# An overlay cannot bypass the checks of variables, or prevent the controller's files from being mounted.
+- spec:
+    prosody: {podTemplate: {spec: {containers: [{name: prosody, env: [{name: GLOBAL_CONFIG, value: x}]}]}}}
+    web:
+      podTemplate:
+        spec:
+          volumes: [{name: custom, configMap: {name: custom}}]
+          containers: [{name: web, volumeMounts: [{name: custom, mountPath: /config/nginx-custom/}]}]
+  refused:
+  - "spec.prosody.podTemplate.spec.containers[prosody].env[GLOBAL_CONFIG]: the controller needs to know this variable's value; set it in the component's own 'env' field"
+  - "spec.web.podTemplate.spec.containers[web].volumeMounts[/config/nginx-custom/]: is read-only, so the controller cannot mount /config/nginx-custom/real-ip.conf into it; mount your files individually with 'subPath'"
+- spec:
+    jigasi: {enabled: true, sipSecret: {name: sip}, podTemplate: {spec: {containers: [{name: jigasi, image: mirror/jigasi}]}}}
+  warned: ["spec.jigasi.podTemplate.spec.initContainers[prosody-is-ready]"]
 # Errors that show only after the merge are reported at the overlay that causes them.
 - spec:
     podTemplate:
