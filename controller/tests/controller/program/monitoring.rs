@@ -3,6 +3,7 @@
 use controller::api::Phase;
 
 use super::{Process, alerts, cluster, dashboards, prometheus::Prometheus, set_conferences};
+use crate::machines::kit::{Site, group};
 
 /// Panels that are expected to be empty, with the reason. Bridges and recorders have no stubs here, so their load is
 /// unknown, and no key server is configured.
@@ -61,4 +62,13 @@ async fn controller_panels_and_alerts_query_existing_metrics() {
     )
     .await;
     dashboards::check(&prometheus, "deploy/grafana/roompin-controller.json", &EMPTY_PANELS).await;
+}
+
+#[tokio::test]
+async fn alerts_for_machines_query_existing_metrics() {
+    let site = Site::new(&[group("bridges", false, 0)]);
+    let _process = site.start(&mut site.command());
+    site.wait_for_metric(r#"group_desired{group="bridges"} 0"#).await;
+    let prometheus = Prometheus::start(&[("machines", &[site.http.address()])]).await;
+    alerts::check(&prometheus, "roompin-machines", &[]).await;
 }
