@@ -488,6 +488,404 @@ spec:
                 - message: write a time in whole numbers with s, m, h or d, such as
                     '90s', '30m', '4h' or '1h30m'
                   rule: self.matches('^([0-9]{1,6}(s|m|h|d))+$')
+              etherpad:
+                description: Settings for the Etherpad server, which all shards share.
+                  See docs/reference/services.md.
+                nullable: true
+                properties:
+                  affinity:
+                    description: |-
+                      Affinity rules for the pods, which are merged with the component's default affinity. The rules are not validated
+                      until the pods are created.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  claimName:
+                    description: |-
+                      Name of an existing PersistentVolumeClaim that stores the pads. The controller never changes or deletes the
+                      claim. If unset, all pads are lost when Etherpad's pod is replaced.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write the name of an object in this namespace, such
+                        as 'meet-secrets'
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  disableDefaultAffinity:
+                    description: Omits the component's default affinity, so that only
+                      `affinity` applies. Defaults to false.
+                    type: boolean
+                  enabled:
+                    description: Runs Etherpad and offers a shared document (a pad)
+                      in conferences. Defaults to false.
+                    type: boolean
+                  env:
+                    description: Environment variables for this component. They take
+                      precedence over variables from all other sources.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                        value:
+                          type: string
+                        valueFrom:
+                          properties:
+                            configMapKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                name:
+                                  type: string
+                                optional:
+                                  type: boolean
+                              required:
+                              - key
+                              - name
+                              type: object
+                            fieldRef:
+                              properties:
+                                apiVersion:
+                                  type: string
+                                fieldPath:
+                                  type: string
+                              required:
+                              - fieldPath
+                              type: object
+                            resourceFieldRef:
+                              properties:
+                                containerName:
+                                  type: string
+                                divisor:
+                                  nullable: true
+                                  x-kubernetes-int-or-string: true
+                                resource:
+                                  type: string
+                              required:
+                              - resource
+                              type: object
+                            secretKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                name:
+                                  type: string
+                                optional:
+                                  type: boolean
+                              required:
+                              - key
+                              - name
+                              type: object
+                          type: object
+                      required:
+                      - name
+                      type: object
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  envFrom:
+                    description: ConfigMaps and Secrets from which to load environment
+                      variables.
+                    items:
+                      properties:
+                        configMapRef:
+                          properties:
+                            name:
+                              type: string
+                            optional:
+                              type: boolean
+                          required:
+                          - name
+                          type: object
+                        prefix:
+                          type: string
+                        secretRef:
+                          properties:
+                            name:
+                              type: string
+                            optional:
+                              type: boolean
+                          required:
+                          - name
+                          type: object
+                      type: object
+                    type: array
+                  image:
+                    description: Full image reference, such as `ghcr.io/jitsi/jvb:stable-11146-2`.
+                      Overrides the default image.
+                    nullable: true
+                    type: string
+                  imagePullPolicy:
+                    description: |-
+                      Image pull policy: `Always`, `IfNotPresent` or `Never`. Defaults to `spec.image.pullPolicy` for Jitsi
+                      components, and to `IfNotPresent` for proxies and media routers.
+                    maxLength: 16
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write 'Always', 'IfNotPresent' or 'Never'
+                      rule: self in ['Always', 'IfNotPresent', 'Never']
+                  initContainers:
+                    description: Additional init containers for the pods.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  names:
+                    description: |-
+                      Naming scheme for pads. With `random`, each conference gets a new pad whose name cannot be guessed. With `room`,
+                      a room keeps its pad between conferences, and anyone who knows the room name can read and edit the pad without
+                      logging in. Changing this field replaces the shards. Defaults to `random`.
+                    enum:
+                    - random
+                    - room
+                    nullable: true
+                    type: string
+                  nodeSelector:
+                    additionalProperties:
+                      type: string
+                    description: Labels that a node must have to run the pods.
+                    type: object
+                  podAnnotations:
+                    additionalProperties:
+                      type: string
+                    description: Additional annotations for the pods. Keys that start
+                      with `apps.jit.si/` are reserved.
+                    type: object
+                  podLabels:
+                    additionalProperties:
+                      type: string
+                    description: |-
+                      Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
+                      `app.kubernetes.io` labels that the controller sets.
+                    type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
+                  priorityClassName:
+                    description: Name of the pods' PriorityClass.
+                    nullable: true
+                    type: string
+                  resources:
+                    description: |-
+                      Resource requests and limits for the main container. Setting this field replaces the component's default
+                      requests. There are no default limits.
+                    properties:
+                      claims:
+                        items:
+                          properties:
+                            name:
+                              type: string
+                            request:
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        type: array
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        type: object
+                    type: object
+                  serviceAccountName:
+                    description: Name of the pods' ServiceAccount. A shard's components
+                      do not need a ServiceAccount.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write the name of an object in this namespace, such
+                        as 'meet-secrets'
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  tolerations:
+                    description: Tolerations for the pods.
+                    items:
+                      properties:
+                        effect:
+                          type: string
+                        key:
+                          type: string
+                        operator:
+                          type: string
+                        tolerationSeconds:
+                          format: int64
+                          type: integer
+                        value:
+                          type: string
+                      type: object
+                    type: array
+                  topologySpreadConstraints:
+                    description: Topology spread constraints for the pods.
+                    items:
+                      properties:
+                        labelSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                        matchLabelKeys:
+                          items:
+                            type: string
+                          type: array
+                        maxSkew:
+                          format: int32
+                          type: integer
+                        minDomains:
+                          format: int32
+                          type: integer
+                        nodeAffinityPolicy:
+                          type: string
+                        nodeTaintsPolicy:
+                          type: string
+                        topologyKey:
+                          type: string
+                        whenUnsatisfiable:
+                          type: string
+                      required:
+                      - maxSkew
+                      - topologyKey
+                      - whenUnsatisfiable
+                      type: object
+                    type: array
+                  volumeMounts:
+                    description: |-
+                      Additional volume mounts for the main container. A mount that you add replaces any built-in mount at the same
+                      path.
+                    items:
+                      properties:
+                        mountPath:
+                          type: string
+                        mountPropagation:
+                          type: string
+                        name:
+                          type: string
+                        readOnly:
+                          type: boolean
+                        recursiveReadOnly:
+                          type: string
+                        subPath:
+                          type: string
+                        subPathExpr:
+                          type: string
+                      required:
+                      - mountPath
+                      - name
+                      type: object
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - mountPath
+                    x-kubernetes-list-type: map
+                  volumes:
+                    description: Additional volumes for the pods.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                type: object
               existingSecret:
                 description: |-
                   Name of an existing Secret that contains the XMPP passwords. The Secret must have the keys
@@ -863,6 +1261,76 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: Name of the pods' PriorityClass.
                     nullable: true
@@ -1347,6 +1815,13 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                 type: object
+                x-kubernetes-validations:
+                - message: 'podTemplate can have only the container ''jibri'' or ''sip-jibri'',
+                    because another one would keep the pod running: write a sidecar
+                    in ''initContainers'' with ''restartPolicy: Always'''
+                  rule: '!has(self.podTemplate) || !has(self.podTemplate.spec) ||
+                    !has(self.podTemplate.spec.containers) || self.podTemplate.spec.containers.all(c,
+                    c.name in [''jibri'', ''sip-jibri''])'
               jicofo:
                 description: Settings for each shard's conference focus (Jicofo).
                   By default, Jicofo requests 100m CPU and 512Mi memory.
@@ -1500,6 +1975,76 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: Name of the pods' PriorityClass.
                     nullable: true
@@ -1816,6 +2361,76 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: Name of the pods' PriorityClass.
                     nullable: true
@@ -2329,6 +2944,13 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                 type: object
+                x-kubernetes-validations:
+                - message: 'podTemplate can have only the container ''jigasi'', because
+                    another one would keep the pod running: write a sidecar in ''initContainers''
+                    with ''restartPolicy: Always'''
+                  rule: '!has(self.podTemplate) || !has(self.podTemplate.spec) ||
+                    !has(self.podTemplate.spec.containers) || self.podTemplate.spec.containers.all(c,
+                    c.name in [''jigasi''])'
               jvb:
                 description: |-
                   Settings for each shard's bridges (JVB). By default, each bridge requests 500m CPU and 2Gi memory. The JVM heap
@@ -2532,6 +3154,76 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   ports:
                     description: Ports that the bridges use for media.
                     nullable: true
@@ -3097,6 +3789,13 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                 type: object
+                x-kubernetes-validations:
+                - message: 'podTemplate can have only the container ''jvb'', because
+                    another one would keep the pod running: write a sidecar in ''initContainers''
+                    with ''restartPolicy: Always'''
+                  rule: '!has(self.podTemplate) || !has(self.podTemplate.spec) ||
+                    !has(self.podTemplate.spec.containers) || self.podTemplate.spec.containers.all(c,
+                    c.name in [''jvb''])'
               jwt:
                 description: Settings for authentication with JSON Web Tokens (JWT).
                 nullable: true
@@ -3334,6 +4033,76 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   port:
                     description: Public UDP port. Defaults to 10000, or to 30000 if
                       the Service type is `NodePort`.
@@ -3681,11 +4450,171 @@ spec:
                       type: object
                     type: array
                 type: object
+              outside:
+                description: |-
+                  Allows bridges, recorders and gateways outside the cluster to connect to every shard's Prosody. Requires
+                  `existingSecret`. See docs/machines.md.
+                nullable: true
+                properties:
+                  from:
+                    description: |-
+                      Networks of the machines, in CIDR notation. The load balancer and Prosody's NetworkPolicy admit these networks.
+                      If the Service's external traffic policy is `Cluster`, also list the addresses from which the cluster's nodes
+                      forward connections. The Service's node ports then admit any source, so close them with a firewall or set
+                      `service.allocateLoadBalancerNodePorts` to false. This field is required.
+                    items:
+                      maxLength: 64
+                      type: string
+                    maxItems: 100
+                    type: array
+                    x-kubernetes-validations:
+                    - message: write networks in CIDR notation, such as '10.20.0.0/16'
+                      rule: self.all(one, one.matches('^([0-9.]{7,15}|[0-9a-fA-F]*:[0-9a-fA-F:.]+)(/[0-9]{1,3})?$'))
+                  ports:
+                    description: |-
+                      Number of ports of the Service. Port 5222 + N leads to shard N. Defaults to twice the value of `shards` or
+                      `autoscaling.maxShards`, because upgrades add shards. A standalone shard always has one port.
+                    format: int32
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: write a number of ports from 1 to 200
+                      rule: self >= 1 && self <= 200
+                  service:
+                    description: Settings for the Service `NAME-xmpp`.
+                    nullable: true
+                    properties:
+                      allocateLoadBalancerNodePorts:
+                        description: |-
+                          Whether a `LoadBalancer` Service also gets node ports, which `from` does not protect. Set this field to false
+                          before the Service is created, unless your load balancer forwards traffic to node ports. Defaults to true.
+                        nullable: true
+                        type: boolean
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations to add to the Service, typically
+                          used to configure the load balancer.
+                        type: object
+                      externalTrafficPolicy:
+                        description: |-
+                          External traffic policy of a `LoadBalancer` or `NodePort` Service. With `Cluster`, every node forwards every
+                          port, and replaces the machine's address with its own. `Local` preserves the address, but a shard's port works
+                          only on the node that runs the shard's Prosody. Use `Local` only for a standalone shard, or with a load balancer
+                          that sends traffic directly to pods. Defaults to `Cluster`.
+                        maxLength: 16
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: write 'Local' or 'Cluster'
+                          rule: self in ['Local', 'Cluster']
+                      loadBalancerClass:
+                        description: |-
+                          Load balancer implementation to use, if the cluster has several. Kubernetes does not allow this field to change
+                          after the Service is created.
+                        nullable: true
+                        type: string
+                      type:
+                        description: |-
+                          Type of the Service: `LoadBalancer`, `NodePort`, or `ClusterIP` if the machines have a route to the cluster's
+                          Service network. Defaults to `LoadBalancer`.
+                        maxLength: 16
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: write 'LoadBalancer', 'NodePort' or 'ClusterIP'
+                          rule: self in ['ClusterIP', 'NodePort', 'LoadBalancer']
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: write the networks of the machines in 'from', such as [10.20.0.0/16]
+                  rule: has(self.from) && size(self.from) > 0
               paused:
                 description: |-
                   Pauses reconciliation. The controller continues to update the status, but does not change any objects. Defaults
                   to false.
                 type: boolean
+              podTemplate:
+                description: |-
+                  Overlay that is merged into the template of every pod, before the `podTemplate` of the pod's component. See
+                  docs/reference/pod-template.md.
+                nullable: true
+                properties:
+                  metadata:
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          nullable: true
+                          type: string
+                        maxProperties: 256
+                        type: object
+                        x-kubernetes-validations:
+                        - message: write keys outside apps.jit.si and app.kubernetes.io,
+                            and no $patch
+                          rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                      labels:
+                        additionalProperties:
+                          nullable: true
+                          type: string
+                        maxProperties: 256
+                        type: object
+                        x-kubernetes-validations:
+                        - message: write keys outside apps.jit.si and app.kubernetes.io,
+                            and no $patch
+                          rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                    type: object
+                  spec:
+                    properties:
+                      containers:
+                        items:
+                          properties:
+                            $patch:
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'a container cannot be deleted or replaced:
+                                  write $patch in one of its fields'
+                                rule: "false"
+                            name:
+                              maxLength: 63
+                              type: string
+                          required:
+                          - name
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        maxItems: 64
+                        type: array
+                      initContainers:
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      restartPolicy:
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'the controller sets the pod''s restartPolicy:
+                            remove it'
+                          rule: "false"
+                      volumes:
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-map-type: atomic
+                x-kubernetes-validations:
+                - message: 'in ''containers'', write the name of an existing container
+                    (coturn, etherpad, jibri, jicofo, jigasi, jvb, media, prosody,
+                    proxy, sip-jibri, subtitles, visitors, web, whiteboard); to add
+                    a sidecar to all pods, write it in ''initContainers'' with ''restartPolicy:
+                    Always'''
+                  rule: '!has(self.spec) || !has(self.spec.containers) || self.spec.containers.all(c,
+                    c.name in [''coturn'', ''etherpad'', ''jibri'', ''jicofo'', ''jigasi'',
+                    ''jvb'', ''media'', ''prosody'', ''proxy'', ''sip-jibri'', ''subtitles'',
+                    ''visitors'', ''web'', ''whiteboard''])'
               prosody:
                 description: Settings for each shard's XMPP server (Prosody). By default,
                   Prosody requests 100m CPU and 256Mi memory.
@@ -3849,6 +4778,76 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: Name of the pods' PriorityClass.
                     nullable: true
@@ -4177,6 +5176,76 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: Name of the pods' PriorityClass.
                     nullable: true
@@ -4616,6 +5685,76 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: Name of the pods' PriorityClass.
                     nullable: true
@@ -5100,6 +6239,422 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                 type: object
+                x-kubernetes-validations:
+                - message: 'podTemplate can have only the container ''jibri'' or ''sip-jibri'',
+                    because another one would keep the pod running: write a sidecar
+                    in ''initContainers'' with ''restartPolicy: Always'''
+                  rule: '!has(self.podTemplate) || !has(self.podTemplate.spec) ||
+                    !has(self.podTemplate.spec.containers) || self.podTemplate.spec.containers.all(c,
+                    c.name in [''jibri'', ''sip-jibri''])'
+              subtitles:
+                description: Settings for live subtitles. See docs/reference/services.md.
+                nullable: true
+                properties:
+                  affinity:
+                    description: |-
+                      Affinity rules for the pods, which are merged with the component's default affinity. The rules are not validated
+                      until the pods are created.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  disableDefaultAffinity:
+                    description: Omits the component's default affinity, so that only
+                      `affinity` applies. Defaults to false.
+                    type: boolean
+                  enabled:
+                    description: |-
+                      Offers subtitles in conferences. Requires either `secretName` or `url`. Changing this field replaces the shards.
+                      Defaults to false.
+                    type: boolean
+                  env:
+                    description: Environment variables for this component. They take
+                      precedence over variables from all other sources.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                        value:
+                          type: string
+                        valueFrom:
+                          properties:
+                            configMapKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                name:
+                                  type: string
+                                optional:
+                                  type: boolean
+                              required:
+                              - key
+                              - name
+                              type: object
+                            fieldRef:
+                              properties:
+                                apiVersion:
+                                  type: string
+                                fieldPath:
+                                  type: string
+                              required:
+                              - fieldPath
+                              type: object
+                            resourceFieldRef:
+                              properties:
+                                containerName:
+                                  type: string
+                                divisor:
+                                  nullable: true
+                                  x-kubernetes-int-or-string: true
+                                resource:
+                                  type: string
+                              required:
+                              - resource
+                              type: object
+                            secretKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                name:
+                                  type: string
+                                optional:
+                                  type: boolean
+                              required:
+                              - key
+                              - name
+                              type: object
+                          type: object
+                      required:
+                      - name
+                      type: object
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  envFrom:
+                    description: ConfigMaps and Secrets from which to load environment
+                      variables.
+                    items:
+                      properties:
+                        configMapRef:
+                          properties:
+                            name:
+                              type: string
+                            optional:
+                              type: boolean
+                          required:
+                          - name
+                          type: object
+                        prefix:
+                          type: string
+                        secretRef:
+                          properties:
+                            name:
+                              type: string
+                            optional:
+                              type: boolean
+                          required:
+                          - name
+                          type: object
+                      type: object
+                    type: array
+                  image:
+                    description: Full image reference, such as `ghcr.io/jitsi/jvb:stable-11146-2`.
+                      Overrides the default image.
+                    nullable: true
+                    type: string
+                  imagePullPolicy:
+                    description: |-
+                      Image pull policy: `Always`, `IfNotPresent` or `Never`. Defaults to `spec.image.pullPolicy` for Jitsi
+                      components, and to `IfNotPresent` for proxies and media routers.
+                    maxLength: 16
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write 'Always', 'IfNotPresent' or 'Never'
+                      rule: self in ['Always', 'IfNotPresent', 'Never']
+                  initContainers:
+                    description: Additional init containers for the pods.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  nodeSelector:
+                    additionalProperties:
+                      type: string
+                    description: Labels that a node must have to run the pods.
+                    type: object
+                  podAnnotations:
+                    additionalProperties:
+                      type: string
+                    description: Additional annotations for the pods. Keys that start
+                      with `apps.jit.si/` are reserved.
+                    type: object
+                  podLabels:
+                    additionalProperties:
+                      type: string
+                    description: |-
+                      Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
+                      `app.kubernetes.io` labels that the controller sets.
+                    type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
+                  priorityClassName:
+                    description: Name of the pods' PriorityClass.
+                    nullable: true
+                    type: string
+                  resources:
+                    description: |-
+                      Resource requests and limits for the main container. Setting this field replaces the component's default
+                      requests. There are no default limits.
+                    properties:
+                      claims:
+                        items:
+                          properties:
+                            name:
+                              type: string
+                            request:
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        type: array
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        type: object
+                    type: object
+                  secretName:
+                    description: |-
+                      Name of a Secret with the API key of a speech provider, such as `OPENAI_API_KEY` or `DEEPGRAM_API_KEY`. The
+                      controller runs opus-transcriber-proxy with the Secret's keys as its environment. That server sends the
+                      participants' speech to the provider, who charges for it. Not available in a JitsiShard.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write the name of an object in this namespace, such
+                        as 'meet-secrets'
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  serviceAccountName:
+                    description: Name of the pods' ServiceAccount. A shard's components
+                      do not need a ServiceAccount.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write the name of an object in this namespace, such
+                        as 'meet-secrets'
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  tolerations:
+                    description: Tolerations for the pods.
+                    items:
+                      properties:
+                        effect:
+                          type: string
+                        key:
+                          type: string
+                        operator:
+                          type: string
+                        tolerationSeconds:
+                          format: int64
+                          type: integer
+                        value:
+                          type: string
+                      type: object
+                    type: array
+                  topologySpreadConstraints:
+                    description: Topology spread constraints for the pods.
+                    items:
+                      properties:
+                        labelSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                        matchLabelKeys:
+                          items:
+                            type: string
+                          type: array
+                        maxSkew:
+                          format: int32
+                          type: integer
+                        minDomains:
+                          format: int32
+                          type: integer
+                        nodeAffinityPolicy:
+                          type: string
+                        nodeTaintsPolicy:
+                          type: string
+                        topologyKey:
+                          type: string
+                        whenUnsatisfiable:
+                          type: string
+                      required:
+                      - maxSkew
+                      - topologyKey
+                      - whenUnsatisfiable
+                      type: object
+                    type: array
+                  url:
+                    description: |-
+                      WebSocket URL of your own transcription service, such as
+                      `wss://speech.example.org/transcribe?sessionId={{MEETING_ID}}&sendBack=true`. Jicofo replaces `{{MEETING_ID}}`
+                      with the ID of the conference. The controller runs no pod in this case.
+                    maxLength: 2048
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write a URL that begins with ws:// or wss://, and percent-encode
+                        spaces, double quotes and other special characters
+                      rule: self.matches(r"^wss?://[^/?#]") && self.matches(r"^[-A-Za-z0-9._~:/?#@!$&'()*+,;=%{}\[\]]+$")
+                    - message: write {{MEETING_ID}} where the ID of the conference
+                        belongs, such as '?sessionId={{MEETING_ID}}'
+                      rule: self.contains('{{MEETING_ID}}')
+                  volumeMounts:
+                    description: |-
+                      Additional volume mounts for the main container. A mount that you add replaces any built-in mount at the same
+                      path.
+                    items:
+                      properties:
+                        mountPath:
+                          type: string
+                        mountPropagation:
+                          type: string
+                        name:
+                          type: string
+                        readOnly:
+                          type: boolean
+                        recursiveReadOnly:
+                          type: string
+                        subPath:
+                          type: string
+                        subPathExpr:
+                          type: string
+                      required:
+                      - mountPath
+                      - name
+                      type: object
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - mountPath
+                    x-kubernetes-list-type: map
+                  volumes:
+                    description: Additional volumes for the pods.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                type: object
+                x-kubernetes-validations:
+                - message: write either 'secretName' (a Secret with the API key of
+                    a speech provider) or 'url' (your own transcription service)
+                  rule: '!has(self.enabled) || !self.enabled || has(self.secretName)
+                    != has(self.url)'
               suspend:
                 description: Alias for `paused`, for compatibility with jitsi-kubernetes-operator.
                   Defaults to false.
@@ -5265,6 +6820,408 @@ spec:
                   and overrides any value that the controller generates. Values are not escaped. See "Special characters" in
                   docs/reference/controller.md.
                 type: object
+              visitors:
+                description: |-
+                  Adds Prosody servers for visitors, who watch and chat in very large conferences. See
+                  docs/reference/visitors.md.
+                nullable: true
+                properties:
+                  affinity:
+                    description: |-
+                      Affinity rules for the pods, which are merged with the component's default affinity. The rules are not validated
+                      until the pods are created.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  after:
+                    description: Number of participants that a conference must have
+                      before newcomers join as visitors. Defaults to 50.
+                    format: int32
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: write a number of participants from 1 to 10000
+                      rule: self >= 1 && self <= 10000
+                  disableDefaultAffinity:
+                    description: Omits the component's default affinity, so that only
+                      `affinity` applies. Defaults to false.
+                    type: boolean
+                  env:
+                    description: Environment variables for this component. They take
+                      precedence over variables from all other sources.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                        value:
+                          type: string
+                        valueFrom:
+                          properties:
+                            configMapKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                name:
+                                  type: string
+                                optional:
+                                  type: boolean
+                              required:
+                              - key
+                              - name
+                              type: object
+                            fieldRef:
+                              properties:
+                                apiVersion:
+                                  type: string
+                                fieldPath:
+                                  type: string
+                              required:
+                              - fieldPath
+                              type: object
+                            resourceFieldRef:
+                              properties:
+                                containerName:
+                                  type: string
+                                divisor:
+                                  nullable: true
+                                  x-kubernetes-int-or-string: true
+                                resource:
+                                  type: string
+                              required:
+                              - resource
+                              type: object
+                            secretKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                name:
+                                  type: string
+                                optional:
+                                  type: boolean
+                              required:
+                              - key
+                              - name
+                              type: object
+                          type: object
+                      required:
+                      - name
+                      type: object
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  envFrom:
+                    description: ConfigMaps and Secrets from which to load environment
+                      variables.
+                    items:
+                      properties:
+                        configMapRef:
+                          properties:
+                            name:
+                              type: string
+                            optional:
+                              type: boolean
+                          required:
+                          - name
+                          type: object
+                        prefix:
+                          type: string
+                        secretRef:
+                          properties:
+                            name:
+                              type: string
+                            optional:
+                              type: boolean
+                          required:
+                          - name
+                          type: object
+                      type: object
+                    type: array
+                  image:
+                    description: Full image reference, such as `ghcr.io/jitsi/jvb:stable-11146-2`.
+                      Overrides the default image.
+                    nullable: true
+                    type: string
+                  imagePullPolicy:
+                    description: |-
+                      Image pull policy: `Always`, `IfNotPresent` or `Never`. Defaults to `spec.image.pullPolicy` for Jitsi
+                      components, and to `IfNotPresent` for proxies and media routers.
+                    maxLength: 16
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write 'Always', 'IfNotPresent' or 'Never'
+                      rule: self in ['Always', 'IfNotPresent', 'Never']
+                  initContainers:
+                    description: Additional init containers for the pods.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  nodeSelector:
+                    additionalProperties:
+                      type: string
+                    description: Labels that a node must have to run the pods.
+                    type: object
+                  nodes:
+                    description: |-
+                      Number of visitor nodes in each shard. By default, each node uses Prosody's image and requests 100m CPU and
+                      256Mi memory. Defaults to 1.
+                    format: int32
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: write a number of nodes from 1 to 32
+                      rule: self >= 1 && self <= 32
+                  perNode:
+                    description: Number of a conference's visitors that Jicofo sends
+                      to one node before it uses the next. Defaults to 1000.
+                    format: int32
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: write a number of visitors from 1 to 10000
+                      rule: self >= 1 && self <= 10000
+                  podAnnotations:
+                    additionalProperties:
+                      type: string
+                    description: Additional annotations for the pods. Keys that start
+                      with `apps.jit.si/` are reserved.
+                    type: object
+                  podLabels:
+                    additionalProperties:
+                      type: string
+                    description: |-
+                      Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
+                      `app.kubernetes.io` labels that the controller sets.
+                    type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
+                  priorityClassName:
+                    description: Name of the pods' PriorityClass.
+                    nullable: true
+                    type: string
+                  resources:
+                    description: |-
+                      Resource requests and limits for the main container. Setting this field replaces the component's default
+                      requests. There are no default limits.
+                    properties:
+                      claims:
+                        items:
+                          properties:
+                            name:
+                              type: string
+                            request:
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        type: array
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        type: object
+                    type: object
+                  serviceAccountName:
+                    description: Name of the pods' ServiceAccount. A shard's components
+                      do not need a ServiceAccount.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write the name of an object in this namespace, such
+                        as 'meet-secrets'
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  tolerations:
+                    description: Tolerations for the pods.
+                    items:
+                      properties:
+                        effect:
+                          type: string
+                        key:
+                          type: string
+                        operator:
+                          type: string
+                        tolerationSeconds:
+                          format: int64
+                          type: integer
+                        value:
+                          type: string
+                      type: object
+                    type: array
+                  topologySpreadConstraints:
+                    description: Topology spread constraints for the pods.
+                    items:
+                      properties:
+                        labelSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                        matchLabelKeys:
+                          items:
+                            type: string
+                          type: array
+                        maxSkew:
+                          format: int32
+                          type: integer
+                        minDomains:
+                          format: int32
+                          type: integer
+                        nodeAffinityPolicy:
+                          type: string
+                        nodeTaintsPolicy:
+                          type: string
+                        topologyKey:
+                          type: string
+                        whenUnsatisfiable:
+                          type: string
+                      required:
+                      - maxSkew
+                      - topologyKey
+                      - whenUnsatisfiable
+                      type: object
+                    type: array
+                  volumeMounts:
+                    description: |-
+                      Additional volume mounts for the main container. A mount that you add replaces any built-in mount at the same
+                      path.
+                    items:
+                      properties:
+                        mountPath:
+                          type: string
+                        mountPropagation:
+                          type: string
+                        name:
+                          type: string
+                        readOnly:
+                          type: boolean
+                        recursiveReadOnly:
+                          type: string
+                        subPath:
+                          type: string
+                        subPathExpr:
+                          type: string
+                      required:
+                      - mountPath
+                      - name
+                      type: object
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - mountPath
+                    x-kubernetes-list-type: map
+                  volumes:
+                    description: Additional volumes for the pods.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                type: object
               web:
                 description: Settings for each shard's web server (nginx). By default,
                   each pod requests 50m CPU and 64Mi memory.
@@ -5416,6 +7373,11 @@ spec:
                           type: object
                       type: object
                     type: array
+                  externalScaling:
+                    description: |-
+                      Leaves the number of web pods to a HorizontalPodAutoscaler or another tool that scales each shard's Deployment
+                      `SHARD-web`. See docs/scaling.md. Defaults to false.
+                    type: boolean
                   image:
                     description: Full image reference, such as `ghcr.io/jitsi/jvb:stable-11146-2`.
                       Overrides the default image.
@@ -5463,18 +7425,467 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: Name of the pods' PriorityClass.
                     nullable: true
                     type: string
                   replicas:
-                    description: Number of web pods per shard. Defaults to 1.
+                    description: |-
+                      Number of web pods per shard. With `externalScaling`, this is the initial number in a new shard, and the default
+                      is 2. Defaults to 1.
                     format: int32
                     nullable: true
                     type: integer
                     x-kubernetes-validations:
                     - message: write a number of web pods from 1 to 100
                       rule: self >= 1 && self <= 100
+                  resources:
+                    description: |-
+                      Resource requests and limits for the main container. Setting this field replaces the component's default
+                      requests. There are no default limits.
+                    properties:
+                      claims:
+                        items:
+                          properties:
+                            name:
+                              type: string
+                            request:
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        type: array
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        type: object
+                    type: object
+                  serviceAccountName:
+                    description: Name of the pods' ServiceAccount. A shard's components
+                      do not need a ServiceAccount.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write the name of an object in this namespace, such
+                        as 'meet-secrets'
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  tolerations:
+                    description: Tolerations for the pods.
+                    items:
+                      properties:
+                        effect:
+                          type: string
+                        key:
+                          type: string
+                        operator:
+                          type: string
+                        tolerationSeconds:
+                          format: int64
+                          type: integer
+                        value:
+                          type: string
+                      type: object
+                    type: array
+                  topologySpreadConstraints:
+                    description: Topology spread constraints for the pods.
+                    items:
+                      properties:
+                        labelSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                        matchLabelKeys:
+                          items:
+                            type: string
+                          type: array
+                        maxSkew:
+                          format: int32
+                          type: integer
+                        minDomains:
+                          format: int32
+                          type: integer
+                        nodeAffinityPolicy:
+                          type: string
+                        nodeTaintsPolicy:
+                          type: string
+                        topologyKey:
+                          type: string
+                        whenUnsatisfiable:
+                          type: string
+                      required:
+                      - maxSkew
+                      - topologyKey
+                      - whenUnsatisfiable
+                      type: object
+                    type: array
+                  volumeMounts:
+                    description: |-
+                      Additional volume mounts for the main container. A mount that you add replaces any built-in mount at the same
+                      path.
+                    items:
+                      properties:
+                        mountPath:
+                          type: string
+                        mountPropagation:
+                          type: string
+                        name:
+                          type: string
+                        readOnly:
+                          type: boolean
+                        recursiveReadOnly:
+                          type: string
+                        subPath:
+                          type: string
+                        subPathExpr:
+                          type: string
+                      required:
+                      - mountPath
+                      - name
+                      type: object
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - mountPath
+                    x-kubernetes-list-type: map
+                  volumes:
+                    description: Additional volumes for the pods.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                type: object
+              whiteboard:
+                description: Settings for the whiteboard server, which all shards
+                  share. See docs/reference/services.md.
+                nullable: true
+                properties:
+                  affinity:
+                    description: |-
+                      Affinity rules for the pods, which are merged with the component's default affinity. The rules are not validated
+                      until the pods are created.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  disableDefaultAffinity:
+                    description: Omits the component's default affinity, so that only
+                      `affinity` applies. Defaults to false.
+                    type: boolean
+                  enabled:
+                    description: Runs the whiteboard server (excalidraw-backend) and
+                      offers the whiteboard in conferences. Defaults to false.
+                    type: boolean
+                  env:
+                    description: Environment variables for this component. They take
+                      precedence over variables from all other sources.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                        value:
+                          type: string
+                        valueFrom:
+                          properties:
+                            configMapKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                name:
+                                  type: string
+                                optional:
+                                  type: boolean
+                              required:
+                              - key
+                              - name
+                              type: object
+                            fieldRef:
+                              properties:
+                                apiVersion:
+                                  type: string
+                                fieldPath:
+                                  type: string
+                              required:
+                              - fieldPath
+                              type: object
+                            resourceFieldRef:
+                              properties:
+                                containerName:
+                                  type: string
+                                divisor:
+                                  nullable: true
+                                  x-kubernetes-int-or-string: true
+                                resource:
+                                  type: string
+                              required:
+                              - resource
+                              type: object
+                            secretKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                name:
+                                  type: string
+                                optional:
+                                  type: boolean
+                              required:
+                              - key
+                              - name
+                              type: object
+                          type: object
+                      required:
+                      - name
+                      type: object
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  envFrom:
+                    description: ConfigMaps and Secrets from which to load environment
+                      variables.
+                    items:
+                      properties:
+                        configMapRef:
+                          properties:
+                            name:
+                              type: string
+                            optional:
+                              type: boolean
+                          required:
+                          - name
+                          type: object
+                        prefix:
+                          type: string
+                        secretRef:
+                          properties:
+                            name:
+                              type: string
+                            optional:
+                              type: boolean
+                          required:
+                          - name
+                          type: object
+                      type: object
+                    type: array
+                  image:
+                    description: Full image reference, such as `ghcr.io/jitsi/jvb:stable-11146-2`.
+                      Overrides the default image.
+                    nullable: true
+                    type: string
+                  imagePullPolicy:
+                    description: |-
+                      Image pull policy: `Always`, `IfNotPresent` or `Never`. Defaults to `spec.image.pullPolicy` for Jitsi
+                      components, and to `IfNotPresent` for proxies and media routers.
+                    maxLength: 16
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write 'Always', 'IfNotPresent' or 'Never'
+                      rule: self in ['Always', 'IfNotPresent', 'Never']
+                  initContainers:
+                    description: Additional init containers for the pods.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  nodeSelector:
+                    additionalProperties:
+                      type: string
+                    description: Labels that a node must have to run the pods.
+                    type: object
+                  podAnnotations:
+                    additionalProperties:
+                      type: string
+                    description: Additional annotations for the pods. Keys that start
+                      with `apps.jit.si/` are reserved.
+                    type: object
+                  podLabels:
+                    additionalProperties:
+                      type: string
+                    description: |-
+                      Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
+                      `app.kubernetes.io` labels that the controller sets.
+                    type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
+                  priorityClassName:
+                    description: Name of the pods' PriorityClass.
+                    nullable: true
+                    type: string
                   resources:
                     description: |-
                       Resource requests and limits for the main container. Setting this field replaces the component's default
@@ -5629,6 +8040,35 @@ spec:
                 cannot change: change ''minShards'' or ''maxShards'', or remove ''autoscaling'''
               rule: '!has(self.autoscaling) || !has(oldSelf.autoscaling) || self.shards
                 == oldSelf.shards'
+            - message: 'visitor nodes check no login, so anyone could watch a conference:
+                write ''guests: true'' in ''jwt'' to allow that, or remove ''visitors'''
+              rule: '!has(self.visitors) || !has(self.jwt) || (has(self.jwt.guests)
+                && self.jwt.guests) || (has(self.jwt.allowEmpty) && self.jwt.allowEmpty)'
+            - message: 'visitor nodes check no login, so anyone could watch a conference:
+                write ''guests: true'' in ''accounts'' to allow that, or remove ''visitors'''
+              rule: '!has(self.visitors) || !has(self.accounts) || (has(self.accounts.guests)
+                && self.accounts.guests)'
+            - message: 'visitor nodes check no login, so anyone could watch a conference:
+                write ENABLE_GUESTS: ''1'' in ''variables'' to allow that, or remove
+                ''visitors'''
+              rule: '!has(self.visitors) || has(self.jwt) || has(self.accounts) ||
+                !has(self.variables) || !(''ENABLE_AUTH'' in self.variables && self.variables[''ENABLE_AUTH'']
+                in [''1'',''t'',''T'',''true'',''TRUE'',''True'']) || (''ENABLE_GUESTS''
+                in self.variables && self.variables[''ENABLE_GUESTS''] in [''1'',''t'',''T'',''true'',''TRUE'',''True''])
+                || (''JWT_ALLOW_EMPTY'' in self.variables && self.variables[''JWT_ALLOW_EMPTY'']
+                in [''1'',''t'',''T'',''true'',''TRUE'',''True''])'
+            - message: 'write ''nodes'', ''after'' and ''perNode'' in ''visitors'',
+                and remove these from ''variables'': ENABLE_VISITORS, PROSODY_MODE,
+                PROSODY_VISITOR_INDEX, VISITORS_MAX_PARTICIPANTS, VISITORS_MAX_VISITORS_PER_NODE,
+                VISITORS_XMPP_DOMAIN, VISITORS_XMPP_SERVER'
+              rule: '!has(self.visitors) || !has(self.variables) || !["ENABLE_VISITORS",
+                "PROSODY_MODE", "PROSODY_VISITOR_INDEX", "VISITORS_MAX_PARTICIPANTS",
+                "VISITORS_MAX_VISITORS_PER_NODE", "VISITORS_XMPP_DOMAIN", "VISITORS_XMPP_SERVER"].exists(name,
+                name in self.variables)'
+            - message: 'machines use the same passwords for all shards, but generated
+                passwords differ per shard: write the name of a Secret with the passwords
+                in ''existingSecret'''
+              rule: '!has(self.outside) || has(self.existingSecret)'
           status:
             default:
               phase: Pending
@@ -5756,6 +8196,25 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              outside:
+                description: Addresses at which machines outside the cluster reach
+                  the shards.
+                nullable: true
+                properties:
+                  ports:
+                    description: Ports to connect to, in the order of the shards.
+                      For a `NodePort` Service, these are the node ports.
+                    items:
+                      format: int32
+                      type: integer
+                    type: array
+                  xmppServer:
+                    description: |-
+                      Value for the variable `XMPP_SERVER` of the machines: the Service's address with each port. Absent until the
+                      Service has a host name or an IPv4 address, and for a `NodePort` Service.
+                    nullable: true
+                    type: string
+                type: object
               phase:
                 description: Lifecycle phase of the Jitsi. See "Phases" in docs/reference/controller.md.
                 enum:
@@ -5848,6 +8307,13 @@ spec:
                 default: 0
                 description: Number of shards that match the current spec.
                 format: int32
+                type: integer
+              visitorCapacity:
+                description: |-
+                  Number of visitors that one conference can have: `visitors.nodes` times `visitors.perNode`. More shards do not
+                  raise this number, because a conference never spans shards.
+                format: int64
+                nullable: true
                 type: integer
               waitingFor:
                 description: Description of what the controller is waiting for. Absent
@@ -6041,6 +8507,13 @@ spec:
                       - count
                       - saidAt
                       type: object
+                    gracePeriodUntil:
+                      description: |-
+                        Load-based scaling is paused until this time (RFC 3339), as during `scaling.gracePeriod`. The REST API sets this
+                        field when a request changes the schedule.
+                      maxLength: 40
+                      nullable: true
+                      type: string
                     kept:
                       description: |-
                         Fields from jitsi-autoscaler's group definition that have no effect in Kubernetes. They are stored only so that
@@ -6656,6 +9129,76 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: Name of the pods' PriorityClass.
                     nullable: true
@@ -7140,6 +9683,13 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                 type: object
+                x-kubernetes-validations:
+                - message: 'podTemplate can have only the container ''jibri'' or ''sip-jibri'',
+                    because another one would keep the pod running: write a sidecar
+                    in ''initContainers'' with ''restartPolicy: Always'''
+                  rule: '!has(self.podTemplate) || !has(self.podTemplate.spec) ||
+                    !has(self.podTemplate.spec.containers) || self.podTemplate.spec.containers.all(c,
+                    c.name in [''jibri'', ''sip-jibri''])'
               jicofo:
                 description: Settings for each shard's conference focus (Jicofo).
                   By default, Jicofo requests 100m CPU and 512Mi memory.
@@ -7293,6 +9843,76 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: Name of the pods' PriorityClass.
                     nullable: true
@@ -7609,6 +10229,76 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: Name of the pods' PriorityClass.
                     nullable: true
@@ -8122,6 +10812,13 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                 type: object
+                x-kubernetes-validations:
+                - message: 'podTemplate can have only the container ''jigasi'', because
+                    another one would keep the pod running: write a sidecar in ''initContainers''
+                    with ''restartPolicy: Always'''
+                  rule: '!has(self.podTemplate) || !has(self.podTemplate.spec) ||
+                    !has(self.podTemplate.spec.containers) || self.podTemplate.spec.containers.all(c,
+                    c.name in [''jigasi''])'
               jvb:
                 description: |-
                   Settings for each shard's bridges (JVB). By default, each bridge requests 500m CPU and 2Gi memory. The JVM heap
@@ -8325,6 +11022,76 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   ports:
                     description: Ports that the bridges use for media.
                     nullable: true
@@ -8890,6 +11657,13 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                 type: object
+                x-kubernetes-validations:
+                - message: 'podTemplate can have only the container ''jvb'', because
+                    another one would keep the pod running: write a sidecar in ''initContainers''
+                    with ''restartPolicy: Always'''
+                  rule: '!has(self.podTemplate) || !has(self.podTemplate.spec) ||
+                    !has(self.podTemplate.spec.containers) || self.podTemplate.spec.containers.all(c,
+                    c.name in [''jvb''])'
               jwt:
                 description: Settings for authentication with JSON Web Tokens (JWT).
                 nullable: true
@@ -9127,6 +11901,76 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   port:
                     description: Public UDP port. Defaults to 10000, or to 30000 if
                       the Service type is `NodePort`.
@@ -9474,11 +12318,171 @@ spec:
                       type: object
                     type: array
                 type: object
+              outside:
+                description: |-
+                  Allows bridges, recorders and gateways outside the cluster to connect to every shard's Prosody. Requires
+                  `existingSecret`. See docs/machines.md.
+                nullable: true
+                properties:
+                  from:
+                    description: |-
+                      Networks of the machines, in CIDR notation. The load balancer and Prosody's NetworkPolicy admit these networks.
+                      If the Service's external traffic policy is `Cluster`, also list the addresses from which the cluster's nodes
+                      forward connections. The Service's node ports then admit any source, so close them with a firewall or set
+                      `service.allocateLoadBalancerNodePorts` to false. This field is required.
+                    items:
+                      maxLength: 64
+                      type: string
+                    maxItems: 100
+                    type: array
+                    x-kubernetes-validations:
+                    - message: write networks in CIDR notation, such as '10.20.0.0/16'
+                      rule: self.all(one, one.matches('^([0-9.]{7,15}|[0-9a-fA-F]*:[0-9a-fA-F:.]+)(/[0-9]{1,3})?$'))
+                  ports:
+                    description: |-
+                      Number of ports of the Service. Port 5222 + N leads to shard N. Defaults to twice the value of `shards` or
+                      `autoscaling.maxShards`, because upgrades add shards. A standalone shard always has one port.
+                    format: int32
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: write a number of ports from 1 to 200
+                      rule: self >= 1 && self <= 200
+                  service:
+                    description: Settings for the Service `NAME-xmpp`.
+                    nullable: true
+                    properties:
+                      allocateLoadBalancerNodePorts:
+                        description: |-
+                          Whether a `LoadBalancer` Service also gets node ports, which `from` does not protect. Set this field to false
+                          before the Service is created, unless your load balancer forwards traffic to node ports. Defaults to true.
+                        nullable: true
+                        type: boolean
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations to add to the Service, typically
+                          used to configure the load balancer.
+                        type: object
+                      externalTrafficPolicy:
+                        description: |-
+                          External traffic policy of a `LoadBalancer` or `NodePort` Service. With `Cluster`, every node forwards every
+                          port, and replaces the machine's address with its own. `Local` preserves the address, but a shard's port works
+                          only on the node that runs the shard's Prosody. Use `Local` only for a standalone shard, or with a load balancer
+                          that sends traffic directly to pods. Defaults to `Cluster`.
+                        maxLength: 16
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: write 'Local' or 'Cluster'
+                          rule: self in ['Local', 'Cluster']
+                      loadBalancerClass:
+                        description: |-
+                          Load balancer implementation to use, if the cluster has several. Kubernetes does not allow this field to change
+                          after the Service is created.
+                        nullable: true
+                        type: string
+                      type:
+                        description: |-
+                          Type of the Service: `LoadBalancer`, `NodePort`, or `ClusterIP` if the machines have a route to the cluster's
+                          Service network. Defaults to `LoadBalancer`.
+                        maxLength: 16
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: write 'LoadBalancer', 'NodePort' or 'ClusterIP'
+                          rule: self in ['ClusterIP', 'NodePort', 'LoadBalancer']
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: write the networks of the machines in 'from', such as [10.20.0.0/16]
+                  rule: has(self.from) && size(self.from) > 0
               paused:
                 description: |-
                   Pauses reconciliation. The controller continues to update the status, but does not change any objects. Defaults
                   to false.
                 type: boolean
+              podTemplate:
+                description: |-
+                  Overlay that is merged into the template of every pod, before the `podTemplate` of the pod's component. See
+                  docs/reference/pod-template.md.
+                nullable: true
+                properties:
+                  metadata:
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          nullable: true
+                          type: string
+                        maxProperties: 256
+                        type: object
+                        x-kubernetes-validations:
+                        - message: write keys outside apps.jit.si and app.kubernetes.io,
+                            and no $patch
+                          rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                      labels:
+                        additionalProperties:
+                          nullable: true
+                          type: string
+                        maxProperties: 256
+                        type: object
+                        x-kubernetes-validations:
+                        - message: write keys outside apps.jit.si and app.kubernetes.io,
+                            and no $patch
+                          rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                    type: object
+                  spec:
+                    properties:
+                      containers:
+                        items:
+                          properties:
+                            $patch:
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'a container cannot be deleted or replaced:
+                                  write $patch in one of its fields'
+                                rule: "false"
+                            name:
+                              maxLength: 63
+                              type: string
+                          required:
+                          - name
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        maxItems: 64
+                        type: array
+                      initContainers:
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      restartPolicy:
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'the controller sets the pod''s restartPolicy:
+                            remove it'
+                          rule: "false"
+                      volumes:
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-map-type: atomic
+                x-kubernetes-validations:
+                - message: 'in ''containers'', write the name of an existing container
+                    (coturn, etherpad, jibri, jicofo, jigasi, jvb, media, prosody,
+                    proxy, sip-jibri, subtitles, visitors, web, whiteboard); to add
+                    a sidecar to all pods, write it in ''initContainers'' with ''restartPolicy:
+                    Always'''
+                  rule: '!has(self.spec) || !has(self.spec.containers) || self.spec.containers.all(c,
+                    c.name in [''coturn'', ''etherpad'', ''jibri'', ''jicofo'', ''jigasi'',
+                    ''jvb'', ''media'', ''prosody'', ''proxy'', ''sip-jibri'', ''subtitles'',
+                    ''visitors'', ''web'', ''whiteboard''])'
               prosody:
                 description: Settings for each shard's XMPP server (Prosody). By default,
                   Prosody requests 100m CPU and 256Mi memory.
@@ -9642,6 +12646,76 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: Name of the pods' PriorityClass.
                     nullable: true
@@ -10016,6 +13090,76 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: Name of the pods' PriorityClass.
                     nullable: true
@@ -10500,12 +13644,428 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                 type: object
+                x-kubernetes-validations:
+                - message: 'podTemplate can have only the container ''jibri'' or ''sip-jibri'',
+                    because another one would keep the pod running: write a sidecar
+                    in ''initContainers'' with ''restartPolicy: Always'''
+                  rule: '!has(self.podTemplate) || !has(self.podTemplate.spec) ||
+                    !has(self.podTemplate.spec.containers) || self.podTemplate.spec.containers.all(c,
+                    c.name in [''jibri'', ''sip-jibri''])'
               standby:
                 description: |-
                   Puts the shard on standby. A standby shard accepts no new conferences and is not deleted. Its current
                   conferences continue without a deadline. If the Jitsi uses `autoscaling`, the controller sets this field on
                   spare shards and on shards that are not needed for the current load. Defaults to false.
                 type: boolean
+              subtitles:
+                description: Settings for live subtitles. See docs/reference/services.md.
+                nullable: true
+                properties:
+                  affinity:
+                    description: |-
+                      Affinity rules for the pods, which are merged with the component's default affinity. The rules are not validated
+                      until the pods are created.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  disableDefaultAffinity:
+                    description: Omits the component's default affinity, so that only
+                      `affinity` applies. Defaults to false.
+                    type: boolean
+                  enabled:
+                    description: |-
+                      Offers subtitles in conferences. Requires either `secretName` or `url`. Changing this field replaces the shards.
+                      Defaults to false.
+                    type: boolean
+                  env:
+                    description: Environment variables for this component. They take
+                      precedence over variables from all other sources.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                        value:
+                          type: string
+                        valueFrom:
+                          properties:
+                            configMapKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                name:
+                                  type: string
+                                optional:
+                                  type: boolean
+                              required:
+                              - key
+                              - name
+                              type: object
+                            fieldRef:
+                              properties:
+                                apiVersion:
+                                  type: string
+                                fieldPath:
+                                  type: string
+                              required:
+                              - fieldPath
+                              type: object
+                            resourceFieldRef:
+                              properties:
+                                containerName:
+                                  type: string
+                                divisor:
+                                  nullable: true
+                                  x-kubernetes-int-or-string: true
+                                resource:
+                                  type: string
+                              required:
+                              - resource
+                              type: object
+                            secretKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                name:
+                                  type: string
+                                optional:
+                                  type: boolean
+                              required:
+                              - key
+                              - name
+                              type: object
+                          type: object
+                      required:
+                      - name
+                      type: object
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  envFrom:
+                    description: ConfigMaps and Secrets from which to load environment
+                      variables.
+                    items:
+                      properties:
+                        configMapRef:
+                          properties:
+                            name:
+                              type: string
+                            optional:
+                              type: boolean
+                          required:
+                          - name
+                          type: object
+                        prefix:
+                          type: string
+                        secretRef:
+                          properties:
+                            name:
+                              type: string
+                            optional:
+                              type: boolean
+                          required:
+                          - name
+                          type: object
+                      type: object
+                    type: array
+                  image:
+                    description: Full image reference, such as `ghcr.io/jitsi/jvb:stable-11146-2`.
+                      Overrides the default image.
+                    nullable: true
+                    type: string
+                  imagePullPolicy:
+                    description: |-
+                      Image pull policy: `Always`, `IfNotPresent` or `Never`. Defaults to `spec.image.pullPolicy` for Jitsi
+                      components, and to `IfNotPresent` for proxies and media routers.
+                    maxLength: 16
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write 'Always', 'IfNotPresent' or 'Never'
+                      rule: self in ['Always', 'IfNotPresent', 'Never']
+                  initContainers:
+                    description: Additional init containers for the pods.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  nodeSelector:
+                    additionalProperties:
+                      type: string
+                    description: Labels that a node must have to run the pods.
+                    type: object
+                  podAnnotations:
+                    additionalProperties:
+                      type: string
+                    description: Additional annotations for the pods. Keys that start
+                      with `apps.jit.si/` are reserved.
+                    type: object
+                  podLabels:
+                    additionalProperties:
+                      type: string
+                    description: |-
+                      Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
+                      `app.kubernetes.io` labels that the controller sets.
+                    type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
+                  priorityClassName:
+                    description: Name of the pods' PriorityClass.
+                    nullable: true
+                    type: string
+                  resources:
+                    description: |-
+                      Resource requests and limits for the main container. Setting this field replaces the component's default
+                      requests. There are no default limits.
+                    properties:
+                      claims:
+                        items:
+                          properties:
+                            name:
+                              type: string
+                            request:
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        type: array
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        type: object
+                    type: object
+                  secretName:
+                    description: |-
+                      Name of a Secret with the API key of a speech provider, such as `OPENAI_API_KEY` or `DEEPGRAM_API_KEY`. The
+                      controller runs opus-transcriber-proxy with the Secret's keys as its environment. That server sends the
+                      participants' speech to the provider, who charges for it. Not available in a JitsiShard.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write the name of an object in this namespace, such
+                        as 'meet-secrets'
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  serviceAccountName:
+                    description: Name of the pods' ServiceAccount. A shard's components
+                      do not need a ServiceAccount.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write the name of an object in this namespace, such
+                        as 'meet-secrets'
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  tolerations:
+                    description: Tolerations for the pods.
+                    items:
+                      properties:
+                        effect:
+                          type: string
+                        key:
+                          type: string
+                        operator:
+                          type: string
+                        tolerationSeconds:
+                          format: int64
+                          type: integer
+                        value:
+                          type: string
+                      type: object
+                    type: array
+                  topologySpreadConstraints:
+                    description: Topology spread constraints for the pods.
+                    items:
+                      properties:
+                        labelSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                        matchLabelKeys:
+                          items:
+                            type: string
+                          type: array
+                        maxSkew:
+                          format: int32
+                          type: integer
+                        minDomains:
+                          format: int32
+                          type: integer
+                        nodeAffinityPolicy:
+                          type: string
+                        nodeTaintsPolicy:
+                          type: string
+                        topologyKey:
+                          type: string
+                        whenUnsatisfiable:
+                          type: string
+                      required:
+                      - maxSkew
+                      - topologyKey
+                      - whenUnsatisfiable
+                      type: object
+                    type: array
+                  url:
+                    description: |-
+                      WebSocket URL of your own transcription service, such as
+                      `wss://speech.example.org/transcribe?sessionId={{MEETING_ID}}&sendBack=true`. Jicofo replaces `{{MEETING_ID}}`
+                      with the ID of the conference. The controller runs no pod in this case.
+                    maxLength: 2048
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write a URL that begins with ws:// or wss://, and percent-encode
+                        spaces, double quotes and other special characters
+                      rule: self.matches(r"^wss?://[^/?#]") && self.matches(r"^[-A-Za-z0-9._~:/?#@!$&'()*+,;=%{}\[\]]+$")
+                    - message: write {{MEETING_ID}} where the ID of the conference
+                        belongs, such as '?sessionId={{MEETING_ID}}'
+                      rule: self.contains('{{MEETING_ID}}')
+                  volumeMounts:
+                    description: |-
+                      Additional volume mounts for the main container. A mount that you add replaces any built-in mount at the same
+                      path.
+                    items:
+                      properties:
+                        mountPath:
+                          type: string
+                        mountPropagation:
+                          type: string
+                        name:
+                          type: string
+                        readOnly:
+                          type: boolean
+                        recursiveReadOnly:
+                          type: string
+                        subPath:
+                          type: string
+                        subPathExpr:
+                          type: string
+                      required:
+                      - mountPath
+                      - name
+                      type: object
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - mountPath
+                    x-kubernetes-list-type: map
+                  volumes:
+                    description: Additional volumes for the pods.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                type: object
+                x-kubernetes-validations:
+                - message: write either 'secretName' (a Secret with the API key of
+                    a speech provider) or 'url' (your own transcription service)
+                  rule: '!has(self.enabled) || !self.enabled || has(self.secretName)
+                    != has(self.url)'
               suspend:
                 description: Alias for `paused`, for compatibility with jitsi-kubernetes-operator.
                   Defaults to false.
@@ -10671,6 +14231,408 @@ spec:
                   and overrides any value that the controller generates. Values are not escaped. See "Special characters" in
                   docs/reference/controller.md.
                 type: object
+              visitors:
+                description: |-
+                  Adds Prosody servers for visitors, who watch and chat in very large conferences. See
+                  docs/reference/visitors.md.
+                nullable: true
+                properties:
+                  affinity:
+                    description: |-
+                      Affinity rules for the pods, which are merged with the component's default affinity. The rules are not validated
+                      until the pods are created.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  after:
+                    description: Number of participants that a conference must have
+                      before newcomers join as visitors. Defaults to 50.
+                    format: int32
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: write a number of participants from 1 to 10000
+                      rule: self >= 1 && self <= 10000
+                  disableDefaultAffinity:
+                    description: Omits the component's default affinity, so that only
+                      `affinity` applies. Defaults to false.
+                    type: boolean
+                  env:
+                    description: Environment variables for this component. They take
+                      precedence over variables from all other sources.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                        value:
+                          type: string
+                        valueFrom:
+                          properties:
+                            configMapKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                name:
+                                  type: string
+                                optional:
+                                  type: boolean
+                              required:
+                              - key
+                              - name
+                              type: object
+                            fieldRef:
+                              properties:
+                                apiVersion:
+                                  type: string
+                                fieldPath:
+                                  type: string
+                              required:
+                              - fieldPath
+                              type: object
+                            resourceFieldRef:
+                              properties:
+                                containerName:
+                                  type: string
+                                divisor:
+                                  nullable: true
+                                  x-kubernetes-int-or-string: true
+                                resource:
+                                  type: string
+                              required:
+                              - resource
+                              type: object
+                            secretKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                name:
+                                  type: string
+                                optional:
+                                  type: boolean
+                              required:
+                              - key
+                              - name
+                              type: object
+                          type: object
+                      required:
+                      - name
+                      type: object
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  envFrom:
+                    description: ConfigMaps and Secrets from which to load environment
+                      variables.
+                    items:
+                      properties:
+                        configMapRef:
+                          properties:
+                            name:
+                              type: string
+                            optional:
+                              type: boolean
+                          required:
+                          - name
+                          type: object
+                        prefix:
+                          type: string
+                        secretRef:
+                          properties:
+                            name:
+                              type: string
+                            optional:
+                              type: boolean
+                          required:
+                          - name
+                          type: object
+                      type: object
+                    type: array
+                  image:
+                    description: Full image reference, such as `ghcr.io/jitsi/jvb:stable-11146-2`.
+                      Overrides the default image.
+                    nullable: true
+                    type: string
+                  imagePullPolicy:
+                    description: |-
+                      Image pull policy: `Always`, `IfNotPresent` or `Never`. Defaults to `spec.image.pullPolicy` for Jitsi
+                      components, and to `IfNotPresent` for proxies and media routers.
+                    maxLength: 16
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write 'Always', 'IfNotPresent' or 'Never'
+                      rule: self in ['Always', 'IfNotPresent', 'Never']
+                  initContainers:
+                    description: Additional init containers for the pods.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  nodeSelector:
+                    additionalProperties:
+                      type: string
+                    description: Labels that a node must have to run the pods.
+                    type: object
+                  nodes:
+                    description: |-
+                      Number of visitor nodes in each shard. By default, each node uses Prosody's image and requests 100m CPU and
+                      256Mi memory. Defaults to 1.
+                    format: int32
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: write a number of nodes from 1 to 32
+                      rule: self >= 1 && self <= 32
+                  perNode:
+                    description: Number of a conference's visitors that Jicofo sends
+                      to one node before it uses the next. Defaults to 1000.
+                    format: int32
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: write a number of visitors from 1 to 10000
+                      rule: self >= 1 && self <= 10000
+                  podAnnotations:
+                    additionalProperties:
+                      type: string
+                    description: Additional annotations for the pods. Keys that start
+                      with `apps.jit.si/` are reserved.
+                    type: object
+                  podLabels:
+                    additionalProperties:
+                      type: string
+                    description: |-
+                      Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
+                      `app.kubernetes.io` labels that the controller sets.
+                    type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
+                  priorityClassName:
+                    description: Name of the pods' PriorityClass.
+                    nullable: true
+                    type: string
+                  resources:
+                    description: |-
+                      Resource requests and limits for the main container. Setting this field replaces the component's default
+                      requests. There are no default limits.
+                    properties:
+                      claims:
+                        items:
+                          properties:
+                            name:
+                              type: string
+                            request:
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        type: array
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        type: object
+                    type: object
+                  serviceAccountName:
+                    description: Name of the pods' ServiceAccount. A shard's components
+                      do not need a ServiceAccount.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write the name of an object in this namespace, such
+                        as 'meet-secrets'
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  tolerations:
+                    description: Tolerations for the pods.
+                    items:
+                      properties:
+                        effect:
+                          type: string
+                        key:
+                          type: string
+                        operator:
+                          type: string
+                        tolerationSeconds:
+                          format: int64
+                          type: integer
+                        value:
+                          type: string
+                      type: object
+                    type: array
+                  topologySpreadConstraints:
+                    description: Topology spread constraints for the pods.
+                    items:
+                      properties:
+                        labelSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                        matchLabelKeys:
+                          items:
+                            type: string
+                          type: array
+                        maxSkew:
+                          format: int32
+                          type: integer
+                        minDomains:
+                          format: int32
+                          type: integer
+                        nodeAffinityPolicy:
+                          type: string
+                        nodeTaintsPolicy:
+                          type: string
+                        topologyKey:
+                          type: string
+                        whenUnsatisfiable:
+                          type: string
+                      required:
+                      - maxSkew
+                      - topologyKey
+                      - whenUnsatisfiable
+                      type: object
+                    type: array
+                  volumeMounts:
+                    description: |-
+                      Additional volume mounts for the main container. A mount that you add replaces any built-in mount at the same
+                      path.
+                    items:
+                      properties:
+                        mountPath:
+                          type: string
+                        mountPropagation:
+                          type: string
+                        name:
+                          type: string
+                        readOnly:
+                          type: boolean
+                        recursiveReadOnly:
+                          type: string
+                        subPath:
+                          type: string
+                        subPathExpr:
+                          type: string
+                      required:
+                      - mountPath
+                      - name
+                      type: object
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - mountPath
+                    x-kubernetes-list-type: map
+                  volumes:
+                    description: Additional volumes for the pods.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                type: object
               web:
                 description: Settings for each shard's web server (nginx). By default,
                   each pod requests 50m CPU and 64Mi memory.
@@ -10822,6 +14784,11 @@ spec:
                           type: object
                       type: object
                     type: array
+                  externalScaling:
+                    description: |-
+                      Leaves the number of web pods to a HorizontalPodAutoscaler or another tool that scales each shard's Deployment
+                      `SHARD-web`. See docs/scaling.md. Defaults to false.
+                    type: boolean
                   image:
                     description: Full image reference, such as `ghcr.io/jitsi/jvb:stable-11146-2`.
                       Overrides the default image.
@@ -10869,12 +14836,84 @@ spec:
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
                     type: object
+                  podTemplate:
+                    description: Overlay that is merged into the finished pod template.
+                      See docs/reference/pod-template.md.
+                    nullable: true
+                    properties:
+                      metadata:
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                          labels:
+                            additionalProperties:
+                              nullable: true
+                              type: string
+                            maxProperties: 256
+                            type: object
+                            x-kubernetes-validations:
+                            - message: write keys outside apps.jit.si and app.kubernetes.io,
+                                and no $patch
+                              rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
+                        type: object
+                      spec:
+                        properties:
+                          containers:
+                            items:
+                              properties:
+                                $patch:
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'a container cannot be deleted or replaced:
+                                      write $patch in one of its fields'
+                                    rule: "false"
+                                name:
+                                  maxLength: 63
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                          initContainers:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                          restartPolicy:
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'the controller sets the pod''s restartPolicy:
+                                remove it'
+                              rule: "false"
+                          volumes:
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            type: array
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: Name of the pods' PriorityClass.
                     nullable: true
                     type: string
                   replicas:
-                    description: Number of web pods per shard. Defaults to 1.
+                    description: |-
+                      Number of web pods per shard. With `externalScaling`, this is the initial number in a new shard, and the default
+                      is 2. Defaults to 1.
                     format: int32
                     nullable: true
                     type: integer
@@ -11030,6 +15069,39 @@ spec:
             required:
             - domain
             type: object
+            x-kubernetes-validations:
+            - message: 'visitor nodes check no login, so anyone could watch a conference:
+                write ''guests: true'' in ''jwt'' to allow that, or remove ''visitors'''
+              rule: '!has(self.visitors) || !has(self.jwt) || (has(self.jwt.guests)
+                && self.jwt.guests) || (has(self.jwt.allowEmpty) && self.jwt.allowEmpty)'
+            - message: 'visitor nodes check no login, so anyone could watch a conference:
+                write ''guests: true'' in ''accounts'' to allow that, or remove ''visitors'''
+              rule: '!has(self.visitors) || !has(self.accounts) || (has(self.accounts.guests)
+                && self.accounts.guests)'
+            - message: 'visitor nodes check no login, so anyone could watch a conference:
+                write ENABLE_GUESTS: ''1'' in ''variables'' to allow that, or remove
+                ''visitors'''
+              rule: '!has(self.visitors) || has(self.jwt) || has(self.accounts) ||
+                !has(self.variables) || !(''ENABLE_AUTH'' in self.variables && self.variables[''ENABLE_AUTH'']
+                in [''1'',''t'',''T'',''true'',''TRUE'',''True'']) || (''ENABLE_GUESTS''
+                in self.variables && self.variables[''ENABLE_GUESTS''] in [''1'',''t'',''T'',''true'',''TRUE'',''True''])
+                || (''JWT_ALLOW_EMPTY'' in self.variables && self.variables[''JWT_ALLOW_EMPTY'']
+                in [''1'',''t'',''T'',''true'',''TRUE'',''True''])'
+            - message: 'write ''nodes'', ''after'' and ''perNode'' in ''visitors'',
+                and remove these from ''variables'': ENABLE_VISITORS, PROSODY_MODE,
+                PROSODY_VISITOR_INDEX, VISITORS_MAX_PARTICIPANTS, VISITORS_MAX_VISITORS_PER_NODE,
+                VISITORS_XMPP_DOMAIN, VISITORS_XMPP_SERVER'
+              rule: '!has(self.visitors) || !has(self.variables) || !["ENABLE_VISITORS",
+                "PROSODY_MODE", "PROSODY_VISITOR_INDEX", "VISITORS_MAX_PARTICIPANTS",
+                "VISITORS_MAX_VISITORS_PER_NODE", "VISITORS_XMPP_DOMAIN", "VISITORS_XMPP_SERVER"].exists(name,
+                name in self.variables)'
+            - message: 'machines use the same passwords for all shards, but generated
+                passwords differ per shard: write the name of a Secret with the passwords
+                in ''existingSecret'''
+              rule: '!has(self.outside) || has(self.existingSecret)'
+            - message: 'only a Jitsi runs the subtitles server: write ''subtitles.url''
+                instead of ''subtitles.secretName'''
+              rule: '!has(self.subtitles) || !has(self.subtitles.secretName)'
           status:
             default:
               phase: Pending
@@ -11219,8 +15291,28 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              outside:
+                description: Address at which machines outside the cluster reach a
+                  standalone shard.
+                nullable: true
+                properties:
+                  ports:
+                    description: Ports to connect to, in the order of the shards.
+                      For a `NodePort` Service, these are the node ports.
+                    items:
+                      format: int32
+                      type: integer
+                    type: array
+                  xmppServer:
+                    description: |-
+                      Value for the variable `XMPP_SERVER` of the machines: the Service's address with each port. Absent until the
+                      Service has a host name or an IPv4 address, and for a `NodePort` Service.
+                    nullable: true
+                    type: string
+                type: object
               people:
-                description: Number of participants in the shard's conferences.
+                description: Number of participants in the shard's conferences, excluding
+                  visitors.
                 format: int64
                 nullable: true
                 type: integer
@@ -11285,6 +15377,35 @@ spec:
               tunnels:
                 description: Number of open WebSockets from the proxies to this shard.
                   Absent if any proxy cannot be queried.
+                format: int64
+                nullable: true
+                type: integer
+              visitorCapacity:
+                description: |-
+                  Number of visitors that one conference can have: `visitors.nodes` times `visitors.perNode`. More shards do not
+                  raise this number, because a conference never spans shards.
+                format: int64
+                nullable: true
+                type: integer
+              visitorNodes:
+                description: Desired and ready counts for the visitor nodes.
+                nullable: true
+                properties:
+                  desired:
+                    description: Desired number of replicas.
+                    format: int32
+                    type: integer
+                  ready:
+                    description: Number of ready replicas.
+                    format: int32
+                    type: integer
+                required:
+                - desired
+                - ready
+                type: object
+              visitors:
+                description: Number of visitors in the shard's conferences. Absent
+                  if the shard has no visitor nodes.
                 format: int64
                 nullable: true
                 type: integer
@@ -11575,6 +15696,23 @@ spec:
         app.kubernetes.io/component: controller
         app.kubernetes.io/name: roompin
     spec:
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/component: controller
+                  app.kubernetes.io/name: roompin
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/component: controller
+                  app.kubernetes.io/name: roompin
+              topologyKey: topology.kubernetes.io/zone
+            weight: 100
       containers:
       - args:
         - run
