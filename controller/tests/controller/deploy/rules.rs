@@ -31,6 +31,12 @@ pub(crate) async fn pod_security_violations(client: &Client, object: &Value) -> 
     for field in ["serviceAccountName", "serviceAccount", "priorityClassName"] {
         pod["spec"].as_object_mut().unwrap().remove(field);
     }
+    // A StatefulSet adds a volume for each of its claim templates.
+    for claim in object["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten() {
+        let name = &claim["metadata"]["name"];
+        let volumes = pod["spec"].as_object_mut().unwrap().entry("volumes").or_insert(json!([]));
+        volumes.as_array_mut().unwrap().push(json!({"name": name, "persistentVolumeClaim": {"claimName": name}}));
+    }
     let refused = apply(client, &pod, "restricted", ApplyMode::DryRun).await.err().unwrap_or_default();
     let reason = refused.split_once("restricted:latest\": ").map_or(refused.as_str(), |(_, reason)| reason);
     let reason = reason.split(": Forbidden").next().filter(|reason| !reason.is_empty());
