@@ -57,7 +57,8 @@ pub(crate) struct Machines {
     /// API's reset action.
     #[arg(long, value_name = "FILE", env = "GROUP_CONFIG_FILE")]
     groups: Option<String>,
-    /// Listen address for health checks, metrics, the status page and the list of bridges. Defaults to [::]:9091.
+    /// Listen address for health checks, metrics, the status page and the list of bridges. Defaults to port 9091 on
+    /// all addresses.
     #[arg(long, value_name = "IP:PORT", env = "ROOMPIN_LISTEN")]
     listen: Option<SocketAddr>,
     /// Port to listen on, on all addresses, if --listen is not set.
