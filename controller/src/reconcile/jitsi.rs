@@ -7,7 +7,7 @@ mod report;
 mod services;
 mod shared_objects;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use kube::{Api, Resource, ResourceExt, core::DeserializeGuard, runtime::controller::Action};
 
@@ -192,9 +192,12 @@ impl JitsiReconciler<'_> {
         if status.autoscaling.is_some() {
             return Ok(Action::requeue(GROUP_POLL_INTERVAL));
         }
-        // Requeue soon if the status differs from the stored one, because writing the new participant counts may have
-        // been deferred. Also poll while waiting for pods to start or terminate, because this loop does not watch pods.
-        let written = jitsi.status.as_ref() == Some(&status);
-        Ok(Action::requeue(if written && !waits_for_pods { RESYNC_INTERVAL } else { COUNTS_INTERVAL }))
+        if jitsi.status.as_ref() != Some(&status) {
+            // Writing the new participant counts may have been deferred, so reconcile again when that write is due.
+            let age = context.fleet.counts_written(&self.model.owner.uid, context.now()).unwrap_or_default();
+            return Ok(Action::requeue(COUNTS_INTERVAL.saturating_sub(age).max(Duration::from_secs(1))));
+        }
+        // Poll while waiting for pods to start or terminate, because this loop does not watch pods.
+        Ok(Action::requeue(if waits_for_pods { COUNTS_INTERVAL } else { RESYNC_INTERVAL }))
     }
 }

@@ -212,7 +212,7 @@ async fn participant_counts_are_written_once_a_minute() {
     kit.settled_versions().await;
     kit.clear_requests();
     for number in 0..300 {
-        kit.set_conferences("jitsi-sample-0", 10 + number % 7);
+        kit.set_conferences("jitsi-sample-0", 10 + number);
         tokio::time::sleep(MINUTE / 60).await;
     }
     let writes = kit.writes_by("one");
