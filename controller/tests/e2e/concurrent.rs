@@ -108,11 +108,13 @@ async fn change_image_tag() {
 
     old.end().await;
     site.wait_until_ready(1).await;
-    for pod in site.pods("apps.jit.si/shard").await.iter().filter(|pod| pod["metadata"]["deletionTimestamp"].is_null())
-    {
-        let image = pod["spec"]["containers"][0]["image"].as_str().unwrap();
-        assert!(image.ends_with(":2"), "{} still runs {image}", name(pod));
-    }
+    // The garbage collector deletes the old shard's pods some time after the shard.
+    site.wait_until("all pods to run the new image", async || {
+        let pods = site.pods("apps.jit.si/shard").await;
+        let mut running = pods.iter().filter(|pod| pod["metadata"]["deletionTimestamp"].is_null());
+        running.all(|pod| pod["spec"]["containers"][0]["image"].as_str().unwrap().ends_with(":2"))
+    })
+    .await;
     new.end().await;
 }
 
