@@ -11,6 +11,6 @@ mod settings;
 mod testing;
 
 pub(crate) use self::{
-    provider::{Capabilities, Cloud, Error, Launch, Machine, Power, Scope, Target},
+    provider::{Capabilities, Cloud, Error, Launch, Machine, Scope, Target},
     settings::{CloudArgs, Clouds},
 };

@@ -148,7 +148,7 @@ impl Lists {
             Ok(machines) => {
                 state.size = machines.len();
                 for Machine { id, name, group, ours, power } in machines {
-                    by_group.entry(group).or_default().insert(id, Listed { name, ours, power: convert(power) });
+                    by_group.entry(group).or_default().insert(id, Listed { name, ours, power });
                 }
             }
             Err(error) => tracing::warn!(
@@ -188,14 +188,5 @@ impl Lists {
             );
         }
         state.orphans = orphans;
-    }
-}
-
-fn convert(power: cloud::Power) -> Power {
-    match power {
-        cloud::Power::Starting => Power::Starting,
-        cloud::Power::Running => Power::Running,
-        cloud::Power::Stopped => Power::Stopped,
-        cloud::Power::Terminating => Power::Terminating,
     }
 }

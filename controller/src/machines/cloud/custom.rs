@@ -74,7 +74,7 @@ fn arguments(target: &Target, (option, value): (&str, &str)) -> Vec<String> {
 fn parse_list(output: &[u8], owner: &str) -> Result<Vec<Machine>, String> {
     let mut machines = BTreeMap::new();
     let mut values = serde_json::Deserializer::from_slice(output).into_iter::<Value>().peekable();
-    // A script that ignores a failed command prints nothing, which must not make all machines look deleted.
+    // A script that ignores a failed command prints nothing, which must not be treated as an empty list.
     if values.peek().is_none() {
         return Err("there is no output; print [] if there are no machines".to_owned());
     }

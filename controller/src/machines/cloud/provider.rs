@@ -5,6 +5,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use crate::plan::machines::Power;
+
 /// The fields of a group's definition that determine where and how its machines are launched.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -36,19 +38,6 @@ pub(crate) struct Launch {
     pub(crate) token: String,
     /// Number of earlier launches in the group, including failed ones. It selects Oracle's availability domain.
     pub(crate) sequence: u64,
-}
-
-/// The state of a listed machine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Power {
-    Starting,
-    /// Running, or in a state that this version does not know.
-    Running,
-    /// Powered off. The machine still exists and may cost money.
-    Stopped,
-    /// The provider is deleting the machine.
-    Terminating,
 }
 
 /// A machine in a provider's list.

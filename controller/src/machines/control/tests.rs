@@ -11,11 +11,12 @@ use tokio::{sync::oneshot, task::JoinHandle};
 use super::*;
 use crate::{
     machines::{
-        cloud::{Capabilities, Cloud, Clouds, Launch, Power, Scope, Target},
+        cloud::{Capabilities, Cloud, Clouds, Launch, Scope, Target},
         groups::Settings,
         testing::{definition, group, settings},
     },
     metrics::MachineMetrics,
+    plan::machines::Power,
 };
 
 const MINUTE: Duration = Duration::from_secs(60);

@@ -14,8 +14,11 @@ pub(super) const MAX_SIDECARS: usize = 2000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Power {
     Starting,
+    /// Running, or in a state that this version does not know.
     Running,
+    /// Powered off. The machine still exists and may cost money.
     Stopped,
+    /// The provider is deleting the machine.
     Terminating,
 }
 
@@ -215,7 +218,7 @@ impl Observed {
             Outcome::Done(_) => (0, now),
             _ => (self.failed_calls.0.max(round.saturating_add(1)), now),
         };
-        // The refusal of a repeated call says nothing about the first call.
+        // The refusal of a repeated call does not prove that the first call failed.
         *call = Call::Finished(if repeated && outcome == Outcome::Refused { Outcome::Uncertain } else { outcome }, now);
     }
 
