@@ -24,8 +24,6 @@ pub mod report;
 pub mod scaling;
 pub mod shard;
 pub mod shards;
-#[cfg(test)]
-mod simulation;
 
 use std::time::Duration;
 

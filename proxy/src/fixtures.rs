@@ -1,8 +1,7 @@
 //! Fixtures shared by the unit tests of several modules.
 
-use std::{fs, path::Path, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use base64::{Engine as _, engine::general_purpose::STANDARD};
 use router_core::{
     pin::DeciderId,
     registry::{RegistrySettings, ShardInput},
@@ -100,29 +99,4 @@ pub(crate) async fn sockets() -> (TcpStream, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     (near, listener.accept().await.unwrap().0)
-}
-
-/// Returns a self-signed certificate and its key in PEM format.
-pub(crate) fn pem(name: &str, not_after_year: i32) -> [String; 2] {
-    let key = rcgen::KeyPair::generate().unwrap();
-    let mut params = rcgen::CertificateParams::new(vec![format!("{name}.example")]).unwrap();
-    params.not_after = rcgen::date_time_ymd(not_after_year, 1, 1);
-    let chain = params.self_signed(&key).unwrap();
-    [("CERTIFICATE", chain.der().to_vec()), ("PRIVATE KEY", key.serialize_der())]
-        .map(|(label, der)| format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", STANDARD.encode(der)))
-}
-
-/// Compares `text` with a golden file. After an intended change, set `ROOMPIN_WRITE_EXPECTED=1` to rewrite the file,
-/// and review the diff like code.
-#[track_caller]
-pub(crate) fn assert_matches_golden_file(text: &str, file: &Path) {
-    if std::env::var_os("ROOMPIN_WRITE_EXPECTED").is_some() {
-        fs::write(file, text).unwrap();
-    }
-    let expected = fs::read_to_string(file).unwrap();
-    // Compare line by line, so that a failure shows only the line that differs.
-    for (line, expected) in text.lines().zip(expected.lines()) {
-        assert_eq!(line, expected, "{}", file.display());
-    }
-    assert_eq!(text.len(), expected.len(), "{}", file.display());
 }

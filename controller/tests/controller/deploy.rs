@@ -24,9 +24,12 @@ use kube::{
 };
 use rand::SeedableRng;
 use serde_json::{Value, json};
-use testkit::{ControlPlane, eventually};
+use testkit::{
+    ControlPlane, eventually,
+    repository::{read, root},
+};
 
-use self::render::{Case, helm, helm_in, kustomize, read, root};
+use self::render::{Case, helm, helm_in, kustomize};
 
 /// Cluster-scoped kinds.
 const CLUSTER_SCOPED: [&str; 5] =

@@ -11,9 +11,6 @@
 //!
 //! The runner and its choice of seeds are shared with the simulations in `plan`.
 
-#[path = "../../src/plan/simulation.rs"]
-mod simulation;
-
 use std::{
     future::Future,
     pin::Pin,
@@ -29,7 +26,7 @@ use controller::lease::{
 };
 use jiff::{SignedDuration, Timestamp};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use simulation::{Counts, run_seeds};
+use testkit::simulation::{Counts, run_seeds};
 use tokio::{
     sync::oneshot,
     time::{Instant, Sleep, sleep, sleep_until},

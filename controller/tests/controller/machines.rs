@@ -17,8 +17,9 @@ async fn group_grows_under_load_and_shrinks_without_stopping_a_busy_machine_earl
     const DEADLINE: SignedDuration = SignedDuration::from_secs(5);
     let site = Site::new(&[group("eu west", true, 1)]);
     site.set_stress(0.9);
-    let mut process =
-        site.start(site.command().env("STAYING", "2").args(["--drain-deadline", &DEADLINE.as_secs().to_string()]));
+    let mut command = site.command();
+    command.env("STAYING", "2").args(["--drain-deadline", &DEADLINE.as_secs().to_string()]);
+    let mut process = site.start(command);
     site.wait_for_metric(r#"group_machines{group="eu west",phase="active"} 3"#).await;
 
     let bridges: Value = serde_json::from_str(&site.get("/v1/bridges").await.unwrap()).unwrap();
@@ -43,8 +44,7 @@ async fn group_grows_under_load_and_shrinks_without_stopping_a_busy_machine_earl
         assert!(deleted_at.duration_since(retired_at) >= DEADLINE, "machine {id}: {retired_at}, {deleted_at}");
     }
 
-    assert!(Command::new("kill").arg(process.0.id().to_string()).status().unwrap().success());
-    assert!(wait_until("the process exits", async || process.0.try_wait().unwrap()).await.success());
+    process.terminate().await;
 }
 
 #[tokio::test]
@@ -63,7 +63,7 @@ async fn invalid_input_is_refused_with_its_exit_code() {
     let (code, message) = refusal(site.command().env("CLOUD_PROVIDER", "nomad"));
     assert!(code == 64 && message.contains("nomad"), "{code}: {message}");
 
-    let _process = site.start(&mut site.command());
+    let _process = site.start(site.command());
     site.wait_for_metric("existing 0").await;
     let (code, _) = refusal(&mut site.command());
     assert!(code == 69 && site.log().contains("is in use by another process"), "{code}: {}", site.log());
@@ -81,7 +81,8 @@ async fn variables_of_the_autoscaler_configure_a_dry_run_that_logs_no_credential
         .env("DIGITALOCEAN_API_TOKEN", TOKEN);
     command.envs([("SCHEDULED_SCALING_DEFAULT_TIMEZONE", ""), ("CUSTOM_CONFIGURATION_LAUNCH_SCRIPT_TIMEOUT_MS", "0")]);
     // No group uses this provider. If it sent a request, it would go to the process's own port.
-    let _process = site.start(command.env("ROOMPIN_DIGITALOCEAN_URL", format!("http://{}", site.http.address())));
+    command.env("ROOMPIN_DIGITALOCEAN_URL", format!("http://{}", site.http.address()));
+    let _process = site.start(command);
     let has_planned = async || Some(site.log()).filter(|log| log.contains("would launch 2 machines")).ok_or(site.log());
     let log = wait_until("the launches are logged", has_planned).await;
     assert!(site.launched() == 0 && !log.contains(TOKEN), "{log}");

@@ -1,22 +1,11 @@
 //! Tests of the controller binary as a cluster runs it: real processes, in real time.
 
-#[path = "../../../deploy/tests/alerts.rs"]
-mod alerts;
-#[path = "../../../deploy/tests/dashboards.rs"]
-mod dashboards;
 mod monitoring;
-#[path = "../../../proxy/tests/support/ports.rs"]
-pub(crate) mod ports;
-#[path = "../../../deploy/tests/prometheus.rs"]
-mod prometheus;
-#[path = "../../examples/cluster/stubs.rs"]
-mod stubs;
 
 use std::{
     fs,
     net::{Ipv4Addr, SocketAddr, TcpListener},
-    path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     time::{Duration, Instant},
 };
 
@@ -27,28 +16,19 @@ use kube::{
     api::{DeleteParams, ListParams, Patch, PatchParams},
 };
 use serde_json::json;
-use testkit::{Cluster, eventually};
+use testkit::{Cluster, Metrics, Port, Process, eventually};
 
-use self::ports::Port;
 use crate::support::TestController;
 
 /// Timeout for every wait in this module, generous enough for a busy machine.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A controller process, which is killed when the test ends.
-struct Process {
-    child: Child,
+struct Replica {
+    process: Process,
     http: SocketAddr,
     rest: SocketAddr,
-    log: PathBuf,
     _ports: [Port; 2],
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 fn program() -> Command {
@@ -65,26 +45,23 @@ fn program() -> Command {
     command
 }
 
-impl Process {
+impl Replica {
     /// Starts the controller with the shipped RBAC permissions.
-    fn start(directory: &Path, name: &str, cluster: &Cluster) -> Self {
-        let kubeconfig = directory.join(format!("{name}.kubeconfig"));
-        fs::write(&kubeconfig, serde_json::to_string(&cluster.credentials(Some(name))).unwrap()).unwrap();
-        Self::start_at(directory, name, &kubeconfig, cluster.namespace())
+    fn start(name: &str, cluster: &Cluster) -> Self {
+        Self::start_with(name, &serde_json::to_string(&cluster.credentials(Some(name))).unwrap(), cluster.namespace())
     }
 
-    fn start_at(directory: &Path, name: &str, kubeconfig: &Path, namespace: &str) -> Self {
-        let (ports, log) = ([Port::reserve(), Port::reserve()], directory.join(format!("{name}.log")));
+    fn start_with(name: &str, kubeconfig: &str, namespace: &str) -> Self {
+        let (ports, directory) = ([Port::reserve(), Port::reserve()], tempfile::tempdir().unwrap());
         let [http, rest] = ports.each_ref().map(Port::address);
-        let child = program()
+        let path = directory.path().join("kubeconfig");
+        fs::write(&path, kubeconfig).unwrap();
+        let mut command = program();
+        command
             .args(["run", "--namespace", namespace, "--log-format", "json", "--identity", name])
             .args(["--listen", &http.to_string(), "--rest-listen", &rest.to_string()])
-            .env("KUBECONFIG", kubeconfig)
-            .stdout(Stdio::null())
-            .stderr(fs::File::create(&log).unwrap())
-            .spawn()
-            .unwrap();
-        Self { child, http, rest, log, _ports: ports }
+            .env("KUBECONFIG", path);
+        Self { process: Process::start(name, directory, command), http, rest, _ports: ports }
     }
 
     async fn get(&self, path: &str) -> Result<(u16, String), String> {
@@ -123,20 +100,6 @@ impl Process {
         })
         .await;
     }
-
-    /// Sends SIGTERM like the kubelet, asserts a clean exit, and returns the time it took.
-    async fn terminate(&mut self) -> Duration {
-        let start = Instant::now();
-        let sent = Command::new("kill").args(["-TERM", &self.child.id().to_string()]).status().unwrap();
-        assert!(sent.success());
-        let status = eventually("the process exits", WAIT_TIMEOUT, async || self.child.try_wait().unwrap()).await;
-        assert_eq!(status.code(), Some(0), "{}", self.log_text());
-        start.elapsed()
-    }
-
-    fn log_text(&self) -> String {
-        fs::read_to_string(&self.log).unwrap_or_default()
-    }
 }
 
 async fn wait_until<T>(what: &str, check: impl AsyncFnMut() -> Result<T, String>) -> T {
@@ -147,7 +110,7 @@ async fn wait_until<T>(what: &str, check: impl AsyncFnMut() -> Result<T, String>
 async fn cluster() -> TestController {
     let mut kit = TestController::start().await;
     kit.timeout = WAIT_TIMEOUT;
-    kit.tasks.push(tokio::spawn(stubs::serve_stubs(kit.client(), kit.namespace().to_owned())));
+    kit.tasks.push(tokio::spawn(testkit::serve_stubs(kit.client(), kit.namespace().to_owned())));
     kit
 }
 
@@ -161,17 +124,16 @@ async fn set_conferences(kit: &TestController, number: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_replicas_scale_shards_up_and_down_across_failover() {
-    let directory = tempfile::tempdir().unwrap();
     let kit = cluster().await;
-    let mut first = Process::start(directory.path(), "first", &kit.cluster);
+    let mut first = Replica::start("first", &kit.cluster);
     first.wait_for_leadership(true).await;
-    let mut second = Process::start(directory.path(), "second", &kit.cluster);
+    let mut second = Replica::start("second", &kit.cluster);
     second.wait_for_leadership(false).await;
     assert_eq!(first.get("/healthz").await.unwrap().0, 200);
     // Both replicas serve the REST API. Without keys, it rejects every request that needs a token.
-    for process in [&first, &second] {
-        assert_eq!(process.get_at(process.rest, "/health?deep=1").await.unwrap(), (200, "deeply healthy".to_owned()));
-        assert_eq!(process.get_at(process.rest, "/groups").await.unwrap(), (401, "invalid token...".to_owned()));
+    for replica in [&first, &second] {
+        assert_eq!(replica.get_at(replica.rest, "/health?deep=1").await.unwrap(), (200, "deeply healthy".to_owned()));
+        assert_eq!(replica.get_at(replica.rest, "/groups").await.unwrap(), (401, "invalid token...".to_owned()));
     }
     assert!(kit.leader().await.unwrap().starts_with("first_"));
 
@@ -211,19 +173,21 @@ async fn two_replicas_scale_shards_up_and_down_across_failover() {
         "set by spec.shards",
     ];
     let mut streams = Vec::new();
-    for process in [&first, &second] {
-        let (status, page) = process.get("/").await.unwrap();
+    for replica in [&first, &second] {
+        let (status, page) = replica.get("/").await.unwrap();
         assert_eq!(status, 200);
         for part in page.split('"').filter(|part| part.starts_with("page/")) {
-            assert_eq!(process.get(&format!("/{part}")).await.unwrap().0, 200, "{part}");
+            assert_eq!(replica.get(&format!("/{part}")).await.unwrap().0, 200, "{part}");
         }
-        streams.push(process.open_stream(&fragments).await);
+        streams.push(replica.open_stream(&fragments).await);
     }
 
     // The leader exits during the drain despite an open status stream. It releases the lease, so the standby takes over
     // at once.
     let metrics = first.get("/metrics").await.unwrap().1;
-    let time = first.terminate().await;
+    let signalled = Instant::now();
+    first.process.terminate().await;
+    let time = signalled.elapsed();
     assert!(time < Duration::from_secs(10), "{time:?}");
     let left = Instant::now();
     second.wait_for_leadership(true).await;
@@ -234,8 +198,9 @@ async fn two_replicas_scale_shards_up_and_down_across_failover() {
     kit.wait_deleted("jitsi-sample-1").await;
     kit.wait_ready(1).await;
 
-    promtool(&metrics);
-    promtool(&second.get("/metrics").await.unwrap().1);
+    for text in [metrics.clone(), second.get("/metrics").await.unwrap().1] {
+        assert_eq!(Metrics(text).promtool_problems(), "");
+    }
     assert!(metrics.contains("\nroompin_controller_leader 1"), "{metrics}");
 
     kit.jitsis().delete("jitsi-sample", &DeleteParams::default()).await.unwrap();
@@ -245,45 +210,26 @@ async fn two_replicas_scale_shards_up_and_down_across_failover() {
         if left == 0 { Ok(()) } else { Err(format!("{left} shards and pods")) }
     })
     .await;
-    second.terminate().await;
-    for line in first.log_text().lines().chain(second.log_text().lines()) {
+    second.process.terminate().await;
+    for line in first.process.log().lines().chain(second.process.log().lines()) {
         let line: serde_json::Value = serde_json::from_str(line).unwrap();
         assert!(line["level"] != "ERROR" && line["level"] != "WARN", "{line}");
     }
     drop(streams);
 }
 
-/// Asserts that `promtool check metrics` reports no problems.
-fn promtool(metrics: &str) {
-    use std::io::Write;
-    let mut child = Command::new("promtool")
-        .args(["check", "metrics"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("promtool is missing: make test-tools installs it");
-    child.stdin.take().unwrap().write_all(metrics.as_bytes()).unwrap();
-    let output = child.wait_with_output().unwrap();
-    let message = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success() && message.trim().is_empty(), "{message}\n{metrics}");
-}
-
-/// Writes a kubeconfig whose API server is unreachable.
-fn unreachable_kubeconfig(directory: &Path) -> PathBuf {
-    let path = directory.join("kubeconfig");
-    fs::write(&path, "apiVersion: v1\nkind: Config\ncurrent-context: x\nclusters: [{name: x, cluster: {server: 'http://127.0.0.1:1'}}]\nusers: [{name: x, user: {}}]\ncontexts: [{name: x, context: {cluster: x, user: x}}]\n").unwrap();
-    path
-}
+/// A kubeconfig whose API server is unreachable.
+const UNREACHABLE_KUBECONFIG: &str = "apiVersion: v1\nkind: Config\ncurrent-context: x\n\
+    clusters: [{name: x, cluster: {server: 'http://127.0.0.1:1'}}]\n\
+    users: [{name: x, user: {}}]\ncontexts: [{name: x, context: {cluster: x, user: x}}]\n";
 
 #[tokio::test]
 async fn replica_is_not_ready_before_initial_sync() {
-    let directory = tempfile::tempdir().unwrap();
-    let process = Process::start_at(directory.path(), "alone", &unreachable_kubeconfig(directory.path()), "jitsi");
-    wait_until("the health port responds", async || process.get("/healthz").await).await;
+    let replica = Replica::start_with("alone", UNREACHABLE_KUBECONFIG, "jitsi");
+    wait_until("the health port responds", async || replica.get("/healthz").await).await;
     let not_ready_body = "the initial sync with the API server is not complete\n".to_owned();
     wait_until("readiness reports the pending initial sync", async || {
-        let response = process.get("/readyz").await?;
+        let response = replica.get("/readyz").await?;
         if response == (503, not_ready_body.clone()) { Ok(()) } else { Err(format!("{response:?}")) }
     })
     .await;
@@ -291,21 +237,19 @@ async fn replica_is_not_ready_before_initial_sync() {
 
 #[tokio::test]
 async fn refused_certificate_is_logged_once_with_address_and_cause() {
-    let directory = tempfile::tempdir().unwrap();
     let mut config = testkit::ControlPlane::shared().credentials();
     let cluster = config.clusters[0].cluster.as_mut().unwrap();
     (cluster.tls_server_name, cluster.insecure_skip_tls_verify) = (Some("other.invalid".to_owned()), None);
     let server: http::Uri = cluster.server.as_ref().unwrap().parse().unwrap();
-    let kubeconfig = directory.path().join("kubeconfig");
-    fs::write(&kubeconfig, serde_json::to_string(&config).unwrap()).unwrap();
-    let mut process = Process::start_at(directory.path(), "refused", &kubeconfig, "jitsi");
-    let logged =
-        async || process.log_text().contains("failed to read the lease") && process.log_text().contains("watch failed");
+    let mut replica = Replica::start_with("refused", &serde_json::to_string(&config).unwrap(), "jitsi");
+    let logged = async || {
+        replica.process.log().contains("failed to read the lease") && replica.process.log().contains("watch failed")
+    };
     eventually("the failures are logged", WAIT_TIMEOUT, logged).await;
-    assert_eq!(process.get("/healthz").await.unwrap().0, 200);
-    process.terminate().await;
+    assert_eq!(replica.get("/healthz").await.unwrap().0, 200);
+    replica.process.terminate().await;
 
-    let log = process.log_text();
+    let log = replica.process.log();
     let address = server.authority().unwrap().as_str();
     for line in log.lines().filter(|line| line.contains("(Connect)")) {
         assert!(line.contains(address) && line.contains("invalid peer certificate"), "{line}");
@@ -318,7 +262,8 @@ async fn refused_certificate_is_logged_once_with_address_and_cause() {
 #[test]
 fn exit_codes_identify_the_error() {
     let directory = tempfile::tempdir().unwrap();
-    let unreachable_kubeconfig = unreachable_kubeconfig(directory.path());
+    let unreachable_kubeconfig = directory.path().join("kubeconfig");
+    fs::write(&unreachable_kubeconfig, UNREACHABLE_KUBECONFIG).unwrap();
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let (taken, free) = (listener.local_addr().unwrap(), Port::reserve());
     for (args, kubeconfig, code, message) in [

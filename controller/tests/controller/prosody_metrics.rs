@@ -1,6 +1,6 @@
 //! Checks with a real Prosody which clients may read its metrics.
 
-use std::{fs, process::Stdio, time::Duration};
+use std::{fs, process::Command, time::Duration};
 
 use controller::{
     api::JitsiShard,
@@ -9,14 +9,11 @@ use controller::{
 };
 use rand::{SeedableRng, rngs::StdRng};
 use serde_json::json;
-use testkit::eventually;
+use testkit::{Port, Process, eventually, require};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
-    process::Command,
 };
-
-use crate::program::ports::Port;
 
 /// Returns the network that the controller allows to read the metrics.
 fn allowed_network() -> String {
@@ -60,9 +57,9 @@ async fn status_codes(allowed: &str) -> Vec<String> {
     );
     let file = directory.path().join("prosody.cfg.lua");
     fs::write(&file, configuration).unwrap();
-    let mut command = Command::new("prosody");
-    command.args(["-F", "--config"]).arg(&file).stdout(Stdio::null()).kill_on_drop(true);
-    let _prosody = command.spawn().expect("prosody is missing; run `make test-tools`");
+    let mut command = Command::new(require("prosody", "prosody"));
+    command.args(["-F", "--config"]).arg(&file);
+    let _prosody = Process::start("prosody", directory, command);
     let mut codes = Vec::new();
     for client in ["192.0.2.7", "2001:db8::7"] {
         let mut stream = eventually("Prosody listens", Duration::from_secs(60), || TcpStream::connect(address)).await;

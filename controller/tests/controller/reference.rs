@@ -1,21 +1,17 @@
 //! Checks the generated pages in `docs/reference`, except the proxy's sections. `make reference` rewrites them.
 
 mod chart;
-#[path = "../../../proxy/tests/proxy/reference/cli.rs"]
-mod cli;
-#[path = "../../../proxy/tests/proxy/reference/metrics.rs"]
-mod metrics;
-#[path = "../../../proxy/tests/proxy/reference/page.rs"]
-mod page;
 mod resources;
 
-use std::{fs, time::Duration};
+use std::{fs, process::Command, time::Duration};
 
 use serde_json::json;
-use testkit::eventually;
-use tokio::process::Command;
+use testkit::{
+    Port, Process, eventually,
+    reference::{cli, metrics},
+};
 
-use crate::{machines::kit::Site, program::ports::Port};
+use crate::machines::kit::Site;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_roompin-controller");
 
@@ -54,7 +50,7 @@ const METRIC_GROUPS: &[metrics::Group] = &[
 #[tokio::test]
 async fn metrics_page_is_current() {
     let directory = tempfile::tempdir().unwrap();
-    let [kubeconfig, log] = ["kubeconfig", "log"].map(|name| directory.path().join(name));
+    let kubeconfig = directory.path().join("kubeconfig");
     let ports = [(); 3].map(|()| Port::reserve());
     let [http, rest, api] = ports.each_ref().map(|port| port.address().to_string());
     // The controller serves its metrics without an API server, so nothing listens on that port.
@@ -64,26 +60,24 @@ async fn metrics_page_is_current() {
         "contexts": [{"name": "x", "context": {"cluster": "x"}}],
     });
     fs::write(&kubeconfig, config.to_string()).unwrap();
-    let _controller = Command::new(BINARY)
+    let mut command = Command::new(BINARY);
+    command
         .args(["run", "--autoscaler-metrics", "--log-format", "json", "--log-level", metrics::LOG_FILTER])
         .args(["--listen", &http, "--rest-listen", &rest])
         .env_clear()
-        .env("KUBECONFIG", kubeconfig)
-        .stderr(fs::File::create(&log).unwrap())
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap();
+        .env("KUBECONFIG", kubeconfig);
+    let controller = Process::start("roompin-controller", directory, command);
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let scrape = async || client.get(format!("http://{http}/metrics")).send().await?.text().await;
-    let read_log = || fs::read_to_string(&log).unwrap();
-    let poll = async || scrape().await.map_err(|error| format!("{error}\n{}", read_log()));
-    let scrape = eventually("a scrape", Duration::from_secs(60), poll).await;
+    let scrape = eventually("a scrape", Duration::from_secs(60), scrape).await;
 
     // Only the log of the other command is used, because the values of its `phase` label depend on its groups.
     let site = Site::new(&[]);
-    let _machines = site.start(site.command().args(["--log-format", "json", "--log-level", metrics::LOG_FILTER]));
+    let mut command = site.command();
+    command.args(["--log-format", "json", "--log-level", metrics::LOG_FILTER]);
+    let _machines = site.start(command);
     site.wait_for_metric("existing 0").await;
-    metrics::check("roompin-controller", &(site.log() + &read_log()), &scrape, METRIC_GROUPS, &["phase"]);
+    metrics::check("roompin-controller", &(site.log() + &controller.log()), &scrape, METRIC_GROUPS, &["phase"]);
 }
 
 #[test]

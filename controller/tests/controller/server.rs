@@ -6,12 +6,12 @@ use controller::{
 };
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::{ResourceExt, api::ListParams};
-use testkit::Fault;
+use testkit::{Fault, Port};
 use tokio::{task::JoinHandle, time::sleep};
 
 use crate::{
-    program::ports::Port,
-    support::{self, MINUTE, TestController},
+    support,
+    support::{MINUTE, TestController},
 };
 
 /// A complete replica named `one`, on the test's clock.

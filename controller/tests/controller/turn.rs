@@ -15,7 +15,7 @@ use controller::{
 };
 use k8s_openapi::api::core::v1::Container;
 use rand::{SeedableRng, rngs::StdRng};
-use testkit::eventually;
+use testkit::{Port, Process, eventually};
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
     net::{TcpListener, TcpStream, UdpSocket},
@@ -23,7 +23,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{deploy::parse, program::ports::Port};
+use crate::deploy::parse;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 const SECRET: &str = "SharedWithProsody1";
@@ -49,23 +49,6 @@ fn with_port(words: &[String], pod_port: u16, port: u16) -> Command {
     let mut command = Command::new(&words[0]);
     command.args(words[1..].iter().map(replace)).kill_on_drop(true);
     command
-}
-
-/// The container's shell, which gets SIGTERM when the test ends, because SIGKILL would leave coturn running.
-struct Coturn(Child);
-
-impl Coturn {
-    fn terminate(&self) {
-        if let Some(id) = self.0.id() {
-            let _ = std::process::Command::new("/bin/sh").args(["-c", &format!("kill {id}")]).status();
-        }
-    }
-}
-
-impl Drop for Coturn {
-    fn drop(&mut self) {
-        self.terminate();
-    }
 }
 
 /// Starts coturn's test client with `peer` as its destination. Like the router, the function forwards the client's
@@ -96,15 +79,16 @@ async fn coturn_relays_only_to_its_own_pod_and_restarts_until_sigterm() {
     let (container, directory, port) = (coturn_container(), tempfile::tempdir().unwrap(), Port::reserve());
     let address = port.address();
     let mut start = with_port(&[container.command.unwrap(), container.args.unwrap()].concat(), 3479, address.port());
-    start.current_dir(directory.path()).stdout(Stdio::null()).kill_on_drop(false);
+    start.current_dir(directory.path());
     let without_secret = start.env("TURN_CREDENTIALS", "").output().await.unwrap();
     assert!(String::from_utf8_lossy(&without_secret.stderr).contains("TURN_CREDENTIALS: must not be empty"));
 
     let probe = container.startup_probe.unwrap().exec.unwrap().command.unwrap();
     let is_listening = async || with_port(&probe, 3479, address.port()).status().await.unwrap().success();
     assert!(!is_listening().await);
-    start.env("TURN_CREDENTIALS", SECRET).stdout(Stdio::null()).stderr(Stdio::null());
-    let mut coturn = Coturn(start.spawn().unwrap());
+    start.env("TURN_CREDENTIALS", SECRET);
+    // Killing the container's shell would leave coturn running.
+    let mut coturn = Process::start("coturn", directory, start.into_std()).terminate_on_drop();
     eventually("the startup probe succeeds", WAIT_TIMEOUT, async || is_listening().await).await;
 
     let router = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
@@ -116,15 +100,14 @@ async fn coturn_relays_only_to_its_own_pod_and_restarts_until_sigterm() {
     let output = timeout(WAIT_TIMEOUT, denied.wait_with_output()).await.unwrap().unwrap();
     assert!(String::from_utf8_lossy(&output.stdout).contains("error 403"), "{output:?}");
 
-    let pid = || fs::read_to_string(directory.path().join("turnserver.pid")).ok().filter(|pid| pid.ends_with('\n'));
+    let pid = || fs::read_to_string(coturn.directory().join("turnserver.pid")).ok().filter(|pid| pid.ends_with('\n'));
     eventually("coturn has written its process ID", WAIT_TIMEOUT, async || pid().is_some()).await;
     let crashed = pid().unwrap();
     assert!(Command::new("/bin/sh").args(["-c", &format!("kill -KILL {crashed}")]).status().await.unwrap().success());
     let has_restarted = async || pid().is_some_and(|pid| pid != crashed) && is_listening().await;
     eventually("coturn has restarted", WAIT_TIMEOUT, has_restarted).await;
 
-    coturn.terminate();
-    assert!(timeout(WAIT_TIMEOUT, coturn.0.wait()).await.unwrap().unwrap().success());
+    coturn.terminate().await;
     eventually("coturn has exited", WAIT_TIMEOUT, async || !is_listening().await).await;
 }
 

@@ -7,12 +7,12 @@ mod spellings;
 use std::{collections::BTreeSet, fmt::Write, fs, os::unix::fs::PermissionsExt, path::Path, time::Duration};
 
 use tempfile::TempDir;
+use testkit::{repository::assert_matches_golden_file, tls::pem};
 
 use super::{
     AccessLog, Advertise, Config, ConfigErrors, HostError, HttpProbe, Loaded, Peer, ProbeTiming, Probes, defaults,
     secret,
 };
-use crate::fixtures::{assert_matches_golden_file, pem};
 
 const SHARD: &str = "shards: {static: [{name: a, address: '10.0.0.1:80'}]}\n";
 

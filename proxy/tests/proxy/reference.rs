@@ -1,10 +1,6 @@
 //! Checks the proxy's sections of the generated pages in `docs/reference`. `make reference` rewrites them.
-//!
-//! The controller's tests include the same submodules.
 
-mod cli;
-mod metrics;
-mod page;
+use testkit::reference::{cli, metrics};
 
 use crate::support::{Port, proxy::TestProxy, until};
 
@@ -77,11 +73,4 @@ fn cli_page_is_current() {
         ("ROOMPIN_TOKEN", "Admin token for `ctl` and `reload`, unless `--token-file` is set."),
     ];
     cli::check("roompin-proxy", env!("CARGO_BIN_EXE_roompin-proxy"), &other_variables);
-}
-
-#[test]
-fn descriptions_are_escaped_and_linked() {
-    let description = page::prose("x", "Reads <a> | `<b> | c`.\nSee docs/alerts.md, or docs/reference/cli.md.");
-    let row = r"| Reads \<a> \| `<b> \| c`. See [alerts.md](../alerts.md), or [cli.md](cli.md). |";
-    assert_eq!(page::table(&["A"], [vec![description]]), format!("| A |\n|---|\n{row}\n\n"));
 }

@@ -11,7 +11,7 @@ use loadtest::stub::StubShard;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{Port, TestProxy, fixed, process::poll_until, stub, until};
+use super::{Port, TestProxy, fixed, poll_until, stub, until};
 
 /// Health check settings that tolerate a stub whose thread is starved of CPU. Stricter checks would mark it down and
 /// move its rooms. A stub that has stopped is still detected after a few seconds.

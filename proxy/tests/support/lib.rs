@@ -8,12 +8,9 @@ pub(crate) mod clients;
 pub(crate) mod cluster;
 pub(crate) mod dns;
 mod haproxy;
-mod metrics;
 mod nginx;
 pub(crate) mod pebble;
 mod pins;
-mod ports;
-mod process;
 mod prosody;
 pub(crate) mod proxy;
 pub(crate) mod relay;
@@ -21,13 +18,14 @@ pub(crate) mod shards;
 pub(crate) mod tunnel;
 pub(crate) mod wire;
 
+pub(crate) use testkit::{
+    Metrics, Port, Process, http_status, poll_until, raise_file_limit, require, until, with_scheduling_delay,
+};
+
 pub(crate) use self::{
     haproxy::haproxy,
-    metrics::Metrics,
     nginx::nginx,
     pins::write_pins,
-    ports::Port,
-    process::{Process, http_status, poll_until, raise_file_limit, require, until, with_scheduling_delay},
     prosody::{CONFERENCE, DOMAIN, Prosody},
     proxy::TestProxy,
     shards::{RawShard, SWITCHING_PROTOCOLS, fixed, fixed_with, stub},

@@ -10,15 +10,16 @@ use std::{
     time::Duration,
 };
 
-use super::{
-    Metrics, Port, Process, Tunnel,
-    process::{poll_until, until},
-    shards::{named, stub},
-    wire::{self, Wire},
-};
 use futures_util::StreamExt;
 use loadtest::stub::{SHARD_HEADER, StubShard};
 use serde_json::Value;
+
+use super::{
+    Metrics, Port, Process, Tunnel, poll_until,
+    shards::{named, stub},
+    until, wire,
+    wire::Wire,
+};
 
 /// Timeout for a single operation. Only a failing test waits this long.
 pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);

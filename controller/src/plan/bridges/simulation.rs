@@ -16,9 +16,8 @@ mod leader;
 mod participants;
 mod world;
 
+use testkit::simulation::run_seeds;
 use world::World;
-
-use crate::plan::simulation::run_seeds;
 
 /// Verifies that the oscillation check can fail.
 #[test]

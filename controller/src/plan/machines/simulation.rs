@@ -9,6 +9,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use jiff::{SignedDuration, Timestamp};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use testkit::simulation::{Counts, run_seeds_with_default};
 
 use self::cloud::{Cloud, Faults};
 use super::{Event, GroupState, Input, Observed, Outcome, Plan, Provider, Snapshot, Timeouts, plan};
@@ -17,7 +18,6 @@ use crate::{
     plan::{
         elapsed,
         scaling::{Basis, GroupModel, testing::bridges},
-        simulation::{Counts, run_seeds_with_default},
     },
 };
 

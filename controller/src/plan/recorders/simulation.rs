@@ -5,9 +5,9 @@
 mod world;
 
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use testkit::simulation::{Counts, run_seeds};
 
 use self::world::{STEP, World};
-use crate::plan::simulation::{Counts, run_seeds};
 
 /// Parameters that vary between runs.
 #[derive(Clone, Copy, Debug)]

@@ -17,13 +17,14 @@ use std::{
 
 use jiff::{SignedDuration, Timestamp};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use testkit::simulation::{Counts, run_seeds};
 
 use self::outage::Outage;
 use crate::{
     api::{Phase, ShardState},
     plan::{
-        drain::{self, DrainState, ProxyReport, ProxyShard, Reports},
-        simulation::{Counts, run_seeds},
+        drain,
+        drain::{DrainState, ProxyReport, ProxyShard, Reports},
     },
 };
 

@@ -5,9 +5,12 @@ use std::{env, os::unix::fs::symlink, process::Command};
 use controller::{api::Jitsi, validate};
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Secret};
 use kube::Api;
-use testkit::ControlPlane;
+use testkit::{
+    ControlPlane,
+    repository::{read, root},
+};
 
-use super::render::{documents, kustomize, read, root};
+use super::render::{documents, kustomize};
 
 /// Returns the code block after `<!-- cluster: NAME -->` in the documentation.
 fn block(name: &str) -> String {

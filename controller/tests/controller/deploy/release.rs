@@ -18,12 +18,9 @@ use kube::{
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
-use testkit::ControlPlane;
+use testkit::{ControlPlane, repository::root};
 
-use super::{
-    ApplyMode, apply,
-    render::{python, root},
-};
+use super::{ApplyMode, apply, render::python};
 
 /// A running `deploy/release.py`.
 struct Helm {

@@ -77,11 +77,12 @@ async fn memory_and_cpu_for_2000_machines() {
     }
     command.env_remove("PROTECTED_API").env("ROOMPIN_LIST_SCRIPT", site.path("list.sh"));
     command.args(["--max-machines", "4000", "--asap-jwt-aud", "jitsi-autoscaler", "--asap-jwt-iss", "sidecar"]);
-    let process = site.start(command.args(["--asap-pub-key-file", &format!("{DATA}/../jwt/signer.pub.pem")]));
+    command.args(["--asap-pub-key-file", &format!("{DATA}/../jwt/signer.pub.pem")]);
+    let process = site.start(command);
     site.wait_for_metric(&format!("existing {MACHINES}")).await;
 
     let claims = json!({"iss": "sidecar", "aud": "jitsi-autoscaler", "exp": Timestamp::now().as_second() + 3600});
-    let (token, pid) = (sign("signer", "key", &claims), process.0.id());
+    let (token, pid) = (sign("signer", "key", &claims), process.id());
     for round in 0..WARM_UP_ROUNDS {
         report_round(&site, &token, round).await;
     }

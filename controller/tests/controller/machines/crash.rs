@@ -8,8 +8,9 @@ use std::{fs, path::Path, process::Command};
 
 use futures_util::future::join_all;
 use serde_json::json;
+use testkit::Process;
 
-use super::kit::{DATA, Process, Site, group, wait_until};
+use super::kit::{DATA, Site, group, wait_until};
 
 /// Number of crash points that are tested at the same time. Each spends most of its time waiting.
 const CONCURRENCY: usize = 5;
@@ -31,8 +32,8 @@ impl Restarting<'_> {
     /// Starts a successor once the scripts of the killed process have ended. The launch timeout usually covers them,
     /// but it is too short for that here.
     fn restart_if_killed(&mut self) {
-        if !self.crashed && self.process.0.try_wait().unwrap().is_some() && !has_running_script(self.site) {
-            self.process = self.site.start(&mut Self::command(self.site));
+        if !self.crashed && self.process.exited().is_some() && !has_running_script(self.site) {
+            self.process = self.site.start(Self::command(self.site));
             self.crashed = true;
         }
     }
@@ -63,7 +64,7 @@ async fn run_with_crash(library: &Path, point: usize) -> bool {
     let site = Site::new(&[group("eu", false, 2)]);
     let mut command = Restarting::command(&site);
     command.env("LD_PRELOAD", library).env("KILL_AT_SYNC", point.to_string());
-    let mut controller = Restarting { site: &site, process: site.start(&mut command), crashed: false };
+    let mut controller = Restarting { site: &site, process: site.start(command), crashed: false };
     controller.wait_for_metric(r#"group_machines{group="eu",phase="active"} 2"#).await;
     let url = format!("http://{}/groups/eu/desired", site.rest.address());
     wait_until("the desired count is lowered", async || {

@@ -1,18 +1,11 @@
 //! An installation in a temporary directory, with a cloud whose machines are processes.
 
-use std::{
-    fs::{self, OpenOptions},
-    path::PathBuf,
-    process::{Child, Command},
-    time::Duration,
-};
+use std::{fs, fs::OpenOptions, path::PathBuf, process::Command, sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use testkit::{PollResult, eventually};
-
-use crate::program::ports::Port;
+use testkit::{PollResult, Port, Process, eventually};
 
 pub(super) const DATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/machines");
 
@@ -33,19 +26,9 @@ pub(crate) fn group(name: &str, autoscale: bool, desired: i32) -> Value {
     })
 }
 
-/// A controller process, which is killed when the test ends.
-pub(crate) struct Process(pub(crate) Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// The files and ports of an installation. Its machines exit once the directory is deleted.
 pub(crate) struct Site {
-    directory: TempDir,
+    directory: Arc<TempDir>,
     pub(crate) http: Port,
     pub(super) rest: Port,
     pub(super) client: reqwest::Client,
@@ -54,8 +37,12 @@ pub(crate) struct Site {
 impl Site {
     pub(crate) fn new(groups: &[Value]) -> Self {
         let client = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(30)).build().unwrap();
-        let site =
-            Self { directory: tempfile::tempdir().unwrap(), http: Port::reserve(), rest: Port::reserve(), client };
+        let site = Self {
+            directory: tempfile::tempdir().unwrap().into(),
+            http: Port::reserve(),
+            rest: Port::reserve(),
+            client,
+        };
         fs::write(site.path("groups.json"), json!({"groupEntries": groups}).to_string()).unwrap();
         for name in ["launched", "machines"] {
             fs::create_dir(site.path(name)).unwrap();
@@ -103,8 +90,8 @@ impl Site {
         command
     }
 
-    pub(crate) fn start(&self, command: &mut Command) -> Process {
-        Process(command.spawn().unwrap())
+    pub(crate) fn start(&self, command: Command) -> Process {
+        Process::start("roompin-controller", Arc::clone(&self.directory), command)
     }
 
     pub(crate) fn log(&self) -> String {

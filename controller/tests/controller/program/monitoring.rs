@@ -1,8 +1,9 @@
 //! Runs every query of the controller's dashboard and alerts against a real Prometheus that scrapes the controller.
 
 use controller::api::Phase;
+use testkit::{Prometheus, alerts, dashboards};
 
-use super::{Process, alerts, cluster, dashboards, prometheus::Prometheus, set_conferences};
+use super::{Replica, cluster, set_conferences};
 use crate::machines::kit::{Site, group};
 
 /// Panels that are expected to be empty, with the reason. Bridges and recorders have no stubs here, so their load is
@@ -20,10 +21,9 @@ const EMPTY_PANELS: [(&str, &str); 8] = [
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn controller_panels_and_alerts_query_existing_metrics() {
-    let directory = tempfile::tempdir().unwrap();
     let kit = cluster().await;
-    let process = Process::start(directory.path(), "watched", &kit.cluster);
-    let prometheus = Prometheus::start(&[("controller", &[process.http])]).await;
+    let replica = Replica::start("watched", &kit.cluster);
+    let prometheus = Prometheus::start(&[("controller", &[replica.http])]).await;
 
     kit.apply_sample().await;
     kit.scale(2).await;
@@ -35,9 +35,9 @@ async fn controller_panels_and_alerts_query_existing_metrics() {
     kit.patch_sample(serde_json::json!({"spec": {"autoscaling": {"maxShards": 1}}})).await;
     // Send REST requests and a report from an unknown recorder. They are rejected, but counted.
     for path in ["/groups", "/webhook/jitsi/nobody/v1/status"] {
-        process.get_at(process.rest, path).await.unwrap();
+        replica.get_at(replica.rest, path).await.unwrap();
     }
-    let url = format!("http://{}/webhook/jitsi/nobody/v1/status", process.rest);
+    let url = format!("http://{}/webhook/jitsi/nobody/v1/status", replica.rest);
     let http = reqwest::Client::builder().no_proxy().build().unwrap();
     http.post(url).body("{}").send().await.unwrap();
 
@@ -67,7 +67,7 @@ async fn controller_panels_and_alerts_query_existing_metrics() {
 #[tokio::test]
 async fn alerts_for_machines_query_existing_metrics() {
     let site = Site::new(&[group("bridges", false, 0)]);
-    let _process = site.start(&mut site.command());
+    let _process = site.start(site.command());
     site.wait_for_metric(r#"group_desired{group="bridges"} 0"#).await;
     let prometheus = Prometheus::start(&[("machines", &[site.http.address()])]).await;
     alerts::check(&prometheus, "roompin-machines", &[]).await;

@@ -3,8 +3,7 @@
 use std::{fs, mem};
 
 use serde_json::Value;
-
-use super::page;
+use testkit::reference::page;
 
 const HEAD: &str = "\
 # Helm chart reference

@@ -6,8 +6,7 @@ use controller::{
 };
 use schemars::schema_for;
 use serde_json::{Map, Value};
-
-use super::page;
+use testkit::reference::page;
 
 const HEAD: &str = "\
 # Jitsi resource reference

@@ -8,7 +8,6 @@ mod shared_port;
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 use super::*;
-use crate::fixtures;
 
 /// The maps, lists and error pages that the examples refer to.
 const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/cli/import/tests/files");
@@ -18,7 +17,7 @@ fn certificates() -> tempfile::TempDir {
     let directory = tempfile::tempdir().unwrap();
     for name in ["one", "two"] {
         let file = directory.path().join(format!("{name}.pem"));
-        fs::write(&file, fixtures::pem(name, 2099).concat()).unwrap();
+        fs::write(&file, testkit::tls::pem(name, 2099).concat()).unwrap();
         fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
     }
     directory
@@ -63,7 +62,7 @@ fn imports_match_their_golden_files() {
         let notes = imported.notes.iter().map(|note| note.to_string().replace('\n', "\n#") + "\n");
         let all = yaml + "\n" + &notes.map(|note| format!("# {note}")).collect::<String>();
         let all = all.replace(&directory.path().display().to_string(), "/certificates").replace(FILES, "/files");
-        fixtures::assert_matches_golden_file(&all, &file.with_extension("yaml"));
+        testkit::repository::assert_matches_golden_file(&all, &file.with_extension("yaml"));
         seen += 1;
     }
     assert!(seen >= 16, "{seen}");

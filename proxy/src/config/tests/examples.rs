@@ -6,10 +6,12 @@ use std::{
 };
 
 use router_core::shard::Labels;
+use testkit::repository::assert_matches_golden_file;
 
-use super::super::{Config, DnsRecord, DnsSource, Shards, defaults, load::read_source, report::Report};
-use super::fixture_dir;
-use crate::fixtures::assert_matches_golden_file;
+use super::{
+    super::{Config, DnsRecord, DnsSource, Shards, defaults, load::read_source, report::Report},
+    fixture_dir,
+};
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")

@@ -4,9 +4,9 @@
 use std::path::Path;
 
 use prometheus::{Opts, Registry};
+use testkit::repository::assert_matches_golden_file;
 
 use super::*;
-use crate::fixtures::assert_matches_golden_file;
 
 fn exposition() -> String {
     let registry = Registry::new();

@@ -3,7 +3,8 @@
 
 use std::{env, fs, os::unix::fs::PermissionsExt, path::Path, process::Command, time::Duration};
 
-use super::prometheus::file;
+use testkit::repository::file;
+
 use crate::support::{Process, require};
 
 /// Returns the name and text of each block that is marked to run.

@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, fs};
 
 use serde_json::Value;
+use testkit::repository::file;
 
-use super::prometheus::file;
 use crate::support::{TestProxy, fixed, stub};
 
 /// Returns the identifier that follows each occurrence of `mark`.

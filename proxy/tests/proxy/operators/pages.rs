@@ -7,8 +7,7 @@ use std::{
 };
 
 use serde_json::Value;
-
-use super::prometheus::file;
+use testkit::repository::file;
 
 /// Returns the path and text of every documentation page.
 pub(crate) fn all() -> Vec<(PathBuf, String)> {

@@ -2,10 +2,8 @@
 
 use std::{fs, process::Command};
 
-use super::{
-    alerts, dashboards,
-    prometheus::{Prometheus, file},
-};
+use testkit::{Prometheus, alerts, dashboards, repository::file};
+
 use crate::support::{Port, cluster::TestCluster, dns::DnsServer, fixed, proxy::rooms, require};
 
 #[tokio::test]

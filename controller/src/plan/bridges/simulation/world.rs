@@ -4,14 +4,15 @@ use std::{collections::BTreeMap, time::Duration};
 
 use jiff::{SignedDuration, Timestamp};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use testkit::simulation::Counts;
 
 use super::{cluster::SimPod, participants::Conference};
 use crate::{
     api::MoveEndpoints,
     plan::{
         bridges::{Bridge, Ports, Rules, tests::rules},
-        scaling::{self, GroupModel, Options, Sample, testing::bridges},
-        simulation::Counts,
+        scaling,
+        scaling::{GroupModel, Options, Sample, testing::bridges},
     },
 };
 

@@ -8,6 +8,7 @@ use std::{
 };
 
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use testkit::simulation::{Counts, run_seeds_with_default};
 
 use super::{
     week::{Conference, PIN_TTL_MINUTES, STARTUP_MINUTES, WEEK},
@@ -16,10 +17,11 @@ use super::{
 use crate::{
     api::ShardState,
     plan::{
-        drain::{self, ProxyReport, ProxyShard, Reports},
-        shard::{self, ComponentHealth, View},
+        drain,
+        drain::{ProxyReport, ProxyShard, Reports},
+        shard,
+        shard::{ComponentHealth, View},
         shards::{Action, Wanted, plan},
-        simulation::{Counts, run_seeds_with_default},
     },
 };
 

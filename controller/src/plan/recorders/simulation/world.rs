@@ -4,12 +4,12 @@ mod environment;
 
 use jiff::Timestamp;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use testkit::simulation::Counts;
 
 use super::{
     super::{Action, Busy, DeleteReason, PodPhase, Recorder, RecorderState, Report, Rules, classify_all, mark, plan},
     Scenario,
 };
-use crate::plan::simulation::Counts;
 
 /// Length of a step in seconds. The leader reconciles once per step.
 pub(super) const STEP: u64 = 10;

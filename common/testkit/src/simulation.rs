@@ -1,4 +1,4 @@
-//! Seeded test runner shared by the simulations of shards, bridges and recorders.
+//! Seeded test runner shared by the controller's simulations.
 //!
 //! `ROOMPIN_SEEDS=n` runs n seeds instead of 200, and `ROOMPIN_SEEDS=a..b` runs that range. `ROOMPIN_SEED=s` runs one
 //! seed and prints a trace.
@@ -15,27 +15,29 @@ use std::{
 
 /// Number of occurrences of each named event.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Counts(BTreeMap<&'static str, u64>);
+pub struct Counts(BTreeMap<&'static str, u64>);
 
 impl Counts {
-    pub(super) fn add(&mut self, event: &'static str, count: u64) {
+    /// Records `count` more occurrences of an event.
+    pub fn add(&mut self, event: &'static str, count: u64) {
         *self.0.entry(event).or_default() += count;
     }
 
-    pub(super) fn of(&self, event: &str) -> u64 {
+    /// Returns the number of occurrences of an event.
+    pub fn of(&self, event: &str) -> u64 {
         self.0.get(event).copied().unwrap_or_default()
     }
 }
 
 /// Calls `run(seed, verbose)` for all seeds, and fails if a run violates an invariant. `minimums` gives the
 /// required occurrences of each event per hundred runs, which ensures that the simulation exercises those cases.
-pub(super) fn run_seeds(run: impl Fn(u64, bool) -> Result<Counts, String> + Sync, minimums: &[(&str, u64)]) {
+pub fn run_seeds(run: impl Fn(u64, bool) -> Result<Counts, String> + Sync, minimums: &[(&str, u64)]) {
     run_seeds_with_default(200, run, minimums);
 }
 
 /// Like [`run_seeds`], but for slow simulations that need a default other than 200 seeds. Returns the number of
 /// occurrences of each event over all runs.
-pub(super) fn run_seeds_with_default(
+pub fn run_seeds_with_default(
     default_seeds: u64,
     run: impl Fn(u64, bool) -> Result<Counts, String> + Sync,
     minimums: &[(&str, u64)],

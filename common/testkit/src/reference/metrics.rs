@@ -2,18 +2,15 @@
 //!
 //! A scrape omits metrics that have no series yet, so those are taken from the trace events of `common::metrics`.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fs,
-    path::PathBuf,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
 use super::page;
+use crate::repository::{find, read};
 
 /// Log filter that enables the registration events.
-pub(crate) const LOG_FILTER: &str = "info,common::metrics=trace";
+pub const LOG_FILTER: &str = "info,common::metrics=trace";
 
 const HEAD: &str = "\
 # Metrics reference
@@ -27,7 +24,7 @@ A *pin* assigns a room to a shard, and a *tunnel* is an upgraded (WebSocket) con
 
 /// A subsection of the page: its heading, its introduction, and the name prefixes of its metrics. A metric belongs to
 /// the group with the longest matching prefix.
-pub(crate) type Group = (&'static str, &'static str, &'static [&'static str]);
+pub type Group = (&'static str, &'static str, &'static [&'static str]);
 
 #[derive(Default)]
 struct Metric {
@@ -63,19 +60,14 @@ fn collect(log: &str, scrape: &str) -> BTreeMap<String, Metric> {
     all
 }
 
-/// Returns the metric names in this crate's source. They reveal metrics that the test's configuration does not enable.
-fn names_in_source() -> Vec<String> {
-    let (mut names, mut paths) = (Vec::new(), vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/src"))]);
-    while let Some(path) = paths.pop() {
-        if path.is_dir() {
-            paths.extend(fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let code = fs::read_to_string(path).unwrap();
-            if code.contains("common::metrics") || code.contains("prometheus::") {
-                let is_name = |text: &&str| text.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-                let literals = code.split('"').filter(|text| text.starts_with("roompin_")).filter(is_name);
-                names.extend(literals.map(str::to_owned));
-            }
+/// Returns the metric names in a program's source. They reveal metrics that the test's configuration does not enable.
+fn names_in_source(program: &str) -> Vec<String> {
+    let mut names = Vec::new();
+    for code in find(format!("{}/src", program.trim_start_matches("roompin-")), "rs").iter().map(read) {
+        if code.contains("common::metrics") || code.contains("prometheus::") {
+            let is_name = |text: &&str| text.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+            let literals = code.split('"').filter(|text| text.starts_with("roompin_")).filter(is_name);
+            names.extend(literals.map(str::to_owned));
         }
     }
     names
@@ -83,9 +75,9 @@ fn names_in_source() -> Vec<String> {
 
 /// Checks the section of `program`, given its JSON log and a scrape. The values of `enumerated` labels are listed, so
 /// the program must create all their series at once.
-pub(crate) fn check(program: &str, log: &str, scrape: &str, groups: &[Group], enumerated: &[&str]) {
+pub fn check(program: &str, log: &str, scrape: &str, groups: &[Group], enumerated: &[&str]) {
     let metrics = collect(log, scrape);
-    for name in names_in_source() {
+    for name in names_in_source(program) {
         assert!(metrics.contains_key(&name), "{name} is not registered: enable it in this test's configuration");
     }
     let mut rows = BTreeMap::<&str, Vec<Vec<String>>>::new();

@@ -62,7 +62,7 @@ fn variables(help: &str) -> Vec<(&str, &str)> {
 }
 
 /// Checks the section of `program`. `other_variables` describes the environment variables that have no visible option.
-pub(crate) fn check(program: &str, binary: &str, other_variables: &[(&str, &str)]) {
+pub fn check(program: &str, binary: &str, other_variables: &[(&str, &str)]) {
     let commands = help(binary, &[program]);
     assert!(commands.len() > 1 && commands[0].1.contains("Exit codes:"), "{commands:#?}");
     let mut section = String::new();

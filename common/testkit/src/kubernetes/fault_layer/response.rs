@@ -15,7 +15,7 @@ use regex::bytes::{Captures, Regex};
 use tokio::sync::watch;
 use tower::BoxError;
 
-use crate::clock::Clock;
+use crate::kubernetes::clock::Clock;
 
 pub(crate) type ResponseBody = UnsyncBoxBody<Bytes, BoxError>;
 

@@ -4,14 +4,15 @@ use std::{collections::BTreeSet, fs};
 
 use serde_json::Value;
 
-use super::prometheus::{Prometheus, file};
+use super::prometheus::Prometheus;
+use crate::repository::file;
 
 fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || c == '_' || c == ':'
 }
 
 /// Returns the series selectors of a query, such as `roompin_x{state="ready"}`, without ranges.
-pub(crate) fn selectors(expr: &str) -> BTreeSet<String> {
+pub fn selectors(expr: &str) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for (at, _) in expr.match_indices("roompin_") {
         let rest = &expr[at..];
@@ -23,7 +24,7 @@ pub(crate) fn selectors(expr: &str) -> BTreeSet<String> {
 }
 
 /// Returns the labels that a query groups or matches by, and those that its annotations use.
-pub(crate) fn labels(expr: &str, annotations: &str) -> BTreeSet<String> {
+pub fn labels(expr: &str, annotations: &str) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for word in ["by (", "on (", "ignoring (", "without ("] {
         for (at, _) in expr.match_indices(word) {
@@ -39,7 +40,7 @@ pub(crate) fn labels(expr: &str, annotations: &str) -> BTreeSet<String> {
 }
 
 /// Checks every rule of a group. `absent` lists the selectors that may have no series in this test, each with a reason.
-pub(crate) async fn check(prometheus: &Prometheus, group: &str, absent: &[(&str, &str)]) {
+pub async fn check(prometheus: &Prometheus, group: &str, absent: &[(&str, &str)]) {
     prometheus.until("the rules are evaluated", "count({__name__=~\"roompin_.*build_info\"})").await;
     let (mut errors, rules) = (Vec::new(), prometheus.rules(group).await);
     assert!(rules.len() > 5, "{rules:?}");

@@ -3,18 +3,17 @@
 
 use std::{
     fmt::Write as _,
-    fs::{self, File},
+    fs,
     net::SocketAddr,
-    path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::Command,
     time::{Duration, Instant},
 };
 
 use reqwest::Url;
 use serde_json::Value;
-use tempfile::TempDir;
 
-use super::Port;
+use super::{Port, Process, require};
+use crate::repository::file;
 
 /// Timeout for a query to return data, generous enough for a busy machine.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(40);
@@ -23,32 +22,15 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(40);
 const MAX_SCRAPE_GAP: Duration = Duration::from_secs(5);
 
 /// A Prometheus process, which is killed when the test ends.
-pub(crate) struct Prometheus {
-    child: Child,
-    directory: TempDir,
+pub struct Prometheus {
+    _process: Process,
     port: Port,
     http: reqwest::Client,
 }
 
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-/// Returns the absolute path of a file in this repository.
-pub(crate) fn file(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("..")
-        .join(path)
-        .canonicalize()
-        .unwrap_or_else(|error| panic!("{path}: {error}"))
-}
-
 impl Prometheus {
     /// Starts Prometheus with these jobs and their targets. It scrapes them and evaluates all alerts twice a second.
-    pub(crate) async fn start(jobs: &[(&str, &[SocketAddr])]) -> Self {
+    pub async fn start(jobs: &[(&str, &[SocketAddr])]) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let mut config = format!(
             "global: {{scrape_interval: 500ms, scrape_timeout: 500ms, evaluation_interval: 500ms}}\n\
@@ -64,17 +46,11 @@ impl Prometheus {
         fs::write(&path, config).unwrap();
         let port = Port::reserve();
         let address = port.address();
-        let child = Command::new("prometheus")
-            .arg(format!("--config.file={}", path.display()))
-            .arg(format!("--storage.tsdb.path={}", directory.path().join("data").display()))
-            .arg(format!("--web.listen-address={address}"))
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(File::create(directory.path().join("log")).unwrap())
-            .spawn()
-            .expect("prometheus is missing: make test-tools installs it");
+        let mut command = Command::new(require("prometheus", "prometheus"));
+        command.arg(format!("--config.file={}", path.display())).arg(format!("--web.listen-address={address}"));
+        let process = Process::start("prometheus", directory, command);
         let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(10)).build().unwrap();
-        let this = Self { child, directory, port, http };
+        let this = Self { _process: process, port, http };
         this.until(
             "up",
             &format!("count(up == 1) == {}", jobs.iter().map(|(_, targets)| targets.len()).sum::<usize>()),
@@ -91,14 +67,14 @@ impl Prometheus {
     }
 
     /// Runs an instant query, and returns its series or Prometheus's error message.
-    pub(crate) async fn query(&self, expr: &str) -> Result<Vec<Value>, String> {
+    pub async fn query(&self, expr: &str) -> Result<Vec<Value>, String> {
         let data = self.get("query", &[("query", expr)]).await?;
         data["result"].as_array().cloned().ok_or_else(|| format!("the result is not a list: {data}"))
     }
 
     /// Runs an instant query that should return series. An empty result is retried for a while, because a late scrape
     /// leaves a gap and a rate needs two samples.
-    pub(crate) async fn series(&self, expr: &str) -> Result<Vec<Value>, String> {
+    pub async fn series(&self, expr: &str) -> Result<Vec<Value>, String> {
         let start = Instant::now();
         loop {
             match self.query(expr).await {
@@ -111,21 +87,20 @@ impl Prometheus {
     }
 
     /// Waits until a query returns at least one series.
-    pub(crate) async fn until(&self, what: &str, expr: &str) {
+    pub async fn until(&self, what: &str, expr: &str) {
         let start = Instant::now();
         loop {
             let response = self.query(expr).await;
             if response.as_ref().is_ok_and(|series| !series.is_empty()) {
                 return;
             }
-            let log = fs::read_to_string(self.directory.path().join("log")).unwrap_or_default();
-            assert!(start.elapsed() < QUERY_TIMEOUT, "{what}: {expr}: {response:?}\n{log}");
+            assert!(start.elapsed() < QUERY_TIMEOUT, "{what}: {expr}: {response:?}");
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
 
     /// Returns the rules of a group as Prometheus has loaded them.
-    pub(crate) async fn rules(&self, group: &str) -> Vec<Value> {
+    pub async fn rules(&self, group: &str) -> Vec<Value> {
         let data = self.get("rules", &[]).await.unwrap();
         let groups = data["groups"].as_array().unwrap();
         let group =

@@ -29,7 +29,7 @@ use self::{
     request::RequestInfo,
     response::{CreationTimes, ResponseBody},
 };
-use crate::clock::Clock;
+use crate::kubernetes::clock::Clock;
 
 /// User name of the test's own client. A fault affects this client only if the fault names this user explicitly.
 pub(crate) const TEST_USER: &str = "test";

@@ -5,12 +5,14 @@
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::Duration};
 
 use axum::{Json, Router, extract::State, routing::get};
-use controller::api::{SHARD_LABEL, SHARD_STATE_LABEL};
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::{Api, Client, ResourceExt, api::ListParams};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::{net::TcpListener, task::JoinHandle};
+
+const SHARD_LABEL: &str = "apps.jit.si/shard";
+const SHARD_STATE_LABEL: &str = "apps.jit.si/shard-state";
 
 #[derive(Default)]
 struct StubState {
@@ -23,7 +25,7 @@ struct StubState {
 type Shared = Arc<Mutex<StubState>>;
 
 /// Serves the stubs until the future is dropped.
-pub(crate) async fn serve_stubs(client: Client, namespace: String) {
+pub async fn serve_stubs(client: Client, namespace: String) {
     let pods: Api<Pod> = Api::namespaced(client.clone(), &namespace);
     let services: Api<Service> = Api::namespaced(client, &namespace);
     let stub_state = Shared::default();

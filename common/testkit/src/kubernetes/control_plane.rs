@@ -49,7 +49,7 @@ impl ControlPlane {
     /// If a program is missing or does not become ready.
     #[must_use]
     pub fn start(definitions: &[&str]) -> Self {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let root = crate::repository::root();
         let programs = env::var_os(PROGRAMS_ENV).filter(|path| !path.is_empty());
         let programs = programs.map_or(root.join("target/control-plane"), PathBuf::from);
         let definitions: Vec<_> = definitions.iter().map(|file| root.join(file)).collect();

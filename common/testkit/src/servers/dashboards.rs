@@ -4,7 +4,8 @@ use std::{collections::BTreeSet, fs};
 
 use serde_json::Value;
 
-use super::prometheus::{Prometheus, file};
+use super::prometheus::Prometheus;
+use crate::repository::file;
 
 /// Returns each query with the title of its panel, with Grafana's variables substituted.
 fn queries(path: &str) -> Vec<(String, String)> {
@@ -42,7 +43,7 @@ fn queries(path: &str) -> Vec<(String, String)> {
 }
 
 /// Runs every query. `empty` lists the panels that may be empty in this test, each with a reason.
-pub(crate) async fn check(prometheus: &Prometheus, path: &str, empty: &[(&str, &str)]) {
+pub async fn check(prometheus: &Prometheus, path: &str, empty: &[(&str, &str)]) {
     let (mut errors, mut seen, queries) = (Vec::new(), BTreeSet::new(), queries(path));
     assert!(queries.len() > 20, "{queries:?}");
     for (title, expr) in &queries {

@@ -15,14 +15,14 @@ const RANGE: std::ops::Range<u16> = 20_000..32_000;
 /// The reservation is a file lock, because tests run as parallel processes. The kernel releases the lock when a test
 /// process exits.
 #[derive(Debug)]
-pub(crate) struct Port {
+pub struct Port {
     number: u16,
     _lock: File,
 }
 
 impl Port {
     /// Reserves an unused port.
-    pub(crate) fn reserve() -> Self {
+    pub fn reserve() -> Self {
         static NEXT: AtomicU16 = AtomicU16::new(0);
         let directory = std::env::temp_dir().join("roompin-test-ports");
         fs::create_dir_all(&directory).expect("create the port lock directory");
@@ -41,7 +41,7 @@ impl Port {
     }
 
     /// The address to listen on and to connect to.
-    pub(crate) fn address(&self) -> SocketAddr {
+    pub fn address(&self) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.number))
     }
 }

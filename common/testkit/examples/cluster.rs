@@ -10,8 +10,6 @@
 //! Stubs listen in place of Jicofo and the proxies. `kubectl annotate pod PODNAME conferences=2` makes a Jicofo stub
 //! report two conferences.
 
-mod stubs;
-
 use std::{env, fs, process::ExitCode};
 
 use testkit::Cluster;
@@ -30,6 +28,6 @@ async fn main() -> ExitCode {
         return ExitCode::FAILURE;
     }
     println!("running until Ctrl-C: KUBECONFIG={path}");
-    stubs::serve_stubs(cluster.client(), cluster.namespace().to_owned()).await;
+    testkit::serve_stubs(cluster.client(), cluster.namespace().to_owned()).await;
     ExitCode::SUCCESS
 }

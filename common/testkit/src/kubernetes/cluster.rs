@@ -17,11 +17,12 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
 use crate::{
-    ControlPlane, Json,
-    clock::Clock,
-    eventually,
-    fault_layer::{FaultLayer, FaultService, TEST_USER},
-    node::{Nodes, OWNER_LABEL},
+    ControlPlane, Json, eventually,
+    kubernetes::{
+        clock::Clock,
+        fault_layer::{FaultLayer, FaultService, TEST_USER},
+        node::{Nodes, OWNER_LABEL},
+    },
 };
 
 const RBAC: &str = "rbac.authorization.k8s.io";

@@ -21,7 +21,7 @@ use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 
 use self::lifecycle::PodLifecycle;
-use crate::clock::Clock;
+use crate::kubernetes::clock::Clock;
 
 /// Label of a test's nodes. Its value is the test's namespace.
 pub(crate) const OWNER_LABEL: &str = "roompin-test";
