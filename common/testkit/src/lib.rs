@@ -6,6 +6,7 @@
 //! - `kubernetes`: a real control plane with simulated nodes.
 #![allow(clippy::unwrap_used, reason = "test support fails by panicking")]
 
+pub mod fuzz;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 pub mod reference;

@@ -7,9 +7,6 @@ use router_core::{
 use super::ALL;
 use crate::{fixtures::name, haproxy, replicas::mesh, snapshot};
 
-#[path = "../../../fuzz/driver.rs"]
-mod driver;
-
 /// Generates seed inputs for Roompin's own formats. Seeds for external protocols do not change and are stored in
 /// `fuzz/corpus`.
 fn generate_seeds(target: &str) -> Vec<Vec<u8>> {
@@ -25,5 +22,5 @@ fn generate_seeds(target: &str) -> Vec<Vec<u8>> {
 
 #[test]
 fn fuzz_targets_do_not_panic() {
-    driver::drive_all(ALL, generate_seeds);
+    testkit::fuzz::drive_all(ALL, generate_seeds);
 }

@@ -4,9 +4,6 @@ use crate::{
     media::tests::{request, success},
 };
 
-#[path = "../../../fuzz/driver.rs"]
-mod driver;
-
 /// Returns the seed corpus of a fuzz target.
 fn seed_corpus(name: &str) -> Vec<Vec<u8>> {
     let texts = |texts: &[&str]| texts.iter().map(|text| text.as_bytes().to_vec()).collect();
@@ -38,5 +35,5 @@ fn seed_corpus(name: &str) -> Vec<Vec<u8>> {
 
 #[test]
 fn fuzz_targets_do_not_panic() {
-    driver::drive_all(&ALL, seed_corpus);
+    testkit::fuzz::drive_all(&ALL, seed_corpus);
 }

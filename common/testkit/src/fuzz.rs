@@ -1,7 +1,7 @@
-// Runs fuzz targets from an ordinary test, without a fuzzer: first on the files in `fuzz/corpus/NAME`, then on
-// deterministic mutations of them. Each crate that has fuzz targets includes this file by path in its tests.
+//! Runs fuzz targets from an ordinary test, without a fuzzer: first on the files in `fuzz/corpus/NAME`, then on
+//! deterministic mutations of them.
 
-use std::{env, fs, panic::catch_unwind, path::PathBuf};
+use std::{env, fs, panic::catch_unwind};
 
 /// Default number of generated inputs per target. `FUZZ_RUNS` overrides it.
 const RUNS: usize = 20_000;
@@ -11,11 +11,11 @@ const MAX_LEN: usize = 4_096;
 type Entry = (&'static str, fn(&[u8]));
 
 /// Runs every target. With `FUZZ_SEEDS=1`, first writes the inputs from `seeds` to the target's corpus directory.
-pub(super) fn drive_all(entries: &[Entry], seeds: fn(&str) -> Vec<Vec<u8>>) {
+pub fn drive_all(entries: &[Entry], seeds: fn(&str) -> Vec<Vec<u8>>) {
     let runs = env::var("FUZZ_RUNS").ok().and_then(|runs| runs.parse().ok()).unwrap_or(RUNS);
     let mut failed = Vec::new();
     for (name, entry) in entries {
-        let directory = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus")).join(name);
+        let directory = crate::repository::file("fuzz/corpus").join(name);
         if env::var_os("FUZZ_SEEDS").is_some() {
             fs::create_dir_all(&directory).unwrap();
             for (number, seed) in seeds(name).iter().enumerate() {
