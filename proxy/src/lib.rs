@@ -17,8 +17,6 @@ mod fixtures;
 #[cfg(any(fuzzing, test))]
 pub mod fuzzing;
 mod haproxy;
-#[cfg(test)]
-mod layers;
 mod liveness;
 mod log;
 mod media;
@@ -33,8 +31,7 @@ mod stream;
 mod tunnels;
 mod upgrade;
 
-pub use self::{replicas::mesh, shards::discovery};
-
 // Names from earlier releases.
 #[doc(hidden)]
 pub use self::{cli::import::compat as import, compat::server, shards::probe::compat as probe};
+pub use self::{replicas::mesh, shards::discovery};

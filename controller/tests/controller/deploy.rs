@@ -2,7 +2,6 @@
 //! and the programs can parse the rendered configuration.
 
 mod chart;
-mod parity;
 mod quick_start;
 mod release;
 mod render;
@@ -24,10 +23,7 @@ use kube::{
 };
 use rand::SeedableRng;
 use serde_json::{Value, json};
-use testkit::{
-    ControlPlane, eventually,
-    repository::{read, root},
-};
+use testkit::{ControlPlane, eventually, repository::read};
 
 use self::render::{Case, helm, helm_in, kustomize};
 
@@ -296,16 +292,12 @@ async fn checks_detect_unknown_field_empty_selector_and_excess_privileges() {
 }
 
 #[test]
-fn rbac_rules_match_in_all_copies() {
+fn helm_renders_the_rbac_rules_of_the_kustomization() {
     let rules = |path: &str| -> Value {
         let all: Value = serde_saphyr::from_str(&read(path)).unwrap();
         all["rules"].clone()
     };
     let base = rules("deploy/kustomize/base/role.yaml");
-    assert!(base.as_array().unwrap().len() > 5);
-    for copy in ["deploy/kustomize/overlays/cluster-wide/cluster-role.yaml", "deploy/helm/roompin/files/rules.yaml"] {
-        assert_eq!(rules(copy), base, "{copy} differs from deploy/kustomize/base/role.yaml: copy the rules");
-    }
     let nodes = rules("deploy/kustomize/components/nodes/cluster-role.yaml");
     let wide = &helm(&[Case { case: "wide", name: "x", values: json!({"controller": {"clusterWide": true}}) }]);
     let wide = wide.objects("wide");
@@ -404,16 +396,4 @@ fn proxy_parses_config_built_by_controller() {
         let config = of_kind(&documents, "ConfigMap")[0]["data"]["roompin.yaml"].as_str().unwrap();
         parse(config, directory.path());
     }
-}
-
-#[test]
-fn dockerfile_matches_workspace() {
-    let text = read("deploy/Dockerfile");
-    for needed in ["--locked", "USER 65532:65532", "/usr/local/bin/roompin-proxy /usr/local/bin/roompin-controller"] {
-        assert!(text.contains(needed), "{needed}");
-    }
-    let manifest = read("Cargo.toml");
-    let version = manifest.lines().find_map(|line| line.strip_prefix("rust-version = ")).unwrap().trim_matches('"');
-    assert!(text.contains(&format!("rust:{version}")), "the builder is not Rust {version}");
-    assert!(root().join("Cargo.lock").exists());
 }

@@ -7,6 +7,5 @@ pub(crate) mod ctl;
 mod haproxy;
 mod import;
 mod logs;
-mod pages;
 mod panels;
 mod prefer;

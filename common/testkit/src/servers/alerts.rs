@@ -1,11 +1,8 @@
-//! Checks that every metric and label used in an alert exists, and that every alert has a runbook.
+//! Checks that every metric and label used in an alert exists.
 
-use std::{collections::BTreeSet, fs};
-
-use serde_json::Value;
+use std::collections::BTreeSet;
 
 use super::prometheus::Prometheus;
-use crate::repository::file;
 
 fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || c == '_' || c == ':'
@@ -69,22 +66,7 @@ pub async fn check(prometheus: &Prometheus, group: &str, absent: &[(&str, &str)]
             let missing = labels(expr, &annotations).into_iter().filter(|label| !existing_labels.contains(label));
             errors.extend(missing.map(|label| format!("{name}: none of its series has the label {label}")));
         }
-        errors.extend(check_runbook(name, rule).err());
     }
     assert!(errors.is_empty(), "{group}:\n{}", errors.join("\n"));
     println!("{group}: {} alerts, all their series and labels exist", rules.len());
-}
-
-/// Checks that the alert links to its section of `docs/alerts.md`, and that this section exists.
-fn check_runbook(name: &str, rule: &Value) -> Result<(), String> {
-    let path = "docs/alerts.md";
-    let expected = format!("{path}#{}", name.to_lowercase());
-    if rule["annotations"]["runbook"] != expected.as_str() {
-        return Err(format!("{name}: its runbook is {}, not {expected}", rule["annotations"]["runbook"]));
-    }
-    let text = fs::read_to_string(file(path)).map_err(|error| format!("{path}: {error}"))?;
-    if !text.lines().any(|line| line.strip_prefix("### ") == Some(name)) {
-        return Err(format!("{name}: {path} has no section for it"));
-    }
-    Ok(())
 }

@@ -3,11 +3,7 @@
 //! A file imports another if it names an item that is defined there, directly or through a re-export. `mod` and
 //! `pub use` declarations are not imports. To break a cycle, move the shared items into a file of their own.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fs,
-    path::Path,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::source::{Segments, Source};
 
@@ -92,8 +88,7 @@ fn cycles(files: &Files, root: &str) -> Vec<String> {
 fn files_have_no_import_cycles() {
     let mut found = Vec::new();
     for (name, roots) in ACYCLIC {
-        let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(name).join("src");
-        let files = load(|file| fs::read_to_string(src.join(file)).unwrap_or_else(|error| panic!("{file}: {error}")));
+        let files = load(|file| testkit::repository::read(format!("{name}/src/{file}")));
         found.extend(roots.iter().flat_map(|root| cycles(&files, root)).map(|cycle| format!("{name}: {cycle}")));
     }
     assert!(found.is_empty(), "files must not import each other in a cycle: {found:#?}");

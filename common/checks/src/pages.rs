@@ -2,29 +2,16 @@
 
 use std::{
     collections::BTreeSet,
-    fs,
     path::{Path, PathBuf},
 };
 
-use serde_json::Value;
-use testkit::repository::file;
+use testkit::repository::{file, find, read};
+
+use crate::yaml;
 
 /// Returns the path and text of every documentation page.
-pub(crate) fn all() -> Vec<(PathBuf, String)> {
-    let mut found: Vec<PathBuf> = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"].map(file).into();
-    let mut directories: Vec<PathBuf> = ["docs", "deploy", "fuzz"].map(file).into();
-    while let Some(directory) = directories.pop() {
-        for entry in fs::read_dir(directory).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() && path.file_name().is_some_and(|name| name != "target") {
-                directories.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "md") {
-                found.push(path);
-            }
-        }
-    }
-    found.sort();
-    found.into_iter().map(|path| (path.clone(), fs::read_to_string(path).unwrap())).collect()
+fn all() -> Vec<(PathBuf, String)> {
+    find("", "md").into_iter().map(|path| (path.clone(), read(path))).collect()
 }
 
 /// Returns the text without fenced code blocks.
@@ -62,7 +49,7 @@ fn broken(page: &Path, text: &str) -> Vec<String> {
         let target_file = if path.is_empty() { page.to_owned() } else { page.parent().unwrap().join(path) };
         if !target_file.exists() {
             wrong.push(format!("{target}: no such file"));
-        } else if !fragment.is_empty() && !anchors(&fs::read_to_string(&target_file).unwrap()).contains(fragment) {
+        } else if !fragment.is_empty() && !anchors(&read(&target_file)).contains(fragment) {
             wrong.push(format!("{target}: no such heading"));
         }
     }
@@ -106,14 +93,10 @@ fn field(span: &str) -> Option<&str> {
     (name.contains('.') && name.chars().all(plain)).then_some(name)
 }
 
-fn yaml(path: &str) -> Value {
-    serde_saphyr::from_str(&fs::read_to_string(file(path)).unwrap()).unwrap()
-}
-
 #[test]
 fn configuration_fields_exist() {
     // Take the fields from the configuration reference, which another test compares with the parser.
-    let page = fs::read_to_string(file("docs/reference/configuration.md")).unwrap();
+    let page = read("docs/reference/configuration.md");
     let fields: BTreeSet<_> =
         page.lines().filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0)).collect();
     let sections: BTreeSet<_> = fields.iter().filter_map(|field| field.split(['.', '[']).next()).collect();
@@ -145,16 +128,6 @@ fn resource_fields_exist() {
     });
 }
 
-/// The Helm chart and the kustomization install the version that this source tree builds.
-#[test]
-fn deployment_files_use_the_crate_version() {
-    let (chart, kustomize) =
-        (yaml("deploy/helm/roompin/Chart.yaml"), yaml("deploy/kustomize/controller/kustomization.yaml"));
-    for version in [&chart["version"], &chart["appVersion"], &kustomize["images"][0]["newTag"]] {
-        assert_eq!(version, env!("CARGO_PKG_VERSION"));
-    }
-}
-
 /// Returns the metric names in a span. `a_{b,c}` expands to `a_b` and `a_c`, and trailing labels are ignored.
 /// `roompin_access` is a log target, not a metric.
 fn metrics(span: &str) -> Vec<String> {
@@ -175,7 +148,7 @@ fn metrics(span: &str) -> Vec<String> {
 #[test]
 fn metrics_exist() {
     // Take the metrics from the metrics reference, which other tests compare with the programs.
-    let page = fs::read_to_string(file("docs/reference/metrics.md")).unwrap();
+    let page = read("docs/reference/metrics.md");
     let known: BTreeSet<_> =
         page.lines().filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0)).collect();
     let exists = |name: &String| {
@@ -186,5 +159,16 @@ fn metrics_exist() {
     let min_spans = known.iter().filter(|name| name.starts_with("roompin_")).count() + 30;
     check(min_spans, |span| {
         Some(metrics(span)).filter(|names| !names.is_empty()).map(|names| names.iter().all(exists))
+    });
+}
+
+#[test]
+fn source_paths_exist() {
+    check(20, |span| {
+        let is_ours = ["common/", "controller/", "deploy/", "loadtest/", "proxy/", "router-core/", ".ci/"]
+            .iter()
+            .any(|start| span.starts_with(start));
+        let is_path = span.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || "/._-".contains(c));
+        (is_ours && is_path).then(|| file(span).exists())
     });
 }

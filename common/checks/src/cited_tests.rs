@@ -1,41 +1,25 @@
 //! `docs/reference/parity.md` and `docs/reference/testing.md` cite a test for each guarantee that they list. These
 //! tests check that the cited tests exist.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::collections::BTreeSet;
 
 use serde_json::Value;
+use testkit::repository::{find, read};
 
-/// Returns the names of all functions in this crate's sources and tests.
+/// Returns the names of all functions in the workspace.
 fn functions() -> BTreeSet<String> {
     let mut names = BTreeSet::new();
-    let mut directories =
-        vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), Path::new(env!("CARGO_MANIFEST_DIR")).join("tests")];
-    while let Some(directory) = directories.pop() {
-        for entry in fs::read_dir(directory).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() {
-                directories.push(path);
-            } else if path.extension().is_some_and(|end| end == "rs") {
-                let text = fs::read_to_string(path).unwrap();
-                let after = text.split("fn ").skip(1);
-                names.extend(after.filter_map(|rest| rest.split(['(', '<']).next()).map(str::to_owned));
-            }
-        }
+    for text in find("", "rs").iter().map(read) {
+        names.extend(text.split("fn ").skip(1).filter_map(|rest| rest.split(['(', '<']).next()).map(str::to_owned));
     }
     names
 }
 
 /// Returns the names of all test vectors.
 fn vectors() -> BTreeSet<String> {
-    let mut names = BTreeSet::new();
-    for entry in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors")).unwrap() {
-        let path = entry.unwrap().path();
-        if path.extension().is_some_and(|end| end == "json") {
-            let list: Vec<Value> = serde_json::from_str(&fs::read_to_string(path).unwrap()).unwrap();
-            names.extend(list.iter().map(|one| one["name"].as_str().unwrap().to_owned()));
-        }
-    }
-    names
+    let files = find("controller/tests/vectors", "json");
+    let vectors = files.iter().flat_map(|path| serde_json::from_str::<Vec<Value>>(&read(path)).unwrap());
+    vectors.map(|vector| vector["name"].as_str().unwrap().to_owned()).collect()
 }
 
 /// Returns the pieces of text that are enclosed in a pair of `mark` characters.
@@ -45,7 +29,7 @@ fn between(text: &str, mark: char) -> impl Iterator<Item = &str> {
 
 #[test]
 fn tests_cited_in_testing_doc_exist() {
-    let document = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/testing.md")).unwrap();
+    let document = read("docs/reference/testing.md");
     let (_, table) = document.split_once("| promise | shown by |").unwrap();
     let (table, _) = table.split_once("\n\n").unwrap();
     let named: BTreeSet<_> = between(table, '`').map(str::to_owned).collect();
@@ -56,7 +40,7 @@ fn tests_cited_in_testing_doc_exist() {
 
 #[test]
 fn parity_doc_cites_existing_test_for_every_claim() {
-    let document = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/parity.md")).unwrap();
+    let document = read("docs/reference/parity.md");
     let (functions, vectors) = (functions(), vectors());
     let (mut errors, mut rows) = (Vec::new(), 0);
     for (number, line) in document.lines().enumerate().map(|(number, line)| (number + 1, line)) {

@@ -5,6 +5,8 @@ mod source;
 
 use std::{fs, path::Path};
 
+use testkit::repository::file;
+
 /// Layers from top to bottom. Modules in the same layer must not import each other.
 const PROXY: &[&[&str]] = &[
     &["compat", "fixtures"],
@@ -118,7 +120,7 @@ fn imports(src: &Path, root: &str) -> Vec<(String, String, String)> {
         for entry in fs::read_dir(directory).unwrap() {
             let path = entry.unwrap().path();
             let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
-            if ["tests", "fuzzing", "layers"].contains(&name.as_str()) {
+            if ["tests", "fuzzing"].contains(&name.as_str()) {
                 continue;
             }
             if path.is_dir() {
@@ -164,10 +166,10 @@ fn check(src: &Path, root: &str, order: &[&[&str]]) {
 
 #[test]
 fn modules_import_only_from_lower_layers() {
-    let proxy = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let proxy = file("proxy/src");
     check(&proxy, "", PROXY);
     check(&proxy.join("request"), "request::", REQUEST);
     for (name, order) in [("router-core", ROUTER_CORE), ("controller", CONTROLLER), ("loadtest", LOADTEST)] {
-        check(&proxy.join("../..").join(name).join("src"), "", order);
+        check(&file(name).join("src"), "", order);
     }
 }

@@ -1,0 +1,49 @@
+//! Checks that the files in `deploy` agree with each other and with the workspace.
+
+use testkit::repository::{read, root};
+
+use crate::yaml;
+
+/// The Helm chart and the kustomization install the version that this source tree builds.
+#[test]
+fn deployment_files_use_the_crate_version() {
+    let (chart, kustomize) =
+        (yaml("deploy/helm/roompin/Chart.yaml"), yaml("deploy/kustomize/controller/kustomization.yaml"));
+    for version in [&chart["version"], &chart["appVersion"], &kustomize["images"][0]["newTag"]] {
+        assert_eq!(version, env!("CARGO_PKG_VERSION"));
+    }
+}
+
+#[test]
+fn dockerfile_matches_workspace() {
+    let text = read("deploy/Dockerfile");
+    for needed in ["--locked", "USER 65532:65532", "/usr/local/bin/roompin-proxy /usr/local/bin/roompin-controller"] {
+        assert!(text.contains(needed), "{needed}");
+    }
+    let manifest = read("Cargo.toml");
+    let version = manifest.lines().find_map(|line| line.strip_prefix("rust-version = ")).unwrap().trim_matches('"');
+    assert!(text.contains(&format!("rust:{version}")), "the builder is not Rust {version}");
+    assert!(root().join("Cargo.lock").exists());
+}
+
+#[test]
+fn rbac_rules_match_in_all_copies() {
+    let base = &yaml("deploy/kustomize/base/role.yaml")["rules"];
+    assert!(base.as_array().unwrap().len() > 5);
+    for copy in ["deploy/kustomize/overlays/cluster-wide/cluster-role.yaml", "deploy/helm/roompin/files/rules.yaml"] {
+        assert_eq!(&yaml(copy)["rules"], base, "{copy} differs from deploy/kustomize/base/role.yaml: copy the rules");
+    }
+}
+
+#[test]
+fn every_alert_links_to_its_runbook() {
+    let (alerts, page) = (yaml("deploy/prometheus/alerts.yaml"), read("docs/alerts.md"));
+    let groups = alerts["groups"].as_array().unwrap();
+    let rules: Vec<_> = groups.iter().flat_map(|group| group["rules"].as_array().unwrap()).collect();
+    assert!(rules.len() > 20, "{} alerts", rules.len());
+    for rule in rules {
+        let name = rule["alert"].as_str().unwrap();
+        assert_eq!(rule["annotations"]["runbook"], format!("docs/alerts.md#{}", name.to_lowercase()));
+        assert!(page.contains(&format!("\n### {name}\n")), "docs/alerts.md has no section for {name}");
+    }
+}
