@@ -3,7 +3,6 @@
 pub(crate) mod ctl;
 mod glibc_tunables;
 mod help;
-pub(crate) mod import;
 
 use std::{
     ffi::OsString,
@@ -12,14 +11,14 @@ use std::{
     process::ExitCode,
 };
 
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{Args, Parser, Subcommand};
 
 use self::ctl::{Connection, Ctl};
 #[doc(hidden)]
 pub use crate::app::Start;
 use crate::{
     app,
-    config::{Advertise, Checked, Config, ConfigErrors, Finding, Loaded},
+    config::{Advertise, Checked, Config, ConfigErrors, Loaded, report_warnings},
     log::StderrWriter,
     upgrade,
 };
@@ -58,7 +57,7 @@ enum Command {
     Check(ConfigFile),
     /// Convert an HAProxy configuration for Jitsi, and report the result for each line.
     #[command(after_help = help::IMPORT)]
-    Import(import::command::Import),
+    Import(haproxy_import::command::Import),
     /// Inspect and manage rooms and shards through the admin port.
     #[command(after_help = help::CTL)]
     Ctl(Ctl),
@@ -150,7 +149,12 @@ pub fn dispatch(
         Command::Run(Run { file, advertise, upgrade }) => (file.path(), Task::Run { advertise, upgrade }),
         Command::Check(file) => (file.path(), Task::Check),
         Command::Upgrade(file) => (file.path(), Task::Upgrade),
-        Command::Import(args) => return import::command::run(&args, out, err),
+        Command::Import(args) => {
+            return haproxy_import::command::run(&args, out, err).unwrap_or_else(|error| {
+                let _ = writeln!(err, "{error}");
+                ExitCode::from(EXIT_USAGE)
+            });
+        }
         Command::Ctl(args) => return ctl::run(args, out, err),
         Command::Reload(connection) => return ctl::reload(&connection, out, err),
         Command::Man { directory } => {
@@ -218,10 +222,6 @@ fn report_errors(errors: &ConfigErrors, err: &mut impl Write) -> io::Result<()> 
         1 => writeln!(err, "1 error"),
         n => writeln!(err, "{n} errors"),
     }
-}
-
-fn report_warnings(file: &Path, warnings: &[Finding], err: &mut impl Write) -> io::Result<()> {
-    warnings.iter().try_for_each(|warning| writeln!(err, "{}:{warning} (warning)", file.display()))
 }
 
 #[cfg(test)]

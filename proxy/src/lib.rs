@@ -33,5 +33,8 @@ mod upgrade;
 
 // Names from earlier releases.
 #[doc(hidden)]
-pub use self::{cli::import::compat as import, compat::server, shards::probe::compat as probe};
+pub use haproxy_import::compat as import;
+
+#[doc(hidden)]
+pub use self::{compat::server, shards::probe::compat as probe};
 pub use self::{replicas::mesh, shards::discovery};

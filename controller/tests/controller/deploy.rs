@@ -309,7 +309,7 @@ fn helm_renders_the_rbac_rules_of_the_kustomization() {
 pub(crate) fn parse(text: &str, directory: &Path) {
     let here = directory.to_str().unwrap();
     let text = text.replace("/etc/roompin", here).replace("/var/lib/roompin", here);
-    let loaded = proxy::config::Config::parse(&text, &directory.join("roompin.yaml"));
+    let loaded = proxy_config::Config::parse(&text, &directory.join("roompin.yaml"));
     let loaded = loaded.unwrap_or_else(|errors| panic!("{errors}\n{text}"));
     assert!(loaded.warnings.is_empty(), "{:?}\n{text}", loaded.warnings);
 }

@@ -14,7 +14,7 @@ fn valid_haproxy_config_imports_as_valid_roompin_config() {
         ("OTHER_IP", "127.0.0.2"),
     ];
     for name in ["kubernetes", "service"] {
-        let source = format!("{}/src/cli/import/tests/{name}.cfg", env!("CARGO_MANIFEST_DIR"));
+        let source = format!("{}/import/src/tests/{name}.cfg", env!("CARGO_MANIFEST_DIR"));
         // Check that HAProxy accepts the syntax too. Lines that depend on map files are removed, because those files do
         // not exist here.
         let text = fs::read_to_string(&source).unwrap();

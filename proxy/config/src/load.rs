@@ -1,0 +1,178 @@
+//! Loads a [`Config`] from a file and collects all errors in it.
+
+use std::{
+    fs::File,
+    io::{self, Read},
+    path::Path,
+};
+
+use super::{
+    Admin, Config, defaults,
+    lookalikes::{self, Lookalikes},
+    node, read,
+    report::{At, ConfigErrors, Finding, Report},
+    section::{Context, Field, Section},
+};
+
+/// Maximum size of the configuration file. A file with 4,000 shards is a tenth of this size.
+pub const MAX_FILE_BYTES: usize = 1024 * 1024;
+
+/// A valid configuration and its warnings.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Loaded {
+    /// The configuration.
+    pub config: Config,
+    /// Warnings about settings that are valid but probably unintended, in file order.
+    pub warnings: Vec<Finding>,
+}
+
+/// A valid configuration, with details that only `check` prints.
+pub struct Checked {
+    pub loaded: Loaded,
+    /// Settings that are off in this process, but would have a default under systemd.
+    pub systemd_defaults: Vec<&'static str>,
+}
+
+impl Config {
+    /// Reads and validates a file, including the token and key files that it refers to. Relative paths are resolved
+    /// against the file's directory.
+    ///
+    /// Blocks on file I/O, so call it before serving or on a blocking thread.
+    ///
+    /// # Errors
+    /// Returns all errors in the file, or the reason why it cannot be read.
+    pub fn load(path: &Path) -> Result<Loaded, ConfigErrors> {
+        Checked::load(path).map(|checked| checked.loaded)
+    }
+
+    /// Parses and validates the text of a file. `path` appears in messages, and relative paths are resolved against its
+    /// directory.
+    ///
+    /// # Errors
+    /// Returns all errors in the text.
+    pub fn parse(source: &str, path: &Path) -> Result<Loaded, ConfigErrors> {
+        Checked::parse(source, path).map(|checked| checked.loaded)
+    }
+}
+
+impl Checked {
+    /// Reads and validates a file, like [`Config::load`].
+    pub fn load(path: &Path) -> Result<Self, ConfigErrors> {
+        let (source, encoding_warning) = read_text(path)?;
+        let mut checked = Self::parse(&source, path)?;
+        checked.add_warnings(encoding_warning);
+        Ok(checked)
+    }
+
+    fn parse(source: &str, path: &Path) -> Result<Self, ConfigErrors> {
+        let (mut checked, warnings) = explaining_lookalikes(source, path, |source| {
+            let report = Report::default();
+            let config = read_source(source, path, &report);
+            let systemd_defaults = report.systemd_defaults.take();
+            match (config, report.finish()) {
+                (Some(config), (errors, warnings)) if errors.is_empty() => {
+                    Ok(Self { loaded: Loaded { config, warnings }, systemd_defaults })
+                }
+                (_, (errors, _)) => Err(errors),
+            }
+        })?;
+        checked.add_warnings(warnings);
+        Ok(checked)
+    }
+
+    fn add_warnings(&mut self, warnings: impl IntoIterator<Item = Finding>) {
+        self.loaded.warnings.extend(warnings);
+        self.loaded.warnings.sort_by_key(|warning| warning.at);
+    }
+}
+
+impl Admin {
+    /// Reads only the address and the token file's path, for a client of the admin port. Errors in other fields are
+    /// ignored, because the proxy may still be running with an earlier version of the file.
+    pub fn load(path: &Path) -> Result<Self, ConfigErrors> {
+        let read = |source: &str| {
+            let report = Report::default();
+            let admin = with_root(source, path, &report, |root| {
+                let mut s = root.section("admin");
+                Self {
+                    address: s.read("address", defaults::ADMIN_ADDRESS, Field::bind_address),
+                    token_file: s.optional("token_file", Field::file),
+                    room_names: false,
+                }
+            });
+            let (mut errors, _) = report.finish();
+            errors.retain(|error| ["", "admin", "admin.address", "admin.token_file"].contains(&error.field.as_str()));
+            admin.filter(|_| errors.is_empty()).ok_or(errors)
+        };
+        explaining_lookalikes(&read_text(path)?.0, path, read).map(|(admin, _)| admin)
+    }
+}
+
+/// Runs `read`, and returns its result with a warning for each invisible character.
+///
+/// The errors that a confusable character causes are misleading and often on another line. If correcting such
+/// characters changes the errors, the characters are therefore reported, with the errors that remain without them.
+fn explaining_lookalikes<T>(
+    source: &str,
+    path: &Path,
+    read: impl Fn(&str) -> Result<T, Vec<Finding>>,
+) -> Result<(T, Vec<Finding>), ConfigErrors> {
+    let errors = |findings| ConfigErrors { file: path.to_owned(), findings };
+    if source.len() > MAX_FILE_BYTES {
+        return Err(errors(vec![Finding { at: Some(At::START), ..file_level_finding("larger than 1MiB".into()) }]));
+    }
+    let Lookalikes { invisible, visible, corrected } = lookalikes::scan(source);
+    let original = match read(source) {
+        Ok(value) => return Ok((value, invisible)),
+        Err(original) if invisible.is_empty() && visible.is_empty() => return Err(errors(original)),
+        Err(original) => original,
+    };
+    let remaining = read(&corrected).err().unwrap_or_default();
+    if remaining == original {
+        return Err(errors(original));
+    }
+    let mut findings = [invisible, visible, remaining].concat();
+    findings.sort_by_key(|finding| finding.at);
+    Err(errors(findings))
+}
+
+/// Reads as much of the configuration as possible. Returns `None` only after adding an error to `report`.
+pub(super) fn read_source(source: &str, path: &Path, report: &Report) -> Option<Config> {
+    with_root(source, path, report, read::config)
+}
+
+/// Parses the YAML and passes its top-level section to `read`.
+fn with_root<T>(source: &str, path: &Path, report: &Report, read: impl FnOnce(&mut Section<'_>) -> T) -> Option<T> {
+    let root = node::parse(source).map_err(|(at, message)| report.error(at, "", message)).ok()?;
+    let base = path.parent().unwrap_or(Path::new(""));
+    let mut section = Section::root(&root, Context { report, base })?;
+    Some(read(&mut section))
+}
+
+/// Reads and decodes a file. Also returns a warning if its encoding had to be guessed.
+fn read_text(path: &Path) -> Result<(String, Option<Finding>), ConfigErrors> {
+    let bytes = read_bounded(path).map_err(|error| ConfigErrors {
+        file: path.to_owned(),
+        findings: vec![file_level_finding(error.to_string())],
+    })?;
+    let (text, line) = super::text::decode(bytes);
+    let warning = line.map(|line| format!("line {line} is not UTF-8, so invalid bytes are read as Windows-1252"));
+    Ok((text, warning.map(file_level_finding)))
+}
+
+fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
+    let file = File::open(path)?;
+    if file.metadata()?.is_dir() {
+        return Err(io::Error::other("is a directory, not a file"));
+    }
+    let mut bytes = Vec::new();
+    file.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > MAX_FILE_BYTES {
+        return Err(io::Error::other("larger than 1MiB"));
+    }
+    Ok(bytes)
+}
+
+fn file_level_finding(message: String) -> Finding {
+    Finding { at: None, field: String::new(), message }
+}

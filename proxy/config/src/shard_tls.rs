@@ -1,0 +1,179 @@
+//! Builds the TLS client configuration and certificate verifier from `shards.tls`.
+
+use std::{path::Path, sync::Arc};
+
+use rustls::{
+    CertificateError as Verdict, ClientConfig, DigitallySignedStruct, Error, OtherError, PeerMisbehaved, RootCertStore,
+    SignatureScheme,
+    client::{
+        WebPkiServerVerifier,
+        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+    },
+    crypto::{CryptoProvider, verify_tls13_signature_with_raw_key},
+    pki_types::{CertificateDer, DnsName, ServerName, SubjectPublicKeyInfoDer, UnixTime},
+};
+
+use super::{ShardTls, Shards, certificate, x509};
+
+/// TLS client configuration for connections to shards.
+#[derive(Debug)]
+pub struct ClientTls {
+    pub config: Arc<ClientConfig>,
+    /// Server name to send as SNI: `sni`, or else `name`. The verifier checks `name` regardless of this value.
+    pub name: Option<ServerName<'static>>,
+}
+
+impl ClientTls {
+    /// Builds the TLS configuration from validated settings. This can still fail, because files may have been deleted
+    /// since validation.
+    ///
+    /// # Errors
+    /// Returns a message that names the field and the error.
+    pub fn from_shards(shards: &Shards) -> Result<Option<Self>, String> {
+        let tls = shards.tls.as_ref().map(Self::new).transpose();
+        tls.map_err(|(field, error)| format!("shards.tls.{field}: {error}"))
+    }
+
+    /// Builds the TLS configuration and reads the CA certificates.
+    ///
+    /// # Errors
+    /// Returns the name of the field in `shards.tls` and the error message.
+    pub fn new(settings: &ShardTls) -> Result<Self, (&'static str, String)> {
+        let provider = Arc::new(certificate::provider());
+        let known = settings.ca.as_deref().map_or(Ok(Vec::new()), read)?;
+        let chain = match settings.verify {
+            false => None,
+            true => {
+                let roots = Arc::new(if settings.ca.is_some() { root_store(&known)? } else { system_root_store()? });
+                let chain = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider)).build();
+                Some(chain.map_err(|error| ("ca", error.to_string()))?)
+            }
+        };
+        let name = settings.name.clone().map(ServerName::try_from).transpose();
+        let name = name.map_err(|_| ("name", "must be a DNS name or an IP address".to_owned()))?;
+        let sni = settings.sni.clone().map(DnsName::try_from).transpose();
+        let sni = sni.map_err(|_| ("sni", "must be a DNS name".to_owned()))?.map(ServerName::DnsName);
+        let verifier = Verifier { provider: Arc::clone(&provider), chain, pinned: known, name: name.clone() };
+        let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+        let config = config.map_err(|error| ("verify", error.to_string()))?;
+        let mut config = config.dangerous().with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth();
+        config.alpn_protocols = settings.alpn.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
+        Ok(Self { config: Arc::new(config), name: sni.or(name) })
+    }
+}
+
+fn read(path: &Path) -> Result<Vec<CertificateDer<'static>>, (&'static str, String)> {
+    certificate::read_chain(path).map_err(|error| ("ca", format!("{}: {error}", path.display())))
+}
+
+fn root_store(authorities: &[CertificateDer<'static>]) -> Result<RootCertStore, (&'static str, String)> {
+    let mut roots = RootCertStore::empty();
+    for authority in authorities {
+        roots
+            .add(authority.clone())
+            .map_err(|error| ("ca", format!("has a certificate that cannot be used: {error}")))?;
+    }
+    Ok(roots)
+}
+
+fn system_root_store() -> Result<RootCertStore, (&'static str, String)> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    match roots.is_empty() {
+        true => Err(("name", "the system trust store has no CA certificates; set ca".into())),
+        false => Ok(roots),
+    }
+}
+
+/// Error for a shard certificate whose X.509 version is too old for chain verification.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "cannot verify an X.509 version {0} certificate; use a version 3 certificate with a subjectAltName, or add \
+     this certificate itself to shards.tls.ca"
+)]
+struct LegacyVersion(u8);
+
+/// Returns the public key that must have signed the handshake. It is extracted here because rustls would parse the
+/// whole certificate, and reject version 1 and unknown critical extensions even if the certificate is pinned or
+/// verification is off.
+fn public_key<'a>(certificate: &'a CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDer<'a>, Error> {
+    Ok(x509::public_key(certificate).ok_or(Verdict::BadEncoding)?.into())
+}
+
+/// Verifies a shard's certificate and handshake signature.
+#[derive(Debug)]
+struct Verifier {
+    provider: Arc<CryptoProvider>,
+    /// Chain verifier. If `None`, every certificate is accepted.
+    chain: Option<Arc<WebPkiServerVerifier>>,
+    /// Certificates that are accepted without chain verification. Self-signed certificates are often marked as CAs,
+    /// which webpki rejects in a server certificate.
+    pinned: Vec<CertificateDer<'static>>,
+    /// Name that the certificate must be valid for. If `None`, any name is accepted.
+    name: Option<ServerName<'static>>,
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        server_name: &ServerName<'_>,
+        ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let accepted = Ok(ServerCertVerified::assertion());
+        let Some(chain) = &self.chain else { return accepted };
+        if self.pinned.iter().any(|known| known == end_entity) {
+            return accepted;
+        }
+        if let Some(version) = x509::legacy_version(end_entity) {
+            // Avoid `InvalidCertificate`, which would display the cause in its `Debug` form.
+            return Err(Error::Other(OtherError(Arc::new(LegacyVersion(version)))));
+        }
+        let server_name = self.name.as_ref().unwrap_or(server_name);
+        match chain.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
+            // The name is verified last, so this error means that the rest of the chain is valid.
+            Err(Error::InvalidCertificate(Verdict::NotValidForName | Verdict::NotValidForNameContext { .. }))
+                if self.name.is_none() =>
+            {
+                accepted
+            }
+            verdict => verdict,
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        // rustls has no raw-key function for TLS 1.2. In that version an ECDSA scheme does not name the curve, so it
+        // maps to several algorithms, of which at most one fits the key.
+        let mut schemes = self.provider.signature_verification_algorithms.mapping.iter();
+        let (_, algorithms) = schemes
+            .find(|(scheme, _)| *scheme == signed.scheme)
+            .ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
+        let key = public_key(certificate)?;
+        let key = webpki::RawPublicKeyEntity::try_from(&key).map_err(|_| Verdict::BadEncoding)?;
+        match algorithms.iter().any(|algorithm| key.verify_signature(*algorithm, message, signed.signature()).is_ok()) {
+            true => Ok(HandshakeSignatureValid::assertion()),
+            false => Err(Verdict::BadSignature.into()),
+        }
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let algorithms = &self.provider.signature_verification_algorithms;
+        verify_tls13_signature_with_raw_key(message, &public_key(certificate)?, signed, algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.provider.signature_verification_algorithms.supported_schemes()
+    }
+}

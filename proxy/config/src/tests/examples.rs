@@ -1,0 +1,96 @@
+//! Checks that `deploy/examples` and `docs/reference/configuration.md` match the configuration reader.
+
+use std::{collections::BTreeSet, path::Path};
+
+use router_core::shard::Labels;
+use testkit::repository::{assert_matches_golden_file, root};
+
+use super::{
+    super::{Config, DnsRecord, DnsSource, Shards, defaults, load::read_source, report::Report},
+    fixture_dir,
+};
+
+fn full() -> String {
+    std::fs::read_to_string(root().join("deploy/examples/full.yaml")).unwrap()
+}
+
+/// Returns the full example with all commented-out fields enabled.
+fn full_uncommented() -> String {
+    let uncomment = |line: &str| match line.strip_prefix('#') {
+        Some(rest) if rest.starts_with("  ") || rest.starts_with(|c: char| c.is_alphabetic()) => rest.to_owned(),
+        _ => line.to_owned(),
+    };
+    full().lines().map(|line| uncomment(line) + "\n").collect()
+}
+
+#[test]
+fn every_example_passes_without_a_warning() {
+    let directory = fixture_dir();
+    let mut seen = 0;
+    for entry in std::fs::read_dir(root().join("deploy/examples")).unwrap() {
+        let path = entry.unwrap().path();
+        if path.extension().is_some_and(|extension| extension == "yaml") {
+            let copy = directory.path().join(path.file_name().unwrap());
+            std::fs::copy(&path, &copy).unwrap();
+            let loaded = Config::load(&copy).unwrap_or_else(|errors| panic!("{errors}"));
+            assert_eq!(loaded.warnings, [], "{}", path.display());
+            seen += 1;
+        }
+    }
+    assert!(seen >= 3, "only {seen} examples found");
+}
+
+#[test]
+fn full_example_matches_the_defaults() {
+    let config = Config::parse(&full(), Path::new("full.yaml")).unwrap().config;
+    let dns = DnsSource {
+        record: DnsRecord::Srv { service: "_http._tcp.web.jitsi.svc.cluster.local".into() },
+        servers: Vec::new(),
+        hold_down: defaults::HOLD_DOWN,
+        min_refresh: defaults::MIN_REFRESH,
+        max_refresh: defaults::MAX_REFRESH,
+        weight: defaults::WEIGHT,
+        agent_port: None,
+        labels: Labels::default(),
+    };
+    let shards = Shards { fixed: Vec::new(), dns: vec![dns], ..Shards::default() };
+    assert_eq!(config, Config { shards, ..Config::default() });
+}
+
+#[test]
+fn commented_out_fields_of_full_example_are_valid() {
+    let directory = fixture_dir();
+    let file = directory.path().join("full.yaml");
+    let loaded = Config::parse(&full_uncommented(), &file).unwrap_or_else(|errors| panic!("{errors}"));
+    assert_eq!(loaded.warnings, []);
+    let text = format!("{:#?}\n", loaded.config).replace(&format!("{}/", directory.path().display()), "");
+    assert_matches_golden_file(&text, &root().join("proxy/config/src/tests/full.txt"));
+}
+
+/// Returns every valid field path, by recording the fields requested from a file that has every section.
+fn known_fields() -> BTreeSet<String> {
+    let directory = fixture_dir();
+    let report = Report::default();
+    read_source(&full_uncommented(), &directory.path().join("full.yaml"), &report).unwrap();
+    report.known()
+}
+
+#[test]
+fn example_and_docs_list_exactly_the_known_fields() {
+    let text = std::fs::read_to_string(root().join("docs/reference/configuration.md")).unwrap();
+    let documented: BTreeSet<String> = text
+        .lines()
+        .filter_map(|line| line.strip_prefix("| `")?.split_once('`'))
+        .map(|(name, _)| name.to_owned())
+        .collect();
+    let (known_fields, example) = (known_fields(), full());
+    assert!(known_fields.len() > 60, "{known_fields:?}");
+    for path in &known_fields {
+        let name = path.rsplit('.').next().unwrap();
+        assert!(example.contains(&format!("{name}:")), "full.yaml does not mention {path}");
+    }
+    let missing: Vec<_> = known_fields.difference(&documented).collect();
+    assert!(missing.is_empty(), "not in docs/reference/configuration.md: {missing:?}");
+    let stale: Vec<_> = documented.difference(&known_fields).collect();
+    assert!(stale.is_empty(), "in docs/reference/configuration.md, but unknown to the reader: {stale:?}");
+}

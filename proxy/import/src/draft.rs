@@ -1,0 +1,279 @@
+//! The Roompin configuration under construction, and its rendering as YAML.
+
+mod routes;
+mod shards;
+mod tls;
+mod yaml;
+
+use std::{
+    collections::{BTreeMap, HashSet},
+    fmt::{self, Display, Write as _},
+    net::SocketAddr,
+};
+
+use proxy_config::defaults::HAPROXY_LISTEN;
+
+use self::tls::Tls;
+pub(super) use self::{
+    routes::{Pattern, Route},
+    shards::{Shard, ShardAddress, Srv},
+    yaml::{quoted, quoted_list},
+};
+use super::{DEFAULT_PEER_NAME, report::printable, sections::format_duration};
+
+/// The timing of a server's health checks. Intervals are in milliseconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Timing {
+    pub(super) interval: Option<u64>,
+    pub(super) rise: Option<u64>,
+    pub(super) fall: Option<u64>,
+    pub(super) agent_interval: Option<u64>,
+}
+
+impl Timing {
+    /// Takes the values that are not set yet from `other`. Returns `false` if one of the rest differs.
+    pub(super) fn merge(&mut self, other: &Self) -> bool {
+        let pairs = [
+            (&mut self.interval, other.interval),
+            (&mut self.rise, other.rise),
+            (&mut self.fall, other.fall),
+            (&mut self.agent_interval, other.agent_interval),
+        ];
+        pairs.map(|(own, other)| other.is_none_or(|other| *own.get_or_insert(other) == other)) == [true; 4]
+    }
+}
+
+/// Health check settings of the shards. `path`, `host` and `expect` hold YAML values.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Checks {
+    pub(super) timing: Timing,
+    pub(super) timeout: Option<u64>,
+    /// Whether `option httpchk` is set.
+    pub(super) http: bool,
+    pub(super) path: Option<String>,
+    pub(super) host: Option<String>,
+    pub(super) expect: Option<String>,
+}
+
+/// The configuration collected so far. Scalar settings are stored in `fields`, by section and name.
+#[derive(Debug, Default)]
+pub(super) struct Draft {
+    pub(super) listen: Vec<SocketAddr>,
+    pub(super) tls: Tls,
+    /// Value of `rooms.prefer.release`.
+    pub(super) live_release: Option<String>,
+    /// Entries of `rooms.prefer.tenants`.
+    pub(super) tenants: Vec<(String, String)>,
+    /// Addresses for `front.accept_proxy`.
+    pub(super) accept_proxy: Vec<SocketAddr>,
+    /// Patterns for `rooms.banned`.
+    banned: Vec<String>,
+    /// The elements of `banned`, for constant-time lookup.
+    banned_set: HashSet<String>,
+    /// Scalar settings such as `front.keepalive`, with their values as text.
+    pub(super) fields: BTreeMap<(&'static str, &'static str), String>,
+    pub(super) threads: Option<u32>,
+    pub(super) shards: Vec<Shard>,
+    pub(super) srv: Vec<Srv>,
+    /// The fields `tls` and `send_proxy` of the first server, which apply to all shards.
+    pub(super) connection: Option<Vec<String>>,
+    pub(super) routes: Vec<Route>,
+    pub(super) nameservers: Vec<SocketAddr>,
+    pub(super) hold: Option<u64>,
+    pub(super) checks: Checks,
+    pub(super) admin: Option<SocketAddr>,
+    /// Name and address of each HAProxy peer.
+    pub(super) peers: Vec<(String, String)>,
+    /// Value of `haproxy.listen`, if HAProxy's `peers` section lists this replica.
+    pub(super) peer_listen: Option<SocketAddr>,
+    /// Name of the stick table that stores rooms. `tenant` is set if the table's keys include the tenant.
+    pub(super) table: Option<String>,
+    pub(super) tenant: bool,
+    /// Whether the stick table has `srvkey addr`.
+    pub(super) servers_by_address: bool,
+}
+
+impl Draft {
+    pub(super) fn set(&mut self, section: &'static str, field: &'static str, value: impl Display) {
+        self.fields.insert((section, field), value.to_string());
+    }
+
+    /// Adds rooms to `rooms.banned`, skipping duplicates.
+    pub(super) fn ban(&mut self, rooms: Vec<String>) {
+        for room in rooms {
+            if self.banned_set.insert(room.clone()) {
+                self.banned.push(room);
+            }
+        }
+    }
+
+    /// Removes what only the instance that faces the clients needs.
+    pub(super) fn remove_edge(&mut self) {
+        (self.tls, self.accept_proxy, self.routes) = Default::default();
+        for field in ["freebind", "deny", "deny_file", "trusted_proxies"] {
+            self.fields.remove(&("front", field));
+        }
+    }
+
+    /// Renders the configuration file.
+    pub(super) fn yaml(&self, file: &str, join: Option<&str>) -> String {
+        let mut out = String::new();
+        let _ = self.write(&mut out, file, join);
+        out
+    }
+
+    fn write(&self, out: &mut String, file: &str, join: Option<&str>) -> fmt::Result {
+        let file = printable(file).replace(['\u{2028}', '\u{2029}'], "?");
+        writeln!(
+            out,
+            "# Generated from {file} by `roompin-proxy import`. docs/reference/configuration.md explains each field."
+        )?;
+        if !self.listen.is_empty() {
+            writeln!(out, "listen:")?;
+            for address in &self.listen {
+                writeln!(out, "  - {}", quoted(address))?;
+            }
+        }
+        self.tls.write(out)?;
+        if let Some(threads) = self.threads {
+            writeln!(out, "threads: {threads}")?;
+        }
+        self.section(out, "front")?;
+        if !self.routes.is_empty() {
+            writeln!(out, "routes:")?;
+        }
+        for entry in self.routes.iter().flat_map(Route::entries) {
+            writeln!(out, "  - {{ {entry} }}")?;
+        }
+        for section in ["rooms", "tunnels", "upstream"] {
+            self.section(out, section)?;
+        }
+        self.shards(out)?;
+        self.probes(out)?;
+        if let Some(admin) = self.admin {
+            writeln!(out, "admin:\n  address: {}", quoted(&admin))?;
+        }
+        self.section(out, "shutdown")?;
+        self.section(out, "log")?;
+        self.cluster(out)?;
+        self.haproxy(out, join)
+    }
+
+    fn section(&self, out: &mut String, name: &str) -> fmt::Result {
+        let fields = self.fields.iter().filter(|((section, _), _)| *section == name);
+        let mut fields: Vec<_> = fields.map(|((_, field), value)| (*field, value.clone())).collect();
+        if name == "rooms"
+            && let Some(prefer) = self.prefer()
+        {
+            fields.push(("prefer", prefer));
+        }
+        if name == "front" && !self.accept_proxy.is_empty() {
+            fields.push(("accept_proxy", quoted_list(&self.accept_proxy)));
+        }
+        if name == "rooms" && !self.banned.is_empty() {
+            fields.push(("banned", quoted_list(&self.banned)));
+        }
+        if fields.is_empty() {
+            return Ok(());
+        }
+        writeln!(out, "{name}:")?;
+        fields.into_iter().try_for_each(|(field, value)| writeln!(out, "  {field}: {value}"))
+    }
+
+    /// Renders the value of `rooms.prefer`.
+    fn prefer(&self) -> Option<String> {
+        let release = self.live_release.iter().map(|release| format!("release: {}", quoted(release)));
+        let tenants = self.tenants.iter().map(|(tenant, release)| format!("{}: {}", quoted(tenant), quoted(release)));
+        let tenants = tenants.collect::<Vec<_>>().join(", ");
+        let tenants = (!tenants.is_empty()).then(|| format!("tenants: {{ {tenants} }}"));
+        let parts: Vec<_> = release.chain(tenants).collect();
+        (!parts.is_empty()).then(|| format!("{{ {} }}", parts.join(", ")))
+    }
+
+    fn probes(&self, out: &mut String) -> fmt::Result {
+        let Checks { timing: Timing { interval, rise, fall, agent_interval }, timeout, http, path, host, expect } =
+            &self.checks;
+        let agents = self.shards.iter().any(|shard| shard.agent_port.is_some())
+            || self.srv.iter().any(|source| source.agent_port.is_some());
+        let mut timing = String::new();
+        let mut add = |name: &str, value: Option<String>| {
+            if let Some(value) = value {
+                let _ = writeln!(timing, "    {name}: {value}");
+            }
+        };
+        add("interval", interval.map(format_duration));
+        add("timeout", timeout.map(format_duration));
+        add("rise", rise.map(|rise| rise.to_string()));
+        add("fall", fall.map(|fall| fall.to_string()));
+        let agent = agent_interval.filter(|_| agents);
+        if !http && timing.is_empty() && agent.is_none() {
+            return Ok(());
+        }
+        writeln!(out, "probes:")?;
+        if *http {
+            writeln!(out, "  http:\n    path: {}", path.as_deref().unwrap_or("/"))?;
+            for (name, value) in [("host", host), ("expect", expect)] {
+                if let Some(value) = value {
+                    writeln!(out, "    {name}: {value}")?;
+                }
+            }
+            out.push_str(&timing);
+        } else {
+            // Configuring any check disables the default ones, so they are written out.
+            write!(out, "  tcp:\n{timing}  http:\n    path: /http-bind\n    optional: true\n{timing}")?;
+        }
+        if let Some(interval) = agent {
+            // In HAProxy, the agent interval is also its timeout, and a single response changes the state.
+            writeln!(out, "  agent:\n    interval: {}\n    rise: 1\n    fall: 1", format_duration(interval))?;
+        }
+        Ok(())
+    }
+
+    /// Writes the `cluster` section as a comment, because the operator must create the cluster key first.
+    fn cluster(&self, out: &mut String) -> fmt::Result {
+        if self.peers.len() < 2 {
+            return Ok(());
+        }
+        writeln!(
+            out,
+            "# Replicas that share pins, replacing HAProxy's peers. Create their shared key first: openssl rand \
+             -base64 32 > mesh.key"
+        )?;
+        writeln!(out, "#cluster:\n#  listen: 0.0.0.0:7946\n#  key_file: mesh.key\n#  peers:")?;
+        for (name, address) in &self.peers {
+            let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
+            writeln!(out, "#    - {} # host of {}", quoted(&format!("{host}:7946")), quoted(name))?;
+        }
+        Ok(())
+    }
+
+    fn haproxy(&self, out: &mut String, join: Option<&str>) -> fmt::Result {
+        let Some(table) = self.table.as_ref().filter(|_| !self.peers.is_empty()) else { return Ok(()) };
+        let comment_prefix = if join.is_some() { "" } else { "#" };
+        writeln!(out, "# Joins the running HAProxy, so that no room moves: docs/migrate-haproxy.md.")?;
+        let mut line = |text: String| writeln!(out, "{comment_prefix}{text}");
+        line("haproxy:".into())?;
+        line(format!("  listen: {}", quoted(&self.peer_listen.unwrap_or(HAPROXY_LISTEN))))?;
+        line(format!("  name: {}", quoted(&join.unwrap_or(DEFAULT_PEER_NAME))))?;
+        line(format!("  table: {}", quoted(table)))?;
+        line(format!("  key: {}", if self.tenant { "tenant/room" } else { "room" }))?;
+        if self.servers_by_address {
+            line("  server_key: addr".into())?;
+        }
+        line("  peers:".into())?;
+        for (name, address) in &self.peers {
+            let address = if address.is_empty() { String::new() } else { format!(", address: {}", quoted(address)) };
+            line(format!("    - {{ name: {}{address} }}", quoted(name)))?;
+        }
+        let listed: Vec<_> = self.shards.iter().filter(|shard| !shard.aliases.is_empty()).collect();
+        if !listed.is_empty() {
+            line("  servers:".into())?;
+        }
+        for shard in listed {
+            for server in &shard.aliases {
+                line(format!("    - {{ server: {}, shard: {} }}", quoted(server), quoted(&shard.name)))?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,81 @@
+//! Renders the `routes:` section.
+
+use std::net::SocketAddr;
+
+use ipnet::IpNet;
+
+use super::quoted_list;
+
+/// The maximum number of hosts or paths in one entry of `routes`.
+const MAX_VALUES: usize = 1000;
+
+/// A set of host names or paths.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Pattern {
+    Any,
+    Exact(String),
+    /// The paths that start with the text.
+    Prefix(String),
+    /// The host names that end with the text, which starts with a dot.
+    Suffix(String),
+}
+
+impl Pattern {
+    /// Whether this set contains all of `other`.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Any, _) => true,
+            (Self::Prefix(prefix), Self::Exact(text) | Self::Prefix(text)) => text.starts_with(prefix),
+            (Self::Suffix(suffix), Self::Exact(text) | Self::Suffix(text)) => text.ends_with(suffix),
+            _ => self == other,
+        }
+    }
+}
+
+/// A route. An empty list is no condition.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Route {
+    pub(crate) hosts: Vec<Pattern>,
+    pub(crate) paths: Vec<Pattern>,
+    pub(crate) listen: Vec<SocketAddr>,
+    pub(crate) allow: Vec<IpNet>,
+    /// The action as YAML fields. It is empty for requests that go to a shard.
+    pub(crate) action: String,
+}
+
+impl Route {
+    /// Returns the fields of each entry of `routes`. Prefixes and exact paths need separate entries, because all
+    /// conditions of an entry must hold.
+    pub(crate) fn entries(&self) -> Vec<String> {
+        let hosts = conditions(&self.hosts, ["host", "host"]);
+        let paths = conditions(&self.paths, ["exact_path", "path"]);
+        let listen = (!self.listen.is_empty()).then(|| format!("listen: {}", quoted_list(&self.listen)));
+        let allow = (!self.allow.is_empty()).then(|| format!("allow: {}", quoted_list(&self.allow)));
+        let mut entries = Vec::new();
+        for (host, path) in hosts.iter().flat_map(|host| paths.iter().map(move |path| (host, path))) {
+            let fields = [host.as_deref(), path.as_deref(), listen.as_deref(), allow.as_deref(), Some(&self.action)];
+            let fields: Vec<_> = fields.into_iter().flatten().filter(|field| !field.is_empty()).collect();
+            entries.push(fields.join(", "));
+        }
+        entries
+    }
+}
+
+/// Returns alternative conditions that together match the patterns. `fields` names the fields for exact values and for
+/// the others.
+fn conditions(patterns: &[Pattern], fields: [&str; 2]) -> Vec<Option<String>> {
+    if patterns.is_empty() || patterns.contains(&Pattern::Any) {
+        return vec![None];
+    }
+    let mut lists = [Vec::new(), Vec::new()];
+    for pattern in patterns {
+        match pattern {
+            Pattern::Exact(text) => lists[0].push(text.clone()),
+            Pattern::Suffix(text) => lists[0].push(format!("*{text}")),
+            Pattern::Prefix(text) => lists[1].push(text.clone()),
+            Pattern::Any => {}
+        }
+    }
+    let chunks = lists.iter().zip(fields).flat_map(|(list, field)| list.chunks(MAX_VALUES).map(move |it| (field, it)));
+    chunks.map(|(field, values)| Some(format!("{field}: {}", quoted_list(values)))).collect()
+}

@@ -1,0 +1,160 @@
+//! `roompin-proxy import`: converts an HAProxy configuration for Jitsi into a Roompin configuration.
+//!
+//! After the import, a request gets the same result as from HAProxy, or the report lists the responsible line as a
+//! decision. An unknown line is never fatal, and the result passes `roompin-proxy check`.
+//!
+//! This crate is internal. Other programs use its stable items through `proxy::import`.
+
+pub mod command;
+pub mod compat;
+mod draft;
+mod limits;
+mod preprocess;
+mod report;
+mod sections;
+#[cfg(test)]
+mod tests;
+mod tokens;
+mod translate;
+mod words;
+
+use std::{
+    net::IpAddr,
+    path::{Path, PathBuf},
+};
+
+use proxy_config::{Config, Finding};
+
+use self::{
+    draft::Draft,
+    limits::{FileError, ImportError},
+    report::{Note, Verdict},
+    sections::read,
+    words::Environment,
+};
+
+/// Name of this replica among HAProxy's peers if `--join` is not given.
+const DEFAULT_PEER_NAME: &str = "roompin-1";
+
+/// Access to the environment variables and files that the HAProxy configuration refers to.
+struct ImportContext<'a> {
+    /// Resolves variables such as `"${X}"`.
+    environment: Environment<'a>,
+    /// Reads a referenced file, such as a map.
+    read: &'a dyn Fn(&str) -> Result<String, FileError>,
+    /// Path of the output file. Relative paths in the output are resolved against its directory.
+    output_path: &'a Path,
+    /// Returns the absolute path of a referenced file or directory, if it exists.
+    locate: &'a dyn Fn(&str) -> Option<PathBuf>,
+    /// Returns the addresses of a DNS name.
+    resolve: &'a dyn Fn(&str) -> Vec<IpAddr>,
+}
+
+impl ImportContext<'_> {
+    /// Validates top-level sections as `check` does, so that an error is reported for the line that caused it.
+    fn check(&self, sections: &str) -> Result<(), String> {
+        let text = format!("shards: {{ static: [{{ name: a, address: \"192.0.2.1:80\" }}] }}\n{sections}\n");
+        Config::parse(&text, self.output_path).map(drop).map_err(|errors| {
+            let describe =
+                |Finding { field, message, .. }: &Finding| format!("{}: {message}", field.replace("[0]", "[]"));
+            errors.findings.first().map(describe).unwrap_or_default()
+        })
+    }
+
+    /// Validates the fields of a route.
+    fn check_route(&self, fields: &str) -> Result<(), String> {
+        self.check(&format!("routes: [{{ {fields} }}]"))
+    }
+}
+
+/// The backend whose servers become the shards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Selection<'a> {
+    Automatic,
+    Backend(&'a str),
+    /// The result is for a second instance, which the first one forwards this backend's requests to.
+    Instance(&'a str),
+}
+
+/// Result of an import.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Imported {
+    /// The generated configuration, which passes `check`. `None` if there is no shard or no valid result.
+    yaml: Option<String>,
+    /// Values that `check` rejects, with the reasons. They are commented out in `yaml`.
+    refused: Vec<String>,
+    /// A verdict for every line, in input order.
+    notes: Vec<Note>,
+    /// Number of servers imported as shards, and number of SRV names.
+    shards: (usize, usize),
+    /// Number of routes.
+    routes: usize,
+}
+
+/// Converts the contents of HAProxy's configuration files, given in the order that HAProxy reads them. `join` is this
+/// replica's name in HAProxy's `peers` section, if it is to join the running HAProxy.
+///
+/// # Errors
+/// If the input exceeds a limit, or lacks the selected backend.
+fn import(
+    texts: &[&str],
+    file: &str,
+    join: Option<&str>,
+    selection: Selection<'_>,
+    context: &ImportContext<'_>,
+) -> Result<Imported, ImportError> {
+    let (blocks, directives) = read(texts, context.environment)?;
+    let mut draft = Draft::default();
+    let mut notes = translate::all(&blocks, join.unwrap_or(DEFAULT_PEER_NAME), selection, context, &mut draft)?;
+    limits::check(&draft)?;
+    notes.extend(directives);
+    notes.sort_by_key(|note| (note.file, note.line));
+    let shards = (draft.shards.len(), draft.srv.len());
+    let mut refused = Vec::new();
+    let yaml = (shards != (0, 0)).then(|| draft.yaml(file, join));
+    let yaml = yaml.and_then(|yaml| comment_out_invalid(&yaml, context.output_path, &mut refused));
+    let routes = draft.routes.iter().map(|route| route.entries().len()).sum();
+    Ok(Imported { yaml, refused, notes, shards, routes })
+}
+
+/// Comments out the values that `check` rejects, and lists the reasons in `refused`.
+///
+/// Returns `None` in the cases where commenting out is not acceptable:
+/// - A TLS setting or a route is rejected. Without it, traffic would be unencrypted or unrestricted.
+/// - A list is rejected as a whole. Shortening it would drop arbitrary items.
+/// - The file has no shards, or is rejected as a whole.
+fn comment_out_invalid(yaml: &str, output_path: &Path, refused: &mut Vec<String>) -> Option<String> {
+    let mut lines: Vec<String> = yaml.lines().map(str::to_owned).collect();
+    loop {
+        let text = lines.join("\n") + "\n";
+        let Err(errors) = Config::parse(&text, output_path) else { return Some(text) };
+        for (index, Finding { at, field, message }) in errors.findings.iter().enumerate() {
+            let line = lines.get_mut(usize::try_from(at.as_ref()?.line).ok()?.checked_sub(1)?)?;
+            let is_item = line.trim_start().starts_with("- ");
+            let is_essential = field.starts_with("tls") || field.starts_with("routes") || field.contains(".tls");
+            // Later errors may be consequences of the first one, so they are left for the next parse. Errors in list
+            // items are handled immediately: they are independent, and there may be too many to parse the file again
+            // for each.
+            if index > 0 && (is_essential || !is_item || !field.contains('[')) {
+                continue;
+            }
+            let subject = if field.is_empty() { format!("the result ({} bytes)", text.len()) } else { field.clone() };
+            let reason = format!("{subject}: {message}");
+            if refused.last() != Some(&reason) {
+                refused.push(reason);
+            }
+            if field.starts_with("haproxy") && !field.contains('[') {
+                // The section is the last one, and is incomplete without any of its fields.
+                let section = lines.iter().rposition(|line| line == "haproxy:")?;
+                lines[section..].iter_mut().for_each(|line| line.insert(0, '#'));
+                break;
+            }
+            // An error about a list as a whole has the position of the first item, but a field without an index.
+            let is_whole_list = is_item && !field.contains('[');
+            if is_essential || is_whole_list || matches!(field.as_str(), "" | "shards") || line.starts_with('#') {
+                return None;
+            }
+            line.insert(0, '#');
+        }
+    }
+}

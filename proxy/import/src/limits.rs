@@ -1,0 +1,77 @@
+//! Limits on the input of `import`, and the errors for exceeding them.
+
+use super::draft::{Draft, ShardAddress};
+
+/// Maximum size of one of HAProxy's configuration files.
+pub(super) const MAX_CONFIG_BYTES: u64 = 1 << 20;
+/// Maximum size of a map or CA file: about 500,000 map entries.
+pub(super) const MAX_MAP_BYTES: u64 = 16 << 20;
+/// Maximum depth of nested `.if` blocks.
+pub(super) const MAX_IF_DEPTH: usize = 100;
+/// Maximum number of opening parentheses in a condition. It bounds the parser's recursion.
+pub(super) const MAX_PARENTHESES: usize = 64;
+/// Maximum number of ports taken from one range of a `bind` line.
+pub(super) const MAX_RANGE_PORTS: usize = 16;
+
+/// Maximum number of sections.
+pub(super) const MAX_SECTIONS: usize = 10_000;
+/// Maximum number of DNS names that `server-template` lines make the import resolve.
+pub(super) const MAX_LOOKUPS: usize = 16;
+/// Maximum number of values in the conditions of all rules, and of comparisons needed to convert the rules into routes.
+pub(super) const MAX_RULE_VALUES: usize = 1_000_000;
+pub(super) const MAX_COMPARISONS: usize = 1_000_000_000;
+/// Maximum number of entries in a map of host names. Each becomes a rule that is evaluated for every host.
+pub(super) const MAX_MAP_HOSTS: usize = 10_000;
+/// Maximum number of TCP frontends that are examined for a port shared with TURN, and of words in such a frontend.
+/// Other TCP frontends are reported as not imported.
+pub(super) const MAX_TCP_FRONTENDS: usize = 256;
+pub(super) const MAX_FRONTEND_WORDS: usize = 4096;
+/// The limit of `routes`.
+pub(super) const MAX_ROUTES: usize = 1000;
+
+// The limits of `rooms.prefer.tenants`, `shards.static`, `shards.dns` and `shards.dns[].servers`. The importer checks
+// them itself, because for a much longer list `check` would only report that the file is too large.
+pub(super) const MAX_TENANTS: usize = 10_000;
+pub(super) const MAX_STATIC_SHARDS: usize = 4096;
+pub(super) const MAX_DNS_SHARDS: usize = 256;
+pub(super) const MAX_NAMESERVERS: usize = 64;
+
+/// An error that aborts the whole import.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ImportError {
+    /// `file` is an index into the imported files.
+    #[error(".if is nested deeper than the limit of {MAX_IF_DEPTH} levels")]
+    IfDepth { file: usize, line: usize },
+    #[error("found {count} {what}, and the limit is {limit}")]
+    TooMany { what: &'static str, count: usize, limit: usize },
+    #[error("the rules distinguish too many hosts, paths and networks; the limit is {MAX_ROUTES} routes")]
+    TooManyRules,
+    #[error("the input has no HTTP backend '{0}' with servers")]
+    UnknownBackend(String),
+}
+
+/// Error for a file that HAProxy's configuration refers to. The message is printed after the file name.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum FileError {
+    #[error("cannot be read here")]
+    Unreadable,
+    #[error("has {size} bytes, and the limit is {} MiB", limit >> 20)]
+    TooLarge { size: u64, limit: u64 },
+}
+
+/// Refuses a draft with more shards or name servers than a configuration can hold.
+pub(super) fn check(draft: &Draft) -> Result<(), ImportError> {
+    let fixed = draft.shards.iter().filter(|shard| matches!(shard.address, ShardAddress::Fixed(_))).count();
+    let named = draft.shards.len() - fixed + draft.srv.len();
+    let nameservers = if named > 0 { draft.nameservers.len() } else { 0 };
+    for (what, count, limit) in [
+        ("servers with an IP address (shards.static)", fixed, MAX_STATIC_SHARDS),
+        ("servers with a DNS name (shards.dns)", named, MAX_DNS_SHARDS),
+        ("name servers (shards.dns[].servers)", nameservers, MAX_NAMESERVERS),
+    ] {
+        if count > limit {
+            return Err(ImportError::TooMany { what, count, limit });
+        }
+    }
+    Ok(())
+}

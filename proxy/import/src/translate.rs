@@ -1,0 +1,178 @@
+//! Translates HAProxy directives into Roompin settings.
+//!
+//! The translators run in passes, because the meaning of a line depends on others: the listeners come first, then the
+//! rules that select backends, then the backends. Lines that no translator accepts are decisions.
+
+mod address;
+mod bans;
+mod bind;
+mod certificates;
+mod checks;
+mod condition;
+mod error_pages;
+mod global;
+mod headers;
+mod input;
+mod keys;
+mod known;
+mod passthrough;
+mod peers;
+mod releases;
+mod roles;
+mod routes;
+mod rules;
+mod server_options;
+mod servers;
+mod settings;
+mod steps;
+mod sticky;
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use proxy_config::defaults;
+
+use self::{
+    bind::Listener,
+    input::Input,
+    keys::Keys,
+    releases::Releases,
+    roles::{Role, Roles},
+    rules::Rules,
+};
+use super::{
+    ImportContext, Selection,
+    draft::Draft,
+    limits::ImportError,
+    report::{Note, Report, Verdict},
+    sections::Block,
+};
+
+const TCP_ADVICE: &str = "this TCP section is not imported. Keep HAProxy for it, or give the service its own address. To \
+    share port 443 with TURN, set tls.turn or tls.passthrough.";
+
+/// Translates all sections. `own_name` is this replica's name among HAProxy's peers.
+pub(super) fn all(
+    blocks: &[Block],
+    own_name: &str,
+    selection: Selection<'_>,
+    context: &ImportContext<'_>,
+    draft: &mut Draft,
+) -> Result<Vec<Note>, ImportError> {
+    let (input, report) = (&Input::new(blocks, context), &mut Report::default());
+    global::read(input, draft, report);
+    let mut listeners = bind::read(input, draft, report);
+    let mut rules = Rules::default();
+    for &frontend in &input.frontends {
+        bans::read(input, frontend, draft, report);
+        rules.read(input, frontend, report)?;
+    }
+    let roles = Roles::of(input, &rules, &listeners, selection)?;
+    if let Some(&frontend) = input.frontends.first().or(roles.shards.first()).filter(|_| listeners.is_empty()) {
+        listeners.push(Listener { address: defaults::LISTEN, tls: false, frontend });
+    }
+    for &backend in input.backends.iter().filter(|at| roles.of_backend(**at) != Role::Unused) {
+        if roles.of_backend(backend) == Role::Shards {
+            bans::read(input, backend, draft, report);
+        }
+        rules.read(input, backend, report)?;
+    }
+
+    // Sections that only concern other backends must not influence the settings for rooms.
+    let for_rooms = input.proxies().filter(|at| blocks[*at].kind != "backend" || roles.shards.contains(at));
+    let for_rooms: Vec<&Block> = for_rooms.map(|at| &blocks[at]).collect();
+    let names = roles.shards.iter().map(|at| blocks[*at].name.as_str()).collect();
+    let releases = Releases::of(&for_rooms, &names, context.read, draft, report);
+    let peers = sticky::read(input, &roles, &Keys::of(&for_rooms), own_name, draft, report);
+    peers::read(input, peers, own_name, draft, report);
+    roles.explain(input, &rules, report);
+
+    rules.distrust_proxies(draft, report);
+    rules.extract_deny_lists(input, &listeners, draft, report);
+    let table = routes::Table::of(&rules, &roles, &releases, &listeners, report)?;
+    let targets = servers::read(input, &roles, &releases, &listeners, &table.forwarded, draft, report);
+    headers::read(input, &roles, &listeners, &table.forwarded, draft, report);
+    draft.routes = table.into_routes(&targets);
+    checks::read(input, &roles, draft, report);
+    error_pages::read(input, &roles, draft, report);
+    settings::read(input, &roles, draft, report);
+    remaining_lines(input, report);
+
+    choose_admin_address(draft);
+    if let Some(offset) = roles.instance {
+        keep_only_instance(input, &roles, offset, draft, report);
+    }
+    Ok(std::mem::take(report).into_notes())
+}
+
+/// Gives a verdict to every line that has none.
+fn remaining_lines(input: &Input<'_>, report: &mut Report) {
+    for (at, block) in input.blocks.iter().enumerate() {
+        for line in &block.lines {
+            report.translate(line, |tokens| match block.kind.as_str() {
+                "" => not_carried("this line precedes the first section"),
+                "defaults" if !input.is_http(at) => tokens.not_needed("no HTTP section inherits from this section"),
+                "defaults" | "frontend" | "backend" | "listen" => match known::without_effect(tokens) {
+                    Some(verdict) => verdict,
+                    None if input.is_http(at) => known::verdict(tokens),
+                    None if matches!(line.word(0), "bind" | "server" | "server-template") => not_carried(TCP_ADVICE),
+                    None => tokens.not_needed("this TCP section is not imported; see its bind and server lines"),
+                },
+                "mailers" | "ring" | "traces" | "userlist" | "cache" | "http-errors" => {
+                    tokens.not_needed("this section has no effect by itself; see the lines that refer to it")
+                }
+                kind => not_carried(format!("Roompin has no equivalent of a section '{kind}'")),
+            });
+        }
+    }
+}
+
+/// Moves the admin port if a listener uses it.
+fn choose_admin_address(draft: &mut Draft) {
+    let is_taken = |port: u16| draft.listen.iter().any(|address| address.port() == port);
+    if is_taken(draft.admin.unwrap_or(defaults::ADMIN_ADDRESS).port()) {
+        let free = (defaults::ADMIN_ADDRESS.port()..=u16::MAX).find(|port| !is_taken(*port));
+        draft.admin = free.map(loopback);
+    }
+}
+
+/// Reduces the result to a second instance, which receives its requests from a route of the first one.
+fn keep_only_instance(input: &Input<'_>, roles: &Roles, offset: u16, draft: &mut Draft, report: &mut Report) {
+    draft.remove_edge();
+    draft.listen = vec![roles::instance_address(offset)];
+    draft.admin = Some(loopback(defaults::ADMIN_ADDRESS.port().saturating_add(offset)));
+    let others = input.blocks.iter().enumerate().filter(|(at, block)| {
+        matches!(block.kind.as_str(), "frontend" | "backend" | "listen") && !roles.shards.contains(at)
+    });
+    others.flat_map(|(_, block)| &block.lines).for_each(|line| report.omit(line));
+}
+
+fn loopback(port: u16) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, port).into()
+}
+
+/// Whether the `haproxy` section accepts `name` for a peer or table.
+fn is_protocol_name(name: &str) -> bool {
+    (1..=255).contains(&name.len()) && name.chars().all(|c| c.is_ascii_graphic())
+}
+
+/// Converts an HAProxy name into the closest valid shard name.
+fn to_shard_name(name: &str) -> String {
+    let text = name.replace(|c: char| !c.is_ascii_alphanumeric(), "-").to_ascii_lowercase();
+    match text.trim_matches('-') {
+        "" => "shard".to_owned(),
+        text => text.to_owned(),
+    }
+}
+
+fn carried(what: impl Into<String>) -> Verdict {
+    Verdict::Carried(what.into())
+}
+
+/// A verdict for a line whose behaviour is built in. Words that the translator has not consumed are still reported.
+fn built_in(what: &str) -> Verdict {
+    Verdict::NotNeeded(what.into())
+}
+
+fn not_carried(reason: impl Into<String>) -> Verdict {
+    Verdict::NotCarried(reason.into())
+}

@@ -1,0 +1,193 @@
+//! Parses and evaluates the conditions of rules (HAProxy configuration manual, 7.1 and 7.2).
+//!
+//! Only what a route can express is understood: the host, the path, the listener and the client's network.
+
+mod test;
+
+use std::{collections::HashMap, net::IpAddr, rc::Rc};
+
+use ipnet::IpNet;
+
+pub(super) use self::test::{Parsed, Test, check_path, hosts, port_difference, unchecked_hosts};
+use super::{bind::Listener, input::Input};
+use crate::{ImportContext, draft::Pattern, tokens::Tokens};
+
+/// A class of requests that no rule can distinguish. A pattern stands for the values that match no more specific one.
+#[derive(Clone, Copy)]
+pub(super) struct Request<'a> {
+    pub(super) listener: &'a Listener,
+    pub(super) host: &'a Pattern,
+    pub(super) path: &'a Pattern,
+    /// `None` stands for the clients outside all networks that the rules name.
+    pub(super) source: Option<&'a IpNet>,
+}
+
+/// An ACL in a condition. It matches if any of its tests does.
+#[derive(Clone, Debug)]
+struct Term {
+    negated: bool,
+    tests: Rc<Vec<Test>>,
+}
+
+/// The condition of a rule: alternatives, each of which is a conjunction of terms.
+#[derive(Clone, Debug)]
+pub(super) struct Condition {
+    /// Whether the condition starts with `unless`.
+    negated: bool,
+    alternatives: Vec<Vec<Term>>,
+}
+
+impl Condition {
+    pub(super) fn always() -> Self {
+        Self { negated: false, alternatives: vec![Vec::new()] }
+    }
+
+    /// Returns a condition that also requires `test`. It must not start with `unless`.
+    pub(super) fn and(mut self, test: Test) -> Self {
+        let term = Term { negated: false, tests: Rc::new(vec![test]) };
+        self.alternatives.iter_mut().for_each(|terms| terms.push(term.clone()));
+        self
+    }
+
+    pub(super) fn matches(&self, request: Request<'_>) -> bool {
+        let holds = |term: &Term| term.tests.iter().any(|test| test.matches(request)) != term.negated;
+        self.alternatives.iter().any(|terms| terms.iter().all(holds)) != self.negated
+    }
+
+    pub(super) fn tests(&self) -> impl Iterator<Item = &Test> {
+        self.alternatives.iter().flatten().flat_map(|term| term.tests.iter())
+    }
+
+    /// Whether the condition is no more than a list of client networks.
+    pub(super) fn is_source_list(&self) -> bool {
+        let is_list = |terms: &Vec<Term>| matches!(&terms[..], [term] if !term.negated);
+        !self.negated
+            && self.alternatives.iter().all(is_list)
+            && self.tests().all(|test| matches!(test, Test::Source { .. }))
+    }
+
+    pub(super) fn depends_only_on_listener(&self) -> bool {
+        self.tests().all(|test| matches!(test, Test::Tls | Test::Port(_) | Test::Always(_)))
+    }
+
+    /// Evaluates a condition that depends only on the listener. Returns `None` for any other.
+    pub(super) fn holds_on(&self, listener: &Listener) -> Option<bool> {
+        let request = Request { listener, host: &Pattern::Any, path: &Pattern::Any, source: None };
+        self.depends_only_on_listener().then(|| self.matches(request))
+    }
+}
+
+/// The tests of an ACL, and how they differ from HAProxy's.
+#[derive(Clone, Default)]
+struct Acl {
+    tests: Rc<Vec<Test>>,
+    differences: Vec<String>,
+}
+
+/// The named ACLs of a section. Each is parsed when a rule first uses it.
+pub(super) struct Acls<'a> {
+    context: &'a ImportContext<'a>,
+    definitions: HashMap<&'a str, Vec<&'a [String]>>,
+    parsed: HashMap<&'a str, Result<Acl, String>>,
+}
+
+impl<'a> Acls<'a> {
+    pub(super) fn of(input: &Input<'a>, at: usize) -> Self {
+        let mut definitions: HashMap<_, Vec<_>> = HashMap::new();
+        for line in input.lines(at).iter().filter(|line| line.word(0) == "acl") {
+            definitions.entry(line.word(1)).or_default().push(line.words.get(2..).unwrap_or_default());
+        }
+        Self { context: input.context, definitions, parsed: HashMap::new() }
+    }
+
+    /// Consumes the rest of a rule: nothing, or `if` or `unless` with a condition.
+    pub(super) fn condition(&mut self, tokens: &mut Tokens<'a>) -> Result<Condition, String> {
+        while let Some(word) = tokens.argument() {
+            tokens.skip(word);
+        }
+        let Some(keyword) = tokens.take() else { return Ok(Condition::always()) };
+        let (mut alternatives, mut terms, mut negated) = (Vec::new(), Vec::new(), false);
+        let mut words = tokens.rest();
+        while let Some((word, rest)) = words.split_first() {
+            words = rest;
+            let name = word.trim_start_matches('!');
+            negated ^= (word.len() - name.len()) % 2 == 1;
+            let acl = match name {
+                "" => continue,
+                "or" | "OR" | "||" => {
+                    alternatives.push(std::mem::take(&mut terms));
+                    continue;
+                }
+                "{" => {
+                    let end = words.iter().position(|word| word == "}").ok_or("the condition lacks a closing brace")?;
+                    let acl = self.parse(&[&words[..end]])?;
+                    words = &words[end + 1..];
+                    acl
+                }
+                name => self.named(name)?,
+            };
+            acl.differences.into_iter().for_each(|difference| tokens.decide(difference));
+            terms.push(Term { negated: std::mem::take(&mut negated), tests: acl.tests });
+        }
+        alternatives.push(terms);
+        Ok(Condition { negated: keyword == "unless", alternatives })
+    }
+
+    /// Whether the condition of a rule, or an ACL that it names, contains `text` in any case.
+    pub(super) fn mention(&self, words: &[String], text: &str) -> bool {
+        let named = words.iter().filter_map(|word| self.definitions.get(word.trim_start_matches('!')));
+        words.iter().chain(named.flatten().copied().flatten()).any(|word| word.to_ascii_lowercase().contains(text))
+    }
+
+    /// Whether the condition in the words of a rule is certainly true, given the ACL expressions that are.
+    pub(super) fn is_implied(&self, words: &[String], holds: impl Fn(&[String]) -> bool) -> bool {
+        let Some(start) = words.iter().position(|word| word == "if" || word == "unless") else { return true };
+        let all_hold = |mut terms: &[String]| {
+            while let Some((word, rest)) = terms.split_first() {
+                let end = if word == "{" { rest.iter().position(|word| word == "}") } else { None };
+                let is_true = match end {
+                    Some(end) => holds(&rest[..end]),
+                    None => self.definitions.get(word.as_str()).into_iter().flatten().any(|test| holds(test)),
+                };
+                if !is_true {
+                    return false;
+                }
+                terms = &rest[end.map_or(0, |end| end + 1)..];
+            }
+            true
+        };
+        let mut alternatives = words[start + 1..].split(|word| matches!(word.as_str(), "or" | "OR" | "||"));
+        words[start] == "if" && alternatives.any(all_hold)
+    }
+
+    fn named(&mut self, name: &'a str) -> Result<Acl, String> {
+        if let Some(parsed) = self.parsed.get(name) {
+            return parsed.clone();
+        }
+        let predefined = |test| Ok(Acl { tests: Rc::new(vec![test]), differences: Vec::new() });
+        let parsed = match (self.definitions.get(name), name) {
+            (Some(lines), _) => self.parse(lines),
+            (None, "TRUE" | "HTTP") => predefined(Test::Always(true)),
+            (None, "FALSE") => predefined(Test::Always(false)),
+            (None, "LOCALHOST") => {
+                let loopback = IpNet::new_assert(IpAddr::from([127, 0, 0, 0]), 8);
+                predefined(Test::Source { networks: vec![loopback], file: None })
+            }
+            (None, _) => Err(test::unsupported(name)),
+        };
+        self.parsed.insert(name, parsed.clone());
+        parsed
+    }
+
+    fn parse(&self, expressions: &[&[String]]) -> Result<Acl, String> {
+        let (mut tests, mut differences, mut all_names) = (Vec::new(), Vec::new(), Vec::new());
+        for words in expressions {
+            let Parsed { test, difference, names } = test::parse(words, self.context)?;
+            tests.push(test);
+            all_names.extend(names);
+            differences.extend(difference.filter(|difference| !differences.contains(difference)));
+        }
+        differences.extend(port_difference(&all_names));
+        Ok(Acl { tests: Rc::new(tests), differences })
+    }
+}

@@ -1,0 +1,145 @@
+//! Translates the sections that concern the whole process: `global`, `resolvers` and the statistics frontends.
+
+use std::net::{IpAddr, SocketAddr};
+
+use super::{address, bind, built_in, carried, input::Input, known, loopback, not_carried};
+use crate::{
+    draft::Draft,
+    report::{Report, Verdict},
+    sections::{format_duration, parse_duration},
+    tokens::Tokens,
+};
+
+const HOUR: u64 = 3_600_000;
+
+/// Global keywords that concern only the process.
+const PROCESS: [&str; 27] = [
+    "daemon",
+    "master-worker",
+    "user",
+    "group",
+    "uid",
+    "gid",
+    "chroot",
+    "pidfile",
+    "nbproc",
+    "cpu-map",
+    "ulimit-n",
+    "localpeer",
+    "node",
+    "description",
+    "quiet",
+    "debug",
+    "spread-checks",
+    "server-state-file",
+    "server-state-base",
+    "log-send-hostname",
+    "log-tag",
+    "set-dumpable",
+    "zero-warning",
+    "strict-limits",
+    "nokqueue",
+    "nosplice",
+    "expose-experimental-directives",
+];
+
+pub(super) fn read(input: &Input<'_>, draft: &mut Draft, report: &mut Report) {
+    // `maxconn` depends on the frontends' limits.
+    for line in input.lines_of("global").filter(|line| line.word(0) != "maxconn") {
+        report.translate(line, |tokens| global(tokens, draft));
+    }
+    for line in input.lines_of("resolvers") {
+        report.translate(line, |tokens| resolvers(tokens, draft));
+    }
+    for line in input.statistics.iter().flat_map(|at| input.lines(*at)) {
+        report.translate(line, |tokens| statistics(tokens, draft));
+    }
+}
+
+fn global(tokens: &mut Tokens<'_>, draft: &mut Draft) -> Verdict {
+    match tokens.line.word(0) {
+        "nbthread" => match tokens.word().parse().ok().filter(|n| (1..=1024).contains(n)) {
+            Some(threads) => {
+                draft.threads = Some(threads);
+                carried("threads")
+            }
+            None => not_carried("invalid number of threads"),
+        },
+        "stats" => tokens.not_needed("no effect on traffic; `roompin-proxy ctl` and the admin port replace the socket"),
+        "log" => tokens.not_needed(known::LOGS),
+        "hard-stop-after" | "grace" | "close-spread-time" => match parse_duration(tokens.word()) {
+            Some(time) => {
+                let time = tokens.clamp(time, 0, HOUR, "shutdown.drain_window");
+                draft.set("shutdown", "drain_window", format_duration(time));
+                carried("shutdown.drain_window")
+            }
+            None => not_carried("invalid duration"),
+        },
+        "crt-base" | "key-base" | "ca-base" | "ssl-server-verify" => {
+            tokens.take();
+            carried("the TLS settings of the listeners and servers")
+        }
+        "ssl-default-bind-options" => bind::defaults(tokens, draft),
+        "tune.bufsize" | "tune.http.maxhdr" => {
+            not_carried("requests may have 100 headers, and front.head_max_bytes limits their size")
+        }
+        word if PROCESS.contains(&word) => tokens.not_needed("systemd or Kubernetes manages the process"),
+        word if word.starts_with("tune.") || word == "ssl-dh-param-file" => {
+            tokens.not_needed("a tuning option specific to HAProxy")
+        }
+        word if word.starts_with("ssl-default-") => {
+            not_carried("Roompin uses TLS 1.2 and 1.3 with the cipher suites of rustls, which very old peers lack")
+        }
+        word if word.starts_with("lua") => not_carried("Roompin does not support scripts"),
+        _ => not_carried("a global setting specific to HAProxy"),
+    }
+}
+
+fn resolvers(tokens: &mut Tokens<'_>, draft: &mut Draft) -> Verdict {
+    match (tokens.line.word(0), tokens.word()) {
+        ("nameserver", _) => {
+            let text = tokens.word();
+            let without_port = || text.parse::<IpAddr>().ok().map(|ip| SocketAddr::new(ip, 53));
+            let server = without_port().or_else(|| address::socket(text)).filter(|it| !it.ip().is_unspecified());
+            draft.nameservers.extend(server);
+            server.map_or_else(|| not_carried("invalid DNS server address"), |_| carried("shards.dns[].servers"))
+        }
+        ("parse-resolv-conf", _) => built_in("the name servers in /etc/resolv.conf are used by default"),
+        ("hold", "obsolete") => match parse_duration(tokens.word()).filter(|hold| *hold > 0) {
+            Some(hold) => {
+                draft.hold = Some(tokens.clamp(hold, 1, 24 * HOUR, "shards.dns[].hold_down"));
+                carried("shards.dns[].hold_down")
+            }
+            None => {
+                not_carried("with 0, one incomplete DNS response would remove shards; a missing shard is kept for 30s")
+            }
+        },
+        ("hold" | "timeout" | "resolve_retries" | "accepted_payload_size", _) => tokens.not_needed(
+            "names are resolved again when their TTL expires; see shards.dns[].min_refresh and max_refresh",
+        ),
+        _ => not_carried("unknown keyword"),
+    }
+}
+
+/// Translates a line of a frontend that only serves statistics.
+fn statistics(tokens: &mut Tokens<'_>, draft: &mut Draft) -> Verdict {
+    let line = tokens.line;
+    match (line.word(0), line.word(1)) {
+        ("bind", _) => {
+            let Some(address) = address::socket(tokens.word()) else {
+                return not_carried("invalid address for the admin port");
+            };
+            let local = if address.ip().is_loopback() { address } else { loopback(address.port()) };
+            if *draft.admin.get_or_insert(local) != local {
+                return not_carried("Roompin has only one admin port");
+            }
+            if local != address {
+                tokens.decide("the admin port is on loopback, because other addresses require admin.token_file");
+            }
+            carried("admin.address")
+        }
+        ("stats", "enable" | "uri") => not_carried(known::STATISTICS),
+        _ if line.has("prometheus-exporter") => not_carried(known::METRICS),
+        _ => tokens.not_needed("this line applies only to HAProxy's statistics"),
+    }
+}

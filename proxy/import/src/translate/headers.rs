@@ -1,0 +1,178 @@
+//! Translates rules that set headers of requests or responses.
+
+use std::collections::{BTreeMap, HashMap};
+
+use super::{
+    bind::{Forwarded, Listener},
+    built_in, carried,
+    condition::{Acls, Condition},
+    input::Input,
+    not_carried,
+    roles::Roles,
+};
+use crate::{
+    draft::{Draft, quoted},
+    report::{Report, Verdict},
+    sections::Line,
+    tokens::Tokens,
+};
+
+/// The headers that Roompin sends to servers, with HAProxy's expressions for the same values.
+const FORWARDING_HEADERS: [(&str, &[&str]); 4] = [
+    ("x-forwarded-for", &["%[src]", "%ci"]),
+    ("x-real-ip", &["%[src]", "%ci"]),
+    ("x-forwarded-host", &["%[req.hdr(host)]", "%[hdr(host)]"]),
+    ("x-forwarded-proto", &["%[ssl_fc,iif(https,http)]"]),
+];
+
+/// A rule that sets a response header to a constant, or removes it if `value` is empty.
+struct ResponseRule<'a> {
+    line: &'a Line,
+    name: &'a str,
+    value: &'a str,
+    condition: Condition,
+}
+
+pub(super) fn read<'a>(
+    input: &Input<'a>,
+    roles: &Roles,
+    listeners: &[Listener],
+    forwarded: &Forwarded,
+    draft: &mut Draft,
+    report: &mut Report,
+) {
+    let mut rules: HashMap<usize, Vec<ResponseRule<'a>>> = HashMap::new();
+    for at in input.proxies().filter(|at| input.blocks[*at].kind != "defaults") {
+        let mut acls = Acls::of(input, at);
+        let passing = forwarded.iter().map(|(index, backend)| (&listeners[*index], *backend));
+        let passing: Vec<_> =
+            passing.filter(|(it, backend)| at == it.frontend || at == *backend).map(|it| it.0).collect();
+        // `front.trusted_proxies` applies to all backends. The PROXY protocol and a second instance depend on it.
+        let may_distrust = draft.accept_proxy.is_empty()
+            && roles.instance.is_none()
+            && (input.blocks[at].kind != "backend" || roles.shards.contains(&at));
+        for line in input.lines(at) {
+            report.offer(line, |tokens| match (line.word(0), line.word(1)) {
+                ("http-request", "set-header" | "add-header") | ("reqadd", _) => {
+                    Some(request_header(tokens, &mut acls, &passing, may_distrust, draft))
+                }
+                ("http-response" | "http-after-response", "set-header" | "add-header" | "del-header") => {
+                    Some(response_header(tokens, &mut acls, input, rules.entry(at).or_default()))
+                }
+                _ => None,
+            });
+        }
+    }
+    // `front.response_headers` applies to all responses, so it takes the values that the shards' responses have.
+    let mut results: Vec<_> = forwarded
+        .iter()
+        .map(|&(index, backend)| (roles.shards.contains(&backend), applied(&rules, &listeners[index], backend)))
+        .collect();
+    results.sort_by_key(|(is_shard, _)| !is_shard);
+    let mut headers: BTreeMap<&String, &ResponseRule<'_>> = BTreeMap::new();
+    for (name, rule) in results.iter().filter(|(is_shard, _)| *is_shard).flat_map(|(_, result)| result) {
+        headers.entry(name).or_insert(rule);
+    }
+    for rule in rules.values().flatten() {
+        let name = rule.name.to_ascii_lowercase();
+        let value = headers.get(&name).map(|rule| rule.value);
+        if results.iter().any(|(_, result)| result.get(&name).map(|rule| rule.value) != value) {
+            let effect = match value {
+                None => "leaves this header unchanged".to_owned(),
+                Some("") => "always removes this header".to_owned(),
+                Some(value) => format!("always sets this header to {value:?}"),
+            };
+            report.decide(rule.line, format!("Roompin treats all responses like those of the shards, so it {effect}"));
+        }
+    }
+    let fields: Vec<_> =
+        headers.values().map(|rule| format!("{}: {}", quoted(&rule.name), quoted(&rule.value))).collect();
+    if !fields.is_empty() {
+        draft.set("front", "response_headers", format!("{{ {} }}", fields.join(", ")));
+    }
+}
+
+/// Returns the last rule that HAProxy applies to each header of a response, by the header's name in lower case.
+fn applied<'r, 'a>(
+    rules: &'r HashMap<usize, Vec<ResponseRule<'a>>>,
+    listener: &Listener,
+    backend: usize,
+) -> BTreeMap<String, &'r ResponseRule<'a>> {
+    let all = || [backend, listener.frontend].into_iter().filter_map(|at| rules.get(&at)).flatten();
+    let of_keyword = |keyword: &'static str| all().filter(move |rule| rule.line.word(0) == keyword);
+    let ordered = of_keyword("http-response").chain(of_keyword("http-after-response"));
+    let matching = ordered.filter(|rule| rule.condition.holds_on(listener) == Some(true));
+    matching.map(|rule| (rule.name.to_ascii_lowercase(), rule)).collect()
+}
+
+fn response_header<'a>(
+    tokens: &mut Tokens<'a>,
+    acls: &mut Acls<'a>,
+    input: &Input<'_>,
+    rules: &mut Vec<ResponseRule<'a>>,
+) -> Verdict {
+    let (action, name) = (tokens.word(), tokens.word());
+    let value = if action == "del-header" { "" } else { tokens.word() };
+    if name.eq_ignore_ascii_case("x-jitsi-shard") && matches!(value, "%[srv_name]" | "%s") {
+        return built_in("Roompin sets X-Jitsi-Shard to the name of the shard");
+    }
+    if value.contains('%') || (value.is_empty() && action != "del-header") {
+        return not_carried("front.response_headers supports only constant values");
+    }
+    let condition = acls.condition(tokens).ok().filter(Condition::depends_only_on_listener);
+    let Some(condition) = condition else {
+        return not_carried("front.response_headers applies to all responses, and supports no conditions");
+    };
+    let header = format!("front: {{ response_headers: {{ {}: {} }} }}", quoted(&name), quoted(&value));
+    if let Err(reason) = input.context.check(&header) {
+        return not_carried(reason);
+    }
+    if action == "add-header" {
+        tokens.decide("Roompin replaces a header of this name instead of adding another one");
+    }
+    rules.push(ResponseRule { line: tokens.line, name, value, condition });
+    carried("front.response_headers, which also applies to the proxy's own responses")
+}
+
+/// Accepts a request header only if Roompin sends it with the same value for requests from all of `listeners`.
+/// `set-header` also discards the client's value, which Roompin does only for clients that it does not trust.
+fn request_header<'a>(
+    tokens: &mut Tokens<'a>,
+    acls: &mut Acls<'a>,
+    listeners: &[&Listener],
+    may_distrust: bool,
+    draft: &mut Draft,
+) -> Verdict {
+    let (name, value) = match tokens.word() {
+        header if tokens.line.word(0) == "reqadd" => header.split_once(':').unwrap_or_default(),
+        _ => (tokens.word(), tokens.word()),
+    };
+    let (name, value) = (name.to_ascii_lowercase(), value.trim().to_ascii_lowercase());
+    let Some((_, expressions)) = FORWARDING_HEADERS.iter().find(|(header, _)| *header == name) else {
+        return not_carried(
+            "Roompin sets no request headers other than X-Forwarded-For, X-Forwarded-Host, X-Forwarded-Proto, \
+             X-Real-IP and X-Request-Id: set this one in the server's own configuration if it is needed",
+        );
+    };
+    let condition = acls.condition(tokens).ok();
+    let applies = |listener: &Listener| condition.as_ref().and_then(|condition| condition.holds_on(listener));
+    let agrees = |listener: &&Listener| {
+        let scheme = if listener.tls { "https" } else { "http" };
+        applies(listener) == Some(false) || (name == "x-forwarded-proto" && value == scheme)
+    };
+    if expressions.contains(&value.as_str()) || listeners.iter().all(agrees) {
+        tokens.rest();
+        if tokens.line.word(1) == "set-header" && listeners.iter().any(|listener| applies(listener) != Some(false)) {
+            if may_distrust && condition.as_ref().is_some_and(Condition::depends_only_on_listener) {
+                draft.set("front", "trusted_proxies", "[]");
+                return carried("front.trusted_proxies: Roompin sets this header itself, and trusts no client's value");
+            }
+            tokens.decide(
+                "Roompin keeps the value from front.trusted_proxies, which are all private networks by default: list \
+                 only your load balancers there",
+            );
+        }
+        return built_in("Roompin sets this header itself");
+    }
+    not_carried("Roompin derives this header from the connection, or keeps the value from one of front.trusted_proxies")
+}

@@ -1,0 +1,291 @@
+//! Translates a TCP frontend that selects backends by the TLS server name, and whose default backend leads to an HTTPS
+//! listener of the same HAProxy. Roompin does both on one listener, with `tls.passthrough`.
+
+mod server_names;
+
+use proxy_config::MAX_PASSTHROUGH;
+
+use super::{address, built_in, carried, input::Input, known, not_carried};
+use crate::{
+    draft::{Draft, ShardAddress, quoted},
+    limits::{MAX_FRONTEND_WORDS, MAX_TCP_FRONTENDS},
+    report::{Report, Verdict},
+    sections::Line,
+    tokens::Tokens,
+};
+
+/// A `bind` line that a server of the same HAProxy connects to.
+#[derive(Clone, Copy)]
+pub(super) struct LocalBind<'a> {
+    pub(super) section: usize,
+    pub(super) line: &'a Line,
+}
+
+impl LocalBind<'_> {
+    /// Whether only the local machine can connect.
+    pub(super) fn is_private(&self) -> bool {
+        self.line.word(1).split(',').filter_map(address::socket).all(|address| address.ip().is_loopback())
+    }
+}
+
+/// A port that HTTPS shares with other services.
+pub(super) struct SharedPort<'i, 'a> {
+    input: &'i Input<'a>,
+    /// The TCP frontend.
+    pub(super) frontend: usize,
+    /// The listener that terminates TLS for the default backend.
+    pub(super) https: LocalBind<'a>,
+    /// The listener that terminates TLS for `tls.turn`, whose certificates are needed too.
+    pub(super) turn: Option<LocalBind<'a>>,
+}
+
+/// The destination of a TCP backend's connections.
+enum Destination<'a> {
+    Https,
+    /// A server that terminates TLS itself.
+    Remote(&'a Line),
+    /// A TCP listener of this HAProxy that terminates TLS, with the section that has its server.
+    Decrypting(LocalBind<'a>, usize),
+}
+
+impl<'i, 'a> SharedPort<'i, 'a> {
+    /// Finds the first such frontend. There can be only one, because `tls.passthrough` applies to all TLS listeners.
+    pub(super) fn find(input: &'i Input<'a>) -> Option<Self> {
+        let is_candidate = |at: &usize| {
+            let is_encrypted = binds(input, *at).next().is_some() && binds(input, *at).all(|line| !line.has("ssl"));
+            let words: usize = input.lines(*at).iter().map(|line| line.words.len()).sum();
+            input.blocks[*at].kind == "frontend" && !input.is_http(*at) && is_encrypted && words <= MAX_FRONTEND_WORDS
+        };
+        let mut port = (0..input.blocks.len()).filter(is_candidate).take(MAX_TCP_FRONTENDS).find_map(|frontend| {
+            let https = local_bind(input, input.servers(default_backend(input, frontend)?).next()?)?;
+            let is_https = input.frontends.contains(&https.section) && https.line.has("ssl");
+            is_https.then_some(Self { input, frontend, https, turn: None })
+        })?;
+        port.turn = port.rules().find_map(|rule| {
+            server_names::of_rule(input.lines(port.frontend), rule)?;
+            match port.destination(input.tcp_backend(rule.word(1))?) {
+                Ok(Destination::Decrypting(bind, _)) => Some(bind),
+                _ => None,
+            }
+        });
+        Some(port)
+    }
+
+    fn rules(&self) -> impl Iterator<Item = &'a Line> + use<'a> {
+        self.input.lines(self.frontend).iter().filter(|line| line.word(0) == "use_backend")
+    }
+
+    fn destination(&self, backend: usize) -> Result<Destination<'a>, &'static str> {
+        let input = self.input;
+        let server = input.servers(backend).next().filter(|line| line.word(0) == "server");
+        let server = server.ok_or("the backend has no server line")?;
+        if has_option(input, backend, server, "ssl") {
+            return Err("tls.passthrough cannot encrypt a connection again");
+        }
+        let Some(bind) = local_bind(input, server) else { return Ok(Destination::Remote(server)) };
+        if bind.line.id() == self.https.line.id() {
+            return Ok(Destination::Https);
+        }
+        if input.is_http(bind.section) || !bind.line.has("ssl") || !bind.is_private() {
+            return Err("the backend leads to another listener of this HAProxy, which Roompin cannot select by name");
+        }
+        let last = default_backend(input, bind.section).unwrap_or(bind.section);
+        let has = |server, option| has_option(input, last, server, option);
+        match input.servers(last).next() {
+            Some(server) if has(server, "send-proxy-v2") && !has(server, "ssl") => {
+                Ok(Destination::Decrypting(bind, last))
+            }
+            _ => {
+                Err("Roompin terminates TLS only for HTTP and TURN; for TURN, set tls.turn to coturn's tcp-proxy-port")
+            }
+        }
+    }
+
+    /// Translates the frontend's rules and the backends that they select. The `bind` lines must be translated already.
+    pub(super) fn read(&self, draft: &mut Draft, report: &mut Report) {
+        let input = self.input;
+        let mut sections = vec![self.frontend];
+        if let Some(backend) = default_backend(input, self.frontend) {
+            self.read_https_backend(backend, report);
+            sections.push(backend);
+        }
+        // The names of all earlier rules, each with whether it is served as HTTPS.
+        let mut earlier: Vec<(String, bool)> = Vec::new();
+        for rule in self.rules() {
+            let result = self.read_rule(rule, &mut earlier, &mut sections, draft, report);
+            report.translate(rule, |tokens| {
+                tokens.rest();
+                result.map_or_else(not_carried, carried)
+            });
+        }
+        for line in sections.into_iter().flat_map(|at| input.lines(at)) {
+            report.translate(line, other_line);
+        }
+    }
+
+    fn read_https_backend(&self, backend: usize, report: &mut Report) {
+        let input = self.input;
+        let Some(server) = input.servers(backend).next() else { return };
+        report.translate(server, |tokens| {
+            server_options(tokens);
+            built_in("Roompin terminates TLS on the shared port itself")
+        });
+        let sends_proxy = ["send-proxy", "send-proxy-v2"].iter().any(|it| has_option(input, backend, server, it));
+        let mut http_lines = input.proxies().flat_map(|at| input.lines(at));
+        if !sends_proxy && http_lines.any(|line| line.has("src") || line.has("dst_port")) {
+            report.decide(server, "rules with src or dst_port see the client's connection instead of this local one");
+        }
+    }
+
+    /// Returns the field that the rule becomes, and adds the sections that it uses to `sections`.
+    fn read_rule(
+        &self,
+        rule: &'a Line,
+        earlier: &mut Vec<(String, bool)>,
+        sections: &mut Vec<usize>,
+        draft: &mut Draft,
+        report: &mut Report,
+    ) -> Result<&'static str, &'static str> {
+        let input = self.input;
+        let names = server_names::of_rule(input.lines(self.frontend), rule);
+        let mut names = names.ok_or("tls.passthrough matches only a list of server names (req.ssl_sni)")?;
+        let backend = input.tcp_backend(rule.word(1)).ok_or("this is not the name of a TCP backend")?;
+        let destination = self.destination(backend)?;
+        if earlier.len() + names.len() > MAX_PASSTHROUGH {
+            return Err("the rules have more names than tls.passthrough accepts");
+        }
+        // HAProxy applies the first rule that matches.
+        names.retain(|name| !earlier.iter().any(|(pattern, _)| server_names::matches(pattern, name)));
+        let is_https = matches!(destination, Destination::Https);
+        let field = match destination {
+            Destination::Https => {
+                self.read_https_backend(backend, report);
+                "tls: these names are served as HTTPS"
+            }
+            Destination::Remote(server) => {
+                let address = read_server(server, "tls.passthrough[].address", report)?;
+                let has = |option| has_option(input, backend, server, option);
+                let versions = [("send-proxy-v2", ", send_proxy: v2"), ("send-proxy", ", send_proxy: v1")];
+                let header = versions.into_iter().find(|(option, _)| has(option)).map_or("", |(_, field)| field);
+                for name in &names {
+                    draft.tls.passthrough.push(format!("server_name: {}, address: {address}{header}", quoted(name)));
+                    if name.starts_with('*') {
+                        report.decide(rule, format!("{name} matches exactly one label"));
+                    }
+                    for (served, _) in
+                        earlier.iter().filter(|(it, is_https)| *is_https && server_names::matches(name, it))
+                    {
+                        report.decide(rule, format!("{name} also passes {served} through: list the names instead"));
+                    }
+                }
+                "tls.passthrough"
+            }
+            Destination::Decrypting(bind, last) => {
+                if self.turn.is_none_or(|first| first.line.id() != bind.line.id()) {
+                    return Err("tls.turn has only one address");
+                }
+                let server = input.servers(last).next().ok_or("the backend has no server line")?;
+                draft.tls.turn = Some(read_server(server, "tls.turn", report)?);
+                for hop in input.servers(backend).take(1) {
+                    report
+                        .translate(hop, |tokens| tokens.not_needed("Roompin terminates TLS on the shared port itself"));
+                }
+                report
+                    .decide(rule, "the server must be a TURN server: it receives TURN for any name, and nothing else");
+                sections.extend([bind.section, last]);
+                "tls.turn"
+            }
+        };
+        earlier.extend(names.into_iter().map(|name| (name, is_https)));
+        sections.push(backend);
+        Ok(field)
+    }
+}
+
+fn binds<'a>(input: &Input<'a>, at: usize) -> impl Iterator<Item = &'a Line> + use<'a> {
+    input.lines(at).iter().filter(|line| line.word(0) == "bind")
+}
+
+fn default_backend(input: &Input<'_>, frontend: usize) -> Option<usize> {
+    input.tcp_backend(input.effective(frontend, "default_backend")?.word(1))
+}
+
+/// Whether the server's line or its section's `default-server` has an option.
+fn has_option(input: &Input<'_>, backend: usize, server: &Line, option: &str) -> bool {
+    let is_inherited = input.effective(backend, "default-server").is_some_and(|line| line.has(option));
+    server.words.iter().skip(3).any(|word| word == option) || is_inherited && !server.has(&format!("no-{option}"))
+}
+
+/// Finds the `bind` line that a server connects to, over TCP or a Unix socket.
+fn local_bind<'a>(input: &Input<'a>, server: &Line) -> Option<LocalBind<'a>> {
+    let path = |text: &str| text.strip_prefix("unix@").unwrap_or(text).to_owned();
+    let (target, socket) = (path(server.word(2)), address::socket(server.word(2)));
+    let accepts = |bound: &str| match (address::socket(bound), socket) {
+        (Some(bound), Some(socket)) => bound == socket || socket.ip().is_loopback() && address::covers(bound, socket),
+        (None, None) => path(bound) == target,
+        _ => false,
+    };
+    input
+        .binds
+        .iter()
+        .find(|(_, line)| line.word(1).split(',').any(accepts))
+        .map(|&(section, line)| LocalBind { section, line })
+}
+
+/// Translates a `server` line, and returns its address as a YAML value.
+fn read_server(server: &Line, field: &str, report: &mut Report) -> Result<String, &'static str> {
+    let address =
+        match address::server(server.word(2)).ok_or("the server needs an IP address or host name, and a port")? {
+            ShardAddress::Fixed(address) => quoted(&address),
+            ShardAddress::Host { host, port } => quoted(&format!("{host}:{port}")),
+        };
+    report.translate(server, |tokens| {
+        server_options(tokens);
+        carried(field)
+    });
+    Ok(address)
+}
+
+/// Consumes a `server` or `default-server` line. Health checks change nothing for a backend's only server.
+fn server_options(tokens: &mut Tokens<'_>) {
+    if tokens.line.word(0) == "server" {
+        tokens.take();
+        tokens.take();
+    }
+    while let Some(word) = tokens.take() {
+        match word {
+            "send-proxy" | "send-proxy-v2" | "no-send-proxy" | "no-send-proxy-v2" | "check" | "check-send-proxy"
+            | "check-ssl" => {}
+            "inter" | "fastinter" | "downinter" | "rise" | "fall" | "weight" | "id" | "verify" => _ = tokens.take(),
+            _ => tokens.skip(word),
+        }
+    }
+}
+
+/// Returns the verdict for any other line of the translated TCP sections.
+fn other_line(tokens: &mut Tokens<'_>) -> Verdict {
+    if let Some(verdict) = known::without_effect(tokens) {
+        return verdict;
+    }
+    let line = tokens.line;
+    match (line.word(0), line.word(1), line.word(2)) {
+        ("mode" | "default_backend", ..) => tokens.not_needed("Roompin terminates TLS on the shared port itself"),
+        ("tcp-request", "inspect-delay", _) => {
+            tokens.not_needed("the ClientHello must arrive within front.head_timeout")
+        }
+        ("tcp-request", "content", "accept") => tokens.not_needed("Roompin always waits for the ClientHello"),
+        ("tcp-request", "content", "capture") => tokens.not_needed(known::LOGS),
+        ("timeout", ..) => {
+            tokens.not_needed("upstream.connect_timeout and tls.relay_idle apply to relayed connections")
+        }
+        ("balance" | "retries", ..) | ("option", "ssl-hello-chk" | "tcp-check", _) => {
+            tokens.not_needed("each name has one server, without health checks")
+        }
+        ("default-server", ..) => {
+            server_options(tokens);
+            built_in("the PROXY protocol options apply to the server")
+        }
+        ("server" | "server-template", ..) => not_carried("only the first server of this backend is used"),
+        _ => not_carried("Roompin has no equivalent of this line for a shared port"),
+    }
+}

@@ -1,0 +1,54 @@
+//! Translates `peers` sections.
+
+use proxy_config::{Peer, defaults::HAPROXY_LISTEN};
+
+use super::{address, built_in, carried, input::Input, is_protocol_name, not_carried};
+use crate::{
+    draft::Draft,
+    report::{Report, Verdict},
+    tokens::Tokens,
+};
+
+/// Translates the section `used`, which shares the table of rooms. `own_name` is this replica's name, which is not added
+/// as a peer.
+pub(super) fn read(input: &Input<'_>, used: Option<&str>, own_name: &str, draft: &mut Draft, report: &mut Report) {
+    for block in input.blocks.iter().filter(|block| block.kind == "peers") {
+        for line in &block.lines {
+            report.translate(line, |tokens| match line.word(0) {
+                _ if used != Some(&block.name) => tokens.not_needed("these peers do not share the table of rooms"),
+                "peer" | "server" => peer(tokens, own_name, draft),
+                "bind" if !line.has("ssl") => tokens.not_needed("HAProxy's own address for its peers"),
+                "log" => tokens.not_needed("this line has no effect on traffic"),
+                _ => not_carried("only the list of peers is carried over"),
+            });
+        }
+    }
+}
+
+fn peer(tokens: &mut Tokens<'_>, own_name: &str, draft: &mut Draft) -> Verdict {
+    let (name, text) = (tokens.word(), tokens.word());
+    if !is_protocol_name(name) {
+        return not_carried(
+            "the name of a peer must be 1 to 255 visible ASCII characters: if it comes from a variable, set it for the \
+             import",
+        );
+    }
+    if name == own_name {
+        let Some(port) = text.rsplit_once(':').and_then(|(_, port)| port.parse().ok()) else {
+            return built_in("this peer is the replica itself (haproxy.name)");
+        };
+        // The peers protocol has no authentication, so a peer on loopback stays there.
+        let loopback = address::socket(text).filter(|address| address.ip().is_loopback());
+        draft.peer_listen = Some(loopback.unwrap_or((HAPROXY_LISTEN.ip(), port).into()));
+        return carried("haproxy.listen, where HAProxy connects to this replica");
+    }
+    // HAProxy's local peer needs no address.
+    let address = text.parse::<Peer>().map(|peer| peer.to_string()).unwrap_or_default();
+    let verdict = if address.is_empty() {
+        carried("haproxy.peers, without an address: HAProxy opens the connection; fill in cluster.peers manually")
+    } else {
+        carried("haproxy.peers, and cluster.peers (commented out): replicas share pins over their own protocol")
+    };
+    draft.peers.push((name.to_owned(), address));
+    verdict
+}

@@ -1,0 +1,272 @@
+//! Converts the rules into routes.
+//!
+//! HAProxy's rules have phases, negations and alternatives, and routes have none. So the rules are evaluated for every
+//! class of requests that they can distinguish, from the most general class to the most specific. A class gets a route,
+//! in front of the earlier ones, if those would give it another result. A route matches only its own class and more
+//! specific ones, so it never changes the result of an earlier class.
+
+use std::{
+    collections::{BTreeSet, HashSet},
+    iter,
+};
+
+use ipnet::IpNet;
+
+use super::{
+    bind::{Forwarded, Listener},
+    condition::{Request, Test},
+    releases::Releases,
+    roles::{Role, Roles},
+    rules::{Action, FORBIDDEN, Phase, Rule, Rules, TO_HTTPS},
+    servers::Targets,
+};
+use crate::{
+    draft::{Pattern, Route},
+    limits::{ImportError, MAX_COMPARISONS, MAX_ROUTES, MAX_RULE_VALUES},
+    report::Report,
+};
+
+/// HAProxy's response if a request has no backend, or its backend has no server.
+const UNAVAILABLE: &str = "respond: 503";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Destination<'r> {
+    Shards,
+    Backend(usize),
+    Reply(&'r str),
+}
+
+/// The result for a host and path on one listener.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Outcome<'r> {
+    destination: Destination<'r>,
+    /// If not empty, all other clients get 403.
+    allow: Vec<IpNet>,
+}
+
+#[derive(Debug)]
+struct Entry<'r> {
+    hosts: Vec<Pattern>,
+    paths: Vec<Pattern>,
+    /// Indices of the listeners.
+    listeners: Vec<usize>,
+    outcome: Outcome<'r>,
+}
+
+/// The routes, before the servers of their backends are known.
+pub(super) struct Table<'r> {
+    entries: Vec<Entry<'r>>,
+    listeners: &'r [Listener],
+    pub(super) forwarded: Forwarded,
+}
+
+impl<'r> Table<'r> {
+    pub(super) fn of(
+        rules: &'r Rules<'r>,
+        roles: &'r Roles,
+        releases: &'r Releases,
+        listeners: &'r [Listener],
+        report: &mut Report,
+    ) -> Result<Self, ImportError> {
+        let (mut hosts, mut paths, mut networks, mut cost) = (Vec::new(), Vec::new(), BTreeSet::new(), 1);
+        for test in rules.all().flat_map(|rule| rule.condition.tests()) {
+            cost += test.cost();
+            match test {
+                _ if cost > MAX_RULE_VALUES => return Err(ImportError::TooManyRules),
+                Test::Host(patterns) => hosts.extend(patterns),
+                Test::Path(patterns) => paths.extend(patterns),
+                Test::Source { networks: listed, .. } => networks.extend(listed),
+                _ => {}
+            }
+        }
+        let (mut hosts, mut paths) = (distinct(hosts), distinct(paths));
+        let factors = [hosts.len(), paths.len(), listeners.len(), networks.len() + 1, cost + rules.all().count()];
+        if factors.into_iter().fold(1, usize::saturating_mul) > MAX_COMPARISONS {
+            return Err(ImportError::TooManyRules);
+        }
+        sort_general_first(&mut hosts);
+        sort_general_first(&mut paths);
+        let networks = networks.into_iter().collect();
+        let mut evaluator = Evaluator { rules, roles, releases, networks, forwarded: Forwarded::new() };
+        let mut classes = Vec::new();
+        for (host, path) in hosts.iter().flat_map(|host| paths.iter().map(move |path| (*host, *path))) {
+            let outcome =
+                |(index, listener)| evaluator.outcome(index, Request { listener, host, path, source: None }, report);
+            classes.push((host, path, listeners.iter().enumerate().map(outcome).collect()));
+        }
+        // Either the hosts or the paths can take precedence. The order that needs fewer routes is easier to read.
+        let by_path = (0..paths.len()).flat_map(|path| classes.iter().skip(path).step_by(paths.len()));
+        let candidates = [entries(classes.iter()), entries(by_path)];
+        let entries = candidates.into_iter().flatten().min_by_key(Vec::len).ok_or(ImportError::TooManyRules)?;
+        let served: HashSet<usize> = listeners.iter().map(|listener| listener.frontend).collect();
+        for (_, section) in rules.sections.iter().filter(|(at, _)| !served.contains(at) && !roles.is_backend(**at)) {
+            for rule in &section.rules {
+                report.decide(rule.line, "this rule has no effect, because no listener of its frontend was imported");
+            }
+        }
+        Ok(Self { entries, listeners, forwarded: evaluator.forwarded })
+    }
+
+    pub(super) fn into_routes(self, targets: &Targets) -> Vec<Route> {
+        let route = |Entry { hosts, paths, listeners, outcome }: Entry<'_>| {
+            let listeners = if listeners.len() == self.listeners.len() { Vec::new() } else { listeners };
+            let action = match outcome.destination {
+                Destination::Shards => "",
+                Destination::Backend(backend) => targets.get(&backend).map_or(UNAVAILABLE, String::as_str),
+                Destination::Reply(reply) => reply,
+            };
+            let listen = listeners.into_iter().map(|index| self.listeners[index].address).collect();
+            Route { hosts, paths, listen, allow: outcome.allow, action: action.to_owned() }
+        };
+        self.entries.into_iter().map(route).collect()
+    }
+}
+
+/// Removes duplicates, and adds the pattern for all other values.
+fn distinct(patterns: Vec<&Pattern>) -> Vec<&Pattern> {
+    let mut seen = HashSet::new();
+    iter::once(&Pattern::Any).chain(patterns).filter(|pattern| seen.insert(*pattern)).collect()
+}
+
+/// Sorts each pattern after those that cover it. The routes are in reverse order, and so follow the input otherwise.
+fn sort_general_first(patterns: &mut [&Pattern]) {
+    let all = patterns.to_vec();
+    patterns.reverse();
+    patterns.sort_by_cached_key(|pattern| all.iter().filter(|other| other.covers(pattern)).count());
+}
+
+/// A host, a path, and their outcome on each listener.
+type Class<'r> = (&'r Pattern, &'r Pattern, Vec<Outcome<'r>>);
+
+/// Builds the routes for classes that are ordered from general to specific. Returns `None` if there are too many.
+fn entries<'r: 'c, 'c>(classes: impl Iterator<Item = &'c Class<'r>>) -> Option<Vec<Entry<'r>>> {
+    let unrouted = Outcome { destination: Destination::Shards, allow: Vec::new() };
+    let mut entries: Vec<Entry<'r>> = Vec::new();
+    for (host, path, outcomes) in classes {
+        for (listener, outcome) in outcomes.iter().enumerate() {
+            let current = entries.iter().rev().find(|entry| {
+                entry.listeners.contains(&listener)
+                    && entry.hosts.iter().any(|pattern| pattern.covers(host))
+                    && entry.paths.iter().any(|pattern| pattern.covers(path))
+            });
+            if current.map_or(&unrouted, |entry| &entry.outcome) == outcome {
+                continue;
+            }
+            let listeners = (0..outcomes.len()).filter(|other| outcomes[*other] == *outcome).collect();
+            let (hosts, paths) = (vec![(*host).clone()], vec![(*path).clone()]);
+            push_merged(&mut entries, Entry { hosts, paths, listeners, outcome: outcome.clone() });
+        }
+        if entries.len() > MAX_ROUTES {
+            return None;
+        }
+    }
+    entries.reverse();
+    Some(entries)
+}
+
+/// Appends an entry, and combines it with the last one if they differ only in their hosts or only in their paths.
+fn push_merged<'r>(entries: &mut Vec<Entry<'r>>, mut new: Entry<'r>) {
+    while let Some(last) = entries.pop_if(|last| {
+        last.outcome == new.outcome
+            && last.listeners == new.listeners
+            && (last.hosts == new.hosts || last.paths == new.paths)
+    }) {
+        if last.hosts == new.hosts { new.paths.extend(last.paths) } else { new.hosts.extend(last.hosts) }
+    }
+    entries.push(new);
+}
+
+/// Evaluates the rules as HAProxy does.
+struct Evaluator<'r> {
+    rules: &'r Rules<'r>,
+    roles: &'r Roles,
+    releases: &'r Releases,
+    /// All networks that the rules name.
+    networks: Vec<IpNet>,
+    forwarded: Forwarded,
+}
+
+impl<'r> Evaluator<'r> {
+    /// Combines the destinations of all clients. A route can only deny the clients outside a list of networks, so any
+    /// other dependence on the client is a decision.
+    fn outcome(&mut self, listener: usize, request: Request<'_>, report: &mut Report) -> Outcome<'r> {
+        const DENIED: Destination<'_> = Destination::Reply(FORBIDDEN);
+        let mut matched = Vec::new();
+        let mut resolve = |source| self.destination(Request { source, ..request }, &mut matched);
+        let (others, backend) = resolve(None);
+        let listed: Vec<_> = self.networks.iter().map(|network| (*network, resolve(Some(network)))).collect();
+        let loops = |rule: &&&Rule<'_>| matches!(&rule.action, Action::Reply(reply) if reply.starts_with(TO_HTTPS));
+        for rule in matched.iter().filter(loops).filter(|_| request.listener.tls) {
+            report.decide(rule.line, "HAProxy also redirects HTTPS requests, in a loop; Roompin tries the next route");
+        }
+        let backends = listed.iter().filter_map(|(_, (_, backend))| *backend).chain(backend);
+        self.forwarded.extend(backends.map(|backend| (listener, backend)));
+        let (same, different): (Vec<_>, Vec<_>) = listed
+            .into_iter()
+            .map(|(network, (destination, _))| (network, destination))
+            .partition(|(_, to)| *to == others);
+        let Some(&(_, destination)) = different.first() else {
+            return Outcome { destination: others, allow: Vec::new() };
+        };
+        let has_no_exception = |network: &IpNet| !same.iter().any(|(denied, _)| network.contains(denied));
+        if others == DENIED && different.iter().all(|(network, to)| *to == destination && has_no_exception(network)) {
+            return Outcome { destination, allow: different.into_iter().map(|(network, _)| network).collect() };
+        }
+        let uses_source = |rule: &&Rule<'_>| rule.condition.tests().any(|test| matches!(test, Test::Source { .. }));
+        for rule in matched.into_iter().filter(uses_source) {
+            let reason = "a route can only deny the clients outside a list of networks, so where this rule applies, \
+                all clients are treated like those outside the listed networks";
+            report.decide(rule.line, reason);
+        }
+        Outcome { destination: others, allow: Vec::new() }
+    }
+
+    /// Returns the destination of a request, and its backend if it is forwarded. Adds the matching rules to `matched`.
+    fn destination(&self, request: Request<'_>, matched: &mut Vec<&'r Rule<'r>>) -> (Destination<'r>, Option<usize>) {
+        let frontend = request.listener.frontend;
+        let backend = match self.first_action(frontend, request, matched) {
+            Some(Action::Reply(reply)) => return (Destination::Reply(reply), None),
+            Some(Action::Backend(backend)) => Some(*backend),
+            Some(_) => self.roles.shards.first().copied(),
+            None => self.fallback(frontend),
+        };
+        let Some(backend) = backend else { return (Destination::Reply(UNAVAILABLE), None) };
+        if backend != frontend
+            && let Some(Action::Reply(reply)) = self.first_action(backend, request, matched)
+        {
+            return (Destination::Reply(reply), None);
+        }
+        match self.roles.of_backend(backend) {
+            Role::Shards => (Destination::Shards, Some(backend)),
+            _ => (Destination::Backend(backend), Some(backend)),
+        }
+    }
+
+    /// Returns the backend of a request that matches no rule: a `listen` section itself, or the shards if a rule that
+    /// could not be translated may have selected them.
+    fn fallback(&self, frontend: usize) -> Option<usize> {
+        let shards = &self.roles.shards;
+        let dropped = self.rules.sections.get(&frontend).into_iter().flat_map(|section| &section.dropped);
+        let mut dropped = dropped.filter_map(|action| match action {
+            Action::Backend(backend) => shards.contains(backend).then_some(*backend),
+            _ => shards.first().copied(),
+        });
+        self.roles.is_backend(frontend).then_some(frontend).or_else(|| dropped.next())
+    }
+
+    fn first_action(&self, at: usize, request: Request<'_>, matched: &mut Vec<&'r Rule<'r>>) -> Option<&'r Action> {
+        let mut allowed: Option<Phase> = None;
+        for rule in &self.rules.sections.get(&at)?.rules {
+            let is_preference = rule.action == Action::Dynamic && !self.releases.selects_live_release(rule.line);
+            if is_preference || allowed == Some(rule.phase) || !rule.condition.matches(request) {
+                continue;
+            }
+            matched.push(rule);
+            if rule.action != Action::Allow {
+                return Some(&rule.action);
+            }
+            allowed = Some(rule.phase);
+        }
+        None
+    }
+}
