@@ -42,7 +42,7 @@ pub fn yaml() -> Result<String, serde_saphyr::ser::Error> {
 /// See [`yaml`].
 pub fn document(crd: &CustomResourceDefinition) -> Result<String, serde_saphyr::ser::Error> {
     Ok(format!(
-        "# Printed by `roompin-controller crds`; change controller/src/api instead.\n{}",
+        "# Printed by `roompin-controller crds`; change controller/api instead.\n{}",
         serde_saphyr::to_string(crd)?
     ))
 }

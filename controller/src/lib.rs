@@ -2,7 +2,6 @@
 //! dropping calls.
 
 pub mod adopt;
-#[allow(unreachable_pub, reason = "KubeSchema repeats each type inside a function")]
 pub mod api;
 pub mod apply;
 pub mod audit;

@@ -17,7 +17,7 @@ fn functions() -> BTreeSet<String> {
 
 /// Returns the names of all test vectors.
 fn vectors() -> BTreeSet<String> {
-    let files = find("controller/tests/vectors", "json");
+    let files = find("controller/plan/tests/vectors", "json");
     let vectors = files.iter().flat_map(|path| serde_json::from_str::<Vec<Value>>(&read(path)).unwrap());
     vectors.map(|vector| vector["name"].as_str().unwrap().to_owned()).collect()
 }

@@ -63,3 +63,22 @@ pub(super) fn autoscaling(spec: &AutoscalingSpec, problems: &mut Problems) -> Au
         spares,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// The simulation in `controller_plan::demand` has its own copy of these values.
+    #[test]
+    fn defaults_are_the_simulated_settings() {
+        let spec = serde_json::from_value(json!({"maxShards": 20})).unwrap();
+        let Autoscaling { rule, capacity, spares } = autoscaling(&spec, &mut Problems::default());
+        let options = rule.options;
+        assert_eq!((capacity.people, capacity.conferences, spares, options.min, options.max), (1000, 500, 0, 1, 20));
+        assert_eq!((options.up_threshold, options.up_periods, options.up_quantity), (1.0, 2, 1));
+        assert_eq!((options.down_threshold, options.down_periods, options.down_quantity), (0.9, 4, 1));
+        assert_eq!((options.period.as_secs(), rule.grace.as_secs(), rule.autoscale), (60, 480, true));
+    }
+}

@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::source::{Segments, Source};
 
-/// The top-level modules to check, by crate.
+/// The modules to check, by crate. An empty path stands for the whole crate.
 const ACYCLIC: &[(&str, &[&str])] = &[
-    ("controller", &["plan", "validate", "build", "checks", "resources", "components", "reconcile", "clients"]),
+    ("controller", &["validate", "build", "checks", "resources", "components", "reconcile", "clients"]),
+    ("controller/plan", &[""]),
     ("loadtest", &["stub"]),
 ];
 
@@ -58,10 +59,11 @@ fn resolve(files: &Files, from: &[String], path: &[String]) -> Option<(Segments,
     None
 }
 
-/// Describes the import cycles between the files of the top-level module `root`. Each description names one item for
+/// Describes the import cycles between the files of the module `root`. Each description names one item for
 /// each import.
 fn cycles(files: &Files, root: &str) -> Vec<String> {
-    let is_inside = |module: &Segments| module.first().is_some_and(|first| first == root);
+    let prefix: Segments = root.split_terminator("::").map(str::to_owned).collect();
+    let is_inside = |module: &Segments| module.starts_with(&prefix);
     let mut imports = BTreeMap::new();
     for (from, source) in files.iter().filter(|(module, _)| is_inside(module)) {
         let targets = source.paths.iter().filter_map(|path| resolve(files, from, path));

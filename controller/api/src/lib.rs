@@ -1,0 +1,401 @@
+//! The custom resources: their specs and statuses.
+//!
+//! `Jitsi` is a deployment of any number of shards behind proxies, and `JitsiShard` is a single shard. Both embed the
+//! same [`ShardTemplate`], so a standalone shard uses the same fields as a Jitsi. Fields inherited from
+//! jitsi-kubernetes-operator keep their names and meaning. All other fields are optional.
+//!
+//! These types apply no defaults: `controller::validate` resolves all of them in one place. The exception is `shards`,
+//! because the scale subresource requires the field to be present.
+//!
+//! This crate is internal. Other programs use its stable items through `controller::api`.
+#![allow(unreachable_pub, reason = "KubeSchema repeats each type inside a function")]
+
+mod autoscaling;
+mod component;
+mod edge;
+mod media;
+mod outside;
+mod pod_template;
+mod scaling;
+pub(crate) mod schema;
+mod services;
+mod status;
+mod template;
+mod time;
+mod turn;
+mod visitors;
+
+pub use autoscaling::{AutoscalingSpec, AutoscalingStatus};
+pub use component::{
+    BridgePorts, BridgeServiceSpec, BridgeSpec, BridgeStrategy, BucketSpec, ExposureType, JicofoSpec, JigasiSpec,
+    MoveEndpoints, PodSettings, ProsodySpec, RecorderSpec, StrategyType, WebSpec,
+};
+pub use edge::{GatewayParent, GatewaySpec, IngressSpec, NetworkPolicySpec, ProxyServiceSpec, ProxySpec};
+use kube::{CustomResource, KubeSchema};
+pub use media::{Failover, MediaServiceSpec, MediaSpec};
+pub use outside::{OutsideServiceSpec, OutsideSpec, OutsideStatus};
+pub use pod_template::{BUILT_IN_CONTAINERS, BUILT_IN_INIT_CONTAINERS, PodOverlay};
+pub use scaling::{
+    DesiredOverride, GroupKind, GroupSpec, GroupStatus, OptionsSpec, PeriodSpec, ScalingSpec, ScheduleSpec,
+};
+pub use schema::{HostName, ObjectName, RegionName, TimeText};
+use serde::{Deserialize, Serialize};
+pub use services::{EtherpadSpec, PadNames, SubtitlesSpec, WhiteboardSpec};
+pub use status::{Condition, Counts, JitsiStatus, Phase, ShardState, ShardStatus, ShardSummary};
+pub use template::{AccountsSpec, ImageSpec, JwtSpec, ShardTemplate};
+pub use time::{parse_time, write_time};
+pub use turn::{TurnServerSpec, TurnServiceSpec, TurnSpec};
+pub use visitors::{VISITOR_VARIABLES, VisitorsSpec};
+
+/// API group of both resources, and prefix of Roompin's labels and annotations.
+pub const GROUP: &str = "apps.jit.si";
+/// API version of both resources.
+pub const VERSION: &str = "v1alpha1";
+/// Field manager of the controller for server-side apply.
+pub const MANAGER: &str = "roompin-controller";
+/// Finalizer that blocks the deletion of a shard until its conferences have ended.
+pub const DRAIN_FINALIZER: &str = "apps.jit.si/drain";
+/// Label with the name of the Jitsi.
+pub const JITSI_LABEL: &str = "apps.jit.si/jitsi";
+/// Label with the name of the shard.
+pub const SHARD_LABEL: &str = "apps.jit.si/shard";
+/// Label on a shard's web Service that publishes the shard's state to the proxies: `ready`, `draining` or `down`.
+pub const SHARD_STATE_LABEL: &str = "apps.jit.si/shard-state";
+/// Label with the shard's region, for operators and scheduling rules.
+pub const REGION_LABEL: &str = "apps.jit.si/region";
+/// Label on a JitsiShard, and annotation on the Prosody and Jicofo workloads: a hash of the settings that cannot change
+/// without interrupting conferences.
+pub const SIGNALLING_REVISION: &str = "apps.jit.si/signalling-revision";
+
+/// Label with the state of a managed pod. Bridges: `active`, `draining`, `stopping`. Recorders: `idle`, `busy`,
+/// `expired`.
+pub const STATE_LABEL: &str = "apps.jit.si/state";
+/// Label on a bridge behind media routers: the prefix of its ICE ufrags.
+pub const MEDIA_LABEL: &str = "apps.jit.si/media";
+/// Label on a bridge that advertises the address for `turn.server`. Its value is `routed` if participants without TURN
+/// also use the media routers, and `direct` otherwise.
+pub const TURN_LABEL: &str = "apps.jit.si/turn";
+/// Label on the objects and the pod of a visitor node: the node's index.
+pub const VISITOR_NODE_LABEL: &str = "apps.jit.si/visitor-node";
+/// Label that the PodDisruptionBudget selects: `true` while evicting the pod would disconnect participants.
+pub const PROTECTED_LABEL: &str = "apps.jit.si/protected";
+/// Annotation on a pod: the hash of the template that it was created from.
+pub const TEMPLATE_REVISION: &str = "apps.jit.si/template-revision";
+/// Annotation on a bridge: the start of its drain (RFC 3339). Written before the drain request is sent.
+pub const DRAIN_SINCE: &str = "apps.jit.si/drain-since";
+/// Annotation on a bridge: the reason for its drain, such as `ScaleDown` or `NodeCordoned`.
+pub const DRAIN_REASON: &str = "apps.jit.si/drain-reason";
+/// Annotation on a draining bridge: the time at which it was first observed empty (RFC 3339).
+pub const QUIET_SINCE: &str = "apps.jit.si/quiet-since";
+/// Annotation on a bridge: the time of the shutdown command (RFC 3339). A shutdown cannot be cancelled.
+pub const SHUTDOWN_SINCE: &str = "apps.jit.si/shutdown-since";
+/// Annotation on a pod: the end of its protection from scale-down (RFC 3339).
+pub const PROTECTED_UNTIL: &str = "apps.jit.si/protected-until";
+/// Annotation on a pod, set by an operator: `true` drains the pod and keeps it drained.
+pub const DRAIN_REQUESTED: &str = "apps.jit.si/drain";
+/// Annotation on a bridge: comma-separated list of the shards that it serves in addition to its own.
+pub const SERVES: &str = "apps.jit.si/serves";
+/// Annotation on a bridge with a host port: the first port of the range that its port was allocated from.
+pub const FIRST_PORT: &str = "apps.jit.si/first-port";
+/// Annotation on a bridge behind a load balancer: comma-separated list of the addresses that it advertises.
+pub const BALANCER: &str = "apps.jit.si/load-balancer";
+/// Annotation on a bridge with a host port: `true` if other bridges of its shard were already using that port when it
+/// was allocated.
+pub const SHARED_PORT: &str = "apps.jit.si/shared-port";
+/// Annotation on a pod: the number of earlier start attempts. Each preceding pod that failed right after it was created
+/// counts as one attempt.
+pub const ATTEMPT: &str = "apps.jit.si/attempt";
+/// Annotation on a pod: the latest report from the pod or its sidecar, as JSON of at most 2 KiB
+/// (`controller::plan::report::Report`).
+pub const REPORT: &str = "apps.jit.si/report";
+/// Annotation on a recorder: the time since which a finished recording has been waiting to be uploaded or retrieved
+/// (RFC 3339).
+pub const RECORDING_WAITS: &str = "apps.jit.si/recording-waits";
+/// Annotation on a pod: requests that the sidecar shut down its instance. Holds the request time (RFC 3339).
+pub const SHUTDOWN_REQUESTED: &str = "apps.jit.si/shutdown-requested";
+/// Annotation on a pod: requests that the sidecar reconfigure its instance. Holds the request time (ISO 8601).
+pub const RECONFIGURE_REQUESTED: &str = "apps.jit.si/reconfigure-requested";
+
+/// Desired state of a Jitsi Meet deployment: shards behind proxies that route each conference to one shard.
+#[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[kube(
+    group = "apps.jit.si",
+    version = "v1alpha1",
+    kind = "Jitsi",
+    plural = "jitsis",
+    shortname = "jit",
+    category = "roompin",
+    category = "all",
+    namespaced,
+    derive = "PartialEq",
+    derive = "Default",
+    status = "JitsiStatus",
+    doc = "A Jitsi Meet deployment: any number of shards behind proxies that route each conference to one shard.",
+    scale(
+        spec_replicas_path = ".spec.shards",
+        status_replicas_path = ".status.shards",
+        label_selector_path = ".status.selector"
+    ),
+    printcolumn(
+        name = "Domain",
+        type_ = "string",
+        json_path = ".spec.domain",
+        description = "Public host name"
+    ),
+    printcolumn(
+        name = "Shards",
+        type_ = "integer",
+        // The column shows the first field that exists: `status.desiredShards`, or `spec.shards` before the first
+        // reconcile.
+        json_path = ".*['desiredShards','shards']",
+        description = "Desired number of shards"
+    ),
+    printcolumn(
+        name = "Ready",
+        type_ = "integer",
+        json_path = ".status.readyShards",
+        description = "Shards that accept new conferences"
+    ),
+    printcolumn(
+        name = "Draining",
+        type_ = "integer",
+        json_path = ".status.drainingShards",
+        description = "Shards that are draining",
+        priority = 1
+    ),
+    printcolumn(
+        name = "Proxies",
+        type_ = "integer",
+        json_path = ".status.proxies.ready",
+        description = "Proxies that are ready",
+        priority = 1
+    ),
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "Lifecycle phase"),
+    printcolumn(
+        name = "Waiting for",
+        type_ = "string",
+        json_path = ".status.waitingFor",
+        description = "Next step that the controller is waiting for"
+    ),
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$') && size(self.metadata.name) <= 40").message(
+        "the name is the prefix of Service and pod names: \
+         write at most 40 of a-z, 0-9 and '-', beginning with a letter, such as 'meet'"
+    )
+)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("!has(self.autoscaling) || !has(oldSelf.autoscaling) || self.shards == oldSelf.shards").message(
+    "'autoscaling' decides the number of shards, so 'shards' cannot change: change 'minShards' or 'maxShards', or remove 'autoscaling'"
+))]
+#[x_kube(validation = visitors::jwt_allows_guests())]
+#[x_kube(validation = visitors::accounts_allow_guests())]
+#[x_kube(validation = visitors::variables_allow_guests())]
+#[x_kube(validation = visitors::variables_do_not_conflict())]
+#[x_kube(validation = outside::has_existing_secret())]
+pub struct JitsiSpec {
+    /// Template for every shard.
+    #[serde(flatten)]
+    pub template: ShardTemplate,
+
+    /// Desired number of shards. You can also set this field with `kubectl scale jitsi/NAME --replicas=N`. Surplus
+    /// shards are drained before they are deleted. Defaults to 1.
+    #[serde(default = "one")]
+    #[x_kube(validation = schema::within("a number of shards", 0..=100))]
+    pub shards: i32,
+
+    /// Scales the number of shards based on load. While this field is set, `shards` is ignored and cannot be changed.
+    /// See docs/scaling.md.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub autoscaling: Option<AutoscalingSpec>,
+
+    /// Regions to assign to the shards, in round-robin order. For example, with `[eu, us]`, four shards are placed in
+    /// `eu`, `us`, `eu` and `us`, in that order. If unset, all shards use the value of `region`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 100))]
+    pub shard_regions: Vec<RegionName>,
+
+    /// Settings for the proxies in front of the shards. By default, each proxy requests 100m CPU and 128Mi memory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proxy: Option<ProxySpec>,
+
+    /// Settings for the Ingress that exposes the proxies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ingress: Option<IngressSpec>,
+
+    /// Settings for the Gateway API HTTPRoute that exposes the proxies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<GatewaySpec>,
+
+    /// Settings for the whiteboard server, which all shards share. See docs/reference/services.md.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub whiteboard: Option<Box<WhiteboardSpec>>,
+
+    /// Settings for the Etherpad server, which all shards share. See docs/reference/services.md.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etherpad: Option<Box<EtherpadSpec>>,
+
+    /// Settings for reconciling this resource.
+    #[serde(flatten)]
+    pub conduct: ReconcileSettings,
+}
+
+/// Desired state of one shard: a signalling stack (web, Prosody, Jicofo) with its own bridges and recorders.
+#[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[kube(
+    group = "apps.jit.si",
+    version = "v1alpha1",
+    kind = "JitsiShard",
+    plural = "jitsishards",
+    shortname = "jsh",
+    category = "roompin",
+    category = "all",
+    namespaced,
+    derive = "PartialEq",
+    derive = "Default",
+    status = "ShardStatus",
+    doc = "One Jitsi Meet shard: web, Prosody and Jicofo with their own bridges and recorders. \
+           Created by a Jitsi, or standalone.",
+    printcolumn(
+        name = "Phase",
+        type_ = "string",
+        json_path = ".status.phase",
+        description = "Lifecycle phase"
+    ),
+    printcolumn(
+        name = "Region",
+        type_ = "string",
+        json_path = ".status.region",
+        description = "Region of its bridges"
+    ),
+    printcolumn(
+        name = "Conferences",
+        type_ = "integer",
+        json_path = ".status.conferences",
+        description = "Conferences reported by Jicofo"
+    ),
+    printcolumn(
+        name = "JVB",
+        type_ = "integer",
+        json_path = ".status.bridges.ready",
+        description = "Bridges that are ready"
+    ),
+    printcolumn(
+        name = "Desired",
+        type_ = "integer",
+        json_path = ".status.groups[?(@.kind==\"jvb\")].desired",
+        description = "Desired number of bridges"
+    ),
+    printcolumn(
+        name = "Draining",
+        type_ = "integer",
+        json_path = ".status.groups[?(@.kind==\"jvb\")].draining",
+        description = "Bridges that are draining"
+    ),
+    printcolumn(
+        name = "Stress",
+        type_ = "string",
+        json_path = ".status.groups[?(@.kind==\"jvb\")].stress",
+        description = "Mean stress of the bridges"
+    ),
+    printcolumn(
+        name = "Jibri-Idle",
+        type_ = "integer",
+        json_path = ".status.groups[?(@.kind==\"jibri\")].idle",
+        description = "Recorders that are idle"
+    ),
+    printcolumn(
+        name = "Jibri-Busy",
+        type_ = "integer",
+        json_path = ".status.groups[?(@.kind==\"jibri\")].busy",
+        description = "Recorders that are recording"
+    ),
+    printcolumn(
+        name = "Waiting for",
+        type_ = "string",
+        json_path = ".status.waitingFor",
+        description = "Next step that the controller is waiting for"
+    ),
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$') && size(self.metadata.name) <= 44").message(
+        "the name is the prefix of Service and pod names: \
+         write at most 44 of a-z, 0-9 and '-', beginning with a letter, such as 'meet-0'"
+    )
+)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = visitors::jwt_allows_guests())]
+#[x_kube(validation = visitors::accounts_allow_guests())]
+#[x_kube(validation = visitors::variables_allow_guests())]
+#[x_kube(validation = visitors::variables_do_not_conflict())]
+#[x_kube(validation = outside::has_existing_secret())]
+#[x_kube(validation = Rule::new("!has(self.subtitles) || !has(self.subtitles.secretName)").message(
+    "only a Jitsi runs the subtitles server: write 'subtitles.url' instead of 'subtitles.secretName'"
+))]
+pub struct JitsiShardSpec {
+    /// Components and settings of the shard.
+    #[serde(flatten)]
+    pub template: ShardTemplate,
+
+    /// Drains the shard, so that it accepts no new conferences. If the shard belongs to a Jitsi, the controller deletes
+    /// the shard after its last conference ends. The controller sets this field when the Jitsi scales down, and clears
+    /// it if the Jitsi scales up again. A standalone shard is drained but not deleted. To remove a standalone shard,
+    /// delete its JitsiShard resource. Defaults to false.
+    #[serde(default, skip_serializing_if = "schema::is_false")]
+    pub drain: bool,
+
+    /// Puts the shard on standby. A standby shard accepts no new conferences and is not deleted. Its current
+    /// conferences continue without a deadline. If the Jitsi uses `autoscaling`, the controller sets this field on
+    /// spare shards and on shards that are not needed for the current load. Defaults to false.
+    #[serde(default, skip_serializing_if = "schema::is_false")]
+    pub standby: bool,
+
+    /// Marks this shard as the first to be removed when its Jitsi scales down. Defaults to false.
+    #[serde(default, skip_serializing_if = "schema::is_false")]
+    pub retire: bool,
+
+    /// Overrides for this shard's scaling groups (its bridges, recorders and Jigasi pods). Each entry takes precedence
+    /// over the settings of the corresponding component, such as `jvb`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["kind".into()]))]
+    #[schemars(length(max = 4))]
+    pub groups: Vec<GroupSpec>,
+
+    /// Settings for reconciling this resource.
+    #[serde(flatten)]
+    pub conduct: ReconcileSettings,
+}
+
+/// Settings that control how the controller reconciles a Jitsi or a JitsiShard.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ReconcileSettings {
+    /// Pauses reconciliation. The controller continues to update the status, but does not change any objects. Defaults
+    /// to false.
+    #[serde(default, skip_serializing_if = "schema::is_false")]
+    pub paused: bool,
+
+    /// Alias for `paused`, for compatibility with jitsi-kubernetes-operator. Defaults to false.
+    #[serde(default, skip_serializing_if = "schema::is_false")]
+    pub suspend: bool,
+
+    /// Applies changes to Prosody and Jicofo immediately, which interrupts running conferences. If false, the
+    /// controller applies such changes by draining and replacing the shards one at a time. Defaults to false.
+    #[serde(default, skip_serializing_if = "schema::is_false")]
+    pub disable_graceful_upgrade: bool,
+
+    /// Maximum time that a draining shard waits for its conferences to end, such as `1h30m`. After this time, the shard
+    /// is removed and an event reports the interrupted conferences. Defaults to `4h`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain_deadline: Option<TimeText>,
+}
+
+fn one() -> i32 {
+    1
+}
+
+// Aliases that keep the names from earlier releases available.
+#[doc(hidden)]
+pub use self::{
+    DRAIN_REQUESTED as DRAIN_ASKED, DesiredOverride as DesiredWord, JicofoSpec as FocusSpec,
+    JigasiSpec as GatewayPodsSpec, RECONFIGURE_REQUESTED as RECONFIGURE_ASKED, ReconcileSettings as Conduct,
+    SHUTDOWN_REQUESTED as SHUTDOWN_ASKED,
+};

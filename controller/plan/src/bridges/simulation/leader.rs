@@ -1,0 +1,280 @@
+//! The simulated controller: polls the bridges, decides and executes the plan, with injected faults.
+
+use jiff::{SignedDuration, Timestamp};
+use rand::RngExt;
+
+use super::{
+    cluster::{Phase, Process, SimPod},
+    world::{NIGHT, View, World, timestamp},
+};
+use crate::{
+    bridges::{Action, Bridge, BridgeDrainState, PodPhase, Port, State, counts, plan},
+    report::Report,
+    scaling,
+    scaling::{Sample, ScaleCause, ScalingInput},
+};
+
+/// Seconds without a heartbeat after which a node counts as lost.
+const NODE_LOST_SECS: i64 = 40;
+
+/// The leader crashed or lost its lease.
+struct LeaderLost;
+
+/// An action failed, so the remaining actions for that bridge are skipped in this reconcile.
+struct ActionFailed;
+
+impl World {
+    /// Runs one reconcile. `pause` is the number of seconds between reading the view and acting on it.
+    pub(super) fn reconcile(&mut self, pause: i64) {
+        self.counts.add("reconciles", 1);
+        self.poll();
+        let view = self.view();
+        self.view_is_stale = view.stale;
+        self.advance(pause);
+        let died = self.decide(&view.bridges).and_then(|()| self.execute(&view)).is_err();
+        if !view.stale {
+            self.previous_view = view;
+        }
+        if died || self.fault_occurs("leader_dies") {
+            self.counts.add("leaders", 1);
+            self.samples.clear();
+            let to = if self.now < NIGHT { self.rng.random_range(-3..=3) } else { 0 };
+            self.set_skew(to);
+        }
+    }
+
+    /// Polls every bridge for a report.
+    fn poll(&mut self) {
+        let (now, at) = (self.now, self.clock());
+        if now < self.outage_until && now < NIGHT {
+            return;
+        }
+        let sample = now >= self.decided_at + 20;
+        for index in 0..self.pods.len() {
+            let lost = self.fault_occurs("poll_lost");
+            let pod = &mut self.pods[index];
+            let Some(process) = pod.process.as_ref().filter(|_| !pod.never_responds && !lost) else { continue };
+            let report = Report {
+                at: Some(at),
+                stress: Some(f64::from(process.participants) / 100.0),
+                endpoints: Some(u64::from(process.participants)),
+                drain: Some(process.drain.is_some()),
+                graceful_shutdown: Some(process.graceful),
+                shutting_down: Some(process.exit.is_some()),
+                healthy: Some(true),
+                ..Report::default()
+            };
+            pod.served = true;
+            if sample && pod.drain_state.drain_since.is_none() && now >= pod.ready_at {
+                self.samples.push(Sample {
+                    instance: pod.name.clone(),
+                    at,
+                    value: report.stress.unwrap_or_default() + self.rng.random_range(-0.05..0.05),
+                });
+            }
+            pod.report = Some(report);
+        }
+    }
+
+    /// Returns the view from the API server, which is sometimes the stale view of the previous reconcile.
+    fn view(&mut self) -> View {
+        if self.fault_occurs("stale") && !self.previous_view.bridges.is_empty() {
+            return View { stale: true, ..self.previous_view.clone() };
+        }
+        let now = self.now;
+        let versions = self.pods.iter().map(|pod| pod.version).collect();
+        let bridges = self
+            .pods
+            .iter_mut()
+            .map(|pod| {
+                let node = pod.node.map(|node| &self.nodes[node]);
+                let shown = pod.api_phase(now, pod.uid % 2 == 0);
+                pod.served |= shown == PodPhase::Ready;
+                Bridge {
+                    name: pod.name.clone(),
+                    uid: pod.uid.to_string(),
+                    created: timestamp(pod.created),
+                    attempt: pod.attempt,
+                    pod: shown,
+                    obstacle: pod.refused.unwrap_or_default(),
+                    started: pod.started.map(timestamp),
+                    served: pod.served,
+                    deleting: pod.killed_at.is_some(),
+                    current: pod.template == self.template,
+                    node: pod.node.map(|node| node.to_string()),
+                    cordoned: node.is_some_and(|node| node.cordoned),
+                    lost: node
+                        .and_then(|node| node.failed_at)
+                        .filter(|dead| now - dead >= NODE_LOST_SECS)
+                        .map(timestamp),
+                    port: pod.port,
+                    memory: pod.drain_state.clone(),
+                    asked: pod.drain_requested,
+                    report: pod.report.clone(),
+                }
+            })
+            .collect();
+        View { bridges, versions, stale: false }
+    }
+
+    /// Decides the desired count. The scaling state is written before the new count takes effect.
+    fn decide(&mut self, bridges: &[Bridge]) -> Result<(), LeaderLost> {
+        if self.now < self.decided_at + 25 {
+            return Ok(());
+        }
+        self.decided_at = self.now;
+        let now = self.clock();
+        let oldest = now - SignedDuration::from_secs(600);
+        self.samples.retain(|sample| sample.at >= oldest);
+        let count = counts(bridges, now).counted();
+        let input = ScalingInput {
+            model: &self.model,
+            memory: &self.scaling_state,
+            count,
+            busy: 0,
+            samples: &self.samples,
+            now,
+        };
+        let decision = if self.no_hysteresis { scaling::decide(&input) } else { scaling::decide_with_guard(&input) };
+        if decision.memory != self.scaling_state && self.fault_occurs("write_lost") {
+            self.counts.add("failed writes", 1);
+            return Ok(());
+        }
+        if let Some(change) = &decision.change {
+            self.trace(|| format!("desired: {} -> {} ({:?}), {}", change.from, change.to, change.by, decision.why));
+            self.record_scaling(change.to - change.from, matches!(change.by, ScaleCause::Up | ScaleCause::Down));
+        }
+        self.scaling_state = decision.memory;
+        self.rules.desired = decision.desired;
+        if self.fault_occurs("leader_dies") { Err(LeaderLost) } else { Ok(()) }
+    }
+
+    fn execute(&mut self, view: &View) -> Result<(), LeaderLost> {
+        let plan = plan(&self.rules, &view.bridges, self.clock());
+        let mut failed = Vec::new();
+        for action in &plan.actions {
+            if action.name().is_some_and(|name| failed.contains(&name)) {
+                continue;
+            }
+            self.trace(|| match action {
+                Action::Note { note, .. } => format!("# {}: {}", note.reason, note.text),
+                other => format!("{other:?}"),
+            });
+            if !matches!(action, Action::Note { .. }) {
+                if self.fault_occurs("write_lost") {
+                    self.counts.add("failed writes", 1);
+                    failed.extend(action.name());
+                    continue;
+                }
+                if self.act(action, view, &plan.stands).is_err() {
+                    failed.extend(action.name());
+                    continue;
+                }
+                if self.fault_occurs("response_lost") {
+                    self.counts.add("failed writes", 1);
+                    failed.extend(action.name());
+                }
+                if self.fault_occurs("leader_dies") {
+                    self.trace(|| "the leader dies".to_owned());
+                    return Err(LeaderLost);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn act(
+        &mut self,
+        action: &Action,
+        view: &View,
+        states: &std::collections::BTreeMap<String, State>,
+    ) -> Result<(), ActionFailed> {
+        let version_of = |uid: &str| {
+            let index = view.bridges.iter().position(|bridge| bridge.uid == uid)?;
+            view.versions.get(index).copied()
+        };
+        match action {
+            Action::Create { name, port, attempt, protected_until } => {
+                self.create(name, *port, *attempt, *protected_until);
+            }
+            Action::Remember { uid, memory, .. } => {
+                let index = self.find_unchanged(uid, version_of(uid))?;
+                self.check_drain_state(index, memory);
+                self.version += 1;
+                (self.pods[index].drain_state, self.pods[index].version) = (memory.clone(), self.version);
+            }
+            Action::Drain { name } => {
+                let now = self.now;
+                let process = self.responsive_process(name)?;
+                process.drain.get_or_insert(now);
+            }
+            Action::Undrain { name } => self.responsive_process(name)?.drain = None,
+            Action::Shutdown { name } => self.responsive_process(name)?.graceful = true,
+            Action::Move { name } => {
+                self.counts.add("moves", 1);
+                let uid = self.pods.iter().find(|pod| pod.name == *name).ok_or(ActionFailed)?.uid;
+                self.move_away(uid);
+            }
+            Action::Delete { uid, grace, name } => {
+                let index = self.find_unchanged(uid, version_of(uid))?;
+                self.check_delete(index, states.get(name).copied());
+                self.delete(index, *grace);
+            }
+            Action::Note { .. } => {}
+        }
+        Ok(())
+    }
+
+    /// Returns the pod's index, if the pod has not changed since it was read.
+    fn find_unchanged(&self, uid: &str, version: Option<u64>) -> Result<usize, ActionFailed> {
+        self.pods.iter().position(|pod| pod.uid.to_string() == uid && Some(pod.version) == version).ok_or(ActionFailed)
+    }
+
+    fn responsive_process(&mut self, name: &str) -> Result<&mut Process, ActionFailed> {
+        self.pods.iter_mut().find(|pod| pod.name == name).and_then(SimPod::responsive_process).ok_or(ActionFailed)
+    }
+
+    fn create(&mut self, name: &str, port: Option<Port>, attempt: u32, protected_until: Option<Timestamp>) {
+        if self.pods.iter().any(|pod| pod.name == name) {
+            return;
+        }
+        self.created_pods += 1;
+        self.version += 1;
+        self.counts.add("created", 1);
+        let (never_responds, never_exits) = (self.fault_occurs("never_responds"), self.fault_occurs("never_exits"));
+        if never_responds {
+            self.tolerate_outage(3600);
+        }
+        self.pods.push(SimPod {
+            name: name.to_owned(),
+            uid: self.created_pods,
+            version: self.version,
+            created: self.now,
+            template: self.template,
+            attempt,
+            port,
+            phase: Phase::Unschedulable(self.now),
+            ready_at: i64::MAX,
+            unready_since: self.now,
+            drain_state: BridgeDrainState { protected_until, ..BridgeDrainState::default() },
+            never_responds,
+            never_exits,
+            ..SimPod::default()
+        });
+        self.check_max();
+        self.check_port(port);
+        self.check_backoff();
+    }
+
+    fn delete(&mut self, index: usize, grace: u32) {
+        let pod = &mut self.pods[index];
+        let at_once = grace == 0 || !pod.is_alive() || pod.node.is_none();
+        if at_once {
+            self.pods.remove(index);
+        } else if pod.killed_at.is_none() {
+            pod.killed_at = Some(self.now + i64::from(grace));
+            self.version += 1;
+            pod.version = self.version;
+        }
+    }
+}

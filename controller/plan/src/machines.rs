@@ -1,0 +1,163 @@
+//! Decides which virtual machines of a group to launch, shut down and delete. Performs no I/O.
+//!
+//! One call of [`plan`] has four steps:
+//!
+//! 1. `inventory` updates the records from the results of calls, the provider's list and the sidecars' reports.
+//! 2. `scale` runs the scaling decision and the planner for bridges or recorders on the machines that stay.
+//! 3. `remove` finds the machines that are unusable, and those whose shutdown is complete.
+//! 4. `launch` limits the number of new machines.
+//!
+//! The caller must store the changed [`GroupState`] before it executes the plan. `simulation` checks these invariants:
+//!
+//! 1. A launch never takes a group above its maximum. Stopped machines and launches with an unknown result count.
+//! 2. A machine that may have participants is not deleted before its deadline.
+//! 3. Only machines of this installation are deleted, and only while the provider's list is current.
+//! 4. Once the faults have ended, every machine has a record and no surplus machine remains.
+
+mod input;
+mod inventory;
+mod launch;
+mod observed;
+mod remove;
+mod scale;
+#[cfg(test)]
+mod simulation;
+mod state;
+mod status;
+#[cfg(test)]
+mod tests;
+
+pub use self::{
+    input::{Input, Provider, Timeouts},
+    inventory::Event,
+    launch::Limit,
+    observed::{List, Listed, Observed, Outcome, Power},
+    state::{GroupState, Reason},
+    status::{Machine, Phase, Snapshot},
+};
+use super::{
+    count, elapsed, format_duration,
+    scaling::{Change, Options},
+};
+
+/// Result of planning one group.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Plan {
+    /// Number of machines to launch. Record each with [`GroupState::begin_launch`].
+    pub launch: usize,
+    /// Names of the pending launches to repeat with their tokens.
+    pub repeat: Vec<String>,
+    /// IDs of the machines to delete.
+    pub delete: Vec<String>,
+    pub events: Vec<Event>,
+    /// The change of the desired count, if any.
+    pub change: Option<Change>,
+    pub summary: Summary,
+}
+
+/// State of a group, for reports, metrics and the status page.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Summary {
+    /// Effective scaling options, or `None` while the group waits for its first reports or its first list.
+    pub options: Option<Options>,
+    /// Number of machines and launches that count towards the desired number.
+    pub count: i32,
+    pub idle: i32,
+    pub busy: i32,
+    /// Mean stress of the machines that stay.
+    pub stress: Option<f64>,
+    /// Reason for the desired count.
+    pub why: String,
+    /// Reason why the group cannot reach the desired count.
+    pub limit: Option<Limit>,
+    /// Whether fewer than half of the sidecars report.
+    pub outage: bool,
+    /// IDs of the machines that should be gone, but that this process must not or cannot delete.
+    pub undeletable: Vec<String>,
+    /// Whether the provider's list should be refreshed soon, because a change is expected.
+    pub wants_list: bool,
+}
+
+/// Plans one step for a group. `state` should be a copy that replaces the original once it is stored. If storing fails,
+/// the plan must be discarded. The changes to `observed` are valid in either case.
+pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) -> Plan {
+    state.clamp_times(input.now);
+    observed.prune(state, input.timeouts, input.now);
+    let wait = input.timeouts.initial_wait.saturating_sub(elapsed(observed.waiting_since, input.now));
+    let mut plan = Plan { events: inventory::add(input, state, observed), ..Plan::default() };
+    plan.summary.outage = Snapshot::new(state, observed, input.timeouts, input.now).is_outage();
+    if plan.summary.outage {
+        observed.healthy_since = input.now;
+    }
+    let has_inventory = wait.is_zero() && (!input.provider.list || observed.list().is_some());
+    if has_inventory {
+        plan.events.extend(inventory::forget(input, state, observed));
+    }
+    plan.summary.wants_list = inventory::wants_list(input, state, observed);
+    scale::record_samples(input, state, observed);
+    if !has_inventory {
+        plan.summary.outage &= wait.is_zero();
+        plan.summary.count = i32::try_from(state.size()).unwrap_or(i32::MAX);
+        plan.summary.why = if wait.is_zero() {
+            "waiting for the cloud's list of machines".to_owned()
+        } else {
+            format!("waiting {} for the sidecars of existing machines", format_duration(input.timeouts.initial_wait))
+        };
+        return plan;
+    }
+
+    let snapshot = Snapshot::new(state, observed, input.timeouts, input.now);
+    let mut retire = remove::unusable(input, &snapshot);
+    let scaled = scale::scale(input, &snapshot, &retire);
+    let finished = remove::finished(input, &snapshot);
+    let missing = usize::try_from(scaled.decision.desired - scaled.count).unwrap_or(0);
+    let (launch, limit) = launch::allowed(input, &snapshot, missing, scaled.decision.options.max);
+    let repeat = launch::repeats(input, &snapshot);
+    retire.extend(scaled.retire);
+
+    plan.change = scaled.decision.change;
+    plan.summary = Summary {
+        options: Some(scaled.decision.options),
+        count: scaled.count,
+        idle: scaled.idle,
+        busy: scaled.busy,
+        stress: scaled.stress,
+        why: scaled.decision.why.replace(" pods ", " machines "),
+        limit,
+        undeletable: finished.undeletable,
+        ..plan.summary
+    };
+    // After a dry run, the first real start must still keep the machines that it finds.
+    state.keep_existing &= input.dry_run && state.scaling.heard == scaled.decision.memory.heard;
+    state.scaling = scaled.decision.memory;
+    if !input.model.launch {
+        plan.summary.limit = (scaled.count != scaled.decision.desired).then_some(Limit::Disabled);
+        return plan;
+    }
+    if input.dry_run {
+        let actions = [("launch", launch), ("shut down", retire.len()), ("delete", finished.delete.len())];
+        let actions = actions.iter().filter(|(_, number)| *number > 0);
+        let texts: Vec<_> =
+            actions.map(|(verb, number)| format!("{verb} {}", count(*number as u64, "machine"))).collect();
+        plan.summary.limit = (!texts.is_empty()).then(|| Limit::DryRun(texts.join(", "))).or(plan.summary.limit);
+        return plan;
+    }
+    // A failed start must be counted before its replacement is launched, because the count determines the backoff.
+    let launch = if retire.iter().any(|(_, reason)| reason.is_failed_start()) { 0 } else { launch };
+    for (id, reason) in retire {
+        state.retire(&id, reason, input.image, input.now);
+        plan.events.push(Event::Retired { id, reason });
+    }
+    for (id, quiet_since) in finished.quiet {
+        if let Some(shutdown) = state.machines.get_mut(&id).and_then(|record| record.shutdown.as_mut()) {
+            shutdown.empty_since = quiet_since;
+        }
+    }
+    // Launches take precedence, because participants may be waiting for them.
+    let mut requests = input.free_requests.saturating_sub(launch);
+    plan.launch = launch;
+    plan.repeat = repeat.into_iter().take(requests).collect();
+    requests -= plan.repeat.len();
+    plan.delete = finished.delete.into_iter().take(requests).collect();
+    plan
+}

@@ -1,0 +1,67 @@
+//! The settings and limits that the planner receives for a group of machines.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::scaling::GroupModel;
+
+/// Timeouts that apply to all groups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Timeouts {
+    /// Time after the start in which the sidecars of existing machines report, and nothing is changed.
+    pub initial_wait: Duration,
+    /// Time for which a launch counts as a machine although the provider's list does not show it.
+    pub launch: Duration,
+    /// Time in which the sidecar of a new machine must report.
+    pub startup: Duration,
+    /// Time without a report after which a machine is replaced.
+    pub silence: Duration,
+    /// Time for which a machine may keep its participants after the shutdown command.
+    pub drain: Duration,
+    /// Maximum age of a list on which launches and deletions are based.
+    pub list: Duration,
+}
+
+impl Default for Timeouts {
+    fn default() -> Self {
+        Self {
+            initial_wait: Duration::from_secs(120),
+            launch: Duration::from_secs(300),
+            startup: Duration::from_secs(900),
+            silence: Duration::from_secs(300),
+            drain: Duration::from_secs(4 * 3600),
+            list: Duration::from_secs(600),
+        }
+    }
+}
+
+/// Capabilities of a group's provider.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Provider {
+    pub list: bool,
+    pub delete: bool,
+    /// Whether repeating a launch with its token cannot create a second machine.
+    pub repeat_launch: bool,
+    /// Whether a sidecar's report proves that a machine exists. This applies to scripts, because jitsi-autoscaler does
+    /// not tag the machines that a script launches.
+    pub adopts: bool,
+}
+
+/// Input for planning one group.
+#[derive(Clone, Copy, Debug)]
+pub struct Input<'a> {
+    pub model: &'a GroupModel,
+    pub provider: Provider,
+    pub timeouts: &'a Timeouts,
+    /// The group's instance configuration. Changing it ends the backoff after failed starts.
+    pub image: &'a str,
+    /// Number of machines without a sidecar at which launches pause, or `None` if they never do.
+    pub max_untracked: Option<usize>,
+    /// Number of machines that may still be added to all groups together.
+    pub free_machines: usize,
+    /// Number of calls that the provider's rate limit allows now.
+    pub free_requests: usize,
+    pub dry_run: bool,
+    pub now: Timestamp,
+}

@@ -1,0 +1,121 @@
+//! Limits the number of machines that are launched.
+
+use std::{fmt, time::Duration};
+
+use super::{
+    input::Input,
+    observed::{Call, Observed, Outcome},
+    state::{MAX_FAILED_STARTS, Origin},
+    status::{Machine, Snapshot},
+};
+use crate::{elapsed, format_duration};
+
+/// Maximum number of concurrent launch calls per group.
+const MAX_CONCURRENT_LAUNCHES: usize = 10;
+/// First and longest delay after a failed launch call.
+const CALL_BACKOFF: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(300));
+/// First and longest delay between launches once several machines have failed to start.
+const START_BACKOFF: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(3600));
+/// Delay before a launch with an unknown result is repeated.
+const REPEAT_DELAY: Duration = Duration::from_secs(30);
+
+/// Reason why a group does not reach its desired count.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Limit {
+    Disabled,
+    /// The actions that a dry run omits.
+    DryRun(String),
+    NoList,
+    /// The group's maximum.
+    Maximum(i32),
+    MaxMachines,
+    /// The number of machines without a sidecar.
+    Untracked(usize),
+    /// The current delay between launches.
+    FailedStarts(Duration),
+    /// The current delay between launch calls.
+    FailedCalls(Duration),
+    Throttled,
+}
+
+impl fmt::Display for Limit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Disabled => write!(f, "enableLaunch is false"),
+            Self::DryRun(actions) => write!(f, "dry run: would {actions}"),
+            Self::NoList => write!(f, "the cloud's list of machines is unavailable"),
+            Self::Maximum(max) => {
+                write!(f, "machines that are shutting down or stopped count towards the maximum of {max}")
+            }
+            Self::MaxMachines => write!(f, "all groups together have reached --max-machines"),
+            Self::Untracked(number) => write!(f, "{number} machines have no reporting sidecar"),
+            Self::FailedStarts(delay) => {
+                write!(f, "new machines do not report; launching one at a time, {} apart", format_duration(*delay))
+            }
+            Self::FailedCalls(delay) => write!(f, "launches fail; retrying after {}", format_duration(*delay)),
+            Self::Throttled => write!(f, "waiting for the cloud's rate limit"),
+        }
+    }
+}
+
+fn backoff((first, longest): (Duration, Duration), doublings: u32) -> Duration {
+    first.saturating_mul(1 << doublings.min(16)).min(longest)
+}
+
+/// Returns how many of the `missing` machines to launch now, and the limit that prevents the others.
+pub(super) fn allowed(input: &Input<'_>, snapshot: &Snapshot<'_>, missing: usize, max: i32) -> (usize, Option<Limit>) {
+    if missing == 0 {
+        return (0, None);
+    }
+    let (state, observed) = (snapshot.state, snapshot.observed);
+    let group_max = usize::try_from(max).unwrap_or(0);
+    let mut limits = Vec::new();
+    if !snapshot.has_current_list(input.provider) {
+        limits.push((0, Limit::NoList));
+    }
+    limits.push((group_max.saturating_sub(state.size()), Limit::Maximum(max)));
+    limits.push((input.free_machines, Limit::MaxMachines));
+    let untracked = snapshot.untracked();
+    if input.max_untracked.is_some_and(|limit| untracked >= limit.min(group_max + 1)) {
+        limits.push((0, Limit::Untracked(untracked)));
+    }
+    if let Some(failed) = state.failed_starts.as_ref().filter(|failed| failed.count >= MAX_FAILED_STARTS) {
+        let delay = backoff(START_BACKOFF, failed.count - MAX_FAILED_STARTS);
+        let is_probe = |machine: &Machine<'_>| {
+            let record = machine.record;
+            let is_new = record.origin != Origin::Listed && record.created >= failed.last;
+            let is_unhealthy = machine.sidecar.is_some_and(|sidecar| sidecar.unhealthy_since.is_some());
+            let is_undecided =
+                record.shutdown.is_none() && (is_new || (is_unhealthy && input.model.kind.is_recorder()));
+            is_undecided || (record.is_starting() && !record.failed_to_start())
+        };
+        let is_probing = !state.launches.is_empty() || snapshot.machines.iter().any(is_probe);
+        let is_due = !is_probing && elapsed(failed.last, input.now) >= delay;
+        limits.push((usize::from(is_due), Limit::FailedStarts(delay)));
+    }
+    if let (rounds @ 1.., last) = observed.failed_calls {
+        let delay = backoff(CALL_BACKOFF, rounds - 1);
+        limits.extend((elapsed(last, input.now) < delay).then_some((0, Limit::FailedCalls(delay))));
+    }
+    limits.push((input.free_requests, Limit::Throttled));
+    let tightest = limits.into_iter().filter(|(number, _)| *number < missing).min_by_key(|(number, _)| *number);
+    let number = tightest.as_ref().map_or(missing, |(number, _)| *number);
+    let free_calls = MAX_CONCURRENT_LAUNCHES.saturating_sub(Observed::running(&observed.launches));
+    (number.min(free_calls), tightest.map(|(_, limit)| limit))
+}
+
+/// Returns the names of the launches to repeat with their tokens.
+pub(super) fn repeats(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Vec<String> {
+    if !input.provider.repeat_launch || !snapshot.has_current_list(input.provider) {
+        return Vec::new();
+    }
+    let due = snapshot.state.launches.iter().filter(|(name, launch)| {
+        let is_unknown = match snapshot.observed.launches.get(*name) {
+            Some(Call::Finished(Outcome::Uncertain, at)) => elapsed(*at, input.now) >= REPEAT_DELAY,
+            Some(_) => false,
+            None => true,
+        };
+        is_unknown && elapsed(launch.started, input.now) < input.timeouts.launch
+    });
+    due.map(|(name, _)| name.clone()).collect()
+}

@@ -1,0 +1,287 @@
+//! The state of a group of machines that is stored on disk.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::scaling::ScalingState;
+
+/// Number of consecutive failed starts after which machines are launched one at a time.
+pub(super) const MAX_FAILED_STARTS: u32 = 3;
+
+/// Persistent state of a group.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct GroupState {
+    #[serde(with = "StoredScalingState")]
+    pub scaling: ScalingState,
+    /// Whether the next decision raises the desired count to the number of existing machines. The count in a groups
+    /// file is only an initial value, which says nothing about the current load.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_existing: bool,
+    /// Machines by ID.
+    pub machines: BTreeMap<String, Record>,
+    /// Launches whose machine has no known ID yet, by machine name.
+    pub launches: BTreeMap<String, PendingLaunch>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_starts: Option<FailedStarts>,
+    /// IDs of the machines that were most recently given up. If one reports again, it is not the result of a launch.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) recently_lost: Vec<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "ScalingState", rename_all = "camelCase")]
+struct StoredScalingState {
+    desired: Option<i32>,
+    #[serde(rename = "appliedOverride")]
+    heard: Option<String>,
+    grace_until: Option<Timestamp>,
+    period: Option<String>,
+    period_options: Option<String>,
+    base: Option<i32>,
+    #[serde(rename = "ramp")]
+    edge: Option<(i32, Timestamp)>,
+}
+
+/// The way in which a machine became known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Origin {
+    /// This installation launched it.
+    Launched,
+    /// The provider's list showed it. It may have been in use before that.
+    Listed,
+    /// Only its sidecar's reports show that it exists.
+    Reported,
+    /// A launch had an unknown result, and there is no list to check it. The machine's name serves as its ID.
+    Assumed,
+}
+
+/// Record of one machine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Record {
+    pub name: String,
+    pub origin: Origin,
+    /// Time at which the machine's ID became known.
+    pub created: Timestamp,
+    /// Start of the launch, if the machine is the result of one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) requested: Option<Timestamp>,
+    /// Whether the machine's sidecar has ever reported.
+    pub reported: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protected_until: Option<Timestamp>,
+    /// Time of the pending reconfiguration request, as sent to the sidecar.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reconfigure: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shutdown: Option<Shutdown>,
+    /// Time at which the sidecar or an operator confirmed that the machine has shut down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub confirmed: Option<Timestamp>,
+    /// Time at which the provider accepted the request to delete the machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deleted: Option<Timestamp>,
+}
+
+impl Record {
+    pub(super) fn new(name: &str, origin: Origin, created: Timestamp) -> Self {
+        Self {
+            name: name.to_owned(),
+            origin,
+            created,
+            requested: None,
+            reported: false,
+            protected_until: None,
+            reconfigure: None,
+            shutdown: None,
+            confirmed: None,
+            deleted: None,
+        }
+    }
+
+    /// Returns whether the machine is new and has not reported yet, so that it is assumed to have no participants.
+    pub fn is_starting(&self) -> bool {
+        matches!(self.origin, Origin::Launched | Origin::Assumed) && !self.reported
+    }
+
+    /// Returns whether the machine's launch had begun at `time`.
+    pub(super) fn may_have_started_by(&self, time: Timestamp) -> bool {
+        self.requested.unwrap_or(self.created) <= time
+    }
+
+    /// Returns whether the machine is exempt from scale-down.
+    pub fn is_protected(&self, now: Timestamp) -> bool {
+        self.protected_until.is_some_and(|until| until > now)
+    }
+
+    /// Returns whether the machine did not report within the startup timeout, nor since.
+    pub(super) fn failed_to_start(&self) -> bool {
+        self.is_starting() && self.shutdown.is_some_and(|shutdown| shutdown.reason == Reason::NeverReported)
+    }
+}
+
+/// The decision to shut a machine down. It is final, because a sidecar cannot cancel the command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Shutdown {
+    pub reason: Reason,
+    pub requested: Timestamp,
+    /// Time at which the sidecar first reported that the shutdown is in progress. The deadline counts from here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acknowledged: Option<Timestamp>,
+    /// Start of the period in which the machine has reported no participants.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub empty_since: Option<Timestamp>,
+}
+
+/// Reason for shutting a machine down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Reason {
+    ScaleDown,
+    /// The sidecar did not report within the startup timeout.
+    NeverReported,
+    /// The sidecar stopped reporting.
+    Silent,
+    /// The machine is powered off.
+    PoweredOff,
+    /// The shutdown or deletion was started outside of this process.
+    External,
+    /// The recorder accepts no further recordings.
+    Expired,
+    /// The recorder has been unhealthy for too long.
+    Unhealthy,
+}
+
+impl Reason {
+    pub const ALL: [Self; 7] = [
+        Self::ScaleDown,
+        Self::NeverReported,
+        Self::Silent,
+        Self::PoweredOff,
+        Self::External,
+        Self::Expired,
+        Self::Unhealthy,
+    ];
+
+    /// Returns whether the reason indicates a broken image.
+    pub(super) fn is_failed_start(self) -> bool {
+        matches!(self, Self::NeverReported | Self::Unhealthy)
+    }
+
+    /// Returns the label value for metrics and logs.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::ScaleDown => "scale_down",
+            Self::NeverReported => "never_reported",
+            Self::Silent => "silent",
+            Self::PoweredOff => "powered_off",
+            Self::External => "external",
+            Self::Expired => "expired",
+            Self::Unhealthy => "unhealthy",
+        }
+    }
+}
+
+/// A launch that is in progress, or whose result is unknown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PendingLaunch {
+    pub started: Timestamp,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protected_until: Option<Timestamp>,
+}
+
+/// Consecutive launches that did not result in a working machine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FailedStarts {
+    pub count: u32,
+    /// Time at which the latest failure was detected.
+    pub last: Timestamp,
+    /// The instance configuration that was in use.
+    pub image: String,
+}
+
+impl GroupState {
+    /// Creates the state of a new group.
+    pub fn new(desired: i32, keep_existing: bool) -> Self {
+        let scaling = ScalingState { desired: Some(desired), ..ScalingState::default() };
+        Self { scaling, keep_existing, ..Self::default() }
+    }
+
+    /// Returns the number of machines that exist or may exist.
+    pub fn size(&self) -> usize {
+        self.machines.len() + self.launches.len()
+    }
+
+    /// Returns the ID of the machine that a sidecar belongs to. A sidecar that does not know the provider's ID is
+    /// recognised by the machine's name, if that is unique. Returns `instance_id` if no machine matches.
+    pub fn machine_id<'a>(&'a self, instance_id: &'a str, name: Option<&str>) -> &'a str {
+        if self.machines.contains_key(instance_id) {
+            return instance_id;
+        }
+        let mut named = self.machines.iter().filter(|(_, record)| {
+            record.origin != Origin::Reported && (record.name == instance_id || Some(record.name.as_str()) == name)
+        });
+        match (named.next(), named.next()) {
+            (Some((id, _)), None) => id,
+            _ => instance_id,
+        }
+    }
+
+    /// Records a launch. The state must be stored before the provider is called.
+    pub fn begin_launch(&mut self, name: &str, protected_until: Option<Timestamp>, now: Timestamp) {
+        self.launches.insert(name.to_owned(), PendingLaunch { started: now, protected_until });
+    }
+
+    /// Records that a machine has shut down. Returns whether the machine is known.
+    pub fn confirm_shutdown(&mut self, id: &str, now: Timestamp) -> bool {
+        self.machines.get_mut(id).map(|record| record.confirmed.get_or_insert(now)).is_some()
+    }
+
+    /// Ends the backoff after failed starts, and removes the records of launches whose result was never known.
+    pub fn clear_failed_starts(&mut self) {
+        self.failed_starts = None;
+        self.machines.retain(|_, record| record.origin != Origin::Assumed || record.reported);
+    }
+
+    /// Moves future timestamps to `now`. If the clock was set back, timeouts then start again instead of waiting until
+    /// the clock has caught up.
+    pub(super) fn clamp_times(&mut self, now: Timestamp) {
+        let records = self.machines.values_mut().flat_map(|Record { created, shutdown, deleted, .. }| {
+            let shutdown = shutdown.iter_mut().flat_map(|one| one.acknowledged.iter_mut().chain([&mut one.requested]));
+            shutdown.chain(deleted).chain([created])
+        });
+        let launches = self.launches.values_mut().map(|launch| &mut launch.started);
+        for time in records.chain(launches).chain(self.failed_starts.iter_mut().map(|failed| &mut failed.last)) {
+            *time = now.min(*time);
+        }
+    }
+
+    /// Marks a machine for shutdown.
+    pub(super) fn retire(&mut self, id: &str, reason: Reason, image: &str, now: Timestamp) {
+        let Some(record) = self.machines.get_mut(id) else { return };
+        let new = Shutdown { reason, requested: now, acknowledged: None, empty_since: None };
+        record.shutdown.get_or_insert(new).reason = reason;
+        if reason.is_failed_start() {
+            let launched = record.created;
+            self.count_failed_start(launched, image, now);
+        }
+    }
+
+    /// Counts a failed start. Above the threshold, only launches that followed the previous failure count, so that one
+    /// large batch does not cause the longest backoff.
+    pub(super) fn count_failed_start(&mut self, launched: Timestamp, image: &str, now: Timestamp) {
+        let failed =
+            self.failed_starts.get_or_insert_with(|| FailedStarts { count: 0, last: now, image: image.to_owned() });
+        if failed.count < MAX_FAILED_STARTS || launched > failed.last {
+            failed.count = failed.count.saturating_add(1);
+        }
+        failed.last = now;
+    }
+}

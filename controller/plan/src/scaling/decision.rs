@@ -1,0 +1,379 @@
+//! Computes a group's desired count from its stored state, its spec and its load samples.
+//!
+//! The following can change the count, in this order. The first that does is reported as the cause.
+//!
+//! 1. The start or end of a scheduled period ([`super::schedule`]).
+//! 2. An operator's override, which is applied once.
+//! 3. The next step of a scheduled ramp (gradual scale-down).
+//! 4. Changed bounds that exclude the current count.
+//! 5. Load: the number of spares for recorders, otherwise jitsi-autoscaler's rule ([`super::load`]).
+//!
+//! A period boundary, an override and a load-based change each start the grace period, during which load is ignored.
+//! The REST API also starts it when a request changes the schedule.
+//!
+//! Intentional differences from jitsi-autoscaler:
+//!
+//! - A period without reports crosses no threshold. jitsi-autoscaler treats it as zero load and zero idle instances.
+//! - Bridges and Jigasi scale down only if at least half of the instances reported in the newest period.
+//!   jitsi-autoscaler stops counting silent instances after five minutes, whereas here every pod counts.
+//! - An empty group scales up to its minimum. In jitsi-autoscaler it stays empty until an operator sets a count.
+//! - Changed bounds apply immediately, in both directions. In jitsi-autoscaler the count stays outside of them until
+//!   load changes it.
+//! - A group without stored state starts from its current count, clamped to the bounds, so losing the state drops no
+//!   calls.
+
+use controller_api::PeriodSpec;
+use jiff::{SignedDuration, Timestamp};
+
+use super::{
+    Basis, Change, Decision, Options, ScaleCause, ScalingInput, ScalingState,
+    load::{Empty, Verdict, verdict},
+    periods::{Period, periods},
+    schedule,
+};
+use crate::Note;
+
+/// Decides the group's desired number of instances.
+///
+/// The caller must store [`Decision::memory`] in the status ([`super::write_state`]) before applying the count.
+#[must_use]
+pub fn decide(input: &ScalingInput<'_>) -> Decision {
+    let mut builder = DecisionBuilder::begin(input);
+    builder.apply_period_boundary();
+    builder.apply_override();
+    builder.advance_ramp();
+    builder.apply_bounds();
+    builder.apply_load();
+    builder.finish()
+}
+
+/// Intermediate state of a decision.
+struct DecisionBuilder<'a> {
+    input: &'a ScalingInput<'a>,
+    /// The active period of the schedule.
+    active: Option<&'a PeriodSpec>,
+    /// The effective options.
+    options: Options,
+    /// The desired count before this decision.
+    before: i32,
+    desired: i32,
+    /// Current count of a running ramp. The effective maximum is at least this value until the ramp ends.
+    ramp_count: Option<i32>,
+    state: ScalingState,
+    moved: Option<ScaleCause>,
+    periods: Vec<Option<f64>>,
+    reason: Option<String>,
+    notes: Vec<Note>,
+}
+
+impl<'a> DecisionBuilder<'a> {
+    fn begin(input: &'a ScalingInput<'a>) -> Self {
+        let model = input.model;
+        let schedule = model.schedule.as_ref().filter(|_| model.scheduler);
+        let active = schedule.and_then(|schedule| schedule::active(schedule, input.now));
+        let mut options =
+            active.map_or(model.options, |period| schedule::overlay(&model.options, &period.scaling_options));
+        options.min = options.min.max(0);
+        options.max = options.max.max(options.min);
+        let before = input.memory.desired.unwrap_or_else(|| input.count.clamp(options.min, options.max));
+        Self {
+            input,
+            active,
+            options,
+            before,
+            desired: before,
+            ramp_count: None,
+            state: input.memory.clone(),
+            moved: None,
+            periods: Vec::new(),
+            reason: None,
+            notes: Vec::new(),
+        }
+    }
+
+    /// Handles the start, end or modification of a scheduled period.
+    fn apply_period_boundary(&mut self) {
+        let name = self.active.map(|period| period.name.clone());
+        let options = self.active.and_then(|period| serde_json::to_string(&period.scaling_options).ok());
+        let previous = std::mem::replace(&mut self.state.period, name.clone());
+        let before = std::mem::replace(&mut self.state.period_options, options);
+        if previous == name && (before.is_none() || before == self.state.period_options) {
+            return;
+        }
+        if self.scheduled_count().is_some() && self.state.base.is_none() {
+            self.state.base = Some(self.desired);
+        }
+        let to = self.clamp_to_bounds(self.scheduled_count().or(self.state.base).unwrap_or(self.desired));
+        let text = match (previous, name) {
+            (None, Some(current)) => format!("scheduled period '{current}' started"),
+            (Some(previous), None) => format!("scheduled period '{previous}' ended"),
+            (Some(previous), Some(current)) if previous == current => format!("scheduled period '{current}' changed"),
+            (Some(previous), Some(current)) => format!("scheduled period '{current}' started, after '{previous}'"),
+            (None, None) => return,
+        };
+        let from = self.desired;
+        self.state.edge = None;
+        let over = self.smooth().filter(|_| to < from);
+        let effect = match over {
+            Some(over) => {
+                self.state.edge = Some((from, self.input.now));
+                format!("from {from} down to {to} within {}", crate::format_duration(over))
+            }
+            None if to == from => format!("unchanged at {to}"),
+            None => format!("from {from} to {to}"),
+        };
+        if over.is_none() {
+            self.moved(ScaleCause::Schedule, to, text.clone());
+        }
+        self.reason.get_or_insert(text.clone());
+        self.note("SchedulePeriod", &format!("{text}: {effect}"));
+        self.start_grace_period();
+    }
+
+    /// Applies an operator's override, unless it has been applied before.
+    fn apply_override(&mut self) {
+        let Some((count, override_id)) = &self.input.model.word else { return };
+        if self.state.heard.as_ref() == Some(override_id) {
+            return;
+        }
+        self.state.heard = Some(override_id.clone());
+        self.cancel_ramp();
+        let (from, to) = (self.desired, self.clamp_to_bounds(*count));
+        let mut text = format!("override of {count}");
+        if to != *count {
+            text.push_str(&format!(", limited to between {} and {}", self.options.min, self.options.max));
+        }
+        self.moved(ScaleCause::Word, to, text.clone());
+        self.reason = Some(text.clone());
+        self.note("DesiredTaken", &format!("{text}: from {from} to {to}"));
+        self.start_grace_period();
+    }
+
+    /// Advances a running ramp.
+    fn advance_ramp(&mut self) {
+        if let Some((from, since)) = self.state.edge {
+            let to = self.clamp_to_bounds(self.scheduled_count().or(self.state.base).unwrap_or(self.options.max));
+            self.ramp_count =
+                self.smooth().and_then(|over| schedule::ramp_count_at(from, to, since, over, self.input.now));
+            if self.ramp_count.is_none() {
+                self.state.edge = None;
+            }
+            let level = self.ramp_count.unwrap_or(to);
+            if self.desired > level {
+                self.moved(ScaleCause::Schedule, level, format!("gradual scheduled scale-down from {from} to {to}"));
+            }
+        }
+        if self.state.edge.is_none() && self.scheduled_count().is_none() {
+            // The count from before the period has been restored, or is no longer needed.
+            self.state.base = None;
+        }
+    }
+
+    /// Clamps the desired count to its bounds.
+    fn apply_bounds(&mut self) {
+        let max = self.effective_max();
+        let (from, to) = (self.desired, self.desired.clamp(self.options.min, max));
+        if from != to {
+            let text = format!("the count must be between {} and {max}", self.options.min);
+            self.moved(ScaleCause::Bounds, to, text.clone());
+            self.note("BoundsMoved", &format!("{text}: from {from} to {to}"));
+        }
+    }
+
+    fn apply_load(&mut self) {
+        if self.state.grace_until.is_some_and(|until| until <= self.input.now) {
+            self.state.grace_until = None;
+        }
+        if !self.input.model.autoscale {
+            self.set_default_reason(|_| "autoscaling is off".to_owned());
+        } else if let Some(spares) = self.input.model.spares {
+            self.spares(spares);
+        } else if self.moved.is_some() {
+            // Make only one change per decision.
+        } else if let Some(until) = self.grace_until() {
+            self.set_default_reason(|_| format!("load is ignored until {until}"));
+        } else {
+            self.by_load();
+        }
+    }
+
+    /// Keeps a fixed number of idle recorders. Scale-ups ignore the grace period, so that the next recording need not
+    /// wait.
+    fn spares(&mut self, spares: i32) {
+        let wanted = self.input.busy.saturating_add(spares).max(self.scheduled_count().unwrap_or_default());
+        let to = self.clamp_to_bounds(wanted);
+        let limit_note = if to < wanted { format!(", limited to {to}") } else { String::new() };
+        let reason = format!("{} busy and {spares} spare{limit_note}", self.input.busy);
+        if self.desired < to && self.options.up_quantity == 0 || self.desired > to && self.options.down_quantity == 0 {
+            self.set_default_reason(|_| "unchanged: the scaling quantity is 0".to_owned());
+        } else if self.desired < to {
+            self.moved(ScaleCause::Up, to, reason);
+        } else if self.desired == to {
+            self.set_default_reason(|_| reason);
+        } else if let Some(until) = self.grace_until() {
+            self.set_default_reason(|_| format!("load is ignored until {until}"));
+        } else if self.inhibited() {
+            self.set_default_reason(|_| "the scheduled period inhibits scale-down".to_owned());
+        } else if self.ramp_count.is_none() && self.moved.is_none() {
+            self.moved(ScaleCause::Down, to, reason);
+        }
+    }
+
+    /// Applies jitsi-autoscaler's rule.
+    fn by_load(&mut self) {
+        let (input, options) = (self.input, self.options);
+        let number = options.up_periods.max(options.down_periods);
+        let found = periods(input.samples, input.model.basis, options.period, number, input.now);
+        let values: Vec<_> = found.iter().map(|period| period.value).collect();
+        let verdict_for = |inhibited| {
+            verdict(&options, input.model.basis, self.desired, input.count, &values, inhibited, Empty::Unknown)
+        };
+        match verdict_for(self.inhibited()) {
+            Verdict::Nobody => self.set_default_reason(|_| "there is no instance yet".to_owned()),
+            Verdict::Wait => {
+                self.set_default_reason(|builder| {
+                    format!("waiting for the instance count to reach {}", builder.desired)
+                });
+            }
+            Verdict::Stay if values.contains(&None) => {
+                self.set_default_reason(|_| "a period has no reports: load is ignored".to_owned());
+            }
+            Verdict::Stay if self.inhibited() && matches!(verdict_for(false), Verdict::Down(_)) => {
+                self.set_default_reason(|_| "the scheduled period inhibits scale-down".to_owned());
+            }
+            Verdict::Stay => self.set_default_reason(|_| "load is within its thresholds".to_owned()),
+            Verdict::Down(_) if self.too_few_reports(&found) => {
+                self.set_default_reason(|_| "fewer than half of the instances report: not scaling down".to_owned());
+            }
+            Verdict::Up(to) => {
+                self.cancel_ramp();
+                self.by_periods(ScaleCause::Up, to, &values, options.up_periods);
+            }
+            Verdict::Down(to) => self.by_periods(ScaleCause::Down, to, &values, options.down_periods),
+        }
+    }
+
+    fn by_periods(&mut self, by: ScaleCause, to: i32, values: &[Option<f64>], number: u32) {
+        let number = usize::try_from(number).unwrap_or(usize::MAX);
+        let newest = values.first().copied().flatten().unwrap_or_default();
+        let options = &self.options;
+        let reason = match (self.input.model.basis, by) {
+            (Basis::Stress, ScaleCause::Up) => format!("stress {newest:.3} ≥ {}", options.up_threshold),
+            (Basis::Stress, _) => format!("stress {newest:.3} < {}", options.down_threshold),
+            (Basis::Availability, ScaleCause::Up) => format!("{newest:.3} idle < {}", options.up_threshold),
+            (Basis::Availability, _) => format!("{newest:.3} idle > {}", options.down_threshold),
+        };
+        let text = format!("{reason} for {}", crate::count(number as u64, "period"));
+        let from = self.desired;
+        let to = to.clamp(self.options.min, self.effective_max());
+        self.periods = values.iter().take(number).copied().collect();
+        self.moved(by, to, text.clone());
+        if from != to {
+            let event_reason = if by == ScaleCause::Up { "ScaledUp" } else { "ScaledDown" };
+            self.note(event_reason, &format!("{text}: from {from} to {to}"));
+        }
+        self.start_grace_period();
+    }
+
+    /// Returns whether too few instances reported to allow a scale-down. The availability metric needs no such rule,
+    /// because an instance that does not report is not counted as idle.
+    fn too_few_reports(&self, found: &[Period]) -> bool {
+        let reported = found.first().map_or(0, |period| period.instances);
+        let count = usize::try_from(self.input.count).unwrap_or_default();
+        self.input.model.basis == Basis::Stress && reported.saturating_mul(2) < count
+    }
+
+    /// Returns the desired count that the active period sets.
+    fn scheduled_count(&self) -> Option<i32> {
+        self.active.and_then(|period| period.scaling_options.desired_count)
+    }
+
+    fn smooth(&self) -> Option<std::time::Duration> {
+        self.input.model.schedule.as_ref().and_then(schedule::smooth)
+    }
+
+    fn inhibited(&self) -> bool {
+        self.active.is_some_and(|period| period.inhibit_scale_down)
+    }
+
+    fn clamp_to_bounds(&self, number: i32) -> i32 {
+        number.clamp(self.options.min, self.options.max)
+    }
+
+    /// Returns the maximum, or the ramp's current count if that is higher.
+    fn effective_max(&self) -> i32 {
+        self.options.max.max(self.ramp_count.unwrap_or_default())
+    }
+
+    /// Cancels the ramp, because an override or a load-based scale-up takes precedence over the schedule.
+    fn cancel_ramp(&mut self) {
+        self.state.edge = None;
+        self.ramp_count = None;
+        if self.scheduled_count().is_none() {
+            self.state.base = None;
+        }
+    }
+
+    /// Returns the end of the running grace period.
+    fn grace_until(&self) -> Option<Timestamp> {
+        self.state.grace_until.max(self.input.model.grace_until).filter(|until| *until > self.input.now)
+    }
+
+    fn start_grace_period(&mut self) {
+        let grace = self.input.model.grace;
+        let until = SignedDuration::try_from(grace)
+            .ok()
+            .and_then(|grace| self.input.now.checked_add(grace).ok())
+            .unwrap_or(Timestamp::MAX);
+        self.state.grace_until = (!grace.is_zero()).then(|| ceil_to_second(until));
+    }
+
+    fn moved(&mut self, by: ScaleCause, to: i32, why: String) {
+        if to != self.desired {
+            self.desired = to;
+            self.moved.get_or_insert(by);
+            self.reason.get_or_insert(why);
+        }
+    }
+
+    /// Records why the count is left unchanged, unless a reason is already recorded.
+    fn set_default_reason(&mut self, why: impl FnOnce(&Self) -> String) {
+        if self.reason.is_none() {
+            self.reason = Some(why(self));
+        }
+    }
+
+    fn note(&mut self, reason: &'static str, text: &str) {
+        self.notes.push(Note::normal(reason, format!("{}: {text}", self.input.model.kind.as_str())));
+    }
+
+    fn finish(mut self) -> Decision {
+        self.state.desired = Some(self.desired);
+        self.options.max = self.effective_max();
+        let (from, to) = (self.before, self.desired);
+        let change = self.moved.filter(|_| from != to).map(|by| Change {
+            by,
+            from,
+            to,
+            periods: std::mem::take(&mut self.periods),
+        });
+        Decision {
+            desired: self.desired,
+            options: self.options,
+            memory: self.state,
+            why: self.reason.unwrap_or_else(|| "unchanged".to_owned()),
+            change,
+            notes: self.notes,
+        }
+    }
+}
+
+/// Rounds up to a whole second, to keep the status readable.
+fn ceil_to_second(time: Timestamp) -> Timestamp {
+    let second = time.as_second();
+    let up = if time.subsec_nanosecond() > 0 { second.saturating_add(1) } else { second };
+    Timestamp::from_second(up).unwrap_or(time)
+}
+
+#[cfg(test)]
+mod tests;

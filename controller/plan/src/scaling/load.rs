@@ -1,0 +1,109 @@
+//! jitsi-autoscaler's load-based scaling rule.
+//!
+//! [`super::decide`] adds the grace period, schedules, overrides and changed bounds.
+
+use super::{Basis, Options};
+
+/// Treatment of a period without reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Empty {
+    /// The period counts as zero load and zero idle instances, as in jitsi-autoscaler. Bridges then scale down when
+    /// their reports are lost.
+    Zero,
+    /// The period's value is unknown, and crosses no threshold.
+    Unknown,
+}
+
+/// Result of the load-based rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// Scale up to the given count.
+    Up(i32),
+    /// Scale down to the given count.
+    Down(i32),
+    /// Keep the current count.
+    Stay,
+    /// Wait, because instances are still being created or removed.
+    Wait,
+    /// The group has no instances, so there is no load to evaluate.
+    Nobody,
+}
+
+/// Applies the rule. `values` holds the value of each period, newest first, for at least as many periods as `options`
+/// require.
+#[must_use]
+pub fn verdict(
+    options: &Options,
+    basis: Basis,
+    desired: i32,
+    count: i32,
+    values: &[Option<f64>],
+    inhibit_down: bool,
+    empty: Empty,
+) -> Verdict {
+    if count == 0 {
+        return Verdict::Nobody;
+    }
+    if desired != count {
+        return Verdict::Wait;
+    }
+    let all = |number: u32, crosses_threshold: &dyn Fn(Option<f64>) -> bool| {
+        let number = usize::try_from(number).unwrap_or(usize::MAX);
+        let known = |value: &Option<f64>| value.or((empty == Empty::Zero).then_some(0.0));
+        values.len() >= number && values.iter().take(number).all(|value| crosses_threshold(known(value)))
+    };
+    let too_few = |value: f64| match basis {
+        Basis::Stress => value >= options.up_threshold,
+        Basis::Availability => value < options.up_threshold,
+    };
+    let too_many = |value: f64| match basis {
+        Basis::Stress => value < options.down_threshold,
+        Basis::Availability => value > options.down_threshold,
+    };
+    // A quantity of 0 disables scaling in that direction. jitsi-autoscaler would still start the grace period, which
+    // would block scaling in the other direction.
+    let up = options.up_quantity > 0;
+    if up
+        && all(options.up_periods, &|value| (count < options.max && value.is_some_and(too_few)) || count < options.min)
+    {
+        return Verdict::Up(desired.saturating_add(options.up_quantity).min(options.max));
+    }
+    let down = options.down_quantity > 0 && !inhibit_down;
+    if down && all(options.down_periods, &|value| count > options.min && value.is_some_and(too_many)) {
+        return Verdict::Down(desired.saturating_sub(options.down_quantity).max(options.min));
+    }
+    Verdict::Stay
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scaling::testing::bridges;
+
+    /// Returns the verdict for a group with 2 of at most 5 instances.
+    fn verdict_for(values: &[Option<f64>], empty: Empty) -> Verdict {
+        let options = Options { min: 1, max: 5, down_periods: 3, ..bridges().options };
+        verdict(&options, Basis::Stress, 2, 2, values, false, empty)
+    }
+
+    #[test]
+    fn empty_periods_cause_scale_down_only_when_treated_as_zero() {
+        let outage = [None, None, None];
+        assert_eq!(verdict_for(&outage, Empty::Unknown), Verdict::Stay);
+        assert_eq!(verdict_for(&outage, Empty::Zero), Verdict::Down(1));
+        let mixed = [Some(0.1), None, Some(0.1)];
+        assert_eq!(verdict_for(&mixed, Empty::Unknown), Verdict::Stay);
+        assert_eq!(verdict_for(&mixed, Empty::Zero), Verdict::Down(1));
+    }
+
+    #[test]
+    fn too_few_periods_cause_no_scaling() {
+        assert_eq!(verdict_for(&[Some(0.9)], Empty::Unknown), Verdict::Stay);
+        assert_eq!(verdict_for(&[Some(0.1), Some(0.1)], Empty::Unknown), Verdict::Stay);
+        assert_eq!(
+            verdict_for(&[Some(0.9), Some(0.9)], Empty::Unknown),
+            Verdict::Up(3),
+            "a scale-up needs two periods"
+        );
+    }
+}

@@ -1,0 +1,152 @@
+//! The simulated controller, which performs the steps of `reconcile::jitsi` and `reconcile::shard` in the same order.
+
+use controller_api::{Phase, ShardState};
+use rand::RngExt;
+
+use super::{
+    super::{Action, Shard, Wanted, plan},
+    DRAIN_DEADLINE, Object, Retry, World,
+};
+use crate::{
+    drain,
+    drain::Progress,
+    shard,
+    shard::{ComponentHealth, View},
+};
+
+impl World {
+    pub(super) fn reconcile_jitsi(&mut self) -> Result<(), Retry> {
+        let observed_state = self.view();
+        let list: Vec<_> = observed_state
+            .iter()
+            .map(|(ordinal, object)| Shard {
+                name: format!("x-{ordinal}"),
+                ordinal: Some(*ordinal),
+                drain: object.drain,
+                retire: object.retire,
+                deleting: object.deleting,
+                phase: object.phase.filter(|_| object.observed == object.generation),
+                announced: object.published_state.is_some(),
+                current: object.template == self.template,
+                differs: object.template != self.template,
+                ..Shard::default()
+            })
+            .collect();
+        let plan = plan(Wanted { shards: self.wanted, ..Wanted::default() }, &list);
+        for action in plan.actions {
+            self.trace(|| format!("{action:?}"));
+            let of = |name: &str| {
+                let ordinal = name.trim_start_matches("x-").parse::<u32>().unwrap();
+                (ordinal, observed_state[&ordinal].version)
+            };
+            match action {
+                Action::Create(ordinal) => {
+                    if self.objects.contains_key(&ordinal) {
+                        return Err(Retry);
+                    }
+                    self.version += 1;
+                    let ready_at = self.now + self.rng.random_range(5..120);
+                    self.overdue.remove(&ordinal);
+                    self.outages.remove(&ordinal);
+                    let (version, template) = (self.version, self.template);
+                    let new = Object { version, generation: 1, template, ready_at, ..Object::default() };
+                    self.objects.insert(ordinal, new);
+                    self.maybe_crash()?;
+                }
+                Action::Update(name) => {
+                    let template = self.template;
+                    self.write(of(&name), true, |object| object.template = template)?;
+                }
+                Action::Drain(name) => _ = self.write(of(&name), true, |object| object.drain = true)?,
+                Action::StandBy(name) => self.fail(&format!("{name} is put on standby without autoscaling")),
+                Action::Undrain(name) => _ = self.write(of(&name), true, |object| object.drain = false)?,
+                Action::Delete(name) => _ = self.write(of(&name), true, |object| object.deleting = true)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Reconciles one shard, writing in the same order as `reconcile::shard`.
+    pub(super) fn reconcile_shard(&mut self, ordinal: u32) -> Result<(), Retry> {
+        let Some(observed_state) = self.view().remove(&ordinal) else { return Ok(()) };
+        let wanted = observed_state.drain || observed_state.deleting;
+        let reports = self.reports(ordinal);
+        let outcome = drain::evaluate(
+            observed_state.drain_state,
+            &drain::DrainInput {
+                wanted,
+                told: observed_state.published_state,
+                announced: observed_state.published_state.is_some(),
+                deadline: DRAIN_DEADLINE,
+                reports: Some(&reports),
+                now: self.time(),
+            },
+        );
+        let outage = self.outages.get(&ordinal).copied().unwrap_or_default();
+        let health =
+            if observed_state.ready_at <= self.now { outage.health(self.now) } else { ComponentHealth::default() };
+        let silent_since = if health.all() { None } else { observed_state.silent_since.or(Some(self.time())) };
+        let accepts_rooms = |other: &Object| {
+            let published_ready = (other.phase, other.published_state) == (Some(Phase::Ready), Some(ShardState::Ready));
+            published_ready && !other.drain && !other.deleting
+        };
+        let view = View {
+            answers: health,
+            told: observed_state.published_state,
+            silent_since,
+            occupied: reports.conferences != Ok(0),
+            bridges_run: false,
+            bridges_stopping: false,
+            awaits_visitor_nodes: false,
+            // Like the real controller, read the other shards without a cache.
+            elsewhere: self.objects.iter().any(|(other, object)| *other != ordinal && accepts_rooms(object)),
+            draining: wanted,
+            standby: false,
+            paused: false,
+            complete: observed_state.created,
+            now: self.time(),
+        };
+        let (state, phase) = (outcome.state().or(shard::state(&view)), shard::phase(&view, &outcome.progress));
+        if let Progress::Overdue(interrupted) = &outcome.progress {
+            self.trace(|| format!("x-{ordinal} is overdue: {interrupted}"));
+            self.overdue.insert(ordinal);
+        }
+        let mut version = observed_state.version;
+        let (memory, observed) = (outcome.memory, observed_state.generation);
+        let changed = memory != observed_state.drain_state || silent_since != observed_state.silent_since;
+        if changed || observed_state.phase != Some(phase) || observed_state.observed != observed {
+            self.trace(|| format!("x-{ordinal} is {phase:?}, {:?}", outcome.progress));
+            version = self.write((ordinal, version), false, |object| {
+                object.drain_state = memory;
+                object.silent_since = silent_since;
+                object.phase = Some(phase);
+                object.observed = observed;
+                object.created = true;
+            })?;
+        }
+        if observed_state.deleting && outcome.progress.is_over() {
+            let exists = self.objects.get(&ordinal).is_some_and(|object| object.version == version);
+            if exists {
+                self.remove(ordinal);
+            }
+            return Ok(());
+        }
+        self.publish_state(ordinal, state)
+    }
+
+    fn remove(&mut self, ordinal: u32) {
+        self.objects.remove(&ordinal);
+        let now = self.now;
+        let interrupted = self.conferences.iter().filter(|(shard, end, _)| *shard == ordinal && *end > now).count();
+        self.trace(|| format!("x-{ordinal} is gone"));
+        if interrupted > 0 && !self.overdue.contains(&ordinal) {
+            self.fail(&format!("x-{ordinal} was removed with {interrupted} conferences"));
+        }
+        self.counts.add("removed", 1);
+        self.counts.add("interrupted at the deadline", interrupted as u64);
+        self.conferences.retain(|(shard, _, _)| *shard != ordinal);
+        for proxy in &mut self.proxies {
+            proxy.remove(&ordinal);
+        }
+    }
+}
