@@ -13,221 +13,31 @@ pub mod body;
 mod compat;
 pub(crate) mod edit;
 pub mod fields;
-pub mod find;
 pub(crate) mod group;
 mod groups;
 mod health;
 pub mod instance;
+mod kubernetes;
 pub mod layers;
-mod load;
 pub mod openapi;
-mod pods;
 pub mod refusal;
 pub mod report;
 pub mod serve;
 pub mod sidecar;
 pub mod webhook;
 pub mod wire;
-pub mod write;
 
 use std::sync::Arc;
 
 use axum::{Router, extract::DefaultBodyLimit, middleware};
-use futures_util::{FutureExt, future::select_all};
-use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Pod;
-use kube::{
-    Client, Resource,
-    core::DeserializeGuard,
-    runtime::{reflector::Store, watcher},
-};
-use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use self::{
-    auth::{Guard, Scope},
-    backend::Backend,
-    refusal::Refusal,
+pub use self::kubernetes::{
+    find,
+    state::{MANAGER, Parts, Rest, Settings},
+    write,
 };
-use crate::{
-    api::{Jitsi, JitsiShard, SHARD_LABEL},
-    apply::scoped,
-    client::watch::cache,
-    metrics::{GroupSample, Metrics},
-    validate::Defaults,
-};
-
-/// Field manager of all writes made through the REST API.
-pub const MANAGER: &str = "roompin-rest";
-
-/// Settings of the REST API.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settings {
-    /// Restricts each sidecar to its own instance: the token's subject must be the pod's name, or the request must come
-    /// from the pod's address.
-    pub ownership: bool,
-}
-
-impl Default for Settings {
-    fn default() -> Self {
-        Self { ownership: true }
-    }
-}
-
-/// State of the REST API on Kubernetes.
-pub struct Rest {
-    /// Kubernetes client. Replicas that are not the leader also write through it, which is safe because all writes of
-    /// the REST API are idempotent.
-    pub client: Client,
-    /// Managed namespace, or `None` for all namespaces.
-    pub namespace: Option<String>,
-    /// Watch cache of the shards' pods (those with the label [`SHARD_LABEL`]).
-    pub pods: Store<Pod>,
-    /// Watch cache of the JitsiShards.
-    pub shards: Store<DeserializeGuard<JitsiShard>>,
-    /// Watch cache of the Jitsi resources, for the status page and metrics. Readiness does not depend on this cache
-    /// being synced.
-    jitsis: Store<DeserializeGuard<Jitsi>>,
-    /// Watch cache of recorders adopted from existing Deployments, if adoption is enabled.
-    adopted: Option<Store<Pod>>,
-    /// Metrics of the controller.
-    pub metrics: Arc<Metrics>,
-    /// Controller-wide defaults, such as images.
-    pub defaults: Defaults,
-    /// Authentication policy.
-    pub guard: Guard,
-    /// Settings of the API.
-    pub settings: Settings,
-    /// The wall clock.
-    pub clock: Box<dyn Fn() -> Timestamp + Send + Sync>,
-    /// Rate and path checks that run before a webhook request is routed.
-    pub door: webhook::Precheck,
-    shutting_down: std::sync::atomic::AtomicBool,
-    deep_health: Mutex<Option<(tokio::time::Instant, bool)>>,
-}
-
-/// Arguments of [`Rest::new`].
-pub struct Parts {
-    /// Kubernetes client.
-    pub client: Client,
-    /// Managed namespace, or `None` for all namespaces.
-    pub namespace: Option<String>,
-    /// Metrics of the controller.
-    pub metrics: Arc<Metrics>,
-    /// Controller-wide defaults, such as images.
-    pub defaults: Defaults,
-    /// Authentication policy.
-    pub guard: Guard,
-    /// Settings of the API.
-    pub settings: Settings,
-    /// The wall clock.
-    pub clock: Box<dyn Fn() -> Timestamp + Send + Sync>,
-}
-
-impl Rest {
-    /// Returns the shared state, and a future that keeps its watch caches updated and never completes.
-    pub fn new(parts: Parts) -> (Arc<Self>, impl Future<Output = ()> + Send + 'static) {
-        let Parts { client, namespace, metrics, defaults, guard, settings, clock } = parts;
-        let all = watcher::Config::default;
-        let (pods, update_pods) = cache(scoped(&client, namespace.as_deref()), all().labels(SHARD_LABEL), trim);
-        let (shards, update_shards) = cache(scoped(&client, namespace.as_deref()), all(), trim);
-        let (jitsis, update_jitsis) = cache(scoped(&client, namespace.as_deref()), all(), trim);
-        let adopted = defaults.adoption.as_ref().map(|adoption| {
-            let selected = all().labels(&adoption.selector.to_string());
-            cache(scoped(&client, namespace.as_deref()), selected, |pod: &mut Pod| {
-                trim(pod);
-                pod.spec = None;
-            })
-        });
-        let (adopted, update_adopted) = adopted.unzip();
-        let updates = [update_pods.boxed(), update_shards.boxed(), update_jitsis.boxed()];
-        let watches = select_all(updates.into_iter().chain(update_adopted.map(FutureExt::boxed))).map(|_| ());
-        let rest = Arc::new(Self {
-            client,
-            namespace,
-            pods,
-            shards,
-            jitsis,
-            adopted,
-            door: webhook::Precheck::new(metrics.clone()),
-            metrics,
-            defaults,
-            guard,
-            settings,
-            clock,
-            shutting_down: false.into(),
-            deep_health: Mutex::default(),
-        });
-        (rest, watches)
-    }
-
-    /// Returns the current wall-clock time.
-    #[must_use]
-    pub fn now(&self) -> Timestamp {
-        (self.clock)()
-    }
-
-    /// Waits for the initial sync of the pod and shard caches.
-    pub async fn ready(&self) {
-        let _ = self.pods.wait_until_ready().await;
-        let _ = self.shards.wait_until_ready().await;
-    }
-
-    /// Checks that the pod and shard caches are synced. Before that, every pod would wrongly appear unknown.
-    ///
-    /// # Errors
-    /// Returns [`Refusal::Unavailable`] until the initial sync is complete.
-    pub fn in_sync(&self) -> Result<(), Refusal> {
-        match self.ready().now_or_never() {
-            Some(()) => Ok(()),
-            None => Err(Refusal::Unavailable("the initial sync with the API server is not complete".to_owned())),
-        }
-    }
-
-    /// Returns a shard from the watch cache.
-    #[must_use]
-    pub fn shard(&self, namespace: &str, name: &str) -> Option<JitsiShard> {
-        let shards = self.shards.state();
-        let matches = |guard: &&Arc<DeserializeGuard<JitsiShard>>| {
-            guard.meta().name.as_deref() == Some(name) && guard.meta().namespace.as_deref() == Some(namespace)
-        };
-        shards.iter().find(matches).and_then(|guard| guard.0.as_ref().ok().cloned())
-    }
-
-    /// Returns all groups from the watch cache, for metrics.
-    #[must_use]
-    pub fn seen(&self) -> Vec<GroupSample> {
-        let mut samples = Vec::new();
-        for guard in self.shards.state() {
-            let Ok(shard) = &guard.0 else { continue };
-            for model in find::of_shard(self, shard).unwrap_or_default() {
-                let status = shard.status.as_ref().map(|status| status.groups.as_slice()).unwrap_or_default();
-                let status = status.iter().find(|group| group.kind == model.kind).cloned().unwrap_or_default();
-                samples.push(GroupSample {
-                    namespace: shard.metadata.namespace.clone().unwrap_or_default(),
-                    shard: shard.metadata.name.clone().unwrap_or_default(),
-                    kind: model.kind,
-                    name: find::name(self, shard, model.kind),
-                    min: model.options.min,
-                    max: model.options.max,
-                    status,
-                    periods: model.schedule.iter().flat_map(|s| s.periods.iter().map(|p| p.name.clone())).collect(),
-                });
-            }
-        }
-        samples
-    }
-
-    /// Marks the process as shutting down, so that `/health` returns 503.
-    pub fn leave(&self) {
-        self.shutting_down.store(true, std::sync::atomic::Ordering::Relaxed);
-    }
-}
-
-/// Removes an object's `managedFields`, which are unused here and are as large as the rest of the object.
-fn trim<K: Resource>(object: &mut K) {
-    object.meta_mut().managed_fields = None;
-}
+use self::{auth::Scope, backend::Backend};
 
 /// Returns all routes. Each request must carry the client's address in a `ConnectInfo<SocketAddr>` extension.
 pub fn router(rest: &Arc<Rest>) -> Router {

@@ -3,12 +3,17 @@
 //! Each function returns all validation errors in the body.
 
 mod schedule;
+mod values;
 
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 
 pub use self::schedule::partial;
 pub(crate) use self::schedule::{schedule, schedule_with_grace_period};
+use self::values::{
+    COUNT_RANGE, PERIOD_SECS_RANGE, PERIODS_COUNT_RANGE, SCALING_OPTION_FIELDS, deadline_text, kept,
+    remove_empty_fields,
+};
 use super::{
     fields::Fields,
     group::{KEPT_PERIODS, ScalingGroup},
@@ -16,23 +21,6 @@ use super::{
 };
 use crate::api::{DesiredOverride, GroupSpec, ScalingSpec, TimeText};
 
-/// Fields of `scalingOptions` that have an effect. All other fields are only stored, in the group's `kept` field.
-const SCALING_OPTION_FIELDS: [&str; 10] = [
-    "minDesired",
-    "maxDesired",
-    "desiredCount",
-    "scaleUpQuantity",
-    "scaleDownQuantity",
-    "scaleUpThreshold",
-    "scaleDownThreshold",
-    "scalePeriod",
-    "scaleUpPeriodsCount",
-    "scaleDownPeriodsCount",
-];
-/// Range of instance counts that the CRD accepts.
-const COUNT_RANGE: std::ops::RangeInclusive<i64> = 0..=1000;
-const PERIODS_COUNT_RANGE: std::ops::RangeInclusive<i64> = 1..=100;
-const PERIOD_SECS_RANGE: std::ops::RangeInclusive<i64> = 1..=86_400;
 const DURATION_SECS_RANGE: std::ops::RangeInclusive<i64> = 1..=30 * 86_400;
 /// Maximum size of a group's `kept` field, in bytes.
 pub const KEPT_LIMIT: usize = 16 * 1024;
@@ -43,11 +31,6 @@ const OUT_OF_BOUNDS_MESSAGE: &str = "Desired count must be between min and max; 
 fn duration_text(seconds: i32) -> TimeText {
     // The CRD allows at most six digits per number.
     TimeText(if seconds <= 999_999 { format!("{seconds}s") } else { format!("{}m{}s", seconds / 60, seconds % 60) })
-}
-
-/// Formats the time at which `span` has passed.
-fn deadline_text(now: Timestamp, span: std::time::Duration) -> String {
-    format!("{:.0}", now.checked_add(span).unwrap_or(now))
 }
 
 /// Overrides the desired count. The timestamp must differ from that of the previous override, or the new override would
@@ -63,17 +46,6 @@ fn override_desired(own: &mut GroupSpec, group: &ScalingGroup, count: i32, now: 
 
 fn scaling(own: &mut GroupSpec) -> &mut ScalingSpec {
     own.scaling.get_or_insert_default()
-}
-
-fn kept(own: &mut GroupSpec) -> &mut Map<String, Value> {
-    let kept = own.kept.get_or_insert_with(|| Value::Object(Map::new()));
-    if !kept.is_object() {
-        *kept = Value::Object(Map::new());
-    }
-    match kept {
-        Value::Object(map) => map,
-        _ => unreachable!("kept was just set to an object"),
-    }
 }
 
 fn keep(own: &mut GroupSpec, field: &str, value: Option<Value>) {
@@ -365,16 +337,6 @@ fn base_scaling_options(group: &ScalingGroup, body: &Value) -> Option<Value> {
         }
     }
     Some(given)
-}
-
-/// Removes empty `scaling` and `kept` fields.
-fn remove_empty_fields(own: &mut GroupSpec) {
-    if own.scaling == Some(ScalingSpec::default()) {
-        own.scaling = None;
-    }
-    if own.kept.as_ref().is_some_and(|kept| kept.as_object().is_some_and(Map::is_empty)) {
-        own.kept = None;
-    }
 }
 
 /// Checks that the fields that are only stored do not exceed [`KEPT_LIMIT`].

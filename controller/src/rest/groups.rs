@@ -1,6 +1,7 @@
 //! Handlers of the routes under `/groups`.
 
 mod actions;
+mod extract;
 mod full;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -12,6 +13,7 @@ use axum::{
 };
 use serde_json::{Value, json};
 
+use self::extract::{Api, JsonResult, Name};
 use super::{
     audit,
     backend::{Backend, Edit},
@@ -41,10 +43,6 @@ pub(super) fn router() -> Router<Arc<dyn Backend>> {
         .route("/groups/{name}/reservations", get(reservations).post(reservations))
         .route("/groups/{name}/reservations/{id}", get(reservations).put(reservations).delete(reservations))
 }
-
-type JsonResult = Result<Json<Value>, Refusal>;
-type Api = State<Arc<dyn Backend>>;
-type Name = Path<String>;
 
 fn saved() -> Json<Value> {
     Json(json!({"save": "OK"}))

@@ -3,9 +3,9 @@
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use serde::{Deserialize, Serialize};
 
 use super::backend::InstanceState;
+pub use super::sidecar::state::{SidecarState, sanitize_text};
 use crate::{
     api::{
         DRAIN_SINCE, GroupKind, PROTECTED_UNTIL, RECONFIGURE_REQUESTED, SHARD_LABEL, SHUTDOWN_REQUESTED, SHUTDOWN_SINCE,
@@ -16,53 +16,6 @@ use crate::{
 
 /// Annotation on a pod: its sidecar's metadata and status flags, as JSON of at most 1 KiB ([`SidecarState`]).
 pub const SIDECAR: &str = "apps.jit.si/sidecar";
-/// Maximum length of a string reported by a sidecar, in characters.
-const MAX_TEXT_LEN: usize = 128;
-
-/// Metadata and status flags reported by a sidecar.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub struct SidecarState {
-    /// Instance ID reported by the sidecar, which may differ from the pod's name.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub instance_id: Option<String>,
-    /// Instance name (`name`).
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub name: Option<String>,
-    /// Version of the instance.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub version: Option<String>,
-    /// Public IP address of the instance.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub public_ip: Option<String>,
-    /// Whether a shutdown is in progress.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub shutdown_status: bool,
-    /// Whether the shutdown failed.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub shutdown_error: bool,
-    /// Whether the reconfiguration failed.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub reconfigure_error: bool,
-    /// Whether the sidecar failed to read the instance's statistics.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub stats_error: bool,
-    /// Time of the last completed reconfiguration.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub reconfigured: Option<String>,
-}
-
-/// Trims and truncates a reported string and removes control characters. Returns `None` if it is missing or blank.
-#[must_use]
-pub fn sanitize_text(text: Option<&str>) -> Option<String> {
-    sanitize(text, MAX_TEXT_LEN)
-}
-
-/// Like [`sanitize_text`], with another maximum length.
-pub(super) fn sanitize(text: Option<&str>, max_len: usize) -> Option<String> {
-    let text = text.map(str::trim).filter(|text| !text.is_empty())?;
-    Some(text.chars().filter(|c| !c.is_control()).take(max_len).collect())
-}
 
 /// View of a pod as an instance of a group.
 pub struct Instance<'a>(pub &'a Pod);

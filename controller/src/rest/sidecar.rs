@@ -1,6 +1,7 @@
 //! Endpoints for instance sidecars: `/sidecar/{poll,status,stats,shutdown}`.
 
 pub mod report;
+pub(super) mod state;
 
 use std::sync::Arc;
 
@@ -87,11 +88,6 @@ fn saved(reply: &SidecarReply) -> Response {
         SidecarOutcome::Failed => (StatusCode::INTERNAL_SERVER_ERROR, Json(json!({"save": "ERROR"}))).into_response(),
         _ => Json(json!({"save": "OK"})).into_response(),
     }
-}
-
-/// Returns the validation error for a missing required field.
-fn missing(path: &str) -> Problem {
-    Problem::body(path, format!("{path} must be a non-empty string"), None)
 }
 
 // Aliases that keep the names from earlier releases available.

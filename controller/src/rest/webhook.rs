@@ -15,6 +15,7 @@ mod path;
 mod pending_recording;
 mod precheck;
 mod refusal;
+mod state;
 mod tokens;
 
 use std::{net::SocketAddr, sync::Arc};
@@ -29,16 +30,9 @@ use axum::{
 use k8s_openapi::api::core::v1::Pod;
 
 pub use self::precheck::Precheck;
-use self::{caller::RecorderOwner, path::Target, refusal::Refusal, tokens::ReplayGuard};
+use self::{caller::RecorderOwner, path::Target, refusal::Refusal, state::WebhookState, tokens::ReplayGuard};
 use super::Rest;
 use crate::{events::Events, lease::Leadership};
-
-/// State shared by the webhook handlers.
-struct WebhookState {
-    rest: Arc<Rest>,
-    replays: ReplayGuard,
-    events: Events,
-}
 
 /// Returns the webhook routes.
 pub fn router(rest: Arc<Rest>) -> Router {

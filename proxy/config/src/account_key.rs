@@ -10,10 +10,10 @@ use ring::{
 };
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 
-use super::certificate::{self, CertificateError};
+use crate::{certificate, certificate::CertificateError};
 
 /// The command that errors suggest for creating a key.
-pub(super) const CREATE_COMMAND: &str = "openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out FILE";
+pub(crate) const CREATE_COMMAND: &str = "openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out FILE";
 /// The start of a PKCS#8 `PrivateKeyInfo` (RFC 5208 §5): version 0, and the algorithm `id-ecPublicKey` with P-256.
 const PKCS8_P256_FIELDS: &[u8] =
     b"\x02\x01\x00\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07";

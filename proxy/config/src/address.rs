@@ -1,29 +1,16 @@
 //! Parsers for socket addresses: those to listen on, and those to connect to.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv6Addr, SocketAddr};
 
-use super::{Peer, hosts::is_dns_name, report::clip, section::Field};
-
-/// Parses an IP address, which may be in brackets, or `localhost`.
-pub(super) fn parse_ip(text: &str) -> Option<IpAddr> {
-    if text.eq_ignore_ascii_case("localhost") {
-        return Some(Ipv4Addr::LOCALHOST.into());
-    }
-    text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text).parse().ok()
-}
-
-/// Parses `IP:PORT` or `localhost:PORT`.
-pub(super) fn parse_socket(text: &str) -> Option<SocketAddr> {
-    match text.split_once(':') {
-        Some((host, port)) if host.eq_ignore_ascii_case("localhost") => {
-            Some((Ipv4Addr::LOCALHOST, port.parse().ok()?).into())
-        }
-        _ => text.parse().ok(),
-    }
-}
+use crate::{
+    Peer,
+    hosts::{is_dns_name, parse_ip, parse_socket},
+    report::clip,
+    section::Field,
+};
 
 /// Parses the forms that name only a port: `443`, `:443`, `*:443` and HAProxy's `:::443`.
-pub(super) fn parse_port_only(text: &str) -> Option<u16> {
+pub(crate) fn parse_port_only(text: &str) -> Option<u16> {
     let port = [":::", "*:", ":"].into_iter().find_map(|prefix| text.strip_prefix(prefix));
     port.unwrap_or(text).parse().ok()
 }
@@ -62,19 +49,19 @@ pub fn loops_back_to(address: SocketAddr, listen: SocketAddr) -> bool {
 
 impl Field<'_> {
     /// Parses an address to bind. Port 0 selects a free port.
-    pub(super) fn bind_address(&self) -> Result<SocketAddr, String> {
+    pub(crate) fn bind_address(&self) -> Result<SocketAddr, String> {
         let text = self.text()?;
         parse_listen(text)
             .ok_or_else(|| invalid("a port, or an IP address or localhost with a port, such as 10.0.0.1:8080", text))
     }
 
     /// Parses an IP address and port to connect to.
-    pub(super) fn peer_address(&self) -> Result<SocketAddr, String> {
+    pub(crate) fn peer_address(&self) -> Result<SocketAddr, String> {
         self.connect_address("an IP address and a port, such as 10.0.0.1:80")
     }
 
     /// Parses an IP address or host name, and a port to connect to.
-    pub(super) fn host_address(&self) -> Result<Peer, String> {
+    pub(crate) fn host_address(&self) -> Result<Peer, String> {
         let text = self.text()?;
         if is_host_name(text) {
             return Err(format!("requires a port, such as {}:80", clip(text)));
@@ -88,7 +75,7 @@ impl Field<'_> {
     }
 
     /// Parses the address of a DNS server. The port defaults to 53.
-    pub(super) fn dns_server(&self) -> Result<SocketAddr, String> {
+    pub(crate) fn dns_server(&self) -> Result<SocketAddr, String> {
         match parse_ip(self.text()?) {
             Some(ip) => Ok(SocketAddr::new(ip, 53)),
             None => self.connect_address("an IP address with an optional port, such as 10.0.0.10"),

@@ -17,7 +17,7 @@ use rustls::{
     sign::CertifiedKey,
 };
 
-use super::{report::clip, x509};
+use crate::{report::clip, x509};
 
 /// Maximum file size. Chains take a few KiB, and keys less.
 const MAX_BYTES: u64 = 256 * 1024;

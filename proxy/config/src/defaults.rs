@@ -9,7 +9,7 @@ use std::{
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use router_core::bans::Bans;
 
-use super::{
+use crate::{
     AccessLog, Admin, Config, Front, HttpProbe, Log, LogFormat, ProbeTiming, Probes, Rooms, Shards, Shutdown,
     TlsVersion, Tunnels, Upstream,
 };

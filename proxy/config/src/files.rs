@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{
-    secret::{self, SecretError},
+use crate::{
+    secret,
+    secret::SecretError,
     section::{Field, Section},
 };
 
@@ -12,7 +13,7 @@ const MIN_SECRET_BYTES: usize = 16;
 
 impl Section<'_> {
     /// Reads the path of a secret file and validates the file with `read`, which returns the secret's length.
-    pub(super) fn secret(
+    pub(crate) fn secret(
         &mut self,
         name: &'static str,
         read: impl Fn(&Path) -> Result<usize, SecretError>,
@@ -26,7 +27,7 @@ impl Section<'_> {
     }
 
     /// Reads the path of an output file, and warns if its directory does not exist. Returns `None` for `off`.
-    pub(super) fn output(&mut self, name: &'static str) -> Option<PathBuf> {
+    pub(crate) fn output(&mut self, name: &'static str) -> Option<PathBuf> {
         if self.field(name).is_some_and(|field| field.is_off()) {
             return None;
         }

@@ -1,6 +1,6 @@
 //! Reader for the `metrics` section.
 
-use super::section::{Field, Section, Switch};
+use crate::section::{Field, Section, Switch};
 
 /// The `metrics.haproxy_names` section: frontend and backend names in the HAProxy-compatible metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ impl Default for HaproxyNames {
 }
 
 /// Reads the section. Returns `None` if it is absent or `off`.
-pub(super) fn read(mut s: Section<'_>) -> Option<HaproxyNames> {
+pub(crate) fn read(mut s: Section<'_>) -> Option<HaproxyNames> {
     let Switch::On(mut s) = s.switch("haproxy_names") else {
         return None;
     };

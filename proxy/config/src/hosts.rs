@@ -1,14 +1,9 @@
-//! Parsing of replica addresses and host names from the configuration file and the command line.
+//! IP addresses, host names and peers, as written in the configuration file and the command line.
 
 use std::{
     fmt,
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     str::FromStr,
-};
-
-use super::{
-    Advertise, Peer,
-    address::{parse_ip, parse_socket},
 };
 
 /// Error in parsing a [`Peer`] or an [`Advertise`]. The message is worded so that it can be printed after the field's
@@ -88,10 +83,51 @@ impl fmt::Display for Advertise {
 const MAX_NAME: usize = 253;
 
 /// Returns whether `text` is a syntactically valid DNS name.
-pub(super) fn is_dns_name(text: &str) -> bool {
+pub(crate) fn is_dns_name(text: &str) -> bool {
     let label = |label: &str| {
         (1..=63).contains(&label.len()) && label.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
     };
     let bare = text.strip_suffix('.').unwrap_or(text);
     bare.len() <= MAX_NAME && bare.split('.').all(label)
+}
+
+/// The address at which other replicas reach this one. The port defaults to that of `cluster.listen`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Advertise {
+    /// The IP address; never `0.0.0.0` or `::`.
+    pub ip: IpAddr,
+    /// The port, if it differs from the listen port.
+    pub port: Option<u16>,
+}
+
+/// A host and port at which one or several replicas listen.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Peer {
+    /// The address of one replica.
+    Address(SocketAddr),
+    /// A DNS name; each of its addresses is a replica.
+    Name {
+        /// The DNS name.
+        host: String,
+        /// The port that all of these replicas listen on.
+        port: u16,
+    },
+}
+
+/// Parses an IP address, which may be in brackets, or `localhost`.
+pub(crate) fn parse_ip(text: &str) -> Option<IpAddr> {
+    if text.eq_ignore_ascii_case("localhost") {
+        return Some(Ipv4Addr::LOCALHOST.into());
+    }
+    text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text).parse().ok()
+}
+
+/// Parses `IP:PORT` or `localhost:PORT`.
+pub(crate) fn parse_socket(text: &str) -> Option<SocketAddr> {
+    match text.split_once(':') {
+        Some((host, port)) if host.eq_ignore_ascii_case("localhost") => {
+            Some((Ipv4Addr::LOCALHOST, port.parse().ok()?).into())
+        }
+        _ => text.parse().ok(),
+    }
 }

@@ -8,7 +8,7 @@ use std::{
 use ipnet::IpNet;
 use router_core::bans::Pattern;
 
-use super::{text, value::parse_network};
+use crate::{text, value::parse_network};
 
 /// Maximum size of a list file. A million IPv4 networks take about half of it.
 const MAX_BYTES: usize = 32 << 20;

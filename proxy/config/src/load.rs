@@ -6,9 +6,9 @@ use std::{
     path::Path,
 };
 
-use super::{
-    Admin, Config, defaults,
-    lookalikes::{self, Lookalikes},
+use crate::{
+    Admin, Config, defaults, lookalikes,
+    lookalikes::Lookalikes,
     node, read,
     report::{At, ConfigErrors, Finding, Report},
     section::{Context, Field, Section},
@@ -137,7 +137,7 @@ fn explaining_lookalikes<T>(
 }
 
 /// Reads as much of the configuration as possible. Returns `None` only after adding an error to `report`.
-pub(super) fn read_source(source: &str, path: &Path, report: &Report) -> Option<Config> {
+pub(crate) fn read_source(source: &str, path: &Path, report: &Report) -> Option<Config> {
     with_root(source, path, report, read::config)
 }
 

@@ -1,6 +1,6 @@
 //! Finds invisible and look-alike characters, which text copied from a web page or a word processor often contains.
 
-use super::report::{At, Finding};
+use crate::report::{At, Finding};
 
 /// Returns the name of a confusable character and the ASCII character that it resembles, if it is visible at all.
 fn classify(c: char) -> Option<(&'static str, Option<char>)> {
@@ -24,17 +24,17 @@ fn classify(c: char) -> Option<(&'static str, Option<char>)> {
 
 /// The confusable characters of a file, except those in comments.
 #[derive(Default)]
-pub(super) struct Lookalikes {
+pub(crate) struct Lookalikes {
     /// Findings for characters that look like a space or cannot be seen.
-    pub(super) invisible: Vec<Finding>,
+    pub(crate) invisible: Vec<Finding>,
     /// Findings for dashes, quotes and full-width characters.
-    pub(super) visible: Vec<Finding>,
+    pub(crate) visible: Vec<Finding>,
     /// The text with each of these characters replaced or removed.
-    pub(super) corrected: String,
+    pub(crate) corrected: String,
 }
 
 /// Scans a file. A character that occurs several times in a line is reported once.
-pub(super) fn scan(source: &str) -> Lookalikes {
+pub(crate) fn scan(source: &str) -> Lookalikes {
     let mut found = Lookalikes::default();
     for (line, text) in (1..).zip(source.strip_prefix('\u{feff}').unwrap_or(source).split_inclusive('\n')) {
         let mut marks = text.match_indices('#').map(|(at, _)| at);
@@ -62,15 +62,4 @@ pub(super) fn scan(source: &str) -> Lookalikes {
         found.corrected.push_str(comment);
     }
     found
-}
-
-/// Returns a suffix for an error message if `text` mixes ASCII with Greek or Cyrillic letters, many of which look like
-/// Latin ones.
-pub(super) fn letter_hint(text: &str) -> String {
-    match text.chars().find(|c| ('\u{370}'..='\u{52f}').contains(c)) {
-        Some(c) if text.chars().any(|c| c.is_ascii_alphanumeric()) => {
-            format!(" ('{c}' is U+{:04X}, not a Latin letter)", u32::from(c))
-        }
-        _ => String::new(),
-    }
 }

@@ -4,7 +4,7 @@ use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use router_core::media::{Bounds, Bridges};
 
-use super::DnsSource;
+use crate::DnsSource;
 
 /// The `media` section: the media router.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use serde_saphyr::{
     DuplicateKeyPolicy, Error, Location, MergeKeyPolicy, NonFiniteFloatPolicy, Spanned, budget::BudgetBreach,
 };
 
-use super::{
+use crate::{
     report::At,
     units::format_size,
     unquoted::{mask, unmask},
@@ -29,15 +29,15 @@ const MAX_EXPANDED_BYTES: usize = 64 << 20;
 
 /// A YAML value and its position.
 #[derive(Debug)]
-pub(super) struct Node {
+pub(crate) struct Node {
     /// Position in the file. For an alias, this is where it is used.
-    pub(super) at: At,
-    pub(super) value: Value,
+    pub(crate) at: At,
+    pub(crate) value: Value,
 }
 
 /// The content of a node.
 #[derive(Debug)]
-pub(super) enum Value {
+pub(crate) enum Value {
     /// A missing value, `null` or `~`.
     Empty,
     /// A string, or the original text of a number or boolean.
@@ -49,17 +49,17 @@ pub(super) enum Value {
 
 /// One `key: value` entry of a map.
 #[derive(Debug)]
-pub(super) struct MapEntry {
-    pub(super) key: String,
-    pub(super) key_at: At,
-    pub(super) node: Node,
+pub(crate) struct MapEntry {
+    pub(crate) key: String,
+    pub(crate) key_at: At,
+    pub(crate) node: Node,
 }
 
 /// Parses a whole file.
 ///
 /// # Errors
 /// Returns a position and a message if the text is not a single YAML document within the limits.
-pub(super) fn parse(source: &str) -> Result<Node, (At, String)> {
+pub(crate) fn parse(source: &str) -> Result<Node, (At, String)> {
     let source = &mask(source);
     let options = serde_saphyr::options! {
         budget: serde_saphyr::budget! {

@@ -4,45 +4,37 @@ mod acme;
 mod cluster;
 mod front;
 mod haproxy;
+mod listen;
 mod media;
 mod prefer;
 mod probes;
 mod relays;
 mod routes;
 mod shards;
+mod systemd;
 mod tls;
 mod upgrade;
 mod warnings;
 
-use std::{
-    env,
-    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
-    path::PathBuf,
-    time::Duration,
-};
+use std::{net::SocketAddr, time::Duration};
 
 use router_core::bans::Pattern;
 use tracing_subscriber::EnvFilter;
 
-use super::{
-    AccessLog, Admin, Config, Log, LogFormat, Rooms, Shards, Shutdown, Snapshot, Tunnels, Upstream,
-    address::parse_port_only,
-    defaults, haproxy_names, list_file,
+use self::{
+    listen::{conflict_message, conflicts, listen},
+    prefer::parameter,
+    systemd::{systemd_default, systemd_dir},
+};
+use crate::{
+    AccessLog, Admin, Config, Log, LogFormat, Rooms, Shards, Shutdown, Snapshot, Tunnels, Upstream, defaults,
+    haproxy_names, list_file,
     report::clip,
     secret,
     section::{Field, Section, Switch},
-    units::format_duration,
-    value::parse_switch,
+    units::{DAY, HOUR, MILLISECOND, MINUTE, SECOND, format_duration, parse_switch},
 };
 
-const MILLISECOND: Duration = Duration::from_millis(1);
-const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
-const HOUR: Duration = Duration::from_secs(3600);
-const DAY: Duration = Duration::from_secs(86_400);
-
-/// Maximum number of listen addresses.
-const MAX_LISTEN: usize = 64;
 /// Maximum number of patterns for banned rooms. Longer lists belong in `rooms.banned_file`.
 const MAX_BANNED: usize = 1000;
 const MAX_PARAMETERS: usize = 16;
@@ -50,7 +42,7 @@ const MAX_PARAMETERS: usize = 16;
 const SNAPSHOT_FILE: &str = "pins";
 
 /// Reads the whole file. Invalid fields get their default values, and their errors are added to the report.
-pub(super) fn config(root: &mut Section<'_>) -> Config {
+pub(crate) fn config(root: &mut Section<'_>) -> Config {
     let media = if let Switch::On(section) = root.switch("media") { Some(section) } else { None };
     let mut tls = if let Switch::On(section) = root.switch("tls") { Some(section) } else { None };
     let has_relays = tls.as_mut().is_some_and(relays::are_given);
@@ -105,62 +97,6 @@ pub(super) fn config(root: &mut Section<'_>) -> Config {
     config
 }
 
-fn listen<'a>(root: &mut Section<'a>) -> Vec<(Option<Field<'a>>, SocketAddr)> {
-    let Some(given) = root.list("listen", MAX_LISTEN, Field::bind_address) else {
-        return vec![(None, defaults::LISTEN)];
-    };
-    if given.is_empty() && root.all_valid(&["listen"]) {
-        root.error("listen", "must name at least one address");
-    }
-    for (n, (field, address)) in given.iter().enumerate() {
-        if let Some((first, other)) = given[..n].iter().find(|(_, other)| conflicts(*address, *other)) {
-            field.error(conflict_message(*address, &first.path, *other));
-        }
-    }
-    given.into_iter().map(|(field, address)| (Some(field), address)).collect()
-}
-
-/// Reads a list of references to top-level listen addresses.
-///
-/// A port alone matches all addresses with that port. `0.0.0.0:8080` also matches the dual-stack `[::]:8080`, so that
-/// an operator who overlays a few fields on an existing file need not know which form it uses.
-fn listen_references(
-    s: &mut Section<'_>,
-    name: &'static str,
-    listen: &[(Option<Field<'_>>, SocketAddr)],
-) -> Vec<SocketAddr> {
-    let matching = |field: &Field<'_>| {
-        let (named, port) = (field.bind_address()?, parse_port_only(field.text()?));
-        let dual_stack = SocketAddr::from((Ipv6Addr::UNSPECIFIED, named.port()));
-        let is_named = |address: &SocketAddr| {
-            *address == named
-                || port == Some(address.port())
-                || (named.ip() == Ipv4Addr::UNSPECIFIED && *address == dual_stack)
-        };
-        let found: Vec<_> = listen.iter().map(|(_, address)| *address).filter(is_named).collect();
-        if found.is_empty() {
-            return Err(format!("{} is not one of the top-level listen addresses", field.text()?));
-        }
-        Ok(found)
-    };
-    s.list(name, MAX_LISTEN, matching).into_iter().flatten().flat_map(|(_, found)| found).collect()
-}
-
-/// Returns whether the two addresses cannot be bound at the same time.
-fn conflicts(a: SocketAddr, b: SocketAddr) -> bool {
-    // `[::]` is dual-stack, so it also covers IPv4.
-    let covers = |all: SocketAddr, one: SocketAddr| all.ip().is_unspecified() && (all.is_ipv6() || one.is_ipv4());
-    a.port() != 0 && a.port() == b.port() && (a.ip() == b.ip() || covers(a, b) || covers(b, a))
-}
-
-fn conflict_message(address: SocketAddr, other_field: &str, other: SocketAddr) -> String {
-    if address == other {
-        format!("{address} is already given in {other_field}")
-    } else {
-        format!("{address} conflicts with {other} in {other_field}")
-    }
-}
-
 fn rooms(mut s: Section<'_>) -> Rooms {
     let banned = s.list("banned", MAX_BANNED, banned_pattern);
     let defaults = Rooms::default();
@@ -202,18 +138,6 @@ fn banned_pattern(field: &Field<'_>) -> Result<Pattern, String> {
         field.warn(message);
     }
     text.parse::<Pattern>().map_err(|error| error.to_string())
-}
-
-/// Reads a query parameter name. It is compared with raw query strings, so it may only contain characters that need no
-/// percent-encoding.
-fn parameter(field: &Field<'_>) -> Result<String, String> {
-    let text = field.text()?;
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    if text.len() <= 64 && text.chars().all(plain) {
-        Ok(text.to_owned())
-    } else {
-        Err("must be 1 to 64 letters, digits, '-', '_' or '.'".into())
-    }
 }
 
 fn tunnels(mut s: Section<'_>) -> Tunnels {
@@ -282,23 +206,6 @@ fn snapshot(root: &mut Section<'_>) -> Option<Snapshot> {
         path: default.map(|directory| directory.join(SNAPSHOT_FILE)).or_else(|| s.output("path"))?,
         interval,
     })
-}
-
-/// Returns a directory that systemd created for the service (`RuntimeDirectory=`, `StateDirectory=`). These directories
-/// provide default paths, so that the proxy can reload without dropping connections and keep its pins across restarts
-/// without any configuration.
-fn systemd_dir(variable: &str) -> Option<PathBuf> {
-    let dirs = env::var(variable).ok()?;
-    dirs.split(':').next().filter(|dir| !dir.is_empty()).map(PathBuf::from)
-}
-
-/// Returns the systemd directory for the default of an absent `setting`. Outside systemd, records the setting for `check`.
-fn systemd_default(s: &Section<'_>, setting: &'static str, variable: &str) -> Option<PathBuf> {
-    let directory = systemd_dir(variable);
-    if directory.is_none() {
-        s.context.report.systemd_defaults.borrow_mut().push(setting);
-    }
-    directory
 }
 
 fn shutdown(mut s: Section<'_>) -> Shutdown {

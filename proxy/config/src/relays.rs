@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Peer, ProxyVersion};
+use crate::{Peer, ProxyVersion};
 
 /// Maximum number of entries in `tls.passthrough`.
 pub const MAX_PASSTHROUGH: usize = 256;

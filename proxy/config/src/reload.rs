@@ -1,6 +1,6 @@
 //! Detects configuration changes that need a restart and cannot be applied on SIGHUP.
 
-use super::{Config, Media, units::format_duration};
+use crate::{Config, Media, units::format_duration};
 
 impl Config {
     /// Returns one message for each change in `new` that a running process cannot apply. The result is empty if `new`

@@ -9,8 +9,6 @@ use std::{
 
 use serde_saphyr::Location;
 
-use super::lookalikes::letter_hint;
-
 /// Maximum number of errors printed per file, so that passing the wrong file does not flood the terminal.
 const MAX_PRINTED: usize = 100;
 
@@ -87,13 +85,13 @@ impl fmt::Display for ConfigErrors {
 ///
 /// All sections of a file share one report on one thread, so it uses `RefCell`.
 #[derive(Debug, Default)]
-pub(super) struct Report {
+pub(crate) struct Report {
     errors: RefCell<Vec<Finding>>,
     warnings: RefCell<Vec<Finding>>,
     unknown: RefCell<Vec<UnknownField>>,
     known: RefCell<BTreeSet<String>>,
     /// Settings that are absent and off, but would have a default under systemd.
-    pub(super) systemd_defaults: RefCell<Vec<&'static str>>,
+    pub(crate) systemd_defaults: RefCell<Vec<&'static str>>,
 }
 
 /// A field that no reader requested. Its message is built last, when all valid names are available for suggestions.
@@ -108,31 +106,31 @@ struct UnknownField {
 }
 
 impl Report {
-    pub(super) fn error(&self, at: At, field: &str, message: impl Into<String>) {
+    pub(crate) fn error(&self, at: At, field: &str, message: impl Into<String>) {
         self.errors.borrow_mut().push(finding(at, field, message));
     }
 
-    pub(super) fn warn(&self, at: At, field: &str, message: impl Into<String>) {
+    pub(crate) fn warn(&self, at: At, field: &str, message: impl Into<String>) {
         self.warnings.borrow_mut().push(finding(at, field, message));
     }
 
-    pub(super) fn unknown(&self, at: At, prefix: String, key: &str, names: &[&'static str]) {
+    pub(crate) fn unknown(&self, at: At, prefix: String, key: &str, names: &[&'static str]) {
         self.unknown.borrow_mut().push(UnknownField { at, prefix, key: key.to_owned(), names: names.to_vec() });
     }
 
     /// Records a valid field path, in which list indexes are written as `[]`.
-    pub(super) fn record_known(&self, pattern: String) {
+    pub(crate) fn record_known(&self, pattern: String) {
         self.known.borrow_mut().insert(pattern);
     }
 
     /// Returns the paths of all fields that the readers requested.
     #[cfg(test)]
-    pub(super) fn known(&self) -> BTreeSet<String> {
+    pub(crate) fn known(&self) -> BTreeSet<String> {
         self.known.borrow().clone()
     }
 
     /// Returns the errors and the warnings, both in file order.
-    pub(super) fn finish(self) -> (Vec<Finding>, Vec<Finding>) {
+    pub(crate) fn finish(self) -> (Vec<Finding>, Vec<Finding>) {
         let (mut errors, mut warnings) = (self.errors.into_inner(), self.warnings.into_inner());
         let known = self.known.into_inner();
         for UnknownField { at, prefix, key, mut names } in self.unknown.into_inner() {
@@ -167,7 +165,7 @@ fn suggest(key: &str, names: &[&'static str], known: &BTreeSet<String>) -> Optio
 }
 
 /// Prepares text from the file for a message: escapes characters that could garble a terminal, and truncates it.
-pub(super) fn clip(text: &str) -> String {
+pub(crate) fn clip(text: &str) -> String {
     const MAX: usize = 60;
     let escaped = text.escape_debug().to_string();
     match escaped.char_indices().nth(MAX) {
@@ -179,4 +177,15 @@ pub(super) fn clip(text: &str) -> String {
 /// Writes one line for each warning about `file`.
 pub fn report_warnings(file: &Path, warnings: &[Finding], err: &mut impl io::Write) -> io::Result<()> {
     warnings.iter().try_for_each(|warning| writeln!(err, "{}:{warning} (warning)", file.display()))
+}
+
+/// Returns a suffix for an error message if `text` mixes ASCII with Greek or Cyrillic letters, many of which look like
+/// Latin ones.
+pub(crate) fn letter_hint(text: &str) -> String {
+    match text.chars().find(|c| ('\u{370}'..='\u{52f}').contains(c)) {
+        Some(c) if text.chars().any(|c| c.is_ascii_alphanumeric()) => {
+            format!(" ('{c}' is U+{:04X}, not a Latin letter)", u32::from(c))
+        }
+        _ => String::new(),
+    }
 }

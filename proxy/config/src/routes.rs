@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::HeaderValue;
 use ipnet::IpNet;
 
-use super::{Peer, ShardTls};
+use crate::{Peer, ShardTls, shards::ProxyVersion};
 
 /// One entry of `routes`. It matches a request if all of its non-empty conditions hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -74,13 +74,4 @@ pub struct FixedResponse {
     pub body: Bytes,
     /// Value of `Content-Type`. Default `text/plain; charset=utf-8`.
     pub content_type: HeaderValue,
-}
-
-/// Version of the PROXY protocol.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ProxyVersion {
-    /// The text format.
-    V1,
-    /// The binary format.
-    V2,
 }

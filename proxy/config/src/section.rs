@@ -5,38 +5,37 @@
 
 use std::path::Path;
 
-use super::{
-    lookalikes::letter_hint,
+use crate::{
     node::{MapEntry, Node, Value},
-    report::{At, Report, clip},
-    value::parse_switch,
+    report::{At, Report, clip, letter_hint},
+    units::parse_switch,
 };
 
 /// State shared by all readers of one file.
 #[derive(Clone, Copy)]
-pub(super) struct Context<'a> {
-    pub(super) report: &'a Report,
+pub(crate) struct Context<'a> {
+    pub(crate) report: &'a Report,
     /// Directory of the file, against which relative paths are resolved.
-    pub(super) base: &'a Path,
+    pub(crate) base: &'a Path,
 }
 
 /// A value and its path in the configuration.
 #[derive(Clone)]
-pub(super) struct Field<'a> {
+pub(crate) struct Field<'a> {
     /// Full path, such as `shards.static[1].weight`.
-    pub(super) path: String,
+    pub(crate) path: String,
     /// The path with `[]` for every index.
     pattern: String,
-    pub(super) node: &'a Node,
-    pub(super) context: Context<'a>,
+    pub(crate) node: &'a Node,
+    pub(crate) context: Context<'a>,
 }
 
 impl<'a> Field<'a> {
-    pub(super) fn error(&self, message: impl Into<String>) {
+    pub(crate) fn error(&self, message: impl Into<String>) {
         self.context.report.error(self.node.at, &self.path, message);
     }
 
-    pub(super) fn warn(&self, message: impl Into<String>) {
+    pub(crate) fn warn(&self, message: impl Into<String>) {
         self.context.report.warn(self.node.at, &self.path, message);
     }
 
@@ -78,7 +77,7 @@ impl<'a> Field<'a> {
 }
 
 /// A section that can be set to `off`.
-pub(super) enum Switch<'a> {
+pub(crate) enum Switch<'a> {
     /// The section is not in the file.
     Absent,
     Off,
@@ -86,13 +85,13 @@ pub(super) enum Switch<'a> {
 }
 
 /// A section being read.
-pub(super) struct Section<'a> {
+pub(crate) struct Section<'a> {
     path: String,
     pattern: String,
     /// Position where the section starts.
     at: At,
     entries: &'a [MapEntry],
-    pub(super) context: Context<'a>,
+    pub(crate) context: Context<'a>,
     /// Field names that readers have requested so far.
     names: Vec<&'static str>,
     /// Names of the fields whose value was invalid.
@@ -101,7 +100,7 @@ pub(super) struct Section<'a> {
 
 impl<'a> Section<'a> {
     /// Returns the top-level section of a file.
-    pub(super) fn root(node: &'a Node, context: Context<'a>) -> Option<Self> {
+    pub(crate) fn root(node: &'a Node, context: Context<'a>) -> Option<Self> {
         Field { path: String::new(), pattern: String::new(), node, context }.section()
     }
 
@@ -121,17 +120,17 @@ impl<'a> Section<'a> {
     }
 
     /// Returns the full path of this section.
-    pub(super) fn full_path(&self) -> &str {
+    pub(crate) fn full_path(&self) -> &str {
         &self.path
     }
 
     /// Returns the full path of a field in this section.
-    pub(super) fn name(&self, key: &str) -> String {
+    pub(crate) fn name(&self, key: &str) -> String {
         join(&self.path, &clip(key))
     }
 
     /// Marks the field as known and returns it if it is present.
-    pub(super) fn field(&mut self, name: &'static str) -> Option<Field<'a>> {
+    pub(crate) fn field(&mut self, name: &'static str) -> Option<Field<'a>> {
         if !self.names.contains(&name) {
             self.names.push(name);
             self.context.report.record_known(join(&self.pattern, name));
@@ -157,7 +156,7 @@ impl<'a> Section<'a> {
     }
 
     /// Reads a field, or returns `default` if it is absent or invalid.
-    pub(super) fn read<T>(
+    pub(crate) fn read<T>(
         &mut self,
         name: &'static str,
         default: T,
@@ -170,7 +169,7 @@ impl<'a> Section<'a> {
     }
 
     /// Reads a field that may be absent or `null`.
-    pub(super) fn optional<T>(
+    pub(crate) fn optional<T>(
         &mut self,
         name: &'static str,
         read: impl FnOnce(&Field<'a>) -> Result<T, String>,
@@ -180,7 +179,7 @@ impl<'a> Section<'a> {
     }
 
     /// Reads a required field.
-    pub(super) fn require<T>(
+    pub(crate) fn require<T>(
         &mut self,
         name: &'static str,
         read: impl FnOnce(&Field<'a>) -> Result<T, String>,
@@ -193,7 +192,7 @@ impl<'a> Section<'a> {
     }
 
     /// Reads a list or a single value, and omits invalid items. Returns `None` if the field is absent.
-    pub(super) fn list<T>(
+    pub(crate) fn list<T>(
         &mut self,
         name: &'static str,
         max: usize,
@@ -206,7 +205,7 @@ impl<'a> Section<'a> {
     }
 
     /// Like [`Self::list`], but returns only the values. An absent field has none.
-    pub(super) fn values<T>(
+    pub(crate) fn values<T>(
         &mut self,
         name: &'static str,
         max: usize,
@@ -216,13 +215,13 @@ impl<'a> Section<'a> {
     }
 
     /// Returns a nested section, which is empty if it is absent.
-    pub(super) fn section(&mut self, name: &'static str) -> Self {
+    pub(crate) fn section(&mut self, name: &'static str) -> Self {
         let found = self.field(name).and_then(|field| field.section());
         found.unwrap_or_else(|| Self::new(self.name(name), join(&self.pattern, name), self.at, &[], self.context))
     }
 
     /// Returns a nested section that can be set to `off`, or to `on` for its defaults.
-    pub(super) fn switch(&mut self, name: &'static str) -> Switch<'a> {
+    pub(crate) fn switch(&mut self, name: &'static str) -> Switch<'a> {
         let Some(field) = self.field(name) else {
             return Switch::Absent;
         };
@@ -240,7 +239,7 @@ impl<'a> Section<'a> {
     }
 
     /// Returns a list of sections, which is empty if the field is absent or `null`.
-    pub(super) fn sections(&mut self, name: &'static str, max: usize) -> Vec<Self> {
+    pub(crate) fn sections(&mut self, name: &'static str, max: usize) -> Vec<Self> {
         let Some(field) = self.field(name) else {
             return Vec::new();
         };
@@ -263,7 +262,7 @@ impl<'a> Section<'a> {
     }
 
     /// Returns the entries of a map with user-defined keys, in file order. Empty if the field is absent or `null`.
-    pub(super) fn entries(&mut self, name: &'static str, max: usize) -> Vec<(&'a str, Field<'a>)> {
+    pub(crate) fn entries(&mut self, name: &'static str, max: usize) -> Vec<(&'a str, Field<'a>)> {
         let Some(field) = self.field(name) else {
             return Vec::new();
         };
@@ -286,25 +285,25 @@ impl<'a> Section<'a> {
     }
 
     /// Returns whether none of these fields was invalid, so that checks across them are meaningful.
-    pub(super) fn all_valid(&self, names: &[&str]) -> bool {
+    pub(crate) fn all_valid(&self, names: &[&str]) -> bool {
         !names.iter().any(|name| self.invalid.contains(name))
     }
 
     /// Returns the position of a field, or of this section if the field is absent.
-    pub(super) fn position(&self, name: &str) -> At {
+    pub(crate) fn position(&self, name: &str) -> At {
         self.entries.iter().find(|entry| entry.key == name).map_or(self.at, |entry| entry.node.at)
     }
 
-    pub(super) fn error(&self, name: &str, message: impl Into<String>) {
+    pub(crate) fn error(&self, name: &str, message: impl Into<String>) {
         self.context.report.error(self.position(name), &self.name(name), message);
     }
 
     /// Adds a warning about the section as a whole.
-    pub(super) fn warn_section(&self, message: impl Into<String>) {
+    pub(crate) fn warn_section(&self, message: impl Into<String>) {
         self.context.report.warn(self.at, &self.path, message);
     }
 
-    pub(super) fn warn(&self, name: &str, message: impl Into<String>) {
+    pub(crate) fn warn(&self, name: &str, message: impl Into<String>) {
         self.context.report.warn(self.position(name), &self.name(name), message);
     }
 }

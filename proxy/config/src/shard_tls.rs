@@ -13,7 +13,7 @@ use rustls::{
     pki_types::{CertificateDer, DnsName, ServerName, SubjectPublicKeyInfoDer, UnixTime},
 };
 
-use super::{ShardTls, Shards, certificate, x509};
+use crate::{ShardTls, Shards, certificate, x509};
 
 /// TLS client configuration for connections to shards.
 #[derive(Debug)]

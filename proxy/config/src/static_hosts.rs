@@ -7,10 +7,10 @@ use std::collections::{HashMap, HashSet};
 
 use router_core::shard::{ShardName, ShardSpec};
 
-use super::{DnsRecord, DnsSource, Shards, defaults};
+use crate::{DnsRecord, DnsSource, Shards, defaults};
 
 /// Returns the entry of [`Shards::dns`] for one host name of a static shard.
-pub(super) fn host_source(shard: &ShardSpec, host: String, port: u16) -> DnsSource {
+pub(crate) fn host_source(shard: &ShardSpec, host: String, port: u16) -> DnsSource {
     DnsSource {
         record: DnsRecord::Host { shard: shard.name.clone(), host, port },
         servers: Vec::new(),

@@ -4,7 +4,7 @@ use std::fmt::{self, Display};
 
 use router_core::preference::Rules;
 
-use super::{
+use crate::{
     Config, DnsRecord, DnsSource, ProbeTiming, Route, RouteAction, TlsVersion,
     units::{format_duration, format_size},
 };

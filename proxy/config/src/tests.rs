@@ -9,7 +9,7 @@ use std::{collections::BTreeSet, fmt::Write, fs, os::unix::fs::PermissionsExt, p
 use tempfile::TempDir;
 use testkit::{repository::assert_matches_golden_file, tls::pem};
 
-use super::{
+use crate::{
     AccessLog, Advertise, Config, ConfigErrors, HostError, HttpProbe, Loaded, Peer, ProbeTiming, Probes, defaults,
     secret,
 };

@@ -6,10 +6,10 @@ use std::{
     path::Path,
 };
 
-use super::units::format_size;
+use crate::units::format_size;
 
 /// Reads a text file of at most `max` bytes; see [`decode`].
-pub(super) fn read(path: &Path, max: usize) -> io::Result<String> {
+pub(crate) fn read(path: &Path, max: usize) -> io::Result<String> {
     // Check the type first, because opening a FIFO blocks until it has a writer.
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("not a file"));
@@ -24,7 +24,7 @@ pub(super) fn read(path: &Path, max: usize) -> io::Result<String> {
 
 /// Decodes UTF-8 or UTF-16. Only the bytes that are invalid UTF-8 are read as Windows-1252, because a file that was
 /// changed with two editors has both encodings. Also returns the number of the first line with such a byte.
-pub(super) fn decode(bytes: Vec<u8>) -> (String, Option<usize>) {
+pub(crate) fn decode(bytes: Vec<u8>) -> (String, Option<usize>) {
     let bytes = common::text::utf8(bytes);
     let (mut text, mut first_line) = (String::with_capacity(bytes.len()), None);
     for chunk in bytes.utf8_chunks() {

@@ -1,4 +1,4 @@
-//! Parsing and formatting of durations and sizes.
+//! Parsing and formatting of durations, sizes and switches.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
 }
 
 /// Parses a size such as `16KiB`, `16k`, `1.5MB` or a plain number of bytes.
-pub(super) fn parse_size(text: &str) -> Option<u64> {
+pub(crate) fn parse_size(text: &str) -> Option<u64> {
     let (bytes, _, rest) = quantity(text, &SIZE_UNITS)?;
     rest.is_empty().then_some(bytes)
 }
@@ -62,12 +62,12 @@ fn quantity<'t>(text: &'t str, units: &[Unit]) -> Option<(u64, u64, &'t str)> {
 }
 
 /// Formats a duration with the largest unit that represents it exactly.
-pub(super) fn format_duration(duration: Duration) -> String {
+pub(crate) fn format_duration(duration: Duration) -> String {
     with_largest_unit(duration.as_millis(), &TIME_UNITS).unwrap_or_else(|| "0s".into())
 }
 
 /// Formats a size with the largest unit that represents it exactly.
-pub(super) fn format_size(size: usize) -> String {
+pub(crate) fn format_size(size: usize) -> String {
     with_largest_unit(size as u128, &SIZE_UNITS).unwrap_or_else(|| "0".into())
 }
 
@@ -75,6 +75,22 @@ fn with_largest_unit(value: u128, units: &[Unit]) -> Option<String> {
     let (factor, names) = units.iter().find(|(factor, _)| value > 0 && value.is_multiple_of(u128::from(*factor)))?;
     Some(format!("{}{}", value / u128::from(*factor), names.first()?))
 }
+
+/// Words that enable or disable a setting, in any case.
+const ON_WORDS: [&str; 4] = ["true", "on", "yes", "enabled"];
+const OFF_WORDS: [&str; 5] = ["false", "off", "no", "disabled", "none"];
+
+/// Parses a word such as `true`, `Off` or `YES`.
+pub(crate) fn parse_switch(text: &str) -> Option<bool> {
+    let is_one_of = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
+    if is_one_of(&ON_WORDS) { Some(true) } else { is_one_of(&OFF_WORDS).then_some(false) }
+}
+
+pub(crate) const MILLISECOND: Duration = Duration::from_millis(1);
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
+pub(crate) const MINUTE: Duration = Duration::from_secs(60);
+pub(crate) const HOUR: Duration = Duration::from_secs(3600);
+pub(crate) const DAY: Duration = Duration::from_secs(86_400);
 
 #[cfg(test)]
 mod tests {

@@ -12,7 +12,7 @@ const CLOSE: char = '\u{10fffc}';
 const MAX_IPV6: usize = 45;
 
 /// Replaces the YAML indicators in addresses with placeholders.
-pub(super) fn mask(source: &str) -> String {
+pub(crate) fn mask(source: &str) -> String {
     let starts_with_port =
         |text: &str| text.strip_prefix(':').is_some_and(|port| port.starts_with(|c: char| c.is_ascii_digit()));
     // `*.name` is a real alias if the file has an anchor of that form.
@@ -39,6 +39,6 @@ pub(super) fn mask(source: &str) -> String {
 }
 
 /// Restores the characters that [`mask`] replaced.
-pub(super) fn unmask(text: String) -> String {
+pub(crate) fn unmask(text: String) -> String {
     if text.is_ascii() { text } else { text.replace(STAR, "*").replace(OPEN, "[").replace(CLOSE, "]") }
 }

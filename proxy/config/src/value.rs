@@ -14,25 +14,21 @@ use http::HeaderValue;
 use ipnet::IpNet;
 use router_core::shard::{Label, ShardName};
 
-use super::{
-    address::parse_ip,
-    hosts::is_dns_name,
+use crate::{
+    hosts::{is_dns_name, parse_ip},
     node::Value,
     report::clip,
     section::{Field, Section},
-    units::{format_duration, format_size, parse_duration, parse_size},
+    units::{format_duration, format_size, parse_duration, parse_size, parse_switch},
 };
 
-/// Words that enable or disable a setting, in any case.
-const ON_WORDS: [&str; 4] = ["true", "on", "yes", "enabled"];
-const OFF_WORDS: [&str; 5] = ["false", "off", "no", "disabled", "none"];
 const MAX_HEADER_VALUE: usize = 8192;
 
 type Read<T> = Result<T, String>;
 
 impl Field<'_> {
     /// Returns a scalar value as it is written in the file.
-    pub(super) fn text(&self) -> Read<&str> {
+    pub(crate) fn text(&self) -> Read<&str> {
         match &self.node.value {
             Value::Scalar(text) if text.is_empty() => Err("is empty".into()),
             Value::Scalar(text) => Ok(text),
@@ -43,7 +39,7 @@ impl Field<'_> {
     }
 
     /// Returns a scalar value of at most `max` bytes.
-    pub(super) fn text_up_to(&self, max: usize) -> Read<&str> {
+    pub(crate) fn text_up_to(&self, max: usize) -> Read<&str> {
         let text = self.text()?;
         if text.len() > max {
             return Err(format!("has {} bytes, at most {max} are accepted", text.len()));
@@ -52,7 +48,7 @@ impl Field<'_> {
     }
 
     /// Parses an integer from `min` to `max`.
-    pub(super) fn number<T: Copy + FromStr + PartialOrd + Display>(&self, min: T, max: T) -> Read<T> {
+    pub(crate) fn number<T: Copy + FromStr + PartialOrd + Display>(&self, min: T, max: T) -> Read<T> {
         let text = self.text()?;
         let digits = text.strip_prefix('-').unwrap_or(text);
         let numeric =
@@ -67,7 +63,7 @@ impl Field<'_> {
     }
 
     /// Parses an integer, or `off` for no limit.
-    pub(super) fn limit<T: Copy + FromStr + PartialOrd + Display>(&self, min: T, max: T) -> Read<Option<T>> {
+    pub(crate) fn limit<T: Copy + FromStr + PartialOrd + Display>(&self, min: T, max: T) -> Read<Option<T>> {
         match self.text()? {
             text if self.is_off() || text.eq_ignore_ascii_case("unlimited") => Ok(None),
             text if text.starts_with(|c: char| c.is_ascii_digit() || c == '-') => self.number(min, max).map(Some),
@@ -76,7 +72,7 @@ impl Field<'_> {
     }
 
     /// Parses a duration such as `10s`, `500ms`, `1m30s`, `1.5h` or `0`.
-    pub(super) fn duration(&self, min: Duration, max: Duration) -> Read<Duration> {
+    pub(crate) fn duration(&self, min: Duration, max: Duration) -> Read<Duration> {
         let text = self.text()?;
         let duration = parse_duration(text).ok_or_else(|| match text.parse::<u64>() {
             Ok(count) => format!("needs a unit, such as {count}s or {count}ms"),
@@ -89,7 +85,7 @@ impl Field<'_> {
     }
 
     /// Parses a size such as `16KiB`, `1MiB` or a plain number of bytes.
-    pub(super) fn size(&self, min: usize, max: usize) -> Read<usize> {
+    pub(crate) fn size(&self, min: usize, max: usize) -> Read<usize> {
         let text = self.text()?;
         let bytes = parse_size(text)
             .ok_or_else(|| format!("must be a size such as 16KiB, 1MiB or 16384, not \"{}\"", clip(text)))?;
@@ -100,12 +96,12 @@ impl Field<'_> {
     }
 
     /// Returns whether the value is `off` or a synonym.
-    pub(super) fn is_off(&self) -> bool {
+    pub(crate) fn is_off(&self) -> bool {
         self.text().is_ok_and(|text| parse_switch(text) == Some(false))
     }
 
     /// Parses `true` or `false`, or a synonym such as `yes`, `Off` or `1`.
-    pub(super) fn boolean(&self) -> Read<bool> {
+    pub(crate) fn boolean(&self) -> Read<bool> {
         match self.text()? {
             "1" => Ok(true),
             "0" => Ok(false),
@@ -114,7 +110,7 @@ impl Field<'_> {
     }
 
     /// Parses one of the given keywords, in any case.
-    pub(super) fn choice<T: Copy>(&self, words: &[(&str, T)]) -> Read<T> {
+    pub(crate) fn choice<T: Copy>(&self, words: &[(&str, T)]) -> Read<T> {
         let text = self.text()?;
         let found = words.iter().find(|(word, _)| word.eq_ignore_ascii_case(text));
         found.map(|(_, value)| *value).ok_or_else(|| {
@@ -124,29 +120,29 @@ impl Field<'_> {
     }
 
     /// Parses a network such as `10.0.0.0/8`, or a single address.
-    pub(super) fn network(&self) -> Read<IpNet> {
+    pub(crate) fn network(&self) -> Read<IpNet> {
         parse_network(self.text()?)
     }
 
     /// Returns whether the value is missing or an empty string.
-    pub(super) fn is_blank(&self) -> bool {
+    pub(crate) fn is_blank(&self) -> bool {
         matches!(&self.node.value, Value::Empty) || matches!(&self.node.value, Value::Scalar(text) if text.is_empty())
     }
 
     /// Returns whether the value is a list without items.
-    pub(super) fn is_empty_list(&self) -> bool {
+    pub(crate) fn is_empty_list(&self) -> bool {
         matches!(&self.node.value, Value::List(items) if items.is_empty())
     }
 
     /// Parses the value of an HTTP header.
-    pub(super) fn header_value(&self) -> Read<HeaderValue> {
+    pub(crate) fn header_value(&self) -> Read<HeaderValue> {
         let text = self.text_up_to(MAX_HEADER_VALUE)?.trim();
         HeaderValue::from_str(text).map_err(|_| "must not contain line breaks or control characters".into())
     }
 
     /// Parses a host name, a wildcard such as `*.example.org` or an IP address. The result is in lower case, and has no
     /// trailing dot or brackets.
-    pub(super) fn host_pattern(&self) -> Read<String> {
+    pub(crate) fn host_pattern(&self) -> Read<String> {
         let text = self.text()?;
         if is_dns_name(text.strip_prefix("*.").unwrap_or(text)) {
             return Ok(text.trim_end_matches('.').to_ascii_lowercase());
@@ -158,7 +154,7 @@ impl Field<'_> {
     }
 
     /// Parses a shard's stable name.
-    pub(super) fn shard_name(&self) -> Read<ShardName> {
+    pub(crate) fn shard_name(&self) -> Read<ShardName> {
         let text = self.text()?;
         if text.parse::<IpAddr>().is_ok() {
             return Err(format!("must be a stable name, not the address {text}"));
@@ -167,13 +163,13 @@ impl Field<'_> {
     }
 
     /// Parses the name of a release or region.
-    pub(super) fn label(&self) -> Read<Label> {
+    pub(crate) fn label(&self) -> Read<Label> {
         let text = self.text()?;
         Label::new(text).map_err(|error| format!("{error}, not \"{}\"", clip(text)))
     }
 
     /// Parses a DNS name.
-    pub(super) fn dns_name(&self) -> Read<String> {
+    pub(crate) fn dns_name(&self) -> Read<String> {
         let text = self.text()?;
         if text.parse::<IpAddr>().is_ok() || text.parse::<SocketAddr>().is_ok() {
             return Err(format!("must be a DNS name; the address {text} belongs in shards.static"));
@@ -186,7 +182,7 @@ impl Field<'_> {
     }
 
     /// Parses a status range such as `200-399` or `2xx`, or a single status.
-    pub(super) fn statuses(&self) -> Read<(u16, u16)> {
+    pub(crate) fn statuses(&self) -> Read<(u16, u16)> {
         let text = self.text()?;
         let (first, last) = text.split_once('-').unwrap_or((text, text));
         let status = |text: &str, digits: &str| {
@@ -201,19 +197,19 @@ impl Field<'_> {
     }
 
     /// Parses a file path. A relative path is resolved against the directory of the configuration file.
-    pub(super) fn file(&self) -> Read<PathBuf> {
+    pub(crate) fn file(&self) -> Read<PathBuf> {
         Ok(self.context.base.join(self.text()?))
     }
 }
 
 impl Section<'_> {
     /// Reads a duration field with a default and a valid range.
-    pub(super) fn duration(&mut self, name: &'static str, default: Duration, min: Duration, max: Duration) -> Duration {
+    pub(crate) fn duration(&mut self, name: &'static str, default: Duration, min: Duration, max: Duration) -> Duration {
         self.read(name, default, |field| field.duration(min, max))
     }
 
     /// Reads an integer field with a default and a valid range.
-    pub(super) fn number<T: Copy + FromStr + PartialOrd + Display>(
+    pub(crate) fn number<T: Copy + FromStr + PartialOrd + Display>(
         &mut self,
         name: &'static str,
         default: T,
@@ -224,14 +220,8 @@ impl Section<'_> {
     }
 }
 
-/// Parses a word such as `true`, `Off` or `YES`.
-pub(super) fn parse_switch(text: &str) -> Option<bool> {
-    let is_one_of = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
-    if is_one_of(&ON_WORDS) { Some(true) } else { is_one_of(&OFF_WORDS).then_some(false) }
-}
-
 /// Parses a network such as `10.0.0.0/8`, or a single address.
-pub(super) fn parse_network(text: &str) -> Read<IpNet> {
+pub(crate) fn parse_network(text: &str) -> Read<IpNet> {
     if let Ok(ip) = text.parse::<IpAddr>() {
         return Ok(IpNet::from(ip));
     }

@@ -32,25 +32,25 @@ fn fields(certificate: &[u8]) -> Option<Fields<'_>> {
 }
 
 /// `notBefore` in Unix seconds, or `None` if the certificate is malformed.
-pub(super) fn not_before(certificate: &[u8]) -> Option<i64> {
+pub(crate) fn not_before(certificate: &[u8]) -> Option<i64> {
     let (tag, not_before, _) = element(fields(certificate)?.validity)?;
     time(tag, not_before)
 }
 
 /// `notAfter` in Unix seconds, or `None` if the certificate is malformed.
-pub(super) fn not_after(certificate: &[u8]) -> Option<i64> {
+pub(crate) fn not_after(certificate: &[u8]) -> Option<i64> {
     let (_, _not_before, rest) = element(fields(certificate)?.validity)?;
     let (tag, not_after, _) = element(rest)?;
     time(tag, not_after)
 }
 
 /// The DER-encoded `SubjectPublicKeyInfo`, or `None` if the certificate is malformed.
-pub(super) fn public_key(certificate: &[u8]) -> Option<&[u8]> {
+pub(crate) fn public_key(certificate: &[u8]) -> Option<&[u8]> {
     Some(fields(certificate)?.public_key)
 }
 
 /// The X.509 version if it is 1 or 2. Such certificates have no extensions, and webpki rejects them.
-pub(super) fn legacy_version(certificate: &[u8]) -> Option<u8> {
+pub(crate) fn legacy_version(certificate: &[u8]) -> Option<u8> {
     match fields(certificate)?.version {
         None | Some([INTEGER, 1, 0]) => Some(1),
         Some([INTEGER, 1, 1]) => Some(2),

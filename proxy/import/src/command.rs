@@ -12,9 +12,11 @@ use clap::Args;
 use proxy_config::Config;
 
 use crate::{
-    ImportContext, Imported, Selection, Verdict, import,
+    Imported, Verdict,
+    context::{ImportContext, Selection},
+    import,
     limits::{FileError, ImportError, MAX_CONFIG_BYTES, MAX_MAP_BYTES},
-    report::printable,
+    verdict::printable,
 };
 
 /// `EX_CANTCREAT` of sysexits.h: the output file cannot be written.

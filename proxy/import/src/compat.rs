@@ -2,7 +2,11 @@
 
 use std::{fmt, path::Path};
 
-use super::{ImportContext, Selection, limits::FileError, report};
+use crate::{
+    context::{ImportContext, Selection},
+    limits::FileError,
+    report,
+};
 
 /// Result of converting one line.
 #[derive(Clone, Debug, PartialEq, Eq)]

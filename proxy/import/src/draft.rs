@@ -1,6 +1,7 @@
 //! The Roompin configuration under construction, and its rendering as YAML.
 
 mod routes;
+mod shard;
 mod shards;
 mod tls;
 mod yaml;
@@ -14,25 +15,25 @@ use std::{
 use proxy_config::defaults::HAPROXY_LISTEN;
 
 use self::tls::Tls;
-pub(super) use self::{
+pub(crate) use self::{
     routes::{Pattern, Route},
-    shards::{Shard, ShardAddress, Srv},
+    shard::{Shard, ShardAddress, Srv},
     yaml::{quoted, quoted_list},
 };
-use super::{DEFAULT_PEER_NAME, report::printable, sections::format_duration};
+use crate::{units::format_duration, verdict::printable};
 
 /// The timing of a server's health checks. Intervals are in milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Timing {
-    pub(super) interval: Option<u64>,
-    pub(super) rise: Option<u64>,
-    pub(super) fall: Option<u64>,
-    pub(super) agent_interval: Option<u64>,
+pub(crate) struct Timing {
+    pub(crate) interval: Option<u64>,
+    pub(crate) rise: Option<u64>,
+    pub(crate) fall: Option<u64>,
+    pub(crate) agent_interval: Option<u64>,
 }
 
 impl Timing {
     /// Takes the values that are not set yet from `other`. Returns `false` if one of the rest differs.
-    pub(super) fn merge(&mut self, other: &Self) -> bool {
+    pub(crate) fn merge(&mut self, other: &Self) -> bool {
         let pairs = [
             (&mut self.interval, other.interval),
             (&mut self.rise, other.rise),
@@ -45,61 +46,61 @@ impl Timing {
 
 /// Health check settings of the shards. `path`, `host` and `expect` hold YAML values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Checks {
-    pub(super) timing: Timing,
-    pub(super) timeout: Option<u64>,
+pub(crate) struct Checks {
+    pub(crate) timing: Timing,
+    pub(crate) timeout: Option<u64>,
     /// Whether `option httpchk` is set.
-    pub(super) http: bool,
-    pub(super) path: Option<String>,
-    pub(super) host: Option<String>,
-    pub(super) expect: Option<String>,
+    pub(crate) http: bool,
+    pub(crate) path: Option<String>,
+    pub(crate) host: Option<String>,
+    pub(crate) expect: Option<String>,
 }
 
 /// The configuration collected so far. Scalar settings are stored in `fields`, by section and name.
 #[derive(Debug, Default)]
-pub(super) struct Draft {
-    pub(super) listen: Vec<SocketAddr>,
-    pub(super) tls: Tls,
+pub(crate) struct Draft {
+    pub(crate) listen: Vec<SocketAddr>,
+    pub(crate) tls: Tls,
     /// Value of `rooms.prefer.release`.
-    pub(super) live_release: Option<String>,
+    pub(crate) live_release: Option<String>,
     /// Entries of `rooms.prefer.tenants`.
-    pub(super) tenants: Vec<(String, String)>,
+    pub(crate) tenants: Vec<(String, String)>,
     /// Addresses for `front.accept_proxy`.
-    pub(super) accept_proxy: Vec<SocketAddr>,
+    pub(crate) accept_proxy: Vec<SocketAddr>,
     /// Patterns for `rooms.banned`.
     banned: Vec<String>,
     /// The elements of `banned`, for constant-time lookup.
     banned_set: HashSet<String>,
     /// Scalar settings such as `front.keepalive`, with their values as text.
-    pub(super) fields: BTreeMap<(&'static str, &'static str), String>,
-    pub(super) threads: Option<u32>,
-    pub(super) shards: Vec<Shard>,
-    pub(super) srv: Vec<Srv>,
+    pub(crate) fields: BTreeMap<(&'static str, &'static str), String>,
+    pub(crate) threads: Option<u32>,
+    pub(crate) shards: Vec<Shard>,
+    pub(crate) srv: Vec<Srv>,
     /// The fields `tls` and `send_proxy` of the first server, which apply to all shards.
-    pub(super) connection: Option<Vec<String>>,
-    pub(super) routes: Vec<Route>,
-    pub(super) nameservers: Vec<SocketAddr>,
-    pub(super) hold: Option<u64>,
-    pub(super) checks: Checks,
-    pub(super) admin: Option<SocketAddr>,
+    pub(crate) connection: Option<Vec<String>>,
+    pub(crate) routes: Vec<Route>,
+    pub(crate) nameservers: Vec<SocketAddr>,
+    pub(crate) hold: Option<u64>,
+    pub(crate) checks: Checks,
+    pub(crate) admin: Option<SocketAddr>,
     /// Name and address of each HAProxy peer.
-    pub(super) peers: Vec<(String, String)>,
+    pub(crate) peers: Vec<(String, String)>,
     /// Value of `haproxy.listen`, if HAProxy's `peers` section lists this replica.
-    pub(super) peer_listen: Option<SocketAddr>,
+    pub(crate) peer_listen: Option<SocketAddr>,
     /// Name of the stick table that stores rooms. `tenant` is set if the table's keys include the tenant.
-    pub(super) table: Option<String>,
-    pub(super) tenant: bool,
+    pub(crate) table: Option<String>,
+    pub(crate) tenant: bool,
     /// Whether the stick table has `srvkey addr`.
-    pub(super) servers_by_address: bool,
+    pub(crate) servers_by_address: bool,
 }
 
 impl Draft {
-    pub(super) fn set(&mut self, section: &'static str, field: &'static str, value: impl Display) {
+    pub(crate) fn set(&mut self, section: &'static str, field: &'static str, value: impl Display) {
         self.fields.insert((section, field), value.to_string());
     }
 
     /// Adds rooms to `rooms.banned`, skipping duplicates.
-    pub(super) fn ban(&mut self, rooms: Vec<String>) {
+    pub(crate) fn ban(&mut self, rooms: Vec<String>) {
         for room in rooms {
             if self.banned_set.insert(room.clone()) {
                 self.banned.push(room);
@@ -108,7 +109,7 @@ impl Draft {
     }
 
     /// Removes what only the instance that faces the clients needs.
-    pub(super) fn remove_edge(&mut self) {
+    pub(crate) fn remove_edge(&mut self) {
         (self.tls, self.accept_proxy, self.routes) = Default::default();
         for field in ["freebind", "deny", "deny_file", "trusted_proxies"] {
             self.fields.remove(&("front", field));
@@ -116,7 +117,7 @@ impl Draft {
     }
 
     /// Renders the configuration file.
-    pub(super) fn yaml(&self, file: &str, join: Option<&str>) -> String {
+    pub(crate) fn yaml(&self, file: &str, join: Option<&str>) -> String {
         let mut out = String::new();
         let _ = self.write(&mut out, file, join);
         out
@@ -277,3 +278,6 @@ impl Draft {
         Ok(())
     }
 }
+
+/// Name of this replica among HAProxy's peers if `--join` is not given.
+pub(crate) const DEFAULT_PEER_NAME: &str = "roompin-1";

@@ -7,6 +7,7 @@
 
 pub mod command;
 pub mod compat;
+mod context;
 mod draft;
 mod limits;
 mod preprocess;
@@ -16,65 +17,21 @@ mod sections;
 mod tests;
 mod tokens;
 mod translate;
+mod units;
+mod verdict;
 mod words;
 
-use std::{
-    net::IpAddr,
-    path::{Path, PathBuf},
-};
+use std::path::Path;
 
 use proxy_config::{Config, Finding};
 
 use self::{
-    draft::Draft,
-    limits::{FileError, ImportError},
-    report::{Note, Verdict},
+    context::{ImportContext, Selection},
+    draft::{DEFAULT_PEER_NAME, Draft},
+    limits::ImportError,
     sections::read,
-    words::Environment,
+    verdict::Note,
 };
-
-/// Name of this replica among HAProxy's peers if `--join` is not given.
-const DEFAULT_PEER_NAME: &str = "roompin-1";
-
-/// Access to the environment variables and files that the HAProxy configuration refers to.
-struct ImportContext<'a> {
-    /// Resolves variables such as `"${X}"`.
-    environment: Environment<'a>,
-    /// Reads a referenced file, such as a map.
-    read: &'a dyn Fn(&str) -> Result<String, FileError>,
-    /// Path of the output file. Relative paths in the output are resolved against its directory.
-    output_path: &'a Path,
-    /// Returns the absolute path of a referenced file or directory, if it exists.
-    locate: &'a dyn Fn(&str) -> Option<PathBuf>,
-    /// Returns the addresses of a DNS name.
-    resolve: &'a dyn Fn(&str) -> Vec<IpAddr>,
-}
-
-impl ImportContext<'_> {
-    /// Validates top-level sections as `check` does, so that an error is reported for the line that caused it.
-    fn check(&self, sections: &str) -> Result<(), String> {
-        let text = format!("shards: {{ static: [{{ name: a, address: \"192.0.2.1:80\" }}] }}\n{sections}\n");
-        Config::parse(&text, self.output_path).map(drop).map_err(|errors| {
-            let describe =
-                |Finding { field, message, .. }: &Finding| format!("{}: {message}", field.replace("[0]", "[]"));
-            errors.findings.first().map(describe).unwrap_or_default()
-        })
-    }
-
-    /// Validates the fields of a route.
-    fn check_route(&self, fields: &str) -> Result<(), String> {
-        self.check(&format!("routes: [{{ {fields} }}]"))
-    }
-}
-
-/// The backend whose servers become the shards.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Selection<'a> {
-    Automatic,
-    Backend(&'a str),
-    /// The result is for a second instance, which the first one forwards this backend's requests to.
-    Instance(&'a str),
-}
 
 /// Result of an import.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,40 +1,40 @@
 //! Limits on the input of `import`, and the errors for exceeding them.
 
-use super::draft::{Draft, ShardAddress};
+use crate::draft::{Draft, ShardAddress};
 
 /// Maximum size of one of HAProxy's configuration files.
-pub(super) const MAX_CONFIG_BYTES: u64 = 1 << 20;
+pub(crate) const MAX_CONFIG_BYTES: u64 = 1 << 20;
 /// Maximum size of a map or CA file: about 500,000 map entries.
-pub(super) const MAX_MAP_BYTES: u64 = 16 << 20;
+pub(crate) const MAX_MAP_BYTES: u64 = 16 << 20;
 /// Maximum depth of nested `.if` blocks.
-pub(super) const MAX_IF_DEPTH: usize = 100;
+pub(crate) const MAX_IF_DEPTH: usize = 100;
 /// Maximum number of opening parentheses in a condition. It bounds the parser's recursion.
-pub(super) const MAX_PARENTHESES: usize = 64;
+pub(crate) const MAX_PARENTHESES: usize = 64;
 /// Maximum number of ports taken from one range of a `bind` line.
-pub(super) const MAX_RANGE_PORTS: usize = 16;
+pub(crate) const MAX_RANGE_PORTS: usize = 16;
 
 /// Maximum number of sections.
-pub(super) const MAX_SECTIONS: usize = 10_000;
+pub(crate) const MAX_SECTIONS: usize = 10_000;
 /// Maximum number of DNS names that `server-template` lines make the import resolve.
-pub(super) const MAX_LOOKUPS: usize = 16;
+pub(crate) const MAX_LOOKUPS: usize = 16;
 /// Maximum number of values in the conditions of all rules, and of comparisons needed to convert the rules into routes.
-pub(super) const MAX_RULE_VALUES: usize = 1_000_000;
-pub(super) const MAX_COMPARISONS: usize = 1_000_000_000;
+pub(crate) const MAX_RULE_VALUES: usize = 1_000_000;
+pub(crate) const MAX_COMPARISONS: usize = 1_000_000_000;
 /// Maximum number of entries in a map of host names. Each becomes a rule that is evaluated for every host.
-pub(super) const MAX_MAP_HOSTS: usize = 10_000;
+pub(crate) const MAX_MAP_HOSTS: usize = 10_000;
 /// Maximum number of TCP frontends that are examined for a port shared with TURN, and of words in such a frontend.
 /// Other TCP frontends are reported as not imported.
-pub(super) const MAX_TCP_FRONTENDS: usize = 256;
-pub(super) const MAX_FRONTEND_WORDS: usize = 4096;
+pub(crate) const MAX_TCP_FRONTENDS: usize = 256;
+pub(crate) const MAX_FRONTEND_WORDS: usize = 4096;
 /// The limit of `routes`.
-pub(super) const MAX_ROUTES: usize = 1000;
+pub(crate) const MAX_ROUTES: usize = 1000;
 
 // The limits of `rooms.prefer.tenants`, `shards.static`, `shards.dns` and `shards.dns[].servers`. The importer checks
 // them itself, because for a much longer list `check` would only report that the file is too large.
-pub(super) const MAX_TENANTS: usize = 10_000;
-pub(super) const MAX_STATIC_SHARDS: usize = 4096;
-pub(super) const MAX_DNS_SHARDS: usize = 256;
-pub(super) const MAX_NAMESERVERS: usize = 64;
+pub(crate) const MAX_TENANTS: usize = 10_000;
+pub(crate) const MAX_STATIC_SHARDS: usize = 4096;
+pub(crate) const MAX_DNS_SHARDS: usize = 256;
+pub(crate) const MAX_NAMESERVERS: usize = 64;
 
 /// An error that aborts the whole import.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -60,7 +60,7 @@ pub(crate) enum FileError {
 }
 
 /// Refuses a draft with more shards or name servers than a configuration can hold.
-pub(super) fn check(draft: &Draft) -> Result<(), ImportError> {
+pub(crate) fn check(draft: &Draft) -> Result<(), ImportError> {
     let fixed = draft.shards.iter().filter(|shard| matches!(shard.address, ShardAddress::Fixed(_))).count();
     let named = draft.shards.len() - fixed + draft.srv.len();
     let nameservers = if named > 0 { draft.nameservers.len() } else { 0 };

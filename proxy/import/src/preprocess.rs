@@ -1,13 +1,13 @@
 //! Conditional blocks: `.if`, `.elif`, `.else` and `.endif` (HAProxy configuration manual, 2.4).
 
-use super::{limits::MAX_PARENTHESES, words::Environment};
+use crate::{limits::MAX_PARENTHESES, words::Environment};
 
 /// HAProxy version assumed in conditions. All features are assumed to be built in.
 const VERSION: [u32; 2] = [3, 2];
 
 /// A preprocessor directive: a line that starts with a dot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Directive {
+pub(crate) enum Directive {
     /// Start of a branch, and whether the branch is active.
     BranchStart(bool),
     BlockEnd,
@@ -21,7 +21,7 @@ pub(super) enum Directive {
 
 /// Stack of open `.if` blocks, outermost first.
 #[derive(Debug, Default)]
-pub(super) struct ConditionStack(Vec<Level>);
+pub(crate) struct ConditionStack(Vec<Level>);
 
 #[derive(Debug)]
 struct Level {
@@ -32,17 +32,17 @@ struct Level {
 
 impl ConditionStack {
     /// Whether the next line is in an active branch.
-    pub(super) fn is_active(&self) -> bool {
+    pub(crate) fn is_active(&self) -> bool {
         self.0.iter().all(|level| level.active)
     }
 
     /// The number of open `.if` blocks.
-    pub(super) fn depth(&self) -> usize {
+    pub(crate) fn depth(&self) -> usize {
         self.0.len()
     }
 
     /// Applies the line if it is a directive. Returns `None` for any other line.
-    pub(super) fn apply(&mut self, line: &str, environment: Environment<'_>) -> Option<Directive> {
+    pub(crate) fn apply(&mut self, line: &str, environment: Environment<'_>) -> Option<Directive> {
         let (word, condition) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
         let condition = condition.split('#').next().unwrap_or_default().trim();
         let too_complex = condition.matches('(').count() > MAX_PARENTHESES;

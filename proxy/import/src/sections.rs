@@ -2,10 +2,11 @@
 
 use std::cell::RefCell;
 
-use super::{
+use crate::{
     limits::{ImportError, MAX_IF_DEPTH, MAX_PARENTHESES, MAX_SECTIONS},
     preprocess::{ConditionStack, Directive},
-    report::{Note, Verdict},
+    units::{format_duration, parse_duration, size},
+    verdict::{Note, Verdict},
     words::{Environment, split},
 };
 
@@ -32,56 +33,56 @@ const SECTIONS: [&str; 18] = [
 ];
 
 /// The index of a line's file, and its number.
-pub(super) type LineId = (usize, usize);
+pub(crate) type LineId = (usize, usize);
 
 /// A non-empty configuration line.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Line {
+pub(crate) struct Line {
     /// Index of the input file, starting at 0.
-    pub(super) file: usize,
+    pub(crate) file: usize,
     /// Line number, starting at 1.
-    pub(super) number: usize,
-    pub(super) words: Vec<String>,
+    pub(crate) number: usize,
+    pub(crate) words: Vec<String>,
     /// Original text, without surrounding whitespace.
-    pub(super) text: String,
+    pub(crate) text: String,
     /// The environment variables that the line refers to, and that are not set.
-    pub(super) unset: Vec<String>,
+    pub(crate) unset: Vec<String>,
 }
 
 impl Line {
-    pub(super) fn id(&self) -> LineId {
+    pub(crate) fn id(&self) -> LineId {
         (self.file, self.number)
     }
 
     /// Returns the word at an index, or an empty string.
-    pub(super) fn word(&self, at: usize) -> &str {
+    pub(crate) fn word(&self, at: usize) -> &str {
         self.words.get(at).map_or("", String::as_str)
     }
 
     /// Returns the word that follows `word`.
-    pub(super) fn after(&self, word: &str) -> Option<&str> {
+    pub(crate) fn after(&self, word: &str) -> Option<&str> {
         let at = self.words.iter().position(|other| other == word)?;
         self.words.get(at + 1).map(String::as_str)
     }
 
-    pub(super) fn has(&self, word: &str) -> bool {
+    pub(crate) fn has(&self, word: &str) -> bool {
         self.words.iter().any(|other| other == word)
     }
 }
 
 /// A configuration section, such as a `frontend` or `backend`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Block {
-    pub(super) kind: String,
-    pub(super) name: String,
+pub(crate) struct Block {
+    pub(crate) kind: String,
+    pub(crate) name: String,
     /// Name of the `defaults` section given with `from`, if any.
-    pub(super) from: Option<String>,
-    pub(super) lines: Vec<Line>,
+    pub(crate) from: Option<String>,
+    pub(crate) lines: Vec<Line>,
 }
 
 /// Parses the files in order. Lines before the first section form a section with an empty kind. Preprocessor directives
 /// get their verdict here, and lines in inactive `.if` branches get no verdict.
-pub(super) fn read(texts: &[&str], environment: Environment<'_>) -> Result<(Vec<Block>, Vec<Note>), ImportError> {
+pub(crate) fn read(texts: &[&str], environment: Environment<'_>) -> Result<(Vec<Block>, Vec<Note>), ImportError> {
     let mut blocks = vec![Block { kind: String::new(), name: String::new(), from: None, lines: Vec::new() }];
     let mut notes = Vec::new();
     for (file, text) in texts.iter().enumerate() {
@@ -151,42 +152,6 @@ pub(super) fn read(texts: &[&str], environment: Environment<'_>) -> Result<(Vec<
         return Err(ImportError::TooMany { what: "sections", count: blocks.len(), limit: MAX_SECTIONS });
     }
     Ok((blocks, notes))
-}
-
-/// Parses a duration into milliseconds: `5s`, `300ms`, `1d`, or a plain number (HAProxy configuration manual, 2.5).
-pub(super) fn parse_duration(text: &str) -> Option<u64> {
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let number: u64 = number.parse().ok()?;
-    match unit {
-        "us" => Some(number.div_ceil(1_000)),
-        "" | "ms" => Some(number),
-        "s" => number.checked_mul(1_000),
-        "m" => number.checked_mul(60_000),
-        "h" => number.checked_mul(3_600_000),
-        "d" => number.checked_mul(86_400_000),
-        _ => None,
-    }
-}
-
-/// Parses a size such as `200k` (HAProxy configuration manual, 2.6).
-pub(super) fn size(text: &str) -> Option<u64> {
-    let (number, factor) = match text.to_ascii_lowercase() {
-        text if text.ends_with('k') => (text.trim_end_matches('k').to_owned(), 1 << 10),
-        text if text.ends_with('m') => (text.trim_end_matches('m').to_owned(), 1 << 20),
-        text if text.ends_with('g') => (text.trim_end_matches('g').to_owned(), 1 << 30),
-        text => (text, 1),
-    };
-    number.parse::<u64>().ok()?.checked_mul(factor)
-}
-
-/// Formats a duration for Roompin's configuration.
-pub(super) fn format_duration(millis: u64) -> String {
-    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
-    match units.iter().find(|(unit, _)| millis > 0 && millis.is_multiple_of(*unit)) {
-        Some((unit, name)) => format!("{}{name}", millis / unit),
-        None => format!("{millis}ms"),
-    }
 }
 
 #[cfg(test)]

@@ -2,11 +2,11 @@
 //!
 //! A translator cannot ignore a word by accident: every word that it does not consume makes the line a decision.
 
-use super::{report::Verdict, sections::Line};
+use crate::{sections::Line, verdict::Verdict};
 
 /// A cursor over the words that follow a line's keyword.
-pub(super) struct Tokens<'a> {
-    pub(super) line: &'a Line,
+pub(crate) struct Tokens<'a> {
+    pub(crate) line: &'a Line,
     remaining: &'a [String],
     /// Words that the translator has passed over.
     skipped: Vec<&'a str>,
@@ -14,60 +14,60 @@ pub(super) struct Tokens<'a> {
 }
 
 impl<'a> Tokens<'a> {
-    pub(super) fn new(line: &'a Line) -> Self {
+    pub(crate) fn new(line: &'a Line) -> Self {
         Self { line, remaining: line.words.get(1..).unwrap_or_default(), skipped: Vec::new(), decisions: Vec::new() }
     }
 
     /// Returns the next word without consuming it, or an empty string at the end of the line.
-    pub(super) fn peek(&self) -> &'a str {
+    pub(crate) fn peek(&self) -> &'a str {
         self.remaining.first().map_or("", String::as_str)
     }
 
     /// Consumes the next word.
-    pub(super) fn take(&mut self) -> Option<&'a str> {
+    pub(crate) fn take(&mut self) -> Option<&'a str> {
         let (first, rest) = self.remaining.split_first()?;
         self.remaining = rest;
         Some(first)
     }
 
     /// Consumes the next word, or returns an empty string at the end of the line.
-    pub(super) fn word(&mut self) -> &'a str {
+    pub(crate) fn word(&mut self) -> &'a str {
         self.take().unwrap_or_default()
     }
 
     /// Consumes the next word if it is one of `words`.
-    pub(super) fn accept(&mut self, words: &[&str]) -> bool {
+    pub(crate) fn accept(&mut self, words: &[&str]) -> bool {
         words.contains(&self.peek()) && self.take().is_some()
     }
 
     /// Consumes the next word, unless it starts the condition of a rule.
-    pub(super) fn argument(&mut self) -> Option<&'a str> {
+    pub(crate) fn argument(&mut self) -> Option<&'a str> {
         if matches!(self.peek(), "if" | "unless") { None } else { self.take() }
     }
 
     /// Consumes all remaining words.
-    pub(super) fn rest(&mut self) -> &'a [String] {
+    pub(crate) fn rest(&mut self) -> &'a [String] {
         std::mem::take(&mut self.remaining)
     }
 
     /// Consumes a line that has no effect, whatever its arguments are.
-    pub(super) fn not_needed(&mut self, reason: &str) -> Verdict {
+    pub(crate) fn not_needed(&mut self, reason: &str) -> Verdict {
         self.rest();
         Verdict::NotNeeded(reason.into())
     }
 
     /// Records that a word was taken but not translated.
-    pub(super) fn skip(&mut self, word: &'a str) {
+    pub(crate) fn skip(&mut self, word: &'a str) {
         self.skipped.push(word);
     }
 
     /// Records a difference from HAProxy that the operator must decide on.
-    pub(super) fn decide(&mut self, reason: impl Into<String>) {
+    pub(crate) fn decide(&mut self, reason: impl Into<String>) {
         self.decisions.push(reason.into());
     }
 
     /// Limits a value to the range of a field. A changed value is a decision.
-    pub(super) fn clamp(&mut self, value: u64, min: u64, max: u64, field: &str) -> u64 {
+    pub(crate) fn clamp(&mut self, value: u64, min: u64, max: u64, field: &str) -> u64 {
         if !(min..=max).contains(&value) {
             self.decide(format!("the value is outside the range of {field}, so the nearest valid value is used"));
         }
@@ -75,7 +75,7 @@ impl<'a> Tokens<'a> {
     }
 
     /// Adds the recorded decisions and the words that were not consumed to the translator's verdict.
-    pub(super) fn finish(mut self, mut verdict: Verdict) -> Verdict {
+    pub(crate) fn finish(mut self, mut verdict: Verdict) -> Verdict {
         self.skipped.extend(self.remaining.iter().map(String::as_str));
         if !self.skipped.is_empty() {
             self.decisions.push(format!("not translated: {}", self.skipped.join(" ")));

@@ -15,6 +15,7 @@ mod headers;
 mod input;
 mod keys;
 mod known;
+mod names;
 mod passthrough;
 mod peers;
 mod releases;
@@ -27,11 +28,10 @@ mod settings;
 mod steps;
 mod sticky;
 
-use std::net::{Ipv4Addr, SocketAddr};
-
 use proxy_config::defaults;
 
 use self::{
+    address::loopback,
     bind::Listener,
     input::Input,
     keys::Keys,
@@ -39,19 +39,20 @@ use self::{
     roles::{Role, Roles},
     rules::Rules,
 };
-use super::{
-    ImportContext, Selection,
+use crate::{
+    context::{ImportContext, Selection},
     draft::Draft,
     limits::ImportError,
-    report::{Note, Report, Verdict},
+    report::Report,
     sections::Block,
+    verdict::{Note, not_carried},
 };
 
 const TCP_ADVICE: &str = "this TCP section is not imported. Keep HAProxy for it, or give the service its own address. To \
     share port 443 with TURN, set tls.turn or tls.passthrough.";
 
 /// Translates all sections. `own_name` is this replica's name among HAProxy's peers.
-pub(super) fn all(
+pub(crate) fn all(
     blocks: &[Block],
     own_name: &str,
     selection: Selection<'_>,
@@ -144,35 +145,4 @@ fn keep_only_instance(input: &Input<'_>, roles: &Roles, offset: u16, draft: &mut
         matches!(block.kind.as_str(), "frontend" | "backend" | "listen") && !roles.shards.contains(at)
     });
     others.flat_map(|(_, block)| &block.lines).for_each(|line| report.omit(line));
-}
-
-fn loopback(port: u16) -> SocketAddr {
-    (Ipv4Addr::LOCALHOST, port).into()
-}
-
-/// Whether the `haproxy` section accepts `name` for a peer or table.
-fn is_protocol_name(name: &str) -> bool {
-    (1..=255).contains(&name.len()) && name.chars().all(|c| c.is_ascii_graphic())
-}
-
-/// Converts an HAProxy name into the closest valid shard name.
-fn to_shard_name(name: &str) -> String {
-    let text = name.replace(|c: char| !c.is_ascii_alphanumeric(), "-").to_ascii_lowercase();
-    match text.trim_matches('-') {
-        "" => "shard".to_owned(),
-        text => text.to_owned(),
-    }
-}
-
-fn carried(what: impl Into<String>) -> Verdict {
-    Verdict::Carried(what.into())
-}
-
-/// A verdict for a line whose behaviour is built in. Words that the translator has not consumed are still reported.
-fn built_in(what: &str) -> Verdict {
-    Verdict::NotNeeded(what.into())
-}
-
-fn not_carried(reason: impl Into<String>) -> Verdict {
-    Verdict::NotCarried(reason.into())
 }

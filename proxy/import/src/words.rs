@@ -2,10 +2,10 @@
 //! 2.3 "Environment variables").
 
 /// Looks up an environment variable.
-pub(super) type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
+pub(crate) type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// Splits a line into words. HAProxy rejects an unclosed quote, but here it ends with the line.
-pub(super) fn split(line: &str, environment: Environment<'_>) -> Vec<String> {
+pub(crate) fn split(line: &str, environment: Environment<'_>) -> Vec<String> {
     let mut words = Words { done: Vec::new(), word: None };
     let mut chars = line.chars().peekable();
     let mut quoted = false;

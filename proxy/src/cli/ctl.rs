@@ -15,8 +15,8 @@ use std::{io::Write, process::ExitCode};
 
 pub(crate) use self::{args::Ctl, connection::Connection};
 use self::{
-    client::{Client, CtlError},
-    connection::{Prefer, Target},
+    client::{Client, CtlError, Target},
+    connection::Prefer,
 };
 
 /// The proxy rejected the request: the room or shard does not exist, or the shard accepts no rooms.

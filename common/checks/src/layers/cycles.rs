@@ -9,9 +9,12 @@ use super::source::{Segments, Source};
 
 /// The modules to check, by crate. An empty path stands for the whole crate.
 const ACYCLIC: &[(&str, &[&str])] = &[
-    ("controller", &["validate", "build", "checks", "resources", "components", "reconcile", "clients"]),
+    ("controller", &["validate", "build", "checks", "resources", "components", "reconcile", "clients", "rest"]),
     ("controller/plan", &[""]),
     ("loadtest", &["stub"]),
+    ("proxy", &["cli::ctl"]),
+    ("proxy/config", &[""]),
+    ("proxy/import", &[""]),
 ];
 
 /// The non-test files of a crate, by module path.
@@ -116,7 +119,12 @@ fn cycle_is_found_through_any_kind_of_path() {
     ] {
         assert_eq!(cycles_with(code), ["m/a.rs -> m/b.rs (B) -> m/a.rs (A)"], "{code}");
     }
-    for code in ["use super::Shared;", "// super::A", "#[cfg(test)] mod tests { use super::super::A; }"] {
+    for code in [
+        "use super::Shared;",
+        "// super::A",
+        "pub use super::a::f; fn g(f: u8) {}",
+        "#[cfg(test)] mod tests { use super::super::A; }",
+    ] {
         assert!(cycles_with(code).is_empty(), "{code}");
     }
 }

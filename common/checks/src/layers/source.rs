@@ -37,7 +37,10 @@ impl Source {
                     let rest = tokens[at + 1..].chunks_exact(2).take_while(|pair| pair[0] == "::").map(|pair| pair[1]);
                     let path: Segments = [first].into_iter().chain(rest).map(str::to_owned).collect();
                     let len = 2 * path.len() - 1;
-                    source.paths.push(path);
+                    // A local variable can have the name of a re-exported function.
+                    let is_variable =
+                        len == 1 && first.starts_with(char::is_lowercase) && tokens.get(at + 1) != Some(&"(");
+                    source.paths.extend((!is_variable).then_some(path));
                     len
                 }
                 _ => 1,

@@ -2,7 +2,7 @@
 
 use axum::{Json, extract::State, http::StatusCode, response::IntoResponse};
 
-use super::Api;
+use super::extract::Api;
 use crate::{
     api::{GroupKind, OptionsSpec},
     plan::scaling::full::{Direction, FullGroup, FullRequest, FullScalingResponse, full_scaling as plan},

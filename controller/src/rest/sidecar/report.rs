@@ -3,11 +3,11 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-use super::missing;
+use super::state::sanitize;
 use crate::{
     plan::report::{Busy, Report},
     rest::{
-        instance::{SidecarState, sanitize, sanitize_text},
+        instance::{SidecarState, sanitize_text},
         refusal::Problem,
     },
 };
@@ -223,6 +223,11 @@ fn should_store(before: Option<&Report>, after: &Report, now: Timestamp) -> bool
 // Aliases that keep the names from earlier releases available.
 #[doc(hidden)]
 pub use self::{REFRESH_INTERVAL as AGAIN, StatsReport as Heard};
+
+/// Returns the validation error for a missing required field.
+pub(super) fn missing(path: &str) -> Problem {
+    Problem::body(path, format!("{path} must be a non-empty string"), None)
+}
 
 #[cfg(test)]
 mod tests {

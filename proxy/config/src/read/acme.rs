@@ -2,17 +2,15 @@
 
 use std::{net::IpAddr, path::PathBuf};
 
-use super::{
-    super::{
-        Acme,
-        account_key::{AccountKey, CREATE_COMMAND},
-        certificate, defaults,
-        hosts::is_dns_name,
-        report::clip,
-        secret,
-        section::{Field, Section},
-    },
-    systemd_default,
+use super::systemd::systemd_default;
+use crate::{
+    Acme,
+    account_key::{AccountKey, CREATE_COMMAND},
+    certificate, defaults,
+    hosts::is_dns_name,
+    report::clip,
+    secret,
+    section::{Field, Section},
 };
 
 /// Maximum number of names in one certificate, as at Let's Encrypt.

@@ -2,12 +2,11 @@
 
 use std::net::SocketAddr;
 
-use super::{
-    super::{
-        Cluster, Peer, defaults, secret,
-        section::{Field, Section, Switch},
-    },
-    MILLISECOND, SECOND, conflict_message, conflicts,
+use super::listen::{conflict_message, conflicts};
+use crate::{
+    Cluster, Peer, defaults, secret,
+    section::{Field, Section, Switch},
+    units::{MILLISECOND, SECOND},
 };
 
 const MAX_PEERS: usize = 64;

@@ -5,14 +5,12 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue};
 
-use super::{
-    super::{
-        Front, Route, list_file,
-        section::{Field, Section},
-        text,
-        value::parse_switch,
-    },
-    HOUR, MILLISECOND, MINUTE, SECOND, listen_references,
+use super::listen::listen_references;
+use crate::{
+    Front, Route, list_file,
+    section::{Field, Section},
+    text,
+    units::{HOUR, MILLISECOND, MINUTE, SECOND, parse_switch},
 };
 
 /// Maximum number of trusted networks.

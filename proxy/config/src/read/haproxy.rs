@@ -3,13 +3,13 @@
 use std::{collections::HashSet, net::SocketAddr};
 
 use super::{
-    super::{
-        Config, Haproxy, HaproxyKey, HaproxyPeer, HaproxyServer, HaproxyServerKey, defaults,
-        report::clip,
-        section::{Field, Section, Switch},
-    },
-    conflict_message, conflicts,
     front::MAX_NETWORKS,
+    listen::{conflict_message, conflicts},
+};
+use crate::{
+    Config, Haproxy, HaproxyKey, HaproxyPeer, HaproxyServer, HaproxyServerKey, defaults,
+    report::clip,
+    section::{Field, Section, Switch},
 };
 
 /// Maximum number of HAProxy peers.

@@ -5,17 +5,17 @@ use std::time::Duration;
 use router_core::media::{Bounds, BridgeName, Bridges};
 
 use super::{
-    super::{
-        BridgeSource, Config, DnsRecord, DnsSource, MachinesSource, Media, Peer, defaults, loops_back_to,
-        report::clip,
-        section::{Field, Section},
-    },
-    DAY, HOUR, MILLISECOND,
     shards::{
         MAX_DNS, MAX_KUBERNETES, MAX_STATIC, dns_lookup,
         kubernetes::{label_key, namespace, selector},
     },
-    systemd_default, systemd_dir,
+    systemd::{systemd_default, systemd_dir},
+};
+use crate::{
+    BridgeSource, Config, DnsRecord, DnsSource, MachinesSource, Media, Peer, defaults, loops_back_to,
+    report::clip,
+    section::{Field, Section},
+    units::{DAY, HOUR, MILLISECOND},
 };
 
 /// Maximum number of machines processes.

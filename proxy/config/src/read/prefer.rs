@@ -4,12 +4,9 @@ use std::collections::HashMap;
 
 use router_core::{preference::Rules, room::RoomName, shard::Label};
 
-use super::{
-    super::{
-        report::clip,
-        section::{Field, Section},
-    },
-    parameter,
+use crate::{
+    report::clip,
+    section::{Field, Section},
 };
 
 /// Maximum number of tenants with a preferred release.
@@ -63,5 +60,17 @@ fn separator(field: &Field<'_>) -> Result<String, String> {
         Ok(text.to_owned())
     } else {
         Err(format!("must be 1 to 4 characters from '-', '_', '.' and '~', not \"{}\"", clip(text)))
+    }
+}
+
+/// Reads a query parameter name. It is compared with raw query strings, so it may only contain characters that need no
+/// percent-encoding.
+pub(super) fn parameter(field: &Field<'_>) -> Result<String, String> {
+    let text = field.text()?;
+    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    if text.len() <= 64 && text.chars().all(plain) {
+        Ok(text.to_owned())
+    } else {
+        Err("must be 1 to 64 letters, digits, '-', '_' or '.'".into())
     }
 }

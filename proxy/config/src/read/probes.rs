@@ -2,13 +2,10 @@
 
 use std::time::Duration;
 
-use super::{
-    super::{
-        HttpProbe, ProbeTiming, Probes, Shards, defaults,
-        section::{Field, Section, Switch},
-        units::format_duration,
-    },
-    HOUR, MILLISECOND,
+use crate::{
+    HttpProbe, ProbeTiming, Probes, Shards, defaults,
+    section::{Field, Section, Switch},
+    units::{HOUR, MILLISECOND, format_duration},
 };
 
 /// Maximum number of accepted status ranges.

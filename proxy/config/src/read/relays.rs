@@ -2,14 +2,11 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use super::{
-    super::{
-        MAX_PASSTHROUGH, Passthrough, Peer, ProxyVersion, Relays, defaults, loops_back_to,
-        section::{Field, Section},
-        value::parse_switch,
-    },
-    DAY, SECOND,
-    shards::send_proxy,
+use super::shards::send_proxy;
+use crate::{
+    MAX_PASSTHROUGH, Passthrough, Peer, ProxyVersion, Relays, defaults, loops_back_to,
+    section::{Field, Section},
+    units::{DAY, SECOND, parse_switch},
 };
 
 /// Returns whether the `tls` section names a server to relay to, even if that field is invalid.

@@ -5,15 +5,12 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use http::HeaderValue;
 
-use super::{
-    super::{
-        Backend, FixedResponse, Peer, Redirect, Route, RouteAction, loops_back_to,
-        node::Value,
-        report::clip,
-        section::{Field, Section},
-    },
-    front::MAX_NETWORKS,
-    listen_references, shards,
+use super::{front::MAX_NETWORKS, listen::listen_references, shards};
+use crate::{
+    Backend, FixedResponse, Peer, Redirect, Route, RouteAction, loops_back_to,
+    node::Value,
+    report::clip,
+    section::{Field, Section},
 };
 
 const MAX_ROUTES: usize = 1000;

@@ -1,20 +1,19 @@
 //! Reader for the `shards` section.
 
+mod fields;
 pub(super) mod kubernetes;
 
 use std::{collections::HashMap, net::SocketAddr, time::Duration};
 
 use router_core::shard::{Labels, ShardName, ShardSpec, ShardState};
 
-use super::{
-    super::{
-        DnsRecord, DnsSource, MAX_SHARD_ADDRESSES, Peer, ProxyVersion, ShardTls, Shards, defaults, loops_back_to,
-        section::{Field, Section, Switch},
-        shard_tls::ClientTls,
-        static_hosts::host_source,
-        units::format_duration,
-    },
-    DAY, HOUR, MILLISECOND,
+use self::fields::{labels, port, weight};
+use crate::{
+    DnsRecord, DnsSource, MAX_SHARD_ADDRESSES, Peer, ProxyVersion, ShardTls, Shards, defaults, loops_back_to,
+    section::{Field, Section, Switch},
+    shard_tls::ClientTls,
+    static_hosts::host_source,
+    units::{DAY, HOUR, MILLISECOND, format_duration},
 };
 
 /// Maximum number of static shards. Larger installations should use DNS discovery.
@@ -27,8 +26,6 @@ pub(super) const MAX_KUBERNETES: usize = 64;
 const MAX_SERVERS: usize = 64;
 /// Maximum number of ALPN protocols.
 const MAX_PROTOCOLS: usize = 8;
-/// Maximum weight, the same as in HAProxy.
-const MAX_WEIGHT: u16 = 256;
 
 /// Shard names read so far, each with the path of the item that defined it.
 type Names = HashMap<ShardName, String>;
@@ -150,18 +147,6 @@ fn addresses(s: &mut Section<'_>, own: &[SocketAddr]) -> Option<Vec<Peer>> {
         }
     }
     Some(many.into_iter().map(|(_, address)| address).collect())
-}
-
-fn weight(s: &mut Section<'_>) -> u16 {
-    s.number("weight", defaults::WEIGHT, 0, MAX_WEIGHT)
-}
-
-fn labels(s: &mut Section<'_>) -> Labels {
-    Labels { release: s.optional("release", Field::label), region: s.optional("region", Field::label) }
-}
-
-fn port(s: &mut Section<'_>, name: &'static str) -> Option<u16> {
-    s.optional(name, |field| field.number(1, u16::MAX))
 }
 
 fn dns_source(mut s: Section<'_>, names: &mut Names, lookups: &mut HashMap<String, String>) -> Option<DnsSource> {

@@ -8,16 +8,12 @@ use std::{
 use jiff::Timestamp;
 use rustls::pki_types::PrivateKeyDer;
 
-use super::{
-    super::{
-        CertificateFiles, Tls, TlsVersion, defaults, secret,
-        section::{Field, Section, Switch},
-    },
-    acme, listen_references, relays,
-};
+use super::{acme, listen::listen_references, relays};
 use crate::{
-    certificate,
+    CertificateFiles, Tls, TlsVersion, certificate,
     certificate::{Certificate, CertificateError},
+    defaults, secret,
+    section::{Field, Section, Switch},
 };
 
 const MAX_CERTIFICATES: usize = 256;

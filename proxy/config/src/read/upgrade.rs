@@ -1,11 +1,10 @@
 //! Reader for the `upgrade` section.
 
-use super::{
-    super::{
-        Upgrade, defaults,
-        section::{Section, Switch},
-    },
-    DAY, SECOND, systemd_default, systemd_dir,
+use super::systemd::{systemd_default, systemd_dir};
+use crate::{
+    Upgrade, defaults,
+    section::{Section, Switch},
+    units::{DAY, SECOND},
 };
 
 /// Maximum length of a Unix socket path on Linux (`sun_path` without the terminating NUL).

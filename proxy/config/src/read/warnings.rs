@@ -4,7 +4,7 @@ use std::{collections::HashMap, net::SocketAddr, time::Duration};
 
 use router_core::{cluster::message::MAX_MESSAGE, shard::Label};
 
-use super::super::{Config, DnsRecord, Shards, section::Section, units::format_size};
+use crate::{Config, DnsRecord, Shards, section::Section, units::format_size};
 
 /// Kubernetes' default for `terminationGracePeriodSeconds`.
 pub(super) const KUBERNETES_GRACE_PERIOD: Duration = Duration::from_secs(30);

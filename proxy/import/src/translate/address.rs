@@ -52,3 +52,7 @@ pub(super) fn covers(bound: SocketAddr, address: SocketAddr) -> bool {
     let is_wildcard = bound.ip().is_unspecified() && (bound.is_ipv6() || address.is_ipv4());
     bound.port() == address.port() && (bound.ip() == address.ip() || is_wildcard)
 }
+
+pub(super) fn loopback(port: u16) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, port).into()
+}

@@ -9,13 +9,14 @@ mod sample;
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::sample::{Sample, Subject, form, pattern};
-use super::{carried, input::Input, not_carried};
+use super::input::Input;
 use crate::{
-    ImportContext,
+    context::ImportContext,
     draft::{Draft, quoted},
-    report::{Report, Verdict},
+    report::Report,
     sections::{Block, Line},
     tokens::Tokens,
+    verdict::{Verdict, carried, not_carried},
 };
 
 /// Translates the rules of a section that deny rooms.

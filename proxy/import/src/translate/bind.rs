@@ -7,15 +7,14 @@ use std::{
 
 use proxy_config::defaults::TRUSTED_PROXIES;
 
-use super::{
-    address, built_in, carried, certificates::Certificates, input::Input, not_carried, passthrough::SharedPort,
-};
+use super::{address, certificates::Certificates, input::Input, passthrough::SharedPort};
 use crate::{
     draft::Draft,
     limits::MAX_RANGE_PORTS,
-    report::{Report, Verdict},
+    report::Report,
     sections::Line,
     tokens::Tokens,
+    verdict::{Verdict, built_in, carried, not_carried},
 };
 
 /// An address on which Roompin listens.

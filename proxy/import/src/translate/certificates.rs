@@ -5,14 +5,15 @@ use std::{
     path::Path,
 };
 
-use super::{carried, input::Input, not_carried};
+use super::input::Input;
 use crate::{
-    ImportContext,
+    context::ImportContext,
     draft::{Draft, quoted, quoted_list},
     limits::FileError,
     report::Report,
     sections::Line,
     tokens::Tokens,
+    verdict::{carried, not_carried},
 };
 
 /// The certificate entries that one `crt` or `crt-list` option yields.

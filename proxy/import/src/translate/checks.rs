@@ -3,16 +3,16 @@
 use std::{collections::HashSet, iter};
 
 use super::{
-    built_in, carried,
     input::{Input, directive},
-    not_carried,
     roles::Roles,
 };
 use crate::{
     draft::{Checks, Draft, quoted, quoted_list},
-    report::{Report, Verdict},
-    sections::{Line, parse_duration},
+    report::Report,
+    sections::Line,
     tokens::Tokens,
+    units::parse_duration,
+    verdict::{Verdict, built_in, carried, not_carried},
 };
 
 const DIRECTIVES: [&str; 4] = ["option httpchk", "http-check send", "http-check expect", "timeout check"];

@@ -8,19 +8,9 @@ use std::{collections::HashMap, net::IpAddr, rc::Rc};
 
 use ipnet::IpNet;
 
-pub(super) use self::test::{Parsed, Test, check_path, hosts, port_difference, unchecked_hosts};
+pub(super) use self::test::{Parsed, Request, Test, check_path, hosts, port_difference, unchecked_hosts};
 use super::{bind::Listener, input::Input};
-use crate::{ImportContext, draft::Pattern, tokens::Tokens};
-
-/// A class of requests that no rule can distinguish. A pattern stands for the values that match no more specific one.
-#[derive(Clone, Copy)]
-pub(super) struct Request<'a> {
-    pub(super) listener: &'a Listener,
-    pub(super) host: &'a Pattern,
-    pub(super) path: &'a Pattern,
-    /// `None` stands for the clients outside all networks that the rules name.
-    pub(super) source: Option<&'a IpNet>,
-}
+use crate::{context::ImportContext, draft::Pattern, tokens::Tokens};
 
 /// An ACL in a condition. It matches if any of its tests does.
 #[derive(Clone, Debug)]

@@ -1,10 +1,11 @@
 //! Translates `errorfile`.
 
-use super::{built_in, carried, input::Input, not_carried, roles::Roles};
+use super::{input::Input, roles::Roles};
 use crate::{
     draft::{Draft, quoted},
     report::Report,
     tokens::Tokens,
+    verdict::{built_in, carried, not_carried},
 };
 
 /// The statuses that `front.error_page` applies to. The page for the first one takes precedence.

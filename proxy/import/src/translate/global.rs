@@ -2,12 +2,13 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use super::{address, bind, built_in, carried, input::Input, known, loopback, not_carried};
+use super::{address, address::loopback, bind, input::Input, known};
 use crate::{
     draft::Draft,
-    report::{Report, Verdict},
-    sections::{format_duration, parse_duration},
+    report::Report,
     tokens::Tokens,
+    units::{format_duration, parse_duration},
+    verdict::{Verdict, built_in, carried, not_carried},
 };
 
 const HOUR: u64 = 3_600_000;

@@ -4,17 +4,16 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::{
     bind::{Forwarded, Listener},
-    built_in, carried,
     condition::{Acls, Condition},
     input::Input,
-    not_carried,
     roles::Roles,
 };
 use crate::{
     draft::{Draft, quoted},
-    report::{Report, Verdict},
+    report::Report,
     sections::Line,
     tokens::Tokens,
+    verdict::{Verdict, built_in, carried, not_carried},
 };
 
 /// The headers that Roompin sends to servers, with HAProxy's expressions for the same values.

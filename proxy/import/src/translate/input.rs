@@ -4,7 +4,7 @@ use std::{collections::HashMap, iter};
 
 use super::keys::Keys;
 use crate::{
-    ImportContext,
+    context::ImportContext,
     sections::{Block, Line},
 };
 

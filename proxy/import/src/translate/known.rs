@@ -1,7 +1,9 @@
 //! Verdicts for the directives of proxy sections that no translator converts.
 
-use super::{built_in, not_carried};
-use crate::{report::Verdict, tokens::Tokens};
+use crate::{
+    tokens::Tokens,
+    verdict::{Verdict, built_in, not_carried},
+};
 
 pub(super) const LOGS: &str = "logs go to stderr; see log.format and log.access";
 pub(super) const STATISTICS: &str =

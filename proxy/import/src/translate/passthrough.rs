@@ -5,13 +5,14 @@ mod server_names;
 
 use proxy_config::MAX_PASSTHROUGH;
 
-use super::{address, built_in, carried, input::Input, known, not_carried};
+use super::{address, input::Input, known};
 use crate::{
     draft::{Draft, ShardAddress, quoted},
     limits::{MAX_FRONTEND_WORDS, MAX_TCP_FRONTENDS},
-    report::{Report, Verdict},
+    report::Report,
     sections::Line,
     tokens::Tokens,
+    verdict::{Verdict, built_in, carried, not_carried},
 };
 
 /// A `bind` line that a server of the same HAProxy connects to.

@@ -2,11 +2,12 @@
 
 use proxy_config::{Peer, defaults::HAPROXY_LISTEN};
 
-use super::{address, built_in, carried, input::Input, is_protocol_name, not_carried};
+use super::{address, input::Input, names::is_protocol_name};
 use crate::{
     draft::Draft,
-    report::{Report, Verdict},
+    report::Report,
     tokens::Tokens,
+    verdict::{Verdict, built_in, carried, not_carried},
 };
 
 /// Translates the section `used`, which shares the table of rooms. `own_name` is this replica's name, which is not added

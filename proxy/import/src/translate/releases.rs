@@ -5,15 +5,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use router_core::shard::Label;
 
-use super::{
-    super::{
-        draft::Draft,
-        limits::{FileError, MAX_TENANTS},
-        report::{Report, Verdict},
-        sections::{Block, Line, LineId},
-    },
-    carried, not_carried,
+use super::super::{
+    draft::Draft,
+    limits::{FileError, MAX_TENANTS},
+    report::Report,
+    sections::{Block, Line, LineId},
 };
+use crate::verdict::{Verdict, carried, not_carried};
 
 /// The key that is looked up in a map.
 #[derive(Clone, Debug, PartialEq, Eq)]

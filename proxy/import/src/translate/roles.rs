@@ -9,13 +9,13 @@ use proxy_config::defaults;
 
 use super::{
     address,
+    address::loopback,
     bind::Listener,
     input::Input,
-    loopback,
+    names::to_shard_name,
     rules::{Action, Phase, Rules},
-    to_shard_name,
 };
-use crate::{Selection, limits::ImportError, report::Report, sections::Line};
+use crate::{context::Selection, limits::ImportError, report::Report, sections::Line};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {

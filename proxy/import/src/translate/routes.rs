@@ -17,7 +17,7 @@ use super::{
     condition::{Request, Test},
     releases::Releases,
     roles::{Role, Roles},
-    rules::{Action, FORBIDDEN, Phase, Rule, Rules, TO_HTTPS},
+    rules::{Action, Phase, Rule, Rules, TO_HTTPS, reply::FORBIDDEN},
     servers::Targets,
 };
 use crate::{

@@ -4,24 +4,21 @@ mod reply;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use self::reply::FORBIDDEN;
 use super::{
     bind::Listener,
-    carried,
     condition::{Acls, Condition, Parsed, Test, check_path, hosts, port_difference, unchecked_hosts},
     input::Input,
-    not_carried,
     releases::Map,
 };
 use crate::{
     draft::{Draft, Pattern, quoted, quoted_list},
     limits::{ImportError, MAX_MAP_HOSTS},
-    report::{Report, Verdict},
+    report::Report,
     sections::Line,
     tokens::Tokens,
+    verdict::{Verdict, carried, not_carried},
 };
-
-/// The action of a route that denies a request.
-pub(super) const FORBIDDEN: &str = "respond: 403";
 
 /// The start of the action that redirects to HTTPS.
 pub(super) const TO_HTTPS: &str = "redirect: https,";

@@ -3,8 +3,8 @@
 use super::{certificates::join, input::Input};
 use crate::{
     draft::{Timing, quoted, quoted_list},
-    sections::parse_duration,
     tokens::Tokens,
+    units::parse_duration,
 };
 
 const HOUR: u64 = 3_600_000;

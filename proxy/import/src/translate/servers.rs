@@ -10,19 +10,18 @@ use router_core::shard::ShardName;
 use super::{
     address,
     bind::{Forwarded, Listener},
-    carried,
     input::Input,
-    is_protocol_name, not_carried,
+    names::{is_protocol_name, to_shard_name},
     releases::Releases,
     roles::{Role, Roles, instance_address},
     server_options::Options,
-    to_shard_name,
 };
 use crate::{
     draft::{Draft, Shard, ShardAddress, Srv, quoted, quoted_list},
     limits::MAX_LOOKUPS,
-    report::{Report, Verdict},
+    report::Report,
     tokens::Tokens,
+    verdict::{Verdict, carried, not_carried},
 };
 
 /// The route actions, as YAML fields, that forward requests to each backend. A backend without servers has none.

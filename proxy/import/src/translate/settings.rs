@@ -1,16 +1,16 @@
 //! Translates timeouts, retries and connection limits. HAProxy has them for each section, and Roompin once.
 
 use super::{
-    carried,
     input::{Input, directive},
-    not_carried,
     roles::Roles,
 };
 use crate::{
     draft::Draft,
-    report::{Report, Verdict},
-    sections::{Line, format_duration, parse_duration},
+    report::Report,
+    sections::Line,
     tokens::Tokens,
+    units::{format_duration, parse_duration},
+    verdict::{Verdict, carried, not_carried},
 };
 
 const SECOND: u64 = 1_000;

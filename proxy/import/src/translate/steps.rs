@@ -1,7 +1,7 @@
 //! The steps for leaving hash balancing without splitting a conference.
 
 use super::input::Input;
-use crate::report::printable;
+use crate::verdict::printable;
 
 /// Name of the backend that holds the new stick table. A backend can have only one table, and may have one already.
 const TABLE: &str = "roompin_rooms";

@@ -5,20 +5,20 @@ use std::collections::{BTreeSet, HashMap};
 use proxy_config::defaults;
 
 use super::{
-    carried,
     condition::Acls,
     input::Input,
-    is_protocol_name,
     keys::{Keys, assignment, key},
-    not_carried,
+    names::is_protocol_name,
     roles::Roles,
     steps,
 };
 use crate::{
     draft::{Draft, quoted, quoted_list},
-    report::{Report, Verdict},
-    sections::{Block, Line, format_duration, parse_duration, size},
+    report::Report,
+    sections::{Block, Line},
     tokens::Tokens,
+    units::{format_duration, parse_duration, size},
+    verdict::{Verdict, carried, not_carried},
 };
 
 const WEEK: u64 = 7 * 86_400_000;

@@ -6,8 +6,6 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{Method, StatusCode};
 use serde_json::Value;
 
-use super::connection::Target;
-
 /// The proxy responds within 10 s, if necessary with its own timeout error.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -108,4 +106,14 @@ impl Client {
 /// Percent-encodes text for use as a path segment or query value.
 pub(super) fn percent_encode(text: &str, keep_slashes: bool) -> String {
     utf8_percent_encode(text, if keep_slashes { ENCODED_IN_PATH } else { ENCODED }).to_string()
+}
+
+/// The admin port to connect to.
+#[derive(Debug)]
+pub(super) struct Target {
+    pub(super) address: String,
+    pub(super) token: Option<String>,
+    /// Reason why the configuration file or its token could not be used. It is shown only if a request fails, because
+    /// many commands work without either.
+    pub(super) problem: Option<String>,
 }

@@ -9,7 +9,7 @@ use std::{
 
 use clap::Args;
 
-use super::client::CtlError;
+use super::client::{CtlError, Target};
 use crate::config::{Admin, address::parse_listen, defaults::ADMIN_ADDRESS, secret};
 
 /// Timeout for testing whether a port of this machine accepts connections.
@@ -29,16 +29,6 @@ pub(crate) struct Connection {
     /// ROOMPIN_CONFIG, or else to /etc/roompin/roompin.yaml.
     #[arg(long, value_name = "FILE", global = true)]
     config: Option<PathBuf>,
-}
-
-/// The admin port to connect to.
-#[derive(Debug)]
-pub(super) struct Target {
-    pub(super) address: String,
-    pub(super) token: Option<String>,
-    /// Reason why the configuration file or its token could not be used. It is shown only if a request fails, because
-    /// many commands work without either.
-    pub(super) problem: Option<String>,
 }
 
 /// The admin port to use if no option names one, and the default file has another port than the default address.

@@ -2,16 +2,12 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use super::{
-    super::{
-        super::{
-            KubernetesSource, ServicePort, defaults,
-            report::clip,
-            section::{Field, Section},
-        },
-        DAY,
-    },
-    labels, port, weight,
+use super::fields::{labels, port, weight};
+use crate::{
+    KubernetesSource, ServicePort, defaults,
+    report::clip,
+    section::{Field, Section},
+    units::DAY,
 };
 
 /// Maximum length of a label key: a 253-character prefix, a slash and a 63-character name.

@@ -4,10 +4,10 @@ use std::{collections::HashSet, net::IpAddr};
 
 use ipnet::IpNet;
 
-use super::Request;
 use crate::{
-    ImportContext,
+    context::ImportContext,
     draft::{Pattern, Route},
+    translate::bind::Listener,
 };
 
 /// A property of a request.
@@ -227,4 +227,14 @@ impl<'a> Patterns<'a> {
         this.values.extend_from_slice(words);
         Ok(this)
     }
+}
+
+/// A class of requests that no rule can distinguish. A pattern stands for the values that match no more specific one.
+#[derive(Clone, Copy)]
+pub(crate) struct Request<'a> {
+    pub(crate) listener: &'a Listener,
+    pub(crate) host: &'a Pattern,
+    pub(crate) path: &'a Pattern,
+    /// `None` stands for the clients outside all networks that the rules name.
+    pub(crate) source: Option<&'a IpNet>,
 }

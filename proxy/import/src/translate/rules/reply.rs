@@ -1,7 +1,6 @@
 //! Translates the actions with which HAProxy responds itself: `redirect`, `deny` and `return`.
 
-use super::FORBIDDEN;
-use crate::{ImportContext, draft::quoted, tokens::Tokens};
+use crate::{context::ImportContext, draft::quoted, tokens::Tokens};
 
 /// Expressions for the request's path and query.
 const REQUEST_TARGET: [&str; 4] = ["%[capture.req.uri]", "%[pathq]", "%[url]", "%HU"];
@@ -94,3 +93,6 @@ fn respond(mut status: u16, tokens: &mut Tokens<'_>, context: &ImportContext<'_>
     }
     Ok(fields)
 }
+
+/// The action of a route that denies a request.
+pub(crate) const FORBIDDEN: &str = "respond: 403";

@@ -1,4 +1,4 @@
-//! The backend for Kubernetes, where a group is a component of a JitsiShard and an instance is a pod.
+//! Implements the routes' [`Backend`] with JitsiShards and pods.
 
 mod sidecar;
 
@@ -11,23 +11,22 @@ use kube::{Api, ResourceExt, api::ListParams};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{
-    Rest, audit,
-    auth::{Caller, Guard, SidecarAccess},
-    backend::{Backend, Edit, InstanceState, Pending, Platform, SidecarMessage, SidecarReply},
-    edit,
-    find::{self, Found},
-    group::ScalingGroup,
-    instance::Instance,
-    refusal::{Problem, Refusal},
-    report::iso,
-    write,
-};
+use super::{find, find::Found, write};
 use crate::{
     api::{GroupSpec, JitsiShard, RECONFIGURE_REQUESTED, SHARD_LABEL},
     apply::{read, scoped},
     metrics::RestMetrics,
     observe::PodView,
+    rest::{
+        Rest, audit,
+        auth::{Caller, Guard, SidecarAccess},
+        backend::{Backend, Edit, InstanceState, Pending, Platform, SidecarMessage, SidecarReply},
+        edit,
+        group::ScalingGroup,
+        instance::Instance,
+        refusal::{Problem, Refusal},
+        report::iso,
+    },
 };
 
 /// Time for which the result of `/health?deep` is cached, because the endpoint is unauthenticated.
@@ -181,7 +180,7 @@ async fn reconfigure(rest: &Rest, name: &str) -> Result<Vec<InstanceState>, Refu
         let instances = notified.iter().map(|instance| instance.id.clone()).collect();
         let item = audit::Item { at: now, entry: audit::Entry::ReconfigureAsked { instances } };
         if let Err(error) = audit::append(&rest.client, None, &found.shard, found.kind, &[item]).await {
-            tracing::warn!(%error, "cannot write the audit log");
+            tracing::warn!(target: "controller::rest::pods", %error, "cannot write the audit log");
         }
     }
     match failed {

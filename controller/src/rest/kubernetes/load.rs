@@ -1,13 +1,41 @@
-//! Load of each shard, computed from the watch caches.
+//! The groups and the load of each shard, computed from the watch caches.
 
 use std::collections::BTreeMap;
 
 use kube::ResourceExt;
 
-use super::{Rest, instance::Instance};
-use crate::{api::GroupKind, metrics::LoadSample};
+use super::find;
+use crate::{
+    api::GroupKind,
+    metrics::{GroupSample, LoadSample},
+    rest::{Rest, instance::Instance},
+};
 
 impl Rest {
+    /// Returns all groups from the watch cache, for metrics.
+    #[must_use]
+    pub fn seen(&self) -> Vec<GroupSample> {
+        let mut samples = Vec::new();
+        for guard in self.shards.state() {
+            let Ok(shard) = &guard.0 else { continue };
+            for model in find::of_shard(self, shard).unwrap_or_default() {
+                let status = shard.status.as_ref().map(|status| status.groups.as_slice()).unwrap_or_default();
+                let status = status.iter().find(|group| group.kind == model.kind).cloned().unwrap_or_default();
+                samples.push(GroupSample {
+                    namespace: shard.metadata.namespace.clone().unwrap_or_default(),
+                    shard: shard.metadata.name.clone().unwrap_or_default(),
+                    kind: model.kind,
+                    name: find::name(self, shard, model.kind),
+                    min: model.options.min,
+                    max: model.options.max,
+                    status,
+                    periods: model.schedule.iter().flat_map(|s| s.periods.iter().map(|p| p.name.clone())).collect(),
+                });
+            }
+        }
+        samples
+    }
+
     /// Returns the participants, visitors, conferences and calls of each shard and the status of each Jitsi, for the
     /// status page and metrics.
     #[must_use]

@@ -6,15 +6,15 @@
 
 use kube::{Api, ResourceExt, api::ListParams, core::DeserializeGuard};
 
-use super::{
-    Rest,
-    group::{Fallbacks, ScalingGroup},
-    refusal::Refusal,
-};
 use crate::{
     api::{GroupKind, GroupSpec, GroupStatus, JitsiShard},
     apply::{read, scoped},
     plan::scaling::GroupModel,
+    rest::{
+        Rest,
+        group::{Fallbacks, ScalingGroup},
+        refusal::Refusal,
+    },
     validate,
 };
 
@@ -45,7 +45,7 @@ impl Found {
     }
 
     /// Returns the group as the routes see it.
-    pub(super) fn scaling_group(&self) -> ScalingGroup {
+    pub(crate) fn scaling_group(&self) -> ScalingGroup {
         let spec = self.shard.spec.groups.iter().find(|group| group.kind == self.kind);
         let spec = spec.cloned().unwrap_or_else(|| GroupSpec { kind: self.kind, ..Default::default() });
         let template = &self.shard.spec.template;

@@ -13,17 +13,16 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-pub use super::edit::KEPT_LIMIT;
-use super::{
-    MANAGER, Rest,
-    edit::check_kept_size,
-    find,
-    find::Found,
-    refusal::{Problem, Refusal, owners},
-};
+use super::{find, find::Found};
+pub use crate::rest::edit::KEPT_LIMIT;
 use crate::{
     api::{GroupSpec, JitsiShard},
     apply::{self, read},
+    rest::{
+        MANAGER, Rest,
+        edit::check_kept_size,
+        refusal::{Problem, Refusal, owners},
+    },
     validate,
 };
 

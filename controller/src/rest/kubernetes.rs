@@ -1,0 +1,7 @@
+//! The backend for Kubernetes, where a group is a component of a JitsiShard and an instance is a pod.
+
+pub mod find;
+mod load;
+mod pods;
+pub(super) mod state;
+pub mod write;
