@@ -10,6 +10,7 @@ pub(crate) mod definition;
 mod group;
 mod groups;
 mod lists;
+pub(crate) mod metrics;
 mod pacing;
 pub(crate) mod rest;
 mod store;

@@ -1,7 +1,6 @@
 //! The metrics that `/metrics` exports, in a dedicated registry.
 
 mod load;
-mod machines;
 mod rest;
 mod scaling;
 
@@ -11,8 +10,8 @@ use common::metrics::{counters, float_gauge, float_gauges, gauge, gauges, histog
 use parking_lot::Mutex;
 use prometheus::{Encoder, Gauge, HistogramVec, IntCounterVec, IntGauge, IntGaugeVec, Registry, TextEncoder};
 
-pub(crate) use self::machines::{MachineGroupSample, MachineMetrics, MachinesSample};
-use self::{load::LoadMetrics, scaling::ScalingCounters};
+use self::load::LoadMetrics;
+pub(crate) use self::scaling::ScalingCounters;
 pub use self::{
     load::LoadSample,
     rest::{GroupSample, RestMetrics, SidecarOutcome},

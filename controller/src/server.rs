@@ -16,14 +16,17 @@ use tokio::{sync::watch, task::JoinHandle};
 
 use self::supervisor::{Supervisor, stalled};
 use crate::{
-    adopt, client,
+    adopt,
     clients::HttpPodClient,
     events::Events,
+    kube_client,
     lease::{Elector, KubeLease, Leadership, Timing, kube_api},
     metrics::Metrics,
     page::Source,
-    reconcile::{self, Context, LeaderCache},
-    rest::{self, Rest},
+    reconcile,
+    reconcile::{Context, LeaderCache},
+    rest,
+    rest::Rest,
     validate::Defaults,
     webhook::Webhook,
 };
@@ -73,8 +76,8 @@ pub async fn run(
     shutdown: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
     let lease_config = kube_api::client_config(&config, Timing::default());
-    let api = client::new(config).context("failed to create the Kubernetes client")?;
-    let lease = client::new(lease_config).context("failed to create the Kubernetes client for the lease")?;
+    let api = kube_client::new(config).context("failed to create the Kubernetes client")?;
+    let lease = kube_client::new(lease_config).context("failed to create the Kubernetes client for the lease")?;
     run_with_clients(options, guard, Clients { api, lease }, shutdown).await
 }
 

@@ -13,12 +13,14 @@ use tracing_subscriber::{EnvFilter, layer::SubscriberExt, util::SubscriberInitEx
 
 use self::repeats::Repeats;
 use crate::{
-    cli::{self, EXIT_CONFIG, EXIT_UNAVAILABLE, EXIT_USAGE, LogFormat, Machines, Run, Switch},
-    machines::{self, Groups},
-    metrics::MachineMetrics,
+    cli,
+    cli::{EXIT_CONFIG, EXIT_UNAVAILABLE, EXIT_USAGE, LogFormat, Machines, Run, Switch},
+    machines,
+    machines::{Groups, metrics::MachineMetrics},
     plan::machines::Reason,
     rest::{Settings, auth::Guard},
-    server::{self, Options, SHUTDOWN_TIMEOUT},
+    server,
+    server::{Options, SHUTDOWN_TIMEOUT},
     validate::Defaults,
 };
 

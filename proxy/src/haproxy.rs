@@ -42,7 +42,7 @@ use crate::{
     events::Events,
     metrics::Metrics,
     replicas::ClusterHandle,
-    tunnels::Tunnels,
+    tunnel_registry::Tunnels,
 };
 
 /// Capacity of the queue that notifies the peering task of routed requests, which may have to be reported to HAProxy.

@@ -28,7 +28,7 @@ mod routing;
 mod shards;
 pub mod snapshot;
 mod stream;
-mod tunnels;
+mod tunnel_registry;
 mod upgrade;
 
 // Names from earlier releases.

@@ -25,7 +25,8 @@ use self::{
     service::Service,
 };
 use crate::{
-    clock::Clock, events::Events, haproxy::HaproxyHandle, metrics::Metrics, replicas::ClusterHandle, tunnels::Tunnels,
+    clock::Clock, events::Events, haproxy::HaproxyHandle, metrics::Metrics, replicas::ClusterHandle,
+    tunnel_registry::Tunnels,
 };
 
 /// The value of [`Routed::shard`] for a request to a service. The router assigns identifiers upwards from 0.

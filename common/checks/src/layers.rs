@@ -19,7 +19,7 @@ const PROXY: &[&[&str]] = &[
     &["replicas"],
     &["shards"],
     &["snapshot"],
-    &["tunnels"],
+    &["tunnel_registry"],
     &["metrics"],
     &["events"],
     &["readiness"],
@@ -76,7 +76,7 @@ const CONTROLLER: &[&[&str]] = &[
     &["checks", "resources"],
     &["events", "clients", "model"],
     &["crds", "lease", "metrics", "plan"],
-    &["api", "client", "jwt", "quantity", "random", "webhook"],
+    &["api", "jwt", "kube_client", "quantity", "random", "webhook"],
 ];
 
 const LOADTEST: &[&[&str]] = &[

@@ -22,7 +22,7 @@ use super::{
     store::{self, Location, Store},
 };
 use crate::{
-    metrics::MachineMetrics,
+    machines::metrics::MachineMetrics,
     plan::machines::{Observed, Timeouts},
 };
 

@@ -3,7 +3,8 @@
 use super::{bridges::Bridge, groups::Groups};
 use crate::{
     api::GroupKind,
-    metrics::{GroupSample, MachineGroupSample, MachinesSample},
+    machines::metrics::{MachineGroupSample, MachinesSample},
+    metrics::GroupSample,
     plan::machines::Phase,
 };
 

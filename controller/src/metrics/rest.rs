@@ -215,7 +215,7 @@ impl RestMetrics {
     }
 
     /// Replaces all group series before a scrape, so that deleted groups are no longer exported.
-    pub(super) fn update(&self, samples: &[GroupSample]) {
+    pub(crate) fn update(&self, samples: &[GroupSample]) {
         for (family, value) in &self.groups {
             family.reset();
             for one in samples {

@@ -29,7 +29,7 @@ type Key = (String, String, GroupKind);
 type Column = (IntCounterVec, fn(&ScalingCounts) -> u64);
 
 /// Scaling counters of all groups.
-pub(super) struct ScalingCounters {
+pub(crate) struct ScalingCounters {
     known: Mutex<BTreeMap<Key, ScalingCounts>>,
     ours: [Column; 3],
     /// The same counters under jitsi-autoscaler's names.
@@ -37,7 +37,7 @@ pub(super) struct ScalingCounters {
 }
 
 impl ScalingCounters {
-    pub(super) fn new(registry: &Registry, autoscaler: bool) -> Self {
+    pub(crate) fn new(registry: &Registry, autoscaler: bool) -> Self {
         let columns = |labels: &[&str], names: [&str; 3]| -> [Column; 3] {
             [
                 (counters(registry, names[0], "Instances created.", labels), |moved| moved.launched),
@@ -66,7 +66,7 @@ impl ScalingCounters {
         self.known.lock()
     }
 
-    pub(super) fn add(&self, namespace: &str, shard: &str, kind: GroupKind, more: ScalingCounts) {
+    pub(crate) fn add(&self, namespace: &str, shard: &str, kind: GroupKind, more: ScalingCounts) {
         let mut known = self.known();
         let moved = known.entry((namespace.to_owned(), shard.to_owned(), kind)).or_default();
         moved.launched += more.launched;
@@ -74,12 +74,12 @@ impl ScalingCounters {
         moved.edges += more.edges;
     }
 
-    pub(super) fn clear(&self) {
+    pub(crate) fn clear(&self) {
         self.known().clear();
     }
 
     /// Exports the counters of the given groups only.
-    pub(super) fn update(&self, samples: &[GroupSample]) {
+    pub(crate) fn update(&self, samples: &[GroupSample]) {
         let key = |one: &GroupSample| (one.namespace.clone(), one.shard.clone(), one.kind);
         let mut known = self.known();
         if !samples.is_empty() {
@@ -103,9 +103,8 @@ impl ScalingCounters {
 
 #[cfg(test)]
 mod tests {
-    use crate::{api::GroupStatus, metrics::Metrics};
-
     use super::*;
+    use crate::{api::GroupStatus, metrics::Metrics};
 
     fn seen(namespace: &str, name: &str) -> GroupSample {
         GroupSample {

@@ -28,15 +28,17 @@ use super::signalled;
 use crate::{
     api::{Jitsi, JitsiShard, Phase},
     apply::scoped,
-    client::{
+    kube_client::{
         error_chain,
         watch::{RetryDelay, is_expired},
     },
     lease::Leadership,
     metrics::ShardSample,
     plan::Note,
-    reconcile::{self, Context, Error, Kind},
-    validate::{self, Dependency, DependencyKind},
+    reconcile,
+    reconcile::{Context, Error, Kind},
+    validate,
+    validate::{Dependency, DependencyKind},
 };
 
 /// Debounce delay that merges a burst of changes into one reconcile. A rollout produces about a dozen changes.

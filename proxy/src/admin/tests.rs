@@ -25,9 +25,10 @@ use tokio::{
 use super::*;
 use crate::{
     clock::Clock,
-    fixtures::{self, name},
+    fixtures,
+    fixtures::name,
     routing::decider::Decider,
-    tunnels::{CloseCause, TunnelGuard, Tunnels},
+    tunnel_registry::{CloseCause, TunnelGuard, Tunnels},
 };
 
 struct Admin {

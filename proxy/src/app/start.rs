@@ -36,16 +36,19 @@ use crate::{
         serve::{ConnectionHandler, listen::accept},
         settings::Settings,
         tls::{Tls, cert_store::CertificateStatus},
-        workers::{self, Worker},
+        workers,
+        workers::Worker,
     },
     routing::{Routing, decider::Decider},
     shards::{
         connect::Connector,
-        discovery::{self, Discovery, DiscoveryHandle},
+        discovery,
+        discovery::{Discovery, DiscoveryHandle},
         probe::{FailureReports, Prober, ProberHandle},
-        updates::{self, ShardUpdates},
+        updates,
+        updates::ShardUpdates,
     },
-    tunnels::Tunnels,
+    tunnel_registry::Tunnels,
     upgrade::{hand_over::Snapshots, socket::UpgradeSocket, sockets::Sockets, takeover::Takeover},
 };
 

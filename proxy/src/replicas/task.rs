@@ -33,7 +33,7 @@ use crate::{
         metrics::ReplicaMetrics,
     },
     shards::{probe::FailureReports, updates::ShardUpdates},
-    tunnels::Tunnels,
+    tunnel_registry::Tunnels,
 };
 
 /// Interval between ticks. It is a fifth of the interval that the state machine requires, because ticks also drive the

@@ -17,7 +17,7 @@ use crate::{
     readiness::Readiness,
     routing::{NO_SHARD, PinOutcome, RequestTarget, Routed, Routing},
     shards::{connect::Connector, probe::FailureReports},
-    tunnels::Tunnels,
+    tunnel_registry::Tunnels,
 };
 
 /// The proxy's state, shared by all connections of the process.

@@ -17,7 +17,7 @@ use crate::{
     request::{ProxyState, http1::refusal::Refusal, limits::ShardPermit},
     routing::{Routed, service::Service},
     shards::connect::{OverTcp, ShardStream},
-    tunnels::HealthChange,
+    tunnel_registry::HealthChange,
 };
 
 /// `TCP_USER_TIMEOUT` for upstream connections: how long sent data may stay unacknowledged or blocked by a zero window.

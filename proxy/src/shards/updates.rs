@@ -23,7 +23,7 @@ use crate::{
         discovery::{DiscoveryEvent, DiscoveryEvents},
         probe::ProbeEvents,
     },
-    tunnels::{HealthChange, Tunnels},
+    tunnel_registry::{HealthChange, Tunnels},
 };
 
 /// Interval at which hold-downs are checked for expiry.

@@ -22,7 +22,7 @@ use crate::{
     liveness::TASKS,
     request::ProxyState,
     routing::decider::{PendingQuery, QueryResult},
-    tunnels::older::{HeldRoom, RemoteClose},
+    tunnel_registry::older::{HeldRoom, RemoteClose},
 };
 
 /// Interval between the old process's tunnel reports, which keep pins alive in the serving process.

@@ -25,7 +25,7 @@ use tokio::{
 
 use crate::{
     routing::decider::{Query, QueryResult},
-    tunnels::older::{HeldRoom, RemoteClose},
+    tunnel_registry::older::{HeldRoom, RemoteClose},
 };
 
 /// Protocol version. A handover requires the same version on both sides. Increment it for every change that the other

@@ -6,7 +6,6 @@
 mod acme;
 mod cluster;
 mod debian;
-mod front;
 mod import;
 mod lifecycle;
 mod limits;
@@ -16,6 +15,7 @@ mod operators;
 mod page;
 mod prosody;
 mod reference;
+mod request;
 mod routes;
 #[path = "../support/lib.rs"]
 mod support;

@@ -13,7 +13,7 @@ use serde_json::Value;
 use tokio::{sync::OnceCell, time::Instant};
 
 use super::{input::excerpt, provider::Error};
-use crate::client::error_chain;
+use crate::kube_client::error_chain;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout of one attempt, from connecting to the end of the response.

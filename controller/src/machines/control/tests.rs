@@ -13,9 +13,9 @@ use crate::{
     machines::{
         cloud::{Capabilities, Cloud, Clouds, Launch, Scope, Target},
         groups::Settings,
+        metrics::MachineMetrics,
         testing::{definition, group, settings},
     },
-    metrics::MachineMetrics,
     plan::machines::Power,
 };
 

@@ -17,11 +17,12 @@ use tower::ServiceExt;
 use super::*;
 use crate::{
     machines::{
-        cloud::{self, Capabilities, Cloud, Clouds, Launch, Scope, Target},
+        cloud,
+        cloud::{Capabilities, Cloud, Clouds, Launch, Scope, Target},
         definition::GroupDefaults,
         groups::Settings,
+        metrics::MachineMetrics,
     },
-    metrics::MachineMetrics,
     plan::machines::Timeouts,
 };
 

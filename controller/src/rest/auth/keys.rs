@@ -201,7 +201,7 @@ pub fn http(base: &str) -> anyhow::Result<Fetch> {
     config.connect_timeout = Some(Duration::from_secs(3));
     config.read_timeout = Some(FETCH_TIMEOUT);
     // The Kubernetes client works with any HTTPS server, which avoids a second TLS stack.
-    let client = crate::client::new(config)?;
+    let client = crate::kube_client::new(config)?;
     Ok(Arc::new(move |file| {
         let client = client.clone();
         Box::pin(async move {

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use crate::{
     api::{Jitsi, JitsiShard, SHARD_LABEL},
     apply::scoped,
-    client::watch::cache,
+    kube_client::watch::cache,
     metrics::Metrics,
     rest::{auth::Guard, refusal::Refusal, webhook},
     validate::Defaults,

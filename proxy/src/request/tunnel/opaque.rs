@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use super::relay::{ByteCounts, Relay, SessionStatus, TunnelEnd};
 use crate::{
     config::AccessLog,
-    log::access::{self, TARGET},
+    log::{access, access::TARGET},
     metrics::{FrontRefusal, Label, RelayCounters, RelayDirection, RelayEnd},
     request::{
         ProxyState,
@@ -24,7 +24,7 @@ use crate::{
     },
     routing::NO_SHARD,
     shards::connect::ShardStream,
-    tunnels::{CloseCause, Tunnel},
+    tunnel_registry::{CloseCause, Tunnel},
 };
 
 /// Connects to `server` and spawns the task that relays the client's data to it, starting with the data that has already

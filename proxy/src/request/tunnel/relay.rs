@@ -26,7 +26,7 @@ use crate::{
     request::upstream,
     shards::connect::OverTcp,
     stream::with_scratch,
-    tunnels::{CloseCause, Tunnel, TunnelGuard},
+    tunnel_registry::{CloseCause, Tunnel, TunnelGuard},
 };
 
 /// How a tunnel ended.

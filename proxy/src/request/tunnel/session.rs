@@ -19,13 +19,13 @@ use super::relay::{ByteCounts, Relay, SessionStatus, TunnelEnd};
 use crate::{
     metrics::{Direction, ShardMetrics, TunnelOutcome},
     request::{
-        ProxyState,
-        access_log::{self, EndedTunnel},
+        ProxyState, access_log,
+        access_log::EndedTunnel,
         limits::{ConnectionPermit, ShardPermit},
     },
     routing::{PinOutcome, Routed},
     shards::connect::OverTcp,
-    tunnels::{CloseCause, Tunnel, TunnelGuard},
+    tunnel_registry::{CloseCause, Tunnel, TunnelGuard},
 };
 
 /// The future that is spawned for each tunnel. Bookkeeping data is boxed to keep the task small.

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     request::tunnel::frames::{STREAM_ERROR, close_frame},
-    tunnels::{CloseCause, Tunnel},
+    tunnel_registry::{CloseCause, Tunnel},
 };
 
 /// Time allowed for a graceful close. After it, the sockets are dropped even if the client has not responded.

@@ -14,7 +14,7 @@ use crate::{
     fixtures::sockets,
     request::tunnel::frames::{STREAM_ERROR, close_frame},
     stream::SCRATCH_SIZE as BUFFER,
-    tunnels::{HealthChange, Tunnels},
+    tunnel_registry::{HealthChange, Tunnels},
 };
 
 /// Simulated state of a tunnel's XMPP session.

@@ -59,7 +59,12 @@ where
     let events = restarting(api, config).backoff(RetryDelay).modify(trim).reflect(writer);
     let update = events.for_each(|event| {
         if let Err(error) = event {
-            tracing::warn!(error = error_chain(&error), resource = &*K::plural(&()), "watch failed, retrying");
+            tracing::warn!(
+                target: "controller::client::watch",
+                error = error_chain(&error),
+                resource = &*K::plural(&()),
+                "watch failed, retrying"
+            );
         }
         ready(())
     });

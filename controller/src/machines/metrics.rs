@@ -6,11 +6,10 @@ use common::metrics::{counter, counters, float_gauge, float_gauges};
 use parking_lot::Mutex;
 use prometheus::{Encoder, Gauge, GaugeVec, IntCounter, IntCounterVec, Registry, TextEncoder};
 
-use super::{
-    rest::{GroupSample, RestMetrics},
-    scaling::{ScalingCounters, ScalingCounts},
+use crate::{
+    api::GroupKind,
+    metrics::{GroupSample, RestMetrics, ScalingCounters, ScalingCounts},
 };
-use crate::api::GroupKind;
 
 /// Identifies the families that describe groups of pods. They are registered together with the shared families.
 const POD_GROUP_INFIX: &str = "_controller_group_";
