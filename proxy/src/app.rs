@@ -2,6 +2,7 @@
 
 mod admin_port;
 mod bind;
+mod components;
 mod files;
 mod haproxy;
 mod housekeeping;

@@ -9,18 +9,20 @@ use router_core::{cluster::Node, pin::DeciderId};
 use tokio::{
     net::TcpListener,
     sync::{mpsc, watch},
-    time::Instant,
 };
 
 use super::{
     admin_port::AdminPort,
     bind::{Base, Bound},
-    haproxy, housekeeping, notify,
+    components::{
+        FIRST_SHARD, admin_state, initial_readiness, routing, spawn_maintenance, start_workers, watch_shards,
+    },
+    haproxy, notify,
 };
 use crate::{
     acme::{Acme, AcmeMetrics},
-    admin::{AdminParts, AdminState, CertificateRow, ReloadRequest},
-    config::{Config, secret, shard_tls::ClientTls},
+    admin::ReloadRequest,
+    config::Config,
     events::{Category, Severity},
     haproxy::metrics::PeeringMetrics,
     liveness::TASKS,
@@ -31,20 +33,17 @@ use crate::{
         ProxyState,
         forward::PingoraHooks,
         limits::{Connections, Limits},
-        list_reload,
         pool::Pool,
         serve::{ConnectionHandler, listen::accept},
         settings::Settings,
-        tls::{Tls, cert_store::CertificateStatus},
+        tls::Tls,
         workers,
         workers::Worker,
     },
-    routing::{Routing, decider::Decider},
     shards::{
-        connect::Connector,
         discovery,
-        discovery::{Discovery, DiscoveryHandle},
-        probe::{FailureReports, Prober, ProberHandle},
+        discovery::DiscoveryHandle,
+        probe::{FailureReports, ProberHandle},
         updates,
         updates::ShardUpdates,
     },
@@ -52,13 +51,8 @@ use crate::{
     upgrade::{hand_over::Snapshots, socket::UpgradeSocket, sockets::Sockets, takeover::Takeover},
 };
 
-/// Capacity of the shard input channel. When it is full, backpressure slows down health checks and discovery.
-const INPUT_QUEUE_CAPACITY: usize = 1024;
 /// Maximum time that startup waits for the first discovery results. Without shards, every request would get a 503.
 const INITIAL_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Name of the readiness condition that is pending until the first shard is known. Each discovery source has its own
-/// condition as well.
-const FIRST_SHARD: &str = "a first shard";
 /// Retry limit for pingora. `upstream.connect_attempts` is at most 20, and pingora connects up to twice per attempt.
 const MAX_ATTEMPTS: usize = 64;
 
@@ -95,11 +89,8 @@ impl Components {
         mut snapshots: Option<Snapshots>,
     ) -> anyhow::Result<Self> {
         let Bound { takeover, admin, front, tls, acme, mut mesh, haproxy, media, socket } = bound;
-        let Base { clock, metrics, events, hasher, router, .. } = base;
-        let sources = discovery::source_names(&config.shards).map(|name| name.as_ref().into());
-        let table = config.haproxy.iter().map(|_| haproxy::TABLE_CONDITION.into());
-        let first = (!config.shards.is_empty()).then(|| FIRST_SHARD.into());
-        let readiness = Readiness::new(sources.chain(first).chain(table));
+        let Base { clock, metrics, events, router, .. } = base;
+        let readiness = initial_readiness(config);
         let tunnels = Arc::new(Tunnels::default());
         let updates = ShardUpdates::new(Arc::clone(router), Arc::clone(metrics), events.clone(), Arc::clone(&tunnels));
         // Register these metrics even if clustering, HAProxy peering and ACME are disabled.
@@ -135,44 +126,16 @@ impl Components {
             }
             snapshots.iter_mut().for_each(Snapshots::start);
         }
-        let routing = Arc::new(Routing {
-            router: Arc::clone(router),
-            hasher: hasher.clone(),
-            clock: *clock,
-            metrics: Arc::clone(metrics),
-            events: events.clone(),
-            tunnels: Arc::clone(&tunnels),
-            cluster: membership.as_ref().map(|membership| membership.handle().clone()),
-            haproxy: Arc::default(),
-            decider: Arc::<Decider>::default(),
-        });
-        let (inputs, inbox) = mpsc::channel(INPUT_QUEUE_CAPACITY);
-        tokio::spawn(TASKS.essential("shard updates", updates.clone().run(inbox, *clock)));
+        let routing = routing(base, &tunnels, membership.as_ref());
         let discovery_events = updates::discovery_events(metrics, &readiness, *clock);
         let media =
             media.map(|port| (port, MediaParts::new(metrics.registry(), *clock, &readiness, &discovery_events)));
-        let discovery = Discovery::spawn(&config.shards, inputs.clone(), discovery_events);
-        let health_events = updates::probe_events(router, metrics);
-        let connector = Connector::default();
-        connector.set(ClientTls::from_shards(&config.shards).map_err(anyhow::Error::msg)?);
-        connector.set_send_proxy(config.shards.send_proxy);
-        let watched = updates.watch();
-        let prober =
-            Prober::spawn(&config.probes, watched, inputs, health_events, failure_reports.clone(), connector.clone());
-        let token =
-            config.admin.token_file.as_deref().map(secret::read_token).transpose().context("admin.token_file")?;
-        let state =
-            AdminParts { routing: Arc::clone(&routing), updates: updates.clone(), readiness: readiness.clone(), token };
-        let media_metrics = media.as_ref().map(|(_, parts)| Arc::clone(&parts.metrics));
+        let (discovery, prober, connector) = watch_shards(config, base, &updates, discovery_events, &failure_reports)?;
         let (reload_requests, reloads) = mpsc::channel(1);
-        let certificates = tls.clone();
-        let state = AdminState::from(state)
-            .with_media(media_metrics)
+        let state = admin_state(config, &routing, &updates, &readiness, tls.clone())?
+            .with_media(media.as_ref().map(|(_, parts)| Arc::clone(&parts.metrics)))
             .with_reloads(reload_requests)
-            .with_override_store(snapshots.as_ref().map(|snapshots| Arc::clone(&snapshots.overrides)))
-            .with_certificates(move || certificates.as_deref().map(certificate_rows).unwrap_or_default());
-        state.set_room_names(config.admin.room_names);
-        state.set_expects_shards(!config.shards.is_empty());
+            .with_override_store(snapshots.as_ref().map(|snapshots| Arc::clone(&snapshots.overrides)));
         metrics.relays.configure(config);
         let mut admin = AdminPort::new(admin, state);
         if !takeover.is_some() {
@@ -180,11 +143,7 @@ impl Components {
             // In an upgrade, the old process serves the admin port until this one is ready.
             admin.open();
         }
-        let workers: Arc<[Worker]> =
-            workers::start(config.threads).context("failed to start the worker threads")?.into();
-        for (number, worker) in workers.iter().enumerate() {
-            metrics.watch_runtime(&format!("client-{number}"), worker.runtime.clone());
-        }
+        let workers = start_workers(config, base)?;
         let shared = Arc::new(ProxyState {
             routing,
             metrics: Arc::clone(metrics),
@@ -197,10 +156,7 @@ impl Components {
             readiness: readiness.clone(),
             acme_thumbprint: arc_swap::ArcSwapOption::empty(),
         });
-        let (maintained, started) = (Arc::clone(&shared), Instant::now());
-        tokio::spawn(TASKS.restarting("housekeeping", move || housekeeping::run(Arc::clone(&maintained), started)));
-        let with_lists = Arc::clone(&shared);
-        tokio::spawn(TASKS.restarting("list reload", move || list_reload::run(Arc::clone(&with_lists))));
+        spawn_maintenance(&shared);
         let acme = match tls.clone() {
             Some(tls) => Some(Acme::load(acme, tls, Arc::clone(&shared), acme_metrics).await),
             None => None,
@@ -362,17 +318,6 @@ pub(super) struct Serving {
     pub(super) shutting_down: watch::Sender<bool>,
     /// Signal to close idle keep-alive connections immediately.
     pub(super) close_idle: watch::Sender<bool>,
-}
-
-/// Describes the certificates for the status page.
-fn certificate_rows(tls: &Tls) -> Vec<CertificateRow> {
-    let row = |CertificateStatus { names, file, not_after, error }| CertificateRow {
-        names,
-        file,
-        expires_ms: not_after.map(|seconds| seconds.saturating_mul(1000)),
-        error,
-    };
-    tls.statuses().into_iter().map(row).collect()
 }
 
 /// Builds the pingora configuration. Pingora is used as a library and neither listens nor handles signals.

@@ -1,0 +1,125 @@
+//! Creates the individual components of a starting process.
+
+use std::sync::Arc;
+
+use anyhow::Context;
+use tokio::{sync::mpsc, time::Instant};
+
+use super::{bind::Base, haproxy, housekeeping};
+use crate::{
+    admin::{AdminParts, AdminState, CertificateRow},
+    config::{Config, secret, shard_tls::ClientTls},
+    liveness::TASKS,
+    readiness::Readiness,
+    replicas::membership::Membership,
+    request::{
+        ProxyState, list_reload,
+        tls::{Tls, cert_store::CertificateStatus},
+        workers,
+        workers::Worker,
+    },
+    routing::{Routing, decider::Decider},
+    shards::{
+        connect::Connector,
+        discovery,
+        discovery::{Discovery, DiscoveryEvents, DiscoveryHandle},
+        probe::{FailureReports, Prober, ProberHandle},
+        updates,
+        updates::ShardUpdates,
+    },
+    tunnel_registry::Tunnels,
+};
+
+/// Capacity of the shard input channel. When it is full, backpressure slows down health checks and discovery.
+const INPUT_QUEUE_CAPACITY: usize = 1024;
+/// Name of the readiness condition that is pending until the first shard is known. Each discovery source has its own
+/// condition as well.
+pub(super) const FIRST_SHARD: &str = "a first shard";
+
+/// Returns the readiness of a process that has discovered nothing yet.
+pub(super) fn initial_readiness(config: &Config) -> Readiness {
+    let sources = discovery::source_names(&config.shards).map(|name| name.as_ref().into());
+    let table = config.haproxy.iter().map(|_| haproxy::TABLE_CONDITION.into());
+    let first = (!config.shards.is_empty()).then(|| FIRST_SHARD.into());
+    Readiness::new(sources.chain(first).chain(table))
+}
+
+pub(super) fn routing(base: &Base, tunnels: &Arc<Tunnels>, membership: Option<&Membership>) -> Arc<Routing> {
+    let Base { clock, metrics, events, hasher, router, .. } = base;
+    Arc::new(Routing {
+        router: Arc::clone(router),
+        hasher: hasher.clone(),
+        clock: *clock,
+        metrics: Arc::clone(metrics),
+        events: events.clone(),
+        tunnels: Arc::clone(tunnels),
+        cluster: membership.map(|membership| membership.handle().clone()),
+        haproxy: Arc::default(),
+        decider: Arc::<Decider>::default(),
+    })
+}
+
+/// Starts discovery, health checks, and the task that applies their results. Requests share the returned connector with
+/// the health checks.
+pub(super) fn watch_shards(
+    config: &Config,
+    base: &Base,
+    updates: &ShardUpdates,
+    events: DiscoveryEvents,
+    failure_reports: &FailureReports,
+) -> anyhow::Result<(DiscoveryHandle, ProberHandle, Connector)> {
+    let (inputs, inbox) = mpsc::channel(INPUT_QUEUE_CAPACITY);
+    tokio::spawn(TASKS.essential("shard updates", updates.clone().run(inbox, base.clock)));
+    let discovery = Discovery::spawn(&config.shards, inputs.clone(), events);
+    let health_events = updates::probe_events(&base.router, &base.metrics);
+    let connector = Connector::default();
+    connector.set(ClientTls::from_shards(&config.shards).map_err(anyhow::Error::msg)?);
+    connector.set_send_proxy(config.shards.send_proxy);
+    let watched = updates.watch();
+    let prober =
+        Prober::spawn(&config.probes, watched, inputs, health_events, failure_reports.clone(), connector.clone());
+    Ok((discovery, prober, connector))
+}
+
+pub(super) fn admin_state(
+    config: &Config,
+    routing: &Arc<Routing>,
+    updates: &ShardUpdates,
+    readiness: &Readiness,
+    tls: Option<Arc<Tls>>,
+) -> anyhow::Result<AdminState> {
+    let token = config.admin.token_file.as_deref().map(secret::read_token).transpose().context("admin.token_file")?;
+    let parts =
+        AdminParts { routing: Arc::clone(routing), updates: updates.clone(), readiness: readiness.clone(), token };
+    let state =
+        AdminState::from(parts).with_certificates(move || tls.as_deref().map(certificate_rows).unwrap_or_default());
+    state.set_room_names(config.admin.room_names);
+    state.set_expects_shards(!config.shards.is_empty());
+    Ok(state)
+}
+
+/// Describes the certificates for the status page.
+fn certificate_rows(tls: &Tls) -> Vec<CertificateRow> {
+    let row = |CertificateStatus { names, file, not_after, error }| CertificateRow {
+        names,
+        file,
+        expires_ms: not_after.map(|seconds| seconds.saturating_mul(1000)),
+        error,
+    };
+    tls.statuses().into_iter().map(row).collect()
+}
+
+pub(super) fn start_workers(config: &Config, base: &Base) -> anyhow::Result<Arc<[Worker]>> {
+    let workers = workers::start(config.threads).context("failed to start the worker threads")?;
+    for (number, worker) in workers.iter().enumerate() {
+        base.metrics.watch_runtime(&format!("client-{number}"), worker.runtime.clone());
+    }
+    Ok(workers.into())
+}
+
+pub(super) fn spawn_maintenance(shared: &Arc<ProxyState>) {
+    let (maintained, started) = (Arc::clone(shared), Instant::now());
+    tokio::spawn(TASKS.restarting("housekeeping", move || housekeeping::run(Arc::clone(&maintained), started)));
+    let with_lists = Arc::clone(shared);
+    tokio::spawn(TASKS.restarting("list reload", move || list_reload::run(Arc::clone(&with_lists))));
+}
