@@ -6,40 +6,36 @@
 
 mod admission;
 mod client_hello;
+mod dispatch;
 mod handshake;
 mod http2;
 pub(crate) mod listen;
 pub(crate) mod proxy_protocol;
 mod replies;
 
-use std::{
-    net::SocketAddr,
-    sync::Arc,
-    time::{Duration, Instant as StdInstant},
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::BytesMut;
 use pingora::{apps::HttpServerApp, protocols::http::ServerSession, proxy::HttpProxy};
 use tokio::{net::TcpStream, sync::watch, time::Instant};
 
 pub(crate) use self::admission::AcceptedConnection;
+use self::dispatch::NotForwarded;
 use crate::{
     config::Front,
-    metrics::RequestOutcome,
     request::{
         ProxyState,
         access_log::Served,
-        bosh,
         forward::{Direct, PingoraHooks, RequestContext},
-        http1::{client::ClientStream, forwarded::Origin, head::Head, refusal::Refusal, transport::Transport},
-        info::{GeneratedId, RequestInfo},
+        http1::{client::ClientStream, forwarded::Origin, transport::Transport},
+        info::RequestInfo,
         limits::BodyPace,
-        routes::{Arrival, Decision},
+        routes::Arrival,
         settings::Settings,
         tls::Tls,
-        tunnel::{self, Upgrade},
+        tunnel,
+        tunnel::Upgrade,
     },
-    routing::Routed,
 };
 
 /// Grace period for an idle connection during shutdown. A request may already be in transit, and closing the connection
@@ -127,58 +123,32 @@ impl ConnectionHandler {
                 return None;
             }
         };
-        let started = StdInstant::now();
         let request = RequestInfo::from_head(&head, &bytes);
         let origin = self.origin(&client, &settings);
         let last = front.keepalive_requests.is_some_and(|max| served + 1 >= max);
         client.set_body_pace(BodyPace::new(front.body_timeout, front.body_rate));
-        let routed = match self.decide(&request, Arrival { listener, peer: client.peer(), origin: &origin }, &settings)
-        {
-            Ok(Decision::Shard) => self.route(&mut client, &head, &request, &settings).await,
-            Ok(Decision::Service(service)) => Ok(self.shared.routing.to_service(service)),
-            Ok(Decision::Respond(reply)) => {
-                self.record_reply(&reply, &request, client.peer(), started);
+        let arrival = Arrival { listener, peer: client.peer(), origin: &origin };
+        let mut ctx = match self.dispatch(&mut client, &head, &request, arrival, &settings).await {
+            Ok(ctx) => ctx,
+            Err(NotForwarded::Reply(reply)) => {
                 // The body is not read, so only a request without one leaves the connection usable.
                 let keep_alive = !last && head.simple.is_some_and(|simple| simple.body == 0 && !simple.close);
                 return Box::pin(self.send_reply(client, &reply, request.method, keep_alive, &settings)).await;
             }
-            Err(refusal) => Err(refusal),
-        };
-        let routed = match routed {
-            Ok(routed) => routed,
-            Err(refusal) => {
+            Err(NotForwarded::Refused(refusal)) => {
                 self.refuse(client, refusal).await;
                 return None;
             }
+            Err(NotForwarded::ClientGone) => return None,
         };
-        if !head.expects_continue
-            && let Err(refusal) = client.buffer_body().await
-        {
-            let outcome = refusal.map_or(RequestOutcome::ClientGone, |_| RequestOutcome::Refused);
-            self.shared.count(&routed, outcome);
-            if let Some(refusal) = refusal {
-                self.refuse(client, refusal).await;
-            }
-            return None;
-        }
-        let permit = match self.acquire_shard_permit(client.disconnected(), &routed, &settings).await {
-            Ok(permit) => permit,
-            Err(refusal) => {
-                if let Some(refusal) = refusal {
-                    self.refuse(client, refusal).await;
-                }
-                return None;
-            }
-        };
-        let proxy_addresses = settings.needs_proxy_header(&routed).then(|| client.addresses()).flatten();
         if head.websocket {
-            let (request, generated_id) = (&request, GeneratedId::random());
+            let RequestContext { origin, routed, permit, generated_id, proxy_addresses, started, .. } = ctx;
             let upgrade = Upgrade {
                 head: &bytes,
                 origin,
                 routed,
                 permit,
-                request,
+                request: &request,
                 generated_id,
                 proxy_addresses,
                 started,
@@ -187,8 +157,7 @@ impl ConnectionHandler {
             tunnel::open(&self.shared, client, upgrade).await;
             return None;
         }
-        let mut ctx = RequestContext::new(routed, permit, origin, client.peer(), last, started);
-        ctx.proxy_addresses = proxy_addresses;
+        ctx.close_connection = last;
         if let Some(simple) = head.simple {
             ctx.close_connection |= simple.close;
             let (shared, shutting_down) = (&*self.shared, &self.shutting_down);
@@ -230,22 +199,6 @@ impl ConnectionHandler {
             result = tokio::time::timeout(limit, client.wait_for_request()) => matches!(result, Ok(Ok(true))),
             () = self.closing() => false,
         }
-    }
-
-    async fn route(
-        &self,
-        client: &mut ClientStream,
-        head: &Head,
-        request: &RequestInfo<'_>,
-        settings: &Settings,
-    ) -> Result<Routed, Refusal> {
-        let target = settings.request_target(&request.url)?;
-        if head.expects_continue || !bosh::is_roomless(request.method, &request.url, &target.target) {
-            return self.shared.route(target).await;
-        }
-        // Ignore an error here. The caller buffers the body again and reports the error then.
-        let result = client.buffer_body().await;
-        self.shared.route_session(target, bosh::session(client.buffered_body()).filter(|_| result.is_ok())).await
     }
 
     async fn hand_to_pingora(

@@ -9,6 +9,7 @@ mod forwarded;
 mod grace;
 mod keepalive;
 mod pages;
+mod paths;
 mod reuse;
 mod smuggling;
 mod splice;

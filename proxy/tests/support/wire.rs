@@ -241,3 +241,8 @@ pub(crate) fn upgrade(room: &str, more: &str) -> String {
          Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n{more}\r\n"
     )
 }
+
+/// Returns text whose parts cannot be reordered without a difference.
+pub(crate) fn text(size: usize) -> String {
+    (0..size / 7 + 1).map(|number| format!("{number:06} ")).collect::<String>()[..size].to_owned()
+}

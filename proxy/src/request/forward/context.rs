@@ -82,7 +82,7 @@ impl RequestContext {
         permit: Option<ShardPermit>,
         origin: Origin,
         client: SocketAddr,
-        close_connection: bool,
+        proxy_addresses: Option<(SocketAddr, SocketAddr)>,
         started: Instant,
     ) -> Self {
         Self {
@@ -90,8 +90,8 @@ impl RequestContext {
             permit,
             origin,
             client,
-            close_connection,
-            proxy_addresses: None,
+            proxy_addresses,
+            close_connection: false,
             generated_id: GeneratedId::random(),
             started,
             attempts: Attempts::default(),

@@ -26,7 +26,7 @@ use thiserror::Error;
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
 use self::{
-    stream::{Endpoints, Outcome, Stream},
+    stream::{Endpoints, Outcome, Stream, StreamClient},
     wakeup::Wakeup,
 };
 use super::{ConnectionHandler, LAST_REQUEST_TIMEOUT};
@@ -267,7 +267,7 @@ impl Connection<'_, '_> {
         match head::request(&parts, !body.is_end_stream()) {
             Ok((head, bytes)) => {
                 let (body, origin) = (RequestBody::new(body, head.framing, front), self.origin.clone());
-                let stream = Stream { handler, endpoints, settings, origin, body, responder };
+                let stream = Stream { handler, settings, origin, client: StreamClient { endpoints, body, responder } };
                 self.requests.push(Box::pin(stream.serve(head, bytes)));
                 self.requests_wakeup.wake();
             }

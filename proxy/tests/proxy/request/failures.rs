@@ -127,20 +127,8 @@ async fn invalid_response_results_in_502() {
     }
 }
 
-/// A truncated response must not look complete to the client, and an endless response head results in 502.
 #[tokio::test]
-async fn truncated_response_is_not_completed() {
-    for response in [
-        "HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nonly this",
-        "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n9\r\nonly this\r\n",
-    ] {
-        let shard = RawShard::responding_with(response).await;
-        let proxy = TestProxy::for_shards(&[("s1", shard.addr)], "").await;
-        let mut wire = proxy.connect().await;
-        wire.send(get("/")).await;
-        let all = String::from_utf8(wire.read_to_eof().await).expect("text");
-        assert!(all.starts_with("HTTP/1.1 200") && all.contains("only this") && !all.contains("0\r\n\r\n"), "{all}");
-    }
+async fn endless_response_head_results_in_502() {
     let endless = RawShard::start(|mut wire, _| async move {
         wire.send("HTTP/1.1 200 OK\r\n").await;
         while wire.tcp.write_all(&b"X-More: and more\r\n".repeat(500)).await.is_ok() {}

@@ -187,25 +187,6 @@ async fn shard_receives_an_ordinary_http_1_request() {
     assert!(response.body.contains("sid="), "{}", response.body);
 }
 
-/// The session ID that determines the shard is in the body, which arrives after the request head.
-#[tokio::test]
-async fn bosh_session_without_a_room_stays_on_its_shard() {
-    let (a, b) = (stub("a").await, stub("b").await);
-    let secure = TlsProxy::start(&[("a", a.addr), ("b", b.addr)], "", "").await;
-    let connection = Http2::connect(secure.proxy.front()).await;
-    let post = async |body: String| {
-        connection.spawn_request(request("POST", "/http-bind"), Some(body.into())).await.unwrap().unwrap()
-    };
-    for _ in 0..12 {
-        let opened = post("<body rid='1'/>".into()).await;
-        let sid = opened.body.split("sid='").nth(1).and_then(|rest| rest.split('\'').next()).unwrap();
-        for rid in 2..4 {
-            let response = post(format!("<body rid='{rid}' sid='{sid}'/>")).await;
-            assert!(response.status() == 200 && !response.body.contains("item-not-found"), "{response:?}");
-        }
-    }
-}
-
 #[tokio::test]
 async fn rejected_stream_does_not_affect_the_connection() {
     let (secure, stub) = TlsProxy::with_stub("", "front: {head_max_bytes: 8KiB}\n").await;

@@ -1,4 +1,4 @@
-//! Translation between HTTP/2 and HTTP/1.1: bodies, kinds of responses, and reuse of connections to shards.
+//! Translation between HTTP/2 and HTTP/1.1: uploads, interim responses and trailers.
 
 use bytes::Bytes;
 use http::Request;
@@ -12,93 +12,15 @@ use super::{Http2, read_response, request};
 use crate::{
     support::{
         RawShard, until,
-        wire::{STEP_TIMEOUT, fields},
+        wire::{STEP_TIMEOUT, fields, text},
     },
     tls::secure::TlsProxy,
 };
-
-/// Returns text whose parts cannot be reordered without a difference.
-fn text(size: usize) -> String {
-    (0..size / 7 + 1).map(|number| format!("{number:06} ")).collect::<String>()[..size].to_owned()
-}
 
 pub(super) fn post(target: &str, length: Option<usize>) -> Request<()> {
     let mut request = request("POST", target);
     request.headers_mut().extend(length.map(|length| (http::header::CONTENT_LENGTH, length.into())));
     request
-}
-
-/// A body without a length is forwarded in chunks, and the shard then responds in chunks too.
-#[tokio::test]
-async fn bodies_of_any_size_are_echoed_on_one_upstream_connection() {
-    let (shard, service) = (RawShard::echo_bodies().await, RawShard::echo_bodies().await);
-    let routes = format!("routes: [{{path: /pad, to: '{}'}}]\n", service.addr);
-    let secure = TlsProxy::start(&[("s1", shard.addr)], "", &routes).await;
-    let connection = Http2::connect(secure.proxy.front()).await;
-    for size in [0, 700, 16_384, 16_385, 300_000] {
-        for target in ["/http-bind?room=a", "/pad"] {
-            for length in [Some(size), None] {
-                let response = connection.spawn_request(post(target, length), Some(text(size).into()));
-                let response = response.await.unwrap().unwrap();
-                assert!(response.body == text(size), "{target}: {size} bytes, length {length:?}");
-            }
-        }
-    }
-    assert_eq!((shard.heads().len(), service.heads().len()), (1, 1));
-}
-
-#[tokio::test]
-async fn every_kind_of_response_is_translated() {
-    let shard = RawShard::start(|mut wire, head| async move {
-        let response = match head.split(' ').nth(1).unwrap() {
-            "/interim" => "103 Early Hints\r\nLink: </a>\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok",
-            "/204" => "204 No Content\r\nContent-Length: 5\r\n\r\n",
-            "/304" => "304 Not Modified\r\nContent-Length: 5\r\n\r\n",
-            "/close" => "200 OK\r\nKeep-Alive: timeout=5\r\n\r\nok",
-            "/chunks" => "200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\no\r\n1\r\nk\r\n0\r\nX-Trailer: a\r\n\r\n",
-            "/excess" => "200 OK\r\nContent-Length: 2\r\n\r\nokHTTP/1.1 200 OK\r\n\r\npoison",
-            "/short" => "200 OK\r\nContent-Length: 100\r\n\r\nonly this",
-            "/short-chunks" => "200 OK\r\nTransfer-Encoding: chunked\r\n\r\n9\r\nonly this\r\n",
-            _ => "101 Switching Protocols\r\n\r\n",
-        };
-        wire.send(format!("HTTP/1.1 {response}")).await;
-    })
-    .await;
-    let secure = TlsProxy::start(&[("s1", shard.addr)], "", "").await;
-    let connection = Http2::connect(secure.proxy.front()).await;
-    for target in ["/short", "/short-chunks"] {
-        let error = connection.spawn_request(request("GET", target), None).await.unwrap().unwrap_err();
-        assert_eq!(error.reason(), Some(h2::Reason::INTERNAL_ERROR), "{target}");
-    }
-    for (method, target, status, body) in [
-        ("GET", "/interim", 200, "ok"),
-        ("GET", "/204", 204, ""),
-        ("GET", "/304", 304, ""),
-        ("HEAD", "/short", 200, ""),
-        ("GET", "/close", 200, "ok"),
-        ("GET", "/chunks", 200, "ok"),
-        ("GET", "/excess", 200, "ok"),
-        ("GET", "/switch", 502, "the shard's response is invalid or incomplete\n"),
-    ] {
-        let response = connection.spawn_request(request(method, target), None).await.unwrap().unwrap();
-        assert_eq!((response.status(), response.body.as_str()), (status, body), "{method} {target}");
-    }
-}
-
-/// The shard closes a pooled connection when it receives the second request.
-#[tokio::test]
-async fn request_on_a_closing_connection_is_retried_only_if_idempotent() {
-    let shard = RawShard::start(|mut wire, _| async move {
-        wire.respond_ok(b"ok", "").await;
-        wire.head().await;
-    })
-    .await;
-    let secure = TlsProxy::start(&[("s1", shard.addr)], "", "").await;
-    let connection = Http2::connect(secure.proxy.front()).await;
-    for (method, status, connections) in [("GET", 200, 1), ("GET", 200, 2), ("DELETE", 200, 3), ("POST", 502, 3)] {
-        let response = connection.spawn_request(request(method, "/http-bind?room=a"), None).await.unwrap().unwrap();
-        assert_eq!((response.status(), shard.heads().len()), (status, connections), "{method}");
-    }
 }
 
 #[tokio::test]

@@ -1,0 +1,111 @@
+//! The steps between reading a request head and forwarding the request, for both HTTP/1.1 and HTTP/2.
+
+use std::{net::SocketAddr, time::Instant};
+
+use super::ConnectionHandler;
+use crate::{
+    metrics::RequestOutcome,
+    request::{
+        bosh,
+        forward::RequestContext,
+        http1::{client::ClientStream, head::Head, refusal::Refusal},
+        info::RequestInfo,
+        routes::{Arrival, Decision, Reply},
+        settings::Settings,
+    },
+};
+
+/// The sender of a request: an HTTP/1.1 connection or an HTTP/2 stream.
+pub(super) trait Requester {
+    /// Handles `Expect: 100-continue`. Returns whether the client will send the body before the request is forwarded.
+    fn request_body(&mut self) -> bool;
+
+    /// Buffers the start of the body and returns it.
+    ///
+    /// # Errors
+    /// Fails with a refusal if the body is malformed or too slow, and with `None` if the client is gone.
+    async fn buffer(&mut self) -> Result<&[u8], Option<Refusal>>;
+
+    /// Resolves when the client no longer waits for a response.
+    async fn gone(&mut self);
+
+    /// Returns the source and destination for a PROXY header.
+    fn proxy_addresses(&self) -> Option<(SocketAddr, SocketAddr)>;
+}
+
+impl Requester for ClientStream {
+    fn request_body(&mut self) -> bool {
+        // Pingora forwards the expectation, and the server responds to it.
+        false
+    }
+
+    async fn buffer(&mut self) -> Result<&[u8], Option<Refusal>> {
+        self.buffer_body().await?;
+        Ok(self.buffered_body())
+    }
+
+    async fn gone(&mut self) {
+        self.disconnected().await;
+    }
+
+    fn proxy_addresses(&self) -> Option<(SocketAddr, SocketAddr)> {
+        self.addresses()
+    }
+}
+
+/// The reason why a request is not forwarded.
+pub(super) enum NotForwarded {
+    /// The proxy responds itself. The reply has been logged and counted.
+    Reply(Box<Reply>),
+    /// The caller must record and send this refusal.
+    Refused(Refusal),
+    ClientGone,
+}
+
+impl<R: Into<Option<Refusal>>> From<R> for NotForwarded {
+    fn from(refusal: R) -> Self {
+        refusal.into().map_or(Self::ClientGone, Self::Refused)
+    }
+}
+
+impl ConnectionHandler {
+    /// Applies the limits and the routes, chooses the destination, buffers the body and waits for a permit. Returns the
+    /// context with which to forward the request.
+    pub(super) async fn dispatch(
+        &self,
+        client: &mut impl Requester,
+        head: &Head,
+        request: &RequestInfo<'_>,
+        arrival: Arrival<'_>,
+        settings: &Settings,
+    ) -> Result<RequestContext, NotForwarded> {
+        let (shared, started) = (&*self.shared, Instant::now());
+        let service = match self.decide(request, arrival, settings)? {
+            Decision::Shard => None,
+            Decision::Service(service) => Some(service),
+            Decision::Respond(reply) => {
+                self.record_reply(&reply, request, arrival.peer, started);
+                return Err(NotForwarded::Reply(reply));
+            }
+        };
+        let sends_body = !head.expects_continue || client.request_body();
+        let routed = if let Some(service) = service {
+            shared.routing.to_service(service)
+        } else {
+            let target = settings.request_target(&request.url).map_err(Refusal::from)?;
+            if sends_body && bosh::is_roomless(request.method, &request.url, &target.target) {
+                let session = bosh::session(client.buffer().await?);
+                shared.route_session(target, session).await?
+            } else {
+                shared.route(target).await?
+            }
+        };
+        if sends_body && let Err(refusal) = client.buffer().await {
+            shared.count(&routed, refusal.map_or(RequestOutcome::ClientGone, |_| RequestOutcome::Refused));
+            return Err(refusal.into());
+        }
+        let permit = self.acquire_shard_permit(client.gone(), &routed, settings).await?;
+        let proxy_addresses = settings.needs_proxy_header(&routed).then(|| client.proxy_addresses()).flatten();
+        Ok(RequestContext::new(routed, permit, arrival.origin.clone(), arrival.peer, proxy_addresses, started))
+    }
+}

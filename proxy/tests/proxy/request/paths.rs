@@ -1,0 +1,213 @@
+//! Behaviour that is the same on every forwarding path.
+
+use std::net::SocketAddr;
+
+use crate::{
+    support::{
+        RawShard, stub,
+        wire::{Wire, text},
+    },
+    tls::{
+        http2::{Http2, request},
+        secure::TlsProxy,
+    },
+};
+
+const ROOM: &str = "/http-bind?room=a";
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Path {
+    /// HTTP/1.1, on the fast path unless the body is large or chunked.
+    Http1,
+    /// HTTP/1.1 with a hop-by-hop header, which makes pingora forward the request.
+    Pingora,
+    Http2,
+}
+
+const PATHS: [Path; 3] = [Path::Http1, Path::Pingora, Path::Http2];
+
+#[derive(Clone, Copy)]
+enum Body<'a> {
+    None,
+    WithLength(&'a str),
+    Chunked(&'a str),
+}
+
+/// A proxy, and a client whose requests take one of its paths.
+struct Client {
+    path: Path,
+    secure: TlsProxy,
+    http2: Http2,
+}
+
+impl Client {
+    async fn start(path: Path, shards: &[(&str, SocketAddr)], more: &str) -> Self {
+        // With one thread, the number of pooled connections is predictable.
+        let secure = TlsProxy::start(shards, "", &format!("threads: 1\n{more}")).await;
+        Self { path, http2: Http2::connect(secure.proxy.front()).await, secure }
+    }
+
+    /// Returns the status and the body of the response.
+    async fn send(&self, method: &str, target: &str, body: Body<'_>) -> (u16, String) {
+        if self.path == Path::Http2 {
+            return self.send_http2(method, target, body).await.unwrap();
+        }
+        let response = self.send_http1(method, target, body).await.try_read_response(method == "HEAD").await.unwrap();
+        (response.status, response.text())
+    }
+
+    async fn send_http1(&self, method: &str, target: &str, body: Body<'_>) -> Wire {
+        let hop_by_hop = if self.path == Path::Pingora { "TE: trailers\r\n" } else { "" };
+        let rest = match body {
+            Body::None => "\r\n".to_owned(),
+            Body::WithLength(text) => format!("Content-Length: {}\r\n\r\n{text}", text.len()),
+            Body::Chunked("") => "Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n".to_owned(),
+            Body::Chunked(text) => format!("Transfer-Encoding: chunked\r\n\r\n{:x}\r\n{text}\r\n0\r\n\r\n", text.len()),
+        };
+        let mut wire = Wire::connect(self.secure.plain).await;
+        wire.send(format!("{method} {target} HTTP/1.1\r\nHost: meet.example\r\n{hop_by_hop}{rest}")).await;
+        wire
+    }
+
+    async fn send_http2(&self, method: &str, target: &str, body: Body<'_>) -> Result<(u16, String), h2::Error> {
+        let mut head = request(method, target);
+        if let Body::WithLength(text) = body {
+            head.headers_mut().insert("content-length", text.len().into());
+        }
+        let data = match body {
+            Body::None => None,
+            Body::WithLength(text) | Body::Chunked(text) => Some(text.to_owned().into()),
+        };
+        self.http2.spawn_request(head, data).await.unwrap().map(|response| (response.status(), response.body))
+    }
+}
+
+/// A body without a length is forwarded in chunks, and the shard then responds in chunks too.
+#[tokio::test]
+async fn bodies_of_any_size_are_echoed_on_one_upstream_connection() {
+    for path in PATHS {
+        let (shard, service) = (RawShard::echo_bodies().await, RawShard::echo_bodies().await);
+        let routes = format!("routes: [{{path: /pad, to: '{}'}}]\n", service.addr);
+        let client = Client::start(path, &[("s1", shard.addr)], &routes).await;
+        for sent in [0, 700, 16_384, 16_385, 300_000].map(text) {
+            for body in [Body::WithLength(&sent), Body::Chunked(&sent)] {
+                for target in [ROOM, "/pad"] {
+                    assert!(client.send("POST", target, body).await.1 == sent, "{path:?} {target}: {}", sent.len());
+                }
+            }
+        }
+        assert_eq!((shard.heads().len(), service.heads().len()), (1, 1), "{path:?}");
+    }
+}
+
+#[tokio::test]
+async fn every_kind_of_response_is_forwarded() {
+    const INVALID: &str = "the shard's response is invalid or incomplete\n";
+    const CASES: [(&str, &str, u16, &str); 7] = [
+        ("GET", "103 Early Hints\r\nLink: </a>\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok", 200, "ok"),
+        ("GET", "204 No Content\r\nContent-Length: 5\r\n\r\n", 204, ""),
+        ("GET", "304 Not Modified\r\nContent-Length: 5\r\n\r\n", 304, ""),
+        ("HEAD", "200 OK\r\nContent-Length: 100\r\n\r\nonly this", 200, ""),
+        ("GET", "200 OK\r\nKeep-Alive: timeout=5\r\n\r\nok", 200, "ok"),
+        ("GET", "200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\no\r\n1\r\nk\r\n0\r\nX-Trailer: a\r\n\r\n", 200, "ok"),
+        ("GET", "101 Switching Protocols\r\n\r\n", 502, INVALID),
+    ];
+    let shard = RawShard::start(|mut wire, head| async move {
+        let index: usize = head.split([' ', '/']).nth(2).unwrap().parse().unwrap();
+        wire.send(format!("HTTP/1.1 {}", CASES[index].1)).await;
+    })
+    .await;
+    for path in PATHS {
+        let client = Client::start(path, &[("s1", shard.addr)], "").await;
+        for (index, (method, sent, status, body)) in CASES.into_iter().enumerate() {
+            let response = client.send(method, &format!("/{index}"), Body::None).await;
+            assert_eq!(response, (status, body.to_owned()), "{path:?}: {sent}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn truncated_response_is_not_completed() {
+    for response in [
+        "HTTP/1.1 200 OK\r\nContent-Length: 101\r\n\r\nonly this",
+        "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n9\r\nonly this\r\n",
+    ] {
+        let shard = RawShard::responding_with(response).await;
+        for path in PATHS {
+            let client = Client::start(path, &[("s1", shard.addr)], "").await;
+            if path == Path::Http2 {
+                let error = client.send_http2("GET", "/", Body::None).await.unwrap_err();
+                assert_eq!(error.reason(), Some(h2::Reason::INTERNAL_ERROR), "{response}");
+            } else {
+                let all =
+                    String::from_utf8(client.send_http1("GET", "/", Body::None).await.read_to_eof().await).unwrap();
+                assert!(all.starts_with("HTTP/1.1 200") && all.trim_end().ends_with("only this"), "{path:?}: {all}");
+            }
+        }
+    }
+}
+
+/// The shard closes a pooled connection on receiving the second request. An idempotent request is retried. A `POST` is
+/// not, because the shard may have processed it, and no request is retried once part of a response has arrived.
+#[tokio::test]
+async fn request_on_a_closing_connection_is_retried_only_if_safe() {
+    for (method, body, part, second_status, connections) in [
+        ("GET", Body::None, "", 200, 3),
+        ("DELETE", Body::None, "", 200, 3),
+        ("POST", Body::WithLength("hi"), "", 502, 2),
+        ("GET", Body::None, "HTTP/1.1 2", 502, 2),
+    ] {
+        for path in PATHS {
+            let shard = RawShard::start(move |mut wire, head| async move {
+                if method == "POST" {
+                    wire.body(&head).await;
+                }
+                wire.respond_ok(b"ok", "").await;
+                wire.head().await;
+                wire.send(part).await;
+            })
+            .await;
+            let client = Client::start(path, &[("s1", shard.addr)], "").await;
+            for status in [200, second_status, 200] {
+                assert_eq!(client.send(method, ROOM, body).await.0, status, "{path:?} {method} {part}");
+            }
+            assert_eq!(shard.heads().len(), connections, "{path:?} {method} {part}");
+        }
+    }
+}
+
+/// Bytes beyond the declared length must not become the response to the next client.
+#[tokio::test]
+async fn connection_with_excess_response_bytes_is_not_reused() {
+    for path in PATHS {
+        let shard = RawShard::start(|mut wire, _| async move {
+            wire.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nokHTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nbad")
+                .await;
+            wire.read_to_eof().await;
+        })
+        .await;
+        let client = Client::start(path, &[("s1", shard.addr)], "").await;
+        for _ in 0..3 {
+            assert_eq!(client.send("GET", ROOM, Body::None).await.1, "ok", "{path:?}");
+        }
+        assert_eq!(shard.heads().len(), 3, "{path:?}");
+    }
+}
+
+/// The session ID that determines the shard is in the body, which arrives after the request head.
+#[tokio::test]
+async fn bosh_session_without_a_room_stays_on_its_shard() {
+    let (a, b) = (stub("a").await, stub("b").await);
+    for path in PATHS {
+        let client = Client::start(path, &[("a", a.addr), ("b", b.addr)], "").await;
+        let post = async |body: &str| client.send("POST", "/http-bind", Body::WithLength(body)).await;
+        for _ in 0..12 {
+            let (_, opened) = post("<body rid='1'/>").await;
+            let sid = opened.split("sid='").nth(1).and_then(|rest| rest.split('\'').next()).unwrap();
+            for rid in 2..4 {
+                let (status, body) = post(&format!("<body rid='{rid}' sid='{sid}'/>")).await;
+                assert!(status == 200 && !body.contains("item-not-found"), "{path:?}: {status} {body}");
+            }
+        }
+    }
+}
