@@ -2,13 +2,13 @@
 
 pub mod xml;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use futures_util::{SinkExt as _, StreamExt as _};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_tungstenite::{
     WebSocketStream, client_async,
-    tungstenite::{Message, client::IntoClientRequest as _},
+    tungstenite::{Message, client::IntoClientRequest, http::HeaderMap},
 };
 
 use self::xml::{Element, escape};
@@ -18,17 +18,23 @@ use self::xml::{Element, escape};
 #[error("the server ended the stream: {0}")]
 pub struct StreamEnded(String);
 
-/// An authenticated XMPP stream.
+/// An XMPP stream.
 #[derive(Debug)]
 pub struct Stream<S>(WebSocketStream<S>);
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
+    /// Opens a WebSocket on `connection`, and returns it with the headers of the handshake response.
+    pub async fn connect(connection: S, request: impl IntoClientRequest) -> anyhow::Result<(Self, HeaderMap)> {
+        let mut request = request.into_client_request()?;
+        request.headers_mut().insert("Sec-WebSocket-Protocol", "xmpp".parse()?);
+        let (socket, response) = client_async(request, connection).await.context("WebSocket handshake failed")?;
+        Ok((Self(socket), response.into_parts().0.headers))
+    }
+
     /// Opens a WebSocket on `connection` and authenticates as `user@domain` with SASL PLAIN.
     pub async fn login(connection: S, url: &str, user: &str, domain: &str, password: &str) -> anyhow::Result<Self> {
-        let mut request = url.into_client_request()?;
-        request.headers_mut().insert("Sec-WebSocket-Protocol", "xmpp".parse()?);
-        let mut stream = Self(client_async(request, connection).await.context("WebSocket handshake failed")?.0);
-        let open = format!("<open xmlns='urn:ietf:params:xml:ns:xmpp-framing' to='{domain}' version='1.0'/>");
+        let (mut stream, _) = Self::connect(connection, url).await?;
+        let open = open(domain);
         let credentials = STANDARD.encode(format!("\0{user}\0{password}"));
         let auth = format!("<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>{credentials}</auth>");
         stream.request(&open, "features").await?;
@@ -43,6 +49,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
         let response = self.request(&format!("<iq xmlns='jabber:client' type='set' id='b'>{bind}</iq>"), "iq").await?;
         ensure!(response.attribute("type") == Some("result"), "binding failed: {response:?}");
         Ok(())
+    }
+
+    /// Makes the session resumable (XEP-0198), and returns its ID.
+    pub async fn enable_resumption(&mut self) -> anyhow::Result<String> {
+        let enabled = self.request("<enable xmlns='urn:xmpp:sm:3' resume='true'/>", "enabled").await?;
+        Ok(enabled.attribute("id").context("the session cannot be resumed")?.to_owned())
+    }
+
+    /// Resumes a session of which the client has `handled` stanzas. Returns how many stanzas the server has handled.
+    pub async fn resume(&mut self, id: &str, handled: u64) -> anyhow::Result<usize> {
+        let resumed =
+            self.request(&format!("<resume xmlns='urn:xmpp:sm:3' previd='{id}' h='{handled}'/>"), "resumed").await?;
+        ensure!(resumed.attribute("previd") == Some(id), "a different session was resumed: {resumed:?}");
+        Ok(resumed.attribute("h").context("no stanza count")?.parse()?)
     }
 
     /// Sends an element and returns the next received one, which must have the name `expected`.
@@ -61,16 +81,25 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
     /// Receives the next element that is not stream framing. Cancel safe.
     pub async fn receive(&mut self) -> anyhow::Result<Element> {
         loop {
-            if let Message::Text(text) = self.0.next().await.context("connection closed")?? {
-                let element = Element::parse(&text)?;
-                match element.name.as_str() {
-                    "open" => {}
-                    "close" | "error" => return Err(StreamEnded(text.to_string()).into()),
-                    _ => return Ok(element),
-                }
+            let text = match self.0.next().await.context("connection closed")?? {
+                Message::Text(text) => text,
+                Message::Close(frame) => bail!("closed by the peer: {frame:?}"),
+                _ => continue,
+            };
+            let element = Element::parse(&text)?;
+            match element.name.as_str() {
+                "open" => {}
+                "close" | "error" => return Err(StreamEnded(text.to_string()).into()),
+                _ => return Ok(element),
             }
         }
     }
+}
+
+/// Builds the element that opens the stream, or restarts it after authentication.
+#[must_use]
+pub fn open(domain: &str) -> String {
+    format!("<open xmlns='urn:ietf:params:xml:ns:xmpp-framing' to='{domain}' version='1.0'/>")
 }
 
 /// Builds an empty element in the namespace of the stubs' signalling, which replaces Colibri and Jingle.

@@ -11,6 +11,5 @@ mod participant;
 mod resumption;
 pub(crate) mod session;
 mod subtitles;
-mod websocket;
 
 use loadtest::xmpp::xml;

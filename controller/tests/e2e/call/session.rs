@@ -40,8 +40,7 @@ impl Session {
     pub(super) async fn open(ingress: Ingress, room: String, user: String) -> anyhow::Result<Self> {
         let mut stream = connect(&ingress, &room, &user).await?;
         stream.bind("e2e").await?;
-        let enabled = stream.request("<enable xmlns='urn:xmpp:sm:3' resume='true'/>", "enabled").await?;
-        let id = enabled.attribute("id").context("the session cannot be resumed")?.to_owned();
+        let id = stream.enable_resumption().await?;
         Ok(Self { ingress, room, user, stream, id, received: 0, acknowledged: 0, unacknowledged: VecDeque::new() })
     }
 
@@ -70,9 +69,7 @@ impl Session {
         }
         sleep(RECONNECT_DELAY).await;
         self.stream = connect(&self.ingress, &self.room, &self.user).await?;
-        let request = format!("<resume xmlns='urn:xmpp:sm:3' previd='{}' h='{}'/>", self.id, self.received);
-        let resumed = self.stream.request(&request, "resumed").await.context("session lost")?;
-        let handled: usize = resumed.attribute("h").context("no stanza count")?.parse()?;
+        let handled = self.stream.resume(&self.id, self.received).await.context("session lost")?;
         self.unacknowledged.drain(..handled - self.acknowledged);
         self.acknowledged = handled;
         for stanza in std::mem::take(&mut self.unacknowledged) {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
 use tokio::time::timeout;
 
 use super::{
@@ -35,9 +35,7 @@ impl ResumableClient {
         let (user, room) = (format!("person{n}"), format!("resumed{n}"));
         let mut session = Self::connect(base, &room, &user).await?;
         let jid = session.bind().await?;
-        session.send("<enable xmlns='urn:xmpp:sm:3' resume='true'/>").await?;
-        let enabled = session.expect("enabled").await?;
-        let id = enabled.attribute("id").context("the session is not resumable")?.to_owned();
+        let id = timeout(STEP_TIMEOUT, session.stream().enable_resumption()).await??;
         Ok(Self { session, user, room, jid, id })
     }
 
@@ -68,14 +66,7 @@ impl ResumableClient {
     /// Reconnects and resumes the session, reporting `handled` stanzas as processed.
     pub(super) async fn resume(&mut self, base: &str, handled: u32) -> anyhow::Result<()> {
         self.session = Self::connect(base, &self.room, &self.user).await?;
-        let id = &self.id;
-        self.session.send(&format!("<resume xmlns='urn:xmpp:sm:3' previd='{id}' h='{handled}'/>")).await?;
-        let resumed = self.session.expect("resumed").await?;
-        if resumed.attribute("previd") == Some(id) {
-            Ok(())
-        } else {
-            bail!("a different session was resumed: {resumed:?}")
-        }
+        timeout(STEP_TIMEOUT, self.session.stream().resume(&self.id, handled.into())).await?.map(drop)
     }
 }
 

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use tokio::time::timeout;
+use loadtest::xmpp::{self, Stream};
+use tokio::{net::TcpStream, time::timeout};
+use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 
-use super::{bosh::Bosh, websocket::WebSocket, xml::Element};
+use super::{bosh::Bosh, xml::Element};
 use crate::support::{CONFERENCE, DOMAIN};
 
 /// Timeout for each step.
@@ -33,8 +35,8 @@ impl Transport {
 }
 
 pub(crate) enum Session {
-    // Boxed: a socket with its buffers is much larger than a BOSH session.
-    WebSocket(Box<WebSocket>),
+    /// The stream, and the `X-Jitsi-Shard` value of the handshake response.
+    WebSocket(Box<Stream<TcpStream>>, Option<String>),
     Bosh(Bosh),
 }
 
@@ -49,7 +51,7 @@ impl Session {
     ) -> anyhow::Result<Self> {
         let open = async {
             anyhow::Ok(match transport {
-                Transport::WebSocket => Self::WebSocket(Box::new(WebSocket::open(url, start).await?)),
+                Transport::WebSocket => Self::open_websocket(url, start).await?,
                 Transport::Bosh => Self::Bosh(Bosh::open(url, start).await?),
             })
         };
@@ -62,11 +64,29 @@ impl Session {
         session.send(&format!("<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism={mechanism}</auth>")).await?;
         session.expect("success").await?;
         match &mut session {
-            Self::WebSocket(stream) => stream.restart().await?,
+            Self::WebSocket(stream, _) => stream.send(&xmpp::open(DOMAIN)).await?,
             Self::Bosh(stream) => stream.restart().await?,
         }
         session.expect("features").await?;
         Ok(session)
+    }
+
+    async fn open_websocket(url: &str, start: impl Future<Output = ()>) -> anyhow::Result<Self> {
+        let mut request = url.replacen("http://", "ws://", 1).into_client_request()?;
+        request.headers_mut().insert("Origin", "https://meet.test".parse()?);
+        let connection = TcpStream::connect(request.uri().authority().context("a URL without host")?.as_str()).await?;
+        connection.set_nodelay(true)?;
+        start.await;
+        let (mut stream, headers) = Stream::connect(connection, request).await?;
+        stream.send(&xmpp::open(DOMAIN)).await?;
+        let shard = headers.get("x-jitsi-shard").and_then(|value| value.to_str().ok()).map(str::to_owned);
+        Ok(Self::WebSocket(Box::new(stream), shard))
+    }
+
+    /// Returns the stream of a WebSocket session.
+    pub(crate) fn stream(&mut self) -> &mut Stream<TcpStream> {
+        let Self::WebSocket(stream, _) = self else { panic!("the session uses BOSH") };
+        stream
     }
 
     /// Binds a resource and returns the full JID.
@@ -87,7 +107,7 @@ impl Session {
     /// Returns every `X-Jitsi-Shard` value that this session has received.
     pub(crate) fn shard_headers(&self) -> Vec<String> {
         match self {
-            Self::WebSocket(stream) => stream.shard_header.iter().cloned().collect(),
+            Self::WebSocket(_, shard) => shard.iter().cloned().collect(),
             Self::Bosh(stream) => stream.shard_headers.clone(),
         }
     }
@@ -95,7 +115,7 @@ impl Session {
     /// Sends one element.
     pub(crate) async fn send(&mut self, xml: &str) -> anyhow::Result<()> {
         match self {
-            Self::WebSocket(stream) => stream.send(xml).await,
+            Self::WebSocket(stream, _) => stream.send(xml).await,
             Self::Bosh(stream) => stream.send(xml).await,
         }
     }
@@ -103,7 +123,7 @@ impl Session {
     /// Returns the next element. Cancel safe.
     pub(crate) async fn receive(&mut self) -> anyhow::Result<Element> {
         match self {
-            Self::WebSocket(stream) => stream.receive().await,
+            Self::WebSocket(stream, _) => stream.receive().await,
             Self::Bosh(stream) => stream.receive().await,
         }
     }
