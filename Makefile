@@ -28,8 +28,10 @@ RUFF_VERSION := 0.17.5
 SCHEMATHESIS_VERSION := 4.32.5
 SEMVER_CHECKS_VERSION := 0.51.0
 # The releases that the current code must stay compatible with.
-FIRST_RELEASE := b23aab2
-LAST_RELEASE := 48650f9
+RELEASES := b23aab2 48650f9 99428d7
+FIRST_RELEASE := $(firstword $(RELEASES))
+LATER_RELEASES := $(filter-out $(FIRST_RELEASE),$(RELEASES))
+LAST_RELEASE := $(lastword $(RELEASES))
 # For `make control-plane`: conda or go. The default is conda where micromamba is installed.
 CONTROL_PLANE_SOURCE =
 # Integration tests that use simulated time. ALL_TESTS lists every integration test.
@@ -98,16 +100,18 @@ thorough: build-tools ## Run the simulations with 10,000 seeds and crash at ever
 	$(CARGO) test --workspace --tests -- --nocapture simulation:: crash:: random_seeds_uphold_invariants
 
 released: released-api released-upgrade released-mesh test-tools ## Test compatibility with earlier releases: all `released-` targets, then an upgrade on Kubernetes
-	ROOMPIN_RELEASED_TREE=$$PWD/target/release-$(LAST_RELEASE)/tree ROOMPIN_RELEASED_BIN=$$PWD/target/release-$(LAST_RELEASE)/debug \
-	deploy/e2e/run --ignored released
+	for commit in $(LATER_RELEASES); do \
+	ROOMPIN_RELEASED_TREE=$$PWD/target/release-$$commit/tree ROOMPIN_RELEASED_BIN=$$PWD/target/release-$$commit/debug \
+	deploy/e2e/run --ignored released || exit; done
 
-released-mesh: build-tools ## Test that replicas of the last release and the current code agree while a shard fails (3 minutes)
-	.ci/build-release $(LAST_RELEASE)
-	ROOMPIN_RELEASED=$$PWD/target/release-$(LAST_RELEASE)/debug/roompin-proxy \
-	$(CARGO) test --workspace --test proxy -- --ignored --nocapture cluster::released
+released-mesh: build-tools ## Test that replicas of earlier releases and the current code agree while a shard fails (3 minutes)
+	for commit in $(LATER_RELEASES); do \
+	.ci/build-release $$commit && \
+	ROOMPIN_RELEASED=$$PWD/target/release-$$commit/debug/roompin-proxy \
+	$(CARGO) test --workspace --test proxy -- --ignored --nocapture cluster::released || exit; done
 
 released-upgrade: build-tools package-tools ## Test in-place upgrades from each release to the current code, and back (15 minutes)
-	for commit in $(FIRST_RELEASE) $(LAST_RELEASE); do \
+	for commit in $(RELEASES); do \
 	.ci/build-release $$commit && \
 	ROOMPIN_RELEASED=$$PWD/target/release-$$commit/debug/roompin-proxy \
 	$(CARGO) test --workspace --test proxy -- --ignored upgrade::released || exit; done
@@ -120,7 +124,7 @@ released-api: build-tools ## Check that the crates keep the public API of the la
 	.ci/checkout-release $(LAST_RELEASE)
 	.ci/rustdoc-json $(LAST_RELEASE) target/release-$(LAST_RELEASE)/tree
 	.ci/rustdoc-json current .
-	.ci/compare-api target/semver/$(LAST_RELEASE) target/semver/current router_core proxy controller loadtest
+	.ci/compare-api target/semver/$(LAST_RELEASE) target/semver/current common router_core proxy controller loadtest
 	$(CARGO) test --workspace --test released
 
 # The SDK takes 500 MB and more than half a minute to install, so `make test` uses its recorded requests.

@@ -1,6 +1,6 @@
 //! Fixtures shared by the unit tests of several modules.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use router_core::{
     pin::DeciderId,
@@ -99,4 +99,10 @@ pub(crate) async fn sockets() -> (TcpStream, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     (near, listener.accept().await.unwrap().0)
+}
+
+/// Returns the time at which an earlier release wrote this file.
+pub(crate) fn written_at(file: &Path) -> Timestamp {
+    let time: jiff::Timestamp = testkit::repository::read(file.with_file_name("written.txt")).trim().parse().unwrap();
+    Timestamp(time.as_millisecond().try_into().unwrap())
 }

@@ -5,6 +5,7 @@ mod cited_tests;
 mod deploy;
 mod layers;
 mod pages;
+mod releases;
 
 /// Parses a YAML file of the repository.
 fn yaml(path: &str) -> serde_json::Value {

@@ -53,3 +53,13 @@ pub fn assert_matches_golden_file(text: &str, file: &Path) {
     }
     assert_eq!(text.len(), expected.len(), "{}", file.display());
 }
+
+/// Returns the paths of the file with this name in all releases that have it, oldest first. See `common/released`.
+pub fn released(name: &str) -> Vec<PathBuf> {
+    let releases = fs::read_dir(file("common/released")).unwrap();
+    let mut paths: Vec<_> =
+        releases.map(|entry| entry.unwrap().path().join(name)).filter(|path| path.exists()).collect();
+    assert!(!paths.is_empty(), "no release has {name}");
+    paths.sort_by_key(|path| read(path.with_file_name("written.txt")));
+    paths
+}

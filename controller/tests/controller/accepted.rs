@@ -12,14 +12,15 @@ use controller::{
 use kube::Client;
 use rand::{SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
-use testkit::{ControlPlane, eventually};
+use testkit::{
+    ControlPlane, eventually,
+    repository::{read, released},
+};
 
 use crate::deploy::{ApplyMode, apply, prepare, roompin_crds, rules::pod_security_violations};
 
 const SAMPLES: [&str; 3] =
     [include_str!("../data/sample.yaml"), include_str!("../data/earlier.yaml"), include_str!("../data/maximal.yaml")];
-/// The CRDs of the first release, without their descriptions.
-const RELEASED: &str = include_str!("../data/released/definitions.json");
 
 fn samples() -> impl Iterator<Item = Value> {
     SAMPLES.into_iter().map(|text| serde_saphyr::from_str(text).unwrap())
@@ -127,8 +128,8 @@ async fn objects_stored_under_first_crds_stay_intact_and_editable_after_upgrade(
     let client = cluster.client().await;
     let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "jitsi"}});
     apply(&client, &namespace, "jitsi", ApplyMode::Persist).await.unwrap();
-    let released: Vec<Value> = serde_json::from_str(RELEASED).unwrap();
-    for definition in &released {
+    let first: Vec<Value> = serde_json::from_str(&read(&released("definitions.json")[0])).unwrap();
+    for definition in &first {
         apply(&client, definition, "jitsi", ApplyMode::Persist).await.unwrap();
     }
     let mut stored = Vec::new();
@@ -147,8 +148,8 @@ async fn objects_stored_under_first_crds_stay_intact_and_editable_after_upgrade(
             stored.push(get_stored(&client, object).await);
         }
     }
-    for definition in roompin_crds() {
-        apply(&client, &definition, "jitsi", ApplyMode::Persist).await.unwrap();
+    for definition in &roompin_crds() {
+        apply(&client, definition, "jitsi", ApplyMode::Persist).await.unwrap();
     }
     // The current CRDs are in effect once the API server accepts a field that the released CRDs lack.
     let limit = Duration::from_secs(20);

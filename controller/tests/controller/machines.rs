@@ -9,6 +9,7 @@ use std::{fs, process::Command};
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
+use testkit::repository::{read, released};
 
 use self::kit::{Site, group, wait_until};
 
@@ -86,4 +87,35 @@ async fn variables_of_the_autoscaler_configure_a_dry_run_that_logs_no_credential
     let has_planned = async || Some(site.log()).filter(|log| log.contains("would launch 2 machines")).ok_or(site.log());
     let log = wait_until("the launches are logged", has_planned).await;
     assert!(site.launched() == 0 && !log.contains(TOKEN), "{log}");
+}
+
+#[tokio::test]
+async fn state_of_an_earlier_release_keeps_its_group_and_machines() {
+    for release in released("machines") {
+        let site = Site::new(&[]);
+        assert!(Command::new("cp").arg("-r").arg(release.join("state")).arg(site.path("")).status().unwrap().success());
+        for line in read(release.join("listed.jsonl")).lines() {
+            let machine: Value = serde_json::from_str(line).unwrap();
+            fs::write(site.path("machines").join(machine["id"].as_str().unwrap()), line).unwrap();
+        }
+        let before = site.stored("bridges")["state"]["machines"].take();
+        let mut process = site.start(site.command());
+        site.wait_for_metric("existing 2").await;
+        let rest = format!("http://{}", site.rest.address());
+        for id in site.machines() {
+            let instance = json!({"instanceId": id, "instanceType": "JVB", "group": "bridges"});
+            let report = json!({"instance": instance, "stats": {"participants": 1, "stress_level": 0.5}});
+            site.client.post(format!("{rest}/sidecar/status")).json(&report).send().await.unwrap();
+        }
+        site.wait_for_metric(r#"group_machines{group="bridges",phase="active"} 2"#).await;
+        let response: Value =
+            site.client.get(format!("{rest}/groups/bridges")).send().await.unwrap().json().await.unwrap();
+        assert_eq!(
+            response["instanceGroup"],
+            serde_json::from_str::<Value>(&read(release.join("group.json"))).unwrap()
+        );
+        process.terminate().await;
+        assert_eq!(site.stored("bridges")["state"]["machines"], before);
+        assert_eq!((site.launched(), site.machines().len()), (0, 2));
+    }
 }

@@ -95,3 +95,8 @@ fn cli_page_is_current() {
     ];
     cli::check("roompin-controller", BINARY, &other_variables);
 }
+
+#[test]
+fn released_options_are_accepted() {
+    cli::check_released_options("roompin-controller", env!("CARGO_BIN_EXE_roompin-controller"));
+}

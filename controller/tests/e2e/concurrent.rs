@@ -195,7 +195,16 @@ async fn update_from_released() {
     };
     site.wait_until("the release's pods to be replaced", async || !site.pods("").await.iter().any(outdated)).await;
     site.kubectl("rollout status statefulset/meet-proxy").await;
-    // The bridges of the previous release have no preStop hook, so they are replaced.
+    if bridge["spec"]["containers"][0]["lifecycle"]["preStop"].is_object() {
+        site.observe().await;
+        call.verify().await;
+        let later = Call::start(&site).await;
+        assert_eq!(later.invite.bridge, call.invite.bridge, "the update replaced the bridge");
+        later.verify().await;
+        tokio::join!(call.end(), later.end());
+        return;
+    }
+    // Bridges without a preStop hook are replaced.
     wait_for_other_bridge(&site, &bridge).await;
     site.observe().await;
     call.verify().await;

@@ -84,3 +84,8 @@ fn usage_errors_exit_64_and_unavailable_targets_exit_69() {
         output_text(&output)
     );
 }
+
+#[test]
+fn released_options_are_accepted() {
+    testkit::reference::cli::check_released_options("roompin-loadtest", env!("CARGO_BIN_EXE_roompin-loadtest"));
+}

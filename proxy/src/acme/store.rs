@@ -156,6 +156,19 @@ mod tests {
     }
 
     #[test]
+    fn history_of_earlier_releases_is_read_whole() {
+        for directory in testkit::repository::released("acme") {
+            let (temporary, text) = (tempfile::tempdir().unwrap(), fs::read(directory.join("history.json")).unwrap());
+            fs::write(temporary.path().join("history.json"), &text).unwrap();
+            let history = Store::lock(temporary.path()).unwrap().unwrap().read_history();
+            assert_eq!(
+                serde_json::to_value(history).unwrap(),
+                serde_json::from_slice::<serde_json::Value>(&text).unwrap()
+            );
+        }
+    }
+
+    #[test]
     fn damaged_files_are_replaced_unless_the_operator_supplied_them() {
         let temporary = tempfile::tempdir().unwrap();
         let state = temporary.path().to_owned();

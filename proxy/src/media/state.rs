@@ -126,6 +126,15 @@ mod tests {
     }
 
     #[test]
+    fn flows_of_earlier_releases_are_restored() {
+        for path in testkit::repository::released("media.state") {
+            let (flows, now) =
+                (Flows::new(Bounds { flows: 10, asking_per_source: 1 }), crate::fixtures::written_at(&path));
+            assert_eq!(flows.restore(load(&path).unwrap(), now, |_, _, _| Ok(())), 1, "{}", path.display());
+        }
+    }
+
+    #[test]
     fn oversized_file_is_rejected_before_parsing() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let error = |bytes| {

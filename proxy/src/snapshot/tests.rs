@@ -5,15 +5,17 @@ use router_core::{
     pin::{DeciderId, Pin},
     registry::{ShardInput, ShardOverride},
     replica::ReplicaId,
-    room::{KeyHasher, RoomKey},
+    room::{KeyHasher, Request, RoomKey, Target, classify},
     router::{Route, RouterSettings},
     shard::ShardState,
     time::Timestamp,
 };
 use tempfile::TempDir;
+use testkit::repository::{read, released};
 
 use super::{file::Staged, *};
 use crate::{
+    config::{Config, secret},
     events::Events,
     fixtures::{self, NOW, name},
     metrics::Success,
@@ -282,11 +284,9 @@ async fn two_hundred_thousand_pins_survive_a_restart() {
 /// release can also read today's snapshots.
 #[test]
 fn format_is_identical_to_that_of_earlier_releases() {
-    for file in [
-        &include_bytes!("../../tests/data/released/b23aab2/pins.snapshot")[..],
-        include_bytes!("../../tests/data/released/48650f9/pins.snapshot"),
-    ] {
-        let (header, pins) = decode(file).unwrap();
+    for path in released("pins.snapshot") {
+        let file = fs::read(path).unwrap();
+        let (header, pins) = decode(&file).unwrap();
         assert!(pins.len() > 100, "{}", pins.len());
         assert_eq!(fuzzing::write(header, &pins).unwrap(), file);
     }
@@ -338,4 +338,28 @@ async fn stored_overrides_keep_their_timestamps_and_a_corrupt_file_is_set_aside(
     fs::write(&path, &stored[..40]).unwrap();
     assert_eq!(fixture.restore_overrides().await.0.orders(), []);
     assert!(matches!(&fixture.files()[..], [only] if only.starts_with("pins.overrides.damaged-")));
+}
+
+#[test]
+fn rooms_of_earlier_releases_are_restored_on_their_shards() {
+    for path in released("pins.snapshot") {
+        let rooms = Config::load(&path.with_file_name("roompin.yaml")).unwrap().config.rooms;
+        let hasher = KeyHasher::new(&secret::read(&rooms.key_file.unwrap()).unwrap());
+        let (fixture, now) = (Fixture::new(), fixtures::written_at(&path));
+        let router = fixtures::router(
+            RouterSettings { ttl: rooms.ttl, ..fixtures::settings() },
+            &["alpha", "beta", "gamma"],
+            now,
+        );
+        fs::copy(&path, fixture.path()).unwrap();
+        let result =
+            restore(&fixture.path(), &router, hasher.fingerprint(), 1_000, Clock::starting_at(now), &fixture.metrics);
+        assert!(matches!(result, Restore::Restored { refused: 0, .. }), "{}", path.display());
+        for line in read(path.with_file_name("rooms.txt")).lines() {
+            let (target, shard) = line.rsplit_once(' ').unwrap();
+            let Ok(Target::Room(room)) = classify(&Request::of(target.as_bytes()), &["room"]) else { panic!("{line}") };
+            let found = router.lookup(hasher.key(&room), now).map(|view| view.pin.shard);
+            assert_eq!(found, Some(name(shard)), "{}: {line}", path.display());
+        }
+    }
 }

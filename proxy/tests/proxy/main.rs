@@ -15,6 +15,7 @@ mod operators;
 mod page;
 mod prosody;
 mod reference;
+mod released;
 mod request;
 mod routes;
 #[path = "../support/lib.rs"]

@@ -74,3 +74,8 @@ fn cli_page_is_current() {
     ];
     cli::check("roompin-proxy", env!("CARGO_BIN_EXE_roompin-proxy"), &other_variables);
 }
+
+#[test]
+fn released_options_are_accepted() {
+    cli::check_released_options("roompin-proxy", env!("CARGO_BIN_EXE_roompin-proxy"));
+}

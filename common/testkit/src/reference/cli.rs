@@ -1,8 +1,12 @@
 //! Generates a program's section of `cli.md` from its `--help` output.
 
-use std::{collections::BTreeMap, process::Command};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    process::Command,
+};
 
 use super::page;
+use crate::repository::{read, released};
 
 const HEAD: &str = "\
 # Command line reference
@@ -84,4 +88,29 @@ pub fn check(program: &str, binary: &str, other_variables: &[(&str, &str)]) {
     let rows = uses.into_iter().map(|(name, effect)| vec![format!("`{name}`"), effect]);
     section += &format!("### Environment variables of {program}\n\n{}", page::table(&["Variable", "Effect"], rows));
     page::check_section("cli.md", HEAD, program, &section);
+}
+
+/// Checks that `program` accepts the commands and options of all releases.
+pub fn check_released_options(program: &str, binary: &str) {
+    let lists: String = released("options.txt").iter().map(read).collect();
+    let lines: BTreeSet<_> = lists.lines().filter_map(|line| line.strip_prefix(program)?.split_once(':')).collect();
+    assert!(!lines.is_empty(), "no release has {program}");
+    for (command, options) in lines {
+        let run = |arguments: &[&str]| {
+            Command::new(binary).args(command.split_whitespace()).args(arguments).output().unwrap()
+        };
+        let help = run(&["--help"]);
+        assert!(help.status.success(), "{program}{command}: {help:?}");
+        let text = String::from_utf8(help.stdout).unwrap();
+        let listed: BTreeSet<_> = text
+            .lines()
+            .filter(|line| starts_option(line))
+            .flat_map(|line| line.split([' ', ',']).filter(|word| !word.is_empty()).take(2))
+            .collect();
+        // An option may have become a hidden alias. `--help` keeps the command from running.
+        for option in options.split_whitespace().filter(|option| !listed.contains(option)) {
+            let errors = String::from_utf8(run(&[option, "--help"]).stderr).unwrap();
+            assert!(!errors.contains("unexpected argument"), "{program}{command} {option}: {errors}");
+        }
+    }
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, path::Path};
 
 use router_core::shard::Labels;
-use testkit::repository::{assert_matches_golden_file, root};
+use testkit::repository::{assert_matches_golden_file, read, released, root};
 
 use super::{
     super::{Config, DnsRecord, DnsSource, Shards, defaults, load::read_source, report::Report},
@@ -14,13 +14,13 @@ fn full() -> String {
     std::fs::read_to_string(root().join("deploy/examples/full.yaml")).unwrap()
 }
 
-/// Returns the full example with all commented-out fields enabled.
-fn full_uncommented() -> String {
+/// Returns an example with all commented-out fields enabled.
+fn uncommented(example: &str) -> String {
     let uncomment = |line: &str| match line.strip_prefix('#') {
         Some(rest) if rest.starts_with("  ") || rest.starts_with(|c: char| c.is_alphabetic()) => rest.to_owned(),
         _ => line.to_owned(),
     };
-    full().lines().map(|line| uncomment(line) + "\n").collect()
+    example.lines().map(|line| uncomment(line) + "\n").collect()
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn full_example_matches_the_defaults() {
 fn commented_out_fields_of_full_example_are_valid() {
     let directory = fixture_dir();
     let file = directory.path().join("full.yaml");
-    let loaded = Config::parse(&full_uncommented(), &file).unwrap_or_else(|errors| panic!("{errors}"));
+    let loaded = Config::parse(&uncommented(&full()), &file).unwrap_or_else(|errors| panic!("{errors}"));
     assert_eq!(loaded.warnings, []);
     let text = format!("{:#?}\n", loaded.config).replace(&format!("{}/", directory.path().display()), "");
     assert_matches_golden_file(&text, &root().join("proxy/config/src/tests/full.txt"));
@@ -71,7 +71,7 @@ fn commented_out_fields_of_full_example_are_valid() {
 fn known_fields() -> BTreeSet<String> {
     let directory = fixture_dir();
     let report = Report::default();
-    read_source(&full_uncommented(), &directory.path().join("full.yaml"), &report).unwrap();
+    read_source(&uncommented(&full()), &directory.path().join("full.yaml"), &report).unwrap();
     report.known()
 }
 
@@ -93,4 +93,15 @@ fn example_and_docs_list_exactly_the_known_fields() {
     assert!(missing.is_empty(), "not in docs/reference/configuration.md: {missing:?}");
     let stale: Vec<_> = documented.difference(&known_fields).collect();
     assert!(stale.is_empty(), "in docs/reference/configuration.md, but unknown to the reader: {stale:?}");
+}
+
+#[test]
+fn examples_of_earlier_releases_are_accepted() {
+    let directory = fixture_dir();
+    for path in released("full.yaml") {
+        for text in [read(&path), uncommented(&read(&path))] {
+            Config::parse(&text, &directory.path().join("full.yaml"))
+                .unwrap_or_else(|errors| panic!("{}: {errors}", path.display()));
+        }
+    }
 }

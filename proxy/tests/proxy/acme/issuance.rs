@@ -2,6 +2,10 @@
 
 use std::{fs, os::unix::fs::PermissionsExt, time::Duration};
 
+use rcgen::{CertificateParams, CertifiedIssuer, KeyPair};
+use serde_json::json;
+use testkit::repository::{read, released};
+
 use super::fixture::*;
 use crate::{
     support::{
@@ -160,4 +164,32 @@ async fn replica_responds_to_the_challenge_of_another() {
     let chains = [chain(cluster.proxy(0)).await, chain(cluster.proxy(1)).await];
     assert!(chains[0] != chains[1] && chains.iter().all(|chain| issued_names(chain) == ["meet.example"]));
     assert_eq!(pebble.orders(), 2);
+}
+
+#[tokio::test]
+async fn certificate_of_an_earlier_release_is_served_without_a_new_order() {
+    for release in released("acme") {
+        let (state, plain, authority) = (tempfile::tempdir().unwrap(), Port::reserve(), Port::reserve());
+        let (directory, domains) =
+            (format!("https://{}/dir", authority.address()), ["meet.example.org", "pad.example.org"]);
+        let issuer = CertifiedIssuer::self_signed(CertificateParams::default(), KeyPair::generate().unwrap()).unwrap();
+        let key = KeyPair::generate().unwrap();
+        let leaf = CertificateParams::new(domains.map(String::from)).unwrap().signed_by(&key, &issuer).unwrap();
+        let origin = json!({"ordered": {"directory": directory, "domains": domains}, "received": 1_798_346_812});
+        let stored = format!("{origin}\n{}{}{}", key.serialize_pem(), leaf.pem(), issuer.pem());
+        for (name, content) in [
+            ("history.json", read(release.join("history.json")).replace("https://127.0.0.1:31010/dir", &directory)),
+            ("account.key", KeyPair::generate().unwrap().serialize_pem()),
+            ("certificate.pem", stored.clone()),
+            ("certificate.backup.pem", stored),
+            ("ca.pem", issuer.pem()),
+        ] {
+            fs::write(state.path().join(name), content).unwrap();
+        }
+        let fields = format!("domains: {domains:?}, state: '{}'", state.path().display());
+        let (proxy, _stub) =
+            TestProxy::with_stub(&sections(plain.address(), &directory, &state.path().join("ca.pem"), &fields)).await;
+        until_next_order_is_after(&proxy, 30 * 86_400).await;
+        assert_eq!((&chain(&proxy).await[0], proxy.metric(FAILED).await), (leaf.der(), 0.0));
+    }
 }
