@@ -178,6 +178,18 @@ impl Fixture {
     }
 }
 
+/// Makes measured times independent of the machine's load. The clock advances in small steps, because it would otherwise
+/// jump to a check's timeout while the check waits for its socket.
+fn simulate_time() {
+    tokio::time::pause();
+    tokio::spawn(async {
+        loop {
+            tokio::task::spawn_blocking(std::thread::yield_now).await.unwrap();
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    });
+}
+
 fn spec(shard: &str, address: SocketAddr) -> ShardSpec {
     ShardSpec { addresses: vec![address], ..fixtures::shard(shard) }
 }
@@ -185,6 +197,7 @@ fn spec(shard: &str, address: SocketAddr) -> ShardSpec {
 /// Marking a new shard as down takes `fall` failures, so its first checks are fast. After a reload they are not.
 #[tokio::test]
 async fn new_shard_is_checked_at_the_fast_interval() {
+    simulate_time();
     let slow = ProbeTiming { interval: Duration::from_secs(5), ..timing() };
     let config = Probes { tcp: Some(slow.clone()), ..NONE };
     let started = Instant::now();
@@ -201,6 +214,7 @@ async fn new_shard_is_checked_at_the_fast_interval() {
 /// Without failure reports, a failure would go undetected until the next scheduled check.
 #[tokio::test]
 async fn first_failure_report_checks_immediately_and_later_ones_are_throttled() {
+    simulate_time();
     let timing = ProbeTiming { interval: Duration::from_secs(8), fall: 1, fast: true, ..timing() };
     let quick = timing.interval.mul_f64(FAST_INTERVAL_FRACTION);
     let config = Probes { tcp: Some(timing), ..NONE };
