@@ -7,7 +7,7 @@ mod release;
 mod render;
 pub(crate) mod rules;
 
-use std::{fs, os::unix::fs::PermissionsExt, path::Path, time::Duration};
+use std::{collections::BTreeSet, fs, os::unix::fs::PermissionsExt, path::Path, sync::Mutex, time::Duration};
 
 use controller::{
     api::Jitsi,
@@ -78,12 +78,12 @@ pub(crate) async fn prepare(extra_crds: &[Value]) -> Client {
     let namespaces = [("jitsi", json!({})), ("restricted", restricted)].map(
         |(name, labels)| json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}}),
     );
-    for object in namespaces.iter().chain(&roompin_crds()).chain(extra_crds) {
+    for object in namespaces.iter().chain(extra_crds) {
         apply(&client, object, "jitsi", ApplyMode::Persist).await.unwrap();
     }
     // A new CRD is not served immediately, and a new namespace gets its service account after a short delay.
     let accounts = ["jitsi", "restricted"].map(|name| format!("/api/v1/namespaces/{name}/serviceaccounts/default"));
-    let objects = roompin_crds().into_iter().chain(extra_crds.to_vec()).map(|crd| {
+    let objects = extra_crds.iter().map(|crd| {
         let (group, plural) = (&crd["spec"]["group"], &crd["spec"]["names"]["plural"]);
         let parts = [group, &crd["spec"]["versions"][0]["name"], plural];
         format!("/apis/{}", parts.map(|part| part.as_str().unwrap()).join("/"))
@@ -104,8 +104,13 @@ pub(crate) fn roompin_crds() -> Vec<Value> {
 
 /// Asserts that a set of objects passes all checks.
 async fn check(what: &str, client: &Client, objects: &[Value]) {
+    // Most sets contain the same CRDs, and validating one takes the API server seconds.
+    static CHECKED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     let mut errors = rules::invalid_selectors(objects);
-    for object in objects {
+    let is_new = |object: &&Value| {
+        object["kind"] != "CustomResourceDefinition" || CHECKED.lock().unwrap().insert(object.to_string())
+    };
+    for object in objects.iter().filter(is_new) {
         let (kind, name) = (object["kind"].as_str().unwrap(), &object["metadata"]["name"]);
         if CLUSTER_SCOPED.contains(&kind) && !object["metadata"]["namespace"].is_null() {
             errors.push(format!("{kind} {name}: a cluster-scoped object has a namespace"));

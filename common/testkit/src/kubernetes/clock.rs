@@ -4,39 +4,44 @@
 //! This clock instead advances in steps with a short real delay between them, and stops while a request is in flight. A
 //! simulated hour takes less than a minute, and the Kubernetes controllers, which run in real time, keep up.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering::Relaxed},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use jiff::{SignedDuration, Timestamp};
+use parking_lot::{Condvar, Mutex};
 use tokio::time::Instant;
 
 /// Simulated time that passes in one step.
 const STEP: Duration = Duration::from_millis(250);
 /// Real time between two steps.
 const STEP_DELAY: Duration = Duration::from_millis(3);
-/// Maximum number of times that the clock checks whether the requests in flight have finished before it advances
-/// anyway.
-const MAX_POLLS: u32 = 1000;
+/// Real time after which the clock takes a step although a request is still in flight.
+const IN_FLIGHT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The test's clock: the wall-clock time at its start, plus the time elapsed on tokio's clock.
 #[derive(Clone, Debug)]
 pub(crate) struct Clock {
     epoch: Timestamp,
     started: Instant,
-    in_flight: Arc<AtomicUsize>,
+    in_flight: Arc<InFlight>,
+}
+
+/// The number of requests in flight, and a signal for its return to zero.
+#[derive(Debug, Default)]
+struct InFlight {
+    count: Mutex<usize>,
+    idle: Condvar,
 }
 
 /// A guard that stops the clock while a request is in flight.
-pub(crate) struct InFlightGuard(Arc<AtomicUsize>);
+pub(crate) struct InFlightGuard(Arc<InFlight>);
 
 impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Relaxed);
+        let mut count = self.0.count.lock();
+        *count -= 1;
+        if *count == 0 {
+            self.0.idle.notify_one();
+        }
     }
 }
 
@@ -52,7 +57,7 @@ impl Clock {
 
     /// Stops the clock until the returned guard is dropped.
     pub(crate) fn in_flight(&self) -> InFlightGuard {
-        self.in_flight.fetch_add(1, Relaxed);
+        *self.in_flight.count.lock() += 1;
         InFlightGuard(self.in_flight.clone())
     }
 
@@ -68,12 +73,7 @@ impl Clock {
             // While a blocking task runs, tokio serves sockets and does not advance paused time.
             let delay = tokio::task::spawn_blocking(move || {
                 sleep_real_time(STEP_DELAY);
-                for _ in 0..MAX_POLLS {
-                    if in_flight.load(Relaxed) == 0 {
-                        return;
-                    }
-                    sleep_real_time(Duration::from_micros(500));
-                }
+                in_flight.idle.wait_while_for(&mut in_flight.count.lock(), |count| *count > 0, IN_FLIGHT_TIMEOUT);
             });
             if delay.await.is_err() {
                 return;

@@ -32,18 +32,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// name.
 const ETCD: &str = "--data-dir=etcd --unsafe-no-fsync --logger=zap --log-level=error --listen-peer-urls=unix://peer:0
     --listen-client-urls=unix://client:0 --advertise-client-urls=unix://client:0";
-/// Arguments of kube-apiserver. The key of its TLS certificate also signs service account tokens.
+/// Arguments of kube-apiserver. The key of its TLS certificate also signs service account tokens. Priority and
+/// fairness is disabled because it costs CPU time on every request.
 const API_SERVER: &str = "--etcd-servers=unix://client:0 --bind-address=127.0.0.1 --advertise-address=127.0.0.1
     --endpoint-reconciler-type=none --service-cluster-ip-range=10.0.0.0/16
     --tls-cert-file=server.crt --tls-private-key-file=server.key
-    --authorization-mode=RBAC --allow-privileged --token-auth-file=tokens.csv
+    --authorization-mode=RBAC --enable-priority-and-fairness=false --allow-privileged --token-auth-file=tokens.csv
     --service-account-issuer=https://kubernetes.default.svc
     --service-account-key-file=server.crt --service-account-signing-key-file=server.key";
-/// Arguments of kube-controller-manager. They disable the cloud controllers and the controllers that expect heartbeats
-/// from nodes. The rate limit is high because many tests wait for this program at once. The volume plugin directory is
-/// overridden because only root can create the default one.
+/// Arguments of kube-controller-manager. They disable the cloud controllers, those that expect heartbeats from nodes, and
+/// the endpoint controllers, which would keep retrying because the API server rejects the pods' loopback addresses. The
+/// rate limit is high because many tests wait for this program at once. The volume plugin directory is overridden
+/// because only root can create the default one.
 const CONTROLLER_MANAGER: &str = "--kubeconfig=kubeconfig --leader-elect=false --secure-port=0
-    --controllers=*,-cloud-node-lifecycle,-nodeipam,-nodelifecycle,-route,-service,-ttl
+    --controllers=*,-cloud-node-lifecycle,-endpoint,-endpointslice,-nodeipam,-nodelifecycle,-route,-service,-ttl
     --use-service-account-credentials --service-account-private-key-file=server.key --root-ca-file=ca.crt
     --kube-api-qps=500 --kube-api-burst=1000 --flex-volume-plugin-dir=volume-plugins";
 

@@ -54,6 +54,8 @@ impl Processes {
         let log = File::create(self.log(name))?;
         let child = Command::new(self.programs.join(name))
             .args(arguments.split_whitespace())
+            // With the default of 100, garbage collection takes a quarter of the API server's CPU time.
+            .env("GOGC", "400")
             .current_dir(&self.directory)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
