@@ -16,10 +16,8 @@ use axum::{
 };
 
 pub use self::keys::{Fetch, KeyError, KeyServer, http as key_server};
-pub(crate) use self::{
-    middleware::require,
-    sidecars::{SidecarAccess, SidecarArgs},
-};
+pub(super) use self::middleware::require;
+pub(crate) use self::sidecars::{SidecarAccess, SidecarArgs};
 use crate::jwt::{Claims, Rules};
 
 /// Source of the public keys.

@@ -252,7 +252,7 @@ fn assert_monitoring(objects: &[Value]) {
     assert_eq!(of_kind(objects, "PrometheusRule")[0]["spec"], alerts);
     let dashboards = of_kind(objects, "ConfigMap")[0]["data"].as_object().unwrap();
     for name in ["roompin-proxy.json", "roompin-controller.json"] {
-        assert_eq!(dashboards[name].as_str().unwrap(), read(&format!("deploy/grafana/{name}")), "{name}");
+        assert_eq!(dashboards[name].as_str().unwrap(), read(format!("deploy/grafana/{name}")), "{name}");
     }
     let monitor = &of_kind(objects, "PodMonitor")[0]["spec"];
     let pods = &of_kind(objects, "Deployment")[0]["spec"]["template"];

@@ -20,6 +20,7 @@ const PKCS8_P256_FIELDS: &[u8] =
 
 /// Error in an account key file.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
 pub enum AccountKeyError {
     #[error(transparent)]
     File(CertificateError),
@@ -37,6 +38,7 @@ impl AccountKeyError {
 /// The key that identifies an account at a certificate authority.
 #[derive(Debug)]
 pub struct AccountKey {
+    /// The private key.
     pub pkcs8: PrivatePkcs8KeyDer<'static>,
     /// The JWK thumbprint (RFC 7638), which is part of every response to a challenge.
     pub thumbprint: String,

@@ -29,6 +29,7 @@ const RESERVED_SUFFIXES: [&str; 4] = [".key", ".issuer", ".ocsp", ".sctl"];
 
 /// Error in a certificate or key file.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
 pub enum CertificateError {
     #[error("cannot be read: {0}")]
     Unreadable(#[from] io::Error),

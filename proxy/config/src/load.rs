@@ -28,6 +28,7 @@ pub struct Loaded {
 
 /// A valid configuration, with details that only `check` prints.
 pub struct Checked {
+    /// The configuration and its warnings.
     pub loaded: Loaded,
     /// Settings that are off in this process, but would have a default under systemd.
     pub systemd_defaults: Vec<&'static str>,

@@ -58,6 +58,7 @@ impl MeshKey {
         Ok(Self(blake3::derive_key(CONTEXT, &bytes)))
     }
 
+    /// Returns the secret key material.
     pub fn bytes(&self) -> &[u8; KEY_BYTES] {
         &self.0
     }

@@ -18,6 +18,7 @@ use crate::{ShardTls, Shards, certificate, x509};
 /// TLS client configuration for connections to shards.
 #[derive(Debug)]
 pub struct ClientTls {
+    /// The trusted certificates and the offered protocols.
     pub config: Arc<ClientConfig>,
     /// Server name to send as SNI: `sni`, or else `name`. The verifier checks `name` regardless of this value.
     pub name: Option<ServerName<'static>>,

@@ -12,11 +12,11 @@ use clap::Args;
 use proxy_config::Config;
 
 use crate::{
-    Imported, Verdict,
+    Imported,
     context::{ImportContext, Selection},
     import,
     limits::{FileError, ImportError, MAX_CONFIG_BYTES, MAX_MAP_BYTES},
-    verdict::printable,
+    verdict::{Verdict, printable},
 };
 
 /// `EX_CANTCREAT` of sysexits.h: the output file cannot be written.

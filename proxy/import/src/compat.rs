@@ -5,7 +5,7 @@ use std::{fmt, path::Path};
 use crate::{
     context::{ImportContext, Selection},
     limits::FileError,
-    report,
+    verdict,
 };
 
 /// Result of converting one line.
@@ -33,11 +33,11 @@ pub struct Note {
 impl fmt::Display for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verdict = match self.verdict.clone() {
-            Verdict::Carried(detail) => report::Verdict::Carried(detail),
-            Verdict::Always(detail) => report::Verdict::NotNeeded(detail),
-            Verdict::Left(detail) => report::Verdict::NotCarried(detail),
+            Verdict::Carried(detail) => verdict::Verdict::Carried(detail),
+            Verdict::Always(detail) => verdict::Verdict::NotNeeded(detail),
+            Verdict::Left(detail) => verdict::Verdict::NotCarried(detail),
         };
-        report::Note { file: 0, line: self.line, text: self.text.clone(), verdict }.fmt(f)
+        verdict::Note { file: 0, line: self.line, text: self.text.clone(), verdict }.fmt(f)
     }
 }
 
@@ -65,11 +65,11 @@ pub fn import(text: &str, file: &str, join: Option<&str>, environment: &dyn Fn(&
         Ok(imported) => imported,
         Err(error) => return Imported { yaml: String::new(), notes: vec![rejected(error.to_string())] },
     };
-    let notes = imported.notes.into_iter().map(|report::Note { line, text, verdict, .. }| {
+    let notes = imported.notes.into_iter().map(|verdict::Note { line, text, verdict, .. }| {
         let verdict = match verdict {
-            report::Verdict::Carried(detail) => Verdict::Carried(detail),
-            report::Verdict::NotNeeded(detail) => Verdict::Always(detail),
-            report::Verdict::Partly(detail) | report::Verdict::NotCarried(detail) => Verdict::Left(detail),
+            verdict::Verdict::Carried(detail) => Verdict::Carried(detail),
+            verdict::Verdict::NotNeeded(detail) => Verdict::Always(detail),
+            verdict::Verdict::Partly(detail) | verdict::Verdict::NotCarried(detail) => Verdict::Left(detail),
         };
         Note { line, text, verdict }
     });

@@ -5,7 +5,6 @@ use std::cell::RefCell;
 use crate::{
     limits::{ImportError, MAX_IF_DEPTH, MAX_PARENTHESES, MAX_SECTIONS},
     preprocess::{ConditionStack, Directive},
-    units::{format_duration, parse_duration, size},
     verdict::{Note, Verdict},
     words::{Environment, split},
 };
@@ -168,15 +167,5 @@ mod tests {
         let server = &blocks[2].lines[0];
         assert_eq!((server.number, server.word(1), server.after("weight")), (7, "a", Some("5")));
         assert!(server.has("check") && !server.has("backup") && server.word(99).is_empty());
-    }
-
-    #[test]
-    fn durations_and_sizes_are_parsed_and_formatted() {
-        assert_eq!(
-            ["5s", "300", "1d", "1h", "3m", "900us", "x", "5y"].map(parse_duration).map(Option::unwrap_or_default),
-            [5_000, 300, 86_400_000, 3_600_000, 180_000, 1, 0, 0]
-        );
-        assert_eq!(["200k", "2M", "7", "k"].map(size), [Some(204_800), Some(2 << 20), Some(7), None]);
-        assert_eq!([5_000, 1_500, 86_400_000].map(format_duration), ["5s", "1500ms", "1d"]);
     }
 }

@@ -8,6 +8,7 @@ mod shared_port;
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 use super::*;
+use crate::{limits::FileError, verdict::Verdict};
 
 /// The maps, lists and error pages that the examples refer to.
 const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/tests/files");

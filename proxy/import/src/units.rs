@@ -35,3 +35,18 @@ pub(crate) fn format_duration(millis: u64) -> String {
         None => format!("{millis}ms"),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_and_sizes_are_parsed_and_formatted() {
+        assert_eq!(
+            ["5s", "300", "1d", "1h", "3m", "900us", "x", "5y"].map(parse_duration).map(Option::unwrap_or_default),
+            [5_000, 300, 86_400_000, 3_600_000, 180_000, 1, 0, 0]
+        );
+        assert_eq!(["200k", "2M", "7", "k"].map(size), [Some(204_800), Some(2 << 20), Some(7), None]);
+        assert_eq!([5_000, 1_500, 86_400_000].map(format_duration), ["5s", "1500ms", "1d"]);
+    }
+}

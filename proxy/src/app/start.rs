@@ -37,11 +37,9 @@ use crate::{
         serve::{ConnectionHandler, listen::accept},
         settings::Settings,
         tls::Tls,
-        workers,
         workers::Worker,
     },
     shards::{
-        discovery,
         discovery::DiscoveryHandle,
         probe::{FailureReports, ProberHandle},
         updates,

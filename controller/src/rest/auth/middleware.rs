@@ -19,7 +19,7 @@ use crate::{
 type Rejection = (&'static str, Refusal);
 
 /// Middleware that rejects unauthenticated requests and attaches the token's claims to the others.
-pub(crate) async fn require(
+pub(in crate::rest) async fn require(
     State((backend, scope)): State<(Arc<dyn Backend>, Scope)>,
     mut request: Request,
     next: Next,

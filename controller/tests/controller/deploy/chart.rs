@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use testkit::repository::root;
+
 use super::*;
 
 /// Runs `helm template` with a values file, so that Helm's own parsers choose the types.

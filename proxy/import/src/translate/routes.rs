@@ -17,7 +17,7 @@ use super::{
     condition::{Request, Test},
     releases::Releases,
     roles::{Role, Roles},
-    rules::{Action, Phase, Rule, Rules, TO_HTTPS, reply::FORBIDDEN},
+    rules::{Action, FORBIDDEN, Phase, Rule, Rules, TO_HTTPS},
     servers::Targets,
 };
 use crate::{

@@ -4,7 +4,7 @@ mod reply;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use self::reply::FORBIDDEN;
+pub(super) use self::reply::FORBIDDEN;
 use super::{
     bind::Listener,
     condition::{Acls, Condition, Parsed, Test, check_path, hosts, port_difference, unchecked_hosts},

@@ -89,9 +89,9 @@ async fn staging_certificate_never_replaces_a_file_and_is_replaced_in_production
     let pebble = Pebble::reusing_authorizations(plain.address().port(), NINETY_DAYS).await;
     pebble.resolve("meet.example", "127.0.0.1");
     pebble.resolve("www.example", "127.0.0.1");
-    let (file, key) = (tempfile::NamedTempFile::new().unwrap(), rcgen::KeyPair::generate().unwrap());
+    let (file, key) = (tempfile::NamedTempFile::new().unwrap(), KeyPair::generate().unwrap());
     let end = jiff::tz::TimeZone::UTC.to_datetime(jiff::Timestamp::now() + NINETY_DAYS / 3);
-    let mut params = rcgen::CertificateParams::new(["meet.example".to_owned()]).unwrap();
+    let mut params = CertificateParams::new(["meet.example".to_owned()]).unwrap();
     params.not_after = rcgen::date_time_ymd(end.year().into(), end.month().unsigned_abs(), end.day().unsigned_abs());
     let from_file = params.self_signed(&key).unwrap();
     fs::write(&file, key.serialize_pem() + &from_file.pem()).unwrap();
@@ -152,7 +152,7 @@ async fn replica_responds_to_the_challenge_of_another() {
     pebble.resolve("meet.example", "127.0.0.1");
     let mut cluster = TestCluster::new(1).await;
     let key = cluster.key("account");
-    fs::write(&key, rcgen::KeyPair::generate().unwrap().serialize_pem()).unwrap();
+    fs::write(&key, KeyPair::generate().unwrap().serialize_pem()).unwrap();
     let mut config = cluster.replica_config(mesh.iter().map(Port::address).collect());
     let fields = format!("{MEET}, account_key: \"{}\"", key.display());
     for (replica, (plain, mesh)) in plain.iter().zip(mesh).enumerate() {

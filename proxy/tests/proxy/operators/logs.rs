@@ -33,7 +33,7 @@ async fn log_pipelines_use_existing_fields() {
     };
     let (request, tunnel) = (line("request").await, line("tunnel").await);
 
-    let read = |name: &str| fs::read_to_string(file(&format!("deploy/logs/{name}"))).unwrap();
+    let read = |name: &str| fs::read_to_string(file(format!("deploy/logs/{name}"))).unwrap();
     let vector = read("vector.yaml");
     let templates: BTreeSet<String> = ["{{ ", "field: "].iter().flat_map(|mark| names_after(&vector, mark)).collect();
     assert!(templates.len() >= 6, "{templates:?}");

@@ -72,7 +72,7 @@ fn alerts_fire_when_they_should() {
     let rules: serde_json::Value =
         serde_saphyr::from_str(&fs::read_to_string(file("deploy/prometheus/alerts.yaml")).unwrap()).unwrap();
     let tests: Vec<_> = ["proxy", "controller", "machines"]
-        .map(|name| fs::read_to_string(file(&format!("deploy/prometheus/tests/{name}.yaml"))).unwrap())
+        .map(|name| fs::read_to_string(file(format!("deploy/prometheus/tests/{name}.yaml"))).unwrap())
         .into();
     for rule in rules["groups"].as_array().unwrap().iter().flat_map(|group| group["rules"].as_array().unwrap()) {
         let name = rule["alert"].as_str().unwrap();
