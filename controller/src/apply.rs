@@ -224,6 +224,13 @@ pub fn owned_kinds(kinds: build::Kinds) -> Vec<GroupVersionKind> {
     all
 }
 
+/// Like [`owned_kinds`], without the kinds that only a `Jitsi` owns. Each kind costs a request in every reconcile.
+pub(crate) fn shard_kinds(kinds: build::Kinds) -> Vec<GroupVersionKind> {
+    let mut all = owned_kinds(kinds);
+    all.retain(|gvk| !matches!(&*gvk.kind, "HTTPRoute" | "Ingress" | "Role" | "RoleBinding" | "ServiceAccount"));
+    all
+}
+
 /// The existing Kubernetes objects of one `Jitsi` or `JitsiShard`, indexed by kind and name.
 #[derive(Clone, Debug, Default)]
 pub struct LiveObjects(BTreeMap<(String, String), DynamicObject>);
@@ -254,6 +261,15 @@ impl LiveObjects {
             list.items.into_iter().map(move |object| ((kind.clone(), object.name_any()), object))
         });
         Ok(Self(objects.collect()))
+    }
+
+    /// Removes the lists of the fields that the controller owns. No reconcile reads them, and every comparison would
+    /// copy them.
+    pub(crate) fn trimmed(mut self) -> Self {
+        for entries in self.0.values_mut().filter_map(|object| object.metadata.managed_fields.as_mut()) {
+            entries.retain(|entry| entry.manager.as_deref() != Some(MANAGER));
+        }
+        self
     }
 
     /// Fetches by name each of `objects` that was missing from the list results. Such an object may exist without its

@@ -69,3 +69,13 @@ fn every_secret_and_config_map_of_a_pod_is_built_or_watched() {
         }
     }
 }
+
+#[test]
+fn reconciler_lists_every_kind_that_a_shard_has() {
+    let listed = crate::apply::shard_kinds(ALL_KINDS);
+    for resource in resources() {
+        for object in build_shard(&shard_model(&resource), Some(ShardState::Ready)).all() {
+            assert!(listed.contains(&object.gvk()), "{} {}", object.kind(), object.name());
+        }
+    }
+}

@@ -32,8 +32,9 @@ impl<'a> JitsiReconciler<'a> {
     pub(super) async fn new(context: &'a Context, jitsi: &'a Jitsi, model: JitsiModel) -> Result<Self, Error> {
         let kinds = observe::kinds(&context.client).await?;
         let selector = format!("{JITSI_LABEL}={},!{SHARD_LABEL}", model.name);
-        let mut live =
-            LiveObjects::list(&context.client, &model.namespace, &apply::owned_kinds(kinds), &selector).await?;
+        let mut live = LiveObjects::list(&context.client, &model.namespace, &apply::owned_kinds(kinds), &selector)
+            .await?
+            .trimmed();
         let turn = model.sample.turn_server.as_ref().map(|_| build::turn_secret_name(&model.name));
         let names =
             ["mesh-key", "admin"].map(|suffix| format!("{}-proxy-{suffix}", model.name)).into_iter().chain(turn);

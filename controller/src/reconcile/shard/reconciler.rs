@@ -32,7 +32,8 @@ impl<'a> ShardReconciler<'a> {
         let (name, namespace) = (shard.name_any(), shard.namespace().unwrap_or_default());
         let kinds = observe::kinds(&context.client).await?;
         let selector = format!("{SHARD_LABEL}={name}");
-        let mut live = LiveObjects::list(&context.client, &namespace, &apply::owned_kinds(kinds), &selector).await?;
+        let mut live =
+            LiveObjects::list(&context.client, &namespace, &apply::shard_kinds(kinds), &selector).await?.trimmed();
         let dependencies = validate::dependencies(&shard.spec.template);
         let existing = observe::existing(&context.client, &namespace, &dependencies).await?;
         let model = validate::shard(&shard, &context.defaults, Some(&existing));
