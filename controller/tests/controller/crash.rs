@@ -147,8 +147,11 @@ impl Scenario for ShardScaling {
 
 /// Returns all managed objects, without versions, timestamps, addresses and passwords.
 async fn normalized_objects(kit: &TestController) -> State {
-    // Wait for the garbage collector to delete orphaned objects.
     tokio::time::sleep(MINUTE).await;
+    kit.eventually("the garbage collector has deleted the second shard's objects", async || {
+        !kit.versions().await.keys().any(|name| name.contains("jitsi-sample-1"))
+    })
+    .await;
     let kinds = apply::owned_kinds(Kinds::default());
     let mut all = State::new();
     for name in kit.versions().await.into_keys() {

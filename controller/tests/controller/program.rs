@@ -20,8 +20,9 @@ use testkit::{Cluster, Metrics, Port, Process, eventually};
 
 use crate::support::TestController;
 
-/// Timeout for every wait in this module, generous enough for a busy machine.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout for every wait in this module. These tests share the API server with tests in simulated time, which keep it
+/// fully loaded, and a wait can include the controller's longest retry delay of 64 s.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A controller process, which is killed when the test ends.
 struct Replica {

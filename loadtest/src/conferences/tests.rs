@@ -73,17 +73,35 @@ async fn participants_stay_and_rejoin() {
 #[tokio::test]
 async fn reconnecting_to_new_shard_counts_as_move() {
     let (mut stubs, _) = stubs(1).await.unwrap();
-    let stay = Some(Duration::from_secs(3));
-    let plan = ConferencePlan { by: Transport::Websocket, rooms: 5, stay, ..plan(&stubs) };
-    let (run, _other) = tokio::join!(run_plan(&plan), async {
+    let stay = Duration::from_secs(60);
+    let plan = ConferencePlan {
+        by: Transport::Websocket,
+        rooms: 5,
+        stay: Some(stay),
+        poll: 4 * stay,
+        duration: 4 * stay,
+        ..plan(&stubs)
+    };
+    let until_joined = async |stub: &StubShard| {
         let waiting = async {
-            while stubs[0].tunnels() < 10 {
+            while stub.tunnels() < 10 {
                 sleep(Duration::from_millis(5)).await;
             }
         };
-        timeout(plan.duration, waiting).await.expect("all participants join");
+        timeout(stay, waiting).await.expect("all participants join");
+        // The participants run on this thread, and read their responses meanwhile.
+        sleep(Duration::from_millis(100)).await;
+    };
+    let (run, _other) = tokio::join!(run_plan(&plan), async {
+        until_joined(&stubs[0]).await;
         stubs.remove(0).stop().await;
-        StubShard::start("other", plan.target[0]).await.unwrap()
+        let other = StubShard::start("other", plan.target[0]).await.unwrap();
+        until_joined(&other).await;
+        // Skip the rest of the stay, which is long so that it cannot end early on a busy machine.
+        tokio::time::pause();
+        tokio::time::advance(stay).await;
+        tokio::time::resume();
+        other
     });
     assert_eq!((run.rooms, run.splits, run.disconnects, run.moved_rooms), (5, 0, 10, 5), "{run:?}");
 }

@@ -28,7 +28,7 @@ fn assert_same_shape(old: &Value, current: &Value, path: &str) {
 async fn admin_api_keeps_its_routes_and_fields() {
     let (shards, ports) = ([stub("alpha").await, stub("beta").await], [Port::reserve(), Port::reserve()]);
     let [listen, bridge] = ports.each_ref().map(Port::address);
-    let media = format!("media: {{listen: '{listen}', bridges: {{static: [{{name: b, address: '{bridge}'}}]}}}}\n");
+    let media = format!("media: {{listen: '{listen}', bridges: {{static: [{{name: jvb, address: '{bridge}'}}]}}}}\n");
     for path in released("admin.txt") {
         let proxy = TestProxy::start(&(fixed(&shards) + &media)).await;
         for shard in &shards {

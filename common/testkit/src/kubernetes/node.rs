@@ -146,11 +146,10 @@ impl Nodes {
             }
             return;
         }
-        let status = lifecycle.status(pod, ready, now);
-        if lifecycle.reported_status.as_ref() != Some(&status) {
+        if let Some(status) = lifecycle.changed_status(pod, ready, now) {
             let change = Patch::Merge(json!({"metadata": {"uid": pod.uid()}, "status": status}));
             if pods.patch_status(&name, &PatchParams::default(), &change).await.is_ok() {
-                lifecycle.reported_status = Some(status);
+                lifecycle.set_reported();
             }
         }
     }

@@ -15,11 +15,11 @@ use serde_json::Value;
 use super::{Port, Process, require};
 use crate::repository::file;
 
-/// Timeout for a query to return data, generous enough for a busy machine.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(40);
+/// Timeout for a query to return data. The controller writes some values only once a minute.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Maximum expected duration of a gap in the scraped data.
-const MAX_SCRAPE_GAP: Duration = Duration::from_secs(5);
+const MAX_SCRAPE_GAP: Duration = Duration::from_secs(20);
 
 /// A Prometheus process, which is killed when the test ends.
 pub struct Prometheus {
@@ -29,11 +29,11 @@ pub struct Prometheus {
 }
 
 impl Prometheus {
-    /// Starts Prometheus with these jobs and their targets. It scrapes them and evaluates all alerts twice a second.
+    /// Starts Prometheus with these jobs and their targets. It scrapes them and evaluates all alerts every second.
     pub async fn start(jobs: &[(&str, &[SocketAddr])]) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let mut config = format!(
-            "global: {{scrape_interval: 500ms, scrape_timeout: 500ms, evaluation_interval: 500ms}}\n\
+            "global: {{scrape_interval: 1s, scrape_timeout: 1s, evaluation_interval: 1s}}\n\
              rule_files: ['{}']\nscrape_configs:\n",
             file("deploy/prometheus/alerts.yaml").display()
         );

@@ -69,7 +69,7 @@ async fn shard_on_a_cordoned_node_is_replaced_and_keeps_its_conferences() {
 
 #[tokio::test(start_paused = true)]
 async fn only_web_pod_may_be_evicted_when_another_is_ready() {
-    let kit = TestController::start().await.with_leader().await;
+    let kit = TestController::start().await;
     kit.apply_sample().await;
     let apart = json!({"nodeSelector": {"kubernetes.io/hostname": format!("{}-a", kit.namespace())}});
     let elsewhere = json!({"nodeSelector": {"web": "true"}});
@@ -78,6 +78,7 @@ async fn only_web_pod_may_be_evicted_when_another_is_ready() {
         kit.api().patch(&format!("/api/v1/nodes/{}-{name}", kit.namespace()), MERGE, &label).await.ok();
     }
     kit.patch_sample(json!({"spec": {"prosody": apart, "jicofo": apart, "web": elsewhere}})).await;
+    let kit = kit.with_leader().await;
     kit.wait_ready(1).await;
     kit.set_conferences(OLD, 1);
     tokio::time::sleep(2 * MINUTE).await;
@@ -87,6 +88,11 @@ async fn only_web_pod_may_be_evicted_when_another_is_ready() {
     cordon(&kit, &node(&old)).await;
     kit.eventually("the old pod may be evicted", async || may_evict(&kit, &old).await).await;
     let new = pods(&kit, "web").await.into_iter().find(|pod| pod.uid() != old.uid()).unwrap();
+    // The ReplicaSet replaces the evicted pod before the controller scales down. That third pod must stay pending: in
+    // simulated time it can be ready by then, and the ReplicaSet may then delete either pod.
+    let unlabelled = json!({"metadata": {"labels": {"web": null}}});
+    kit.api().patch(&format!("/api/v1/nodes/{}", node(&new)), MERGE, &unlabelled).await.ok();
+    tokio::time::sleep(MINUTE).await;
     kit.pods().evict(&old.name_any(), &EvictParams::default()).await.unwrap();
     kit.eventually("only the new pod is left", async || {
         pods(&kit, "web").await.iter().map(ResourceExt::uid).eq([new.uid()])

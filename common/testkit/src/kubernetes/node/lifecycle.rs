@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 /// Delay from scheduling to start, and again from start to readiness.
 const STARTUP_DELAY: Duration = Duration::from_secs(1);
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Default, PartialEq)]
 enum Stage {
     #[default]
     New,
@@ -30,8 +30,8 @@ pub(super) struct PodLifecycle {
     /// The current readiness and the time of its last transition.
     ready_transition: Option<(bool, Timestamp)>,
     address: Option<Ipv4Addr>,
-    /// The status last written to the API server.
-    pub(super) reported_status: Option<Value>,
+    /// The stage and the readiness that were last written to the API server.
+    reported: Option<(Stage, Option<(bool, Timestamp)>)>,
 }
 
 /// Allocates a unique loopback address. Concurrent test processes use different ranges, based on their process ID.
@@ -81,8 +81,24 @@ impl PodLifecycle {
         };
     }
 
-    /// Returns the pod status to report. `ready` is the test's readiness override.
-    pub(super) fn status(&mut self, pod: &Pod, ready: Option<bool>, now: Timestamp) -> Value {
+    /// Records that the API server has accepted the current status.
+    pub(super) fn set_reported(&mut self) {
+        self.reported = Some((self.stage, self.ready_transition));
+    }
+
+    /// Returns the pod status if it has changed since it was reported. `ready` is the test's readiness override.
+    pub(super) fn changed_status(&mut self, pod: &Pod, ready: Option<bool>, now: Timestamp) -> Option<Value> {
+        let since = match self.stage {
+            Stage::Running(since) => since,
+            _ => Timestamp::UNIX_EPOCH,
+        };
+        let ready = self.is_running() && ready.unwrap_or_else(|| has_elapsed(since, STARTUP_DELAY, now));
+        if self.ready_transition.is_none_or(|(before, _)| before != ready) {
+            self.ready_transition = Some((ready, now));
+        }
+        if self.reported == Some((self.stage, self.ready_transition)) {
+            return None;
+        }
         let (phase, state, running) = match self.stage {
             Stage::New | Stage::Starting(_) => ("Pending", json!({"waiting": {"reason": "ContainerCreating"}}), false),
             Stage::Running(since) | Stage::Stopping(since) => {
@@ -93,14 +109,6 @@ impl PodLifecycle {
                 (if code == 0 { "Succeeded" } else { "Failed" }, json!({"terminated": ended}), false)
             }
         };
-        let since = match self.stage {
-            Stage::Running(since) => since,
-            _ => Timestamp::UNIX_EPOCH,
-        };
-        let ready = running && ready.unwrap_or_else(|| has_elapsed(since, STARTUP_DELAY, now));
-        if self.ready_transition.is_none_or(|(before, _)| before != ready) {
-            self.ready_transition = Some((ready, now));
-        }
         let ready_transition = self.ready_transition.map(|(_, at)| format_time(at));
         let condition = |kind: &str, yes: bool| json!({"type": kind, "status": if yes { "True" } else { "False" }, "lastTransitionTime": ready_transition});
         let conditions = [("PodScheduled", true), ("Initialized", true), ("ContainersReady", ready), ("Ready", ready)];
@@ -118,6 +126,6 @@ impl PodLifecycle {
             status["podIP"] = json!(ip);
             status["podIPs"] = json!([{"ip": ip}]);
         }
-        status
+        Some(status)
     }
 }
