@@ -104,7 +104,7 @@ fn configuration_fields_exist() {
     // too.
     let chart = yaml("deploy/helm/roompin/values.yaml");
     check(100, |span| {
-        let name = field(span).filter(|name| !name.ends_with(".rs") && !name.ends_with(".yaml"))?;
+        let name = field(span).filter(|name| ![".rs", ".txt", ".yaml"].iter().any(|end| name.ends_with(end)))?;
         let value = || chart.pointer(&format!("/{}", name.replace('.', "/"))).is_some_and(|value| !value.is_null());
         let ours = sections.contains(name.split('.').next()?);
         ours.then(|| fields.contains(name.replace("[0]", "[]").as_str()) || value())

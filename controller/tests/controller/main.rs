@@ -19,6 +19,7 @@ mod program;
 mod prosody_metrics;
 mod recorders;
 mod reference;
+mod released_paths;
 mod rest;
 mod schemathesis;
 mod server;
@@ -27,3 +28,7 @@ mod shards;
 mod support;
 mod turn;
 mod visitors;
+
+// With the system allocator, allocation takes a fifth of the CPU time of this process.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -16,6 +16,7 @@ mod page;
 mod prosody;
 mod reference;
 mod released;
+mod released_paths;
 mod request;
 mod routes;
 #[path = "../support/lib.rs"]
