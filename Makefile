@@ -2,11 +2,13 @@
 # needs. Debian packages are installed only when make runs as root; otherwise the target lists them and fails.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-proxy test-package test-turn test-release e2e thorough released released-api released-upgrade released-mesh lint lint-scripts bench pgo fuzz \
-	oracle-signatures reference manifest package package-kubernetes publish deny workflows control-plane test-plan \
+.NOTPARALLEL:
+.PHONY: help demo check check-files test-build test-unit released-paths test test-proxy test-package test-turn test-release e2e thorough released released-api released-upgrade released-mesh lint lint-other install-tools lint-scripts bench pgo fuzz \
+	oracle-signatures reference manifest package package-kubernetes publish deny workflows control-plane \
 	build-tools bench-tools package-tools sbom-tool helm release-test-tools test-tools
 
 CARGO ?= cargo
+TEST = $(CARGO) test --workspace --no-fail-fast
 LOADTEST = $(CARGO) run --quiet --release --package loadtest --
 # Follows docs/install-debian.md with the package and the Debian system that .ci/test-package has created.
 TEST_GUIDE = $(CARGO) test --workspace --test proxy -- --ignored --test-threads 3 debian::guide
@@ -34,9 +36,11 @@ LATER_RELEASES := $(filter-out $(FIRST_RELEASE),$(RELEASES))
 LAST_RELEASE := $(lastword $(RELEASES))
 # For `make control-plane`: conda or go. The default is conda where micromamba is installed.
 CONTROL_PLANE_SOURCE =
-# Integration tests that use simulated time. ALL_TESTS lists every integration test.
-SIMULATED = simulation
+# Lists all integration tests, so that `make test` also runs those that it does not name.
 ALL_TESTS = $(CARGO) metadata --no-deps --format-version 1 | jq -r '.packages[].targets[] | select(.kind == ["test"]).name'
+# The proxy's tests mostly wait. The controller's tests are limited by the CPU, so more threads would only delay the API
+# server's responses.
+TEST_THREADS = 6
 # For `make fuzz`: the fuzz targets, and the number of seconds to run each.
 TARGETS = $(notdir $(basename $(wildcard fuzz/fuzz_targets/*.rs)))
 TIME = 60
@@ -50,44 +54,64 @@ demo: build-tools ## Run two proxies, two stub shards and a few conferences, and
 	@$(CARGO) build --package proxy --package loadtest
 	@$(CARGO) run --quiet --package loadtest -- demo $(ARGS)
 
-test: test-plan build-tools test-tools control-plane ## Run all tests that do not need a Kubernetes node
-	$(CARGO) test --workspace --all-targets --no-run
-	@# Tests that wait in real time leave the CPU idle, so the CPU-bound tests run beside them at low priority and print their
-	@# output afterwards. The controller's tests need a responsive control plane, so they run alone. They mostly wait, so 12 run at once.
-	@others='nice -n 19 $(CARGO) test --workspace --no-fail-fast'; \
-	{ $$others --doc; docs=$$?; $$others --lib --bins --examples $(SIMULATED:%=--test %) && exit $$docs; } \
-	> target/simulated.log 2>&1 & simulated=$$!; failed=0; \
-	$(CARGO) test --workspace --no-fail-fast \
-	$$($(ALL_TESTS) | grep -vx -e controller -e e2e $(SIMULATED:%=-e %) | sed 's/^/--test /') || failed=1; \
-	wait $$simulated || failed=1; cat target/simulated.log; \
-	$(CARGO) test --workspace --test controller -- --test-threads 12 || failed=1; \
-	.ci/test-release || failed=1; \
-	if [ "$$(id -u)" = 0 ]; then { .ci/test-package && $(TEST_GUIDE); } || failed=1; $(TEST_TURN) || failed=1; \
-	else echo 'The Debian package and TURN were not tested because that requires root. Run: sudo make test-package test-turn'; fi; exit $$failed
+# `cargo clippy` and `cargo doc` would check all dependencies once more. Instead, Clippy reads the code while the tests are
+# compiled, and rustdoc while it looks for examples. Other goals of the same command reuse that build.
+ifneq ($(filter check,$(MAKECMDGOALS)),)
+export RUSTC_WORKSPACE_WRAPPER = clippy-driver
+export CLIPPY_ARGS = -Dwarnings
+export RUSTDOC = $(CURDIR)/.ci/rustdoc
+endif
 
-test-plan:
-	@test -n "$$CONTROL_PLANE$$KUBECONFIG_TEST" || test -d target/control-plane || command -v micromamba >/dev/null || \
-	echo 'The first run builds a Kubernetes control plane (13 minutes). If micromamba is installed, it is downloaded instead.'
-	@test -d target/debug/deps || echo 'The first run builds all dependencies (10 minutes).'
-	@echo 'The tests take about 15 minutes.'
+check: check-files test-unit ## Check formatting, files, Clippy lints, API docs and unit tests, and stop at the first failure
 
-test-proxy: build-tools test-tools ## Run the proxy's tests (7 minutes after the build)
-	$(CARGO) test --workspace --no-fail-fast --lib --test simulation --test proxy -- --skip discovery::kube --skip in_kubernetes
+check-files: build-tools ## Check formatting, and run the checks that only read files, such as links and layers
+	@.ci/stage formatting $(CARGO) fmt --all --check
+	@.ci/stage 'file checks' $(CARGO) test --quiet --package repository-checks
 
-test-package: build-tools test-tools ## Test the Debian package and its guide in containers with systemd (2 minutes; needs root)
+test-build: build-tools
+	@.ci/stage build $(CARGO) test --workspace --all-targets --no-run
+
+test-unit: test-build control-plane
+	@.ci/need kubectl:kubernetes-client jq curl openssl taskset:util-linux ip:iproute2
+	@.ci/stage 'generated files' $(TEST) --quiet --test proxy --test controller -- reference:: committed_crds install_manifest
+	@.ci/stage 'API docs' $(TEST) --quiet --doc
+	@.ci/stage 'unit tests' $(TEST) --quiet --lib --bins --examples
+
+test: test-unit install-tools ## Run all tests that do not need a Kubernetes node
+	@# The simulation uses the CPU time that the proxy's tests leave, and prints its output afterwards.
+	@failed=0; stage() { .ci/stage "$$@" || failed=1; }; \
+	.ci/stage 'simulation suite (in the background)' nice -n 19 $(TEST) --test simulation > target/simulation.log 2>&1 & simulation=$$!; \
+	stage 'proxy suite' $(TEST) --test proxy -- --test-threads $(TEST_THREADS); \
+	for suite in $$($(ALL_TESTS) | grep -vx -e simulation -e proxy -e controller -e e2e); do \
+	stage "$$suite suite" $(TEST) --test $$suite; done; \
+	wait $$simulation || failed=1; cat target/simulation.log; \
+	stage 'controller suite' $(TEST) --test controller -- --test-threads $(TEST_THREADS); \
+	if [ "$$(id -u)" = 0 ]; then stage TURN $(TEST_TURN); fi; \
+	.ci/stage 'release workflow (in the background)' nice -n 19 .ci/test-release > target/release.log 2>&1 & release=$$!; \
+	if [ "$$(id -u)" = 0 ]; then stage 'Debian package and guide' sh -c '.ci/test-package && $(TEST_GUIDE)'; \
+	else echo 'The Debian package and TURN were not tested because that requires root. Run: sudo make test-package test-turn'; fi; \
+	wait $$release || failed=1; cat target/release.log; exit $$failed
+
+test-proxy: build-tools test-tools control-plane ## Run the unit tests, the cluster simulation and the proxy's black-box tests
+	$(TEST) --lib --test simulation
+	$(TEST) --test proxy -- --test-threads $(TEST_THREADS)
+
+test-package: build-tools test-tools ## Test the Debian package and its guide in containers with systemd (needs root)
 	$(CARGO) build --workspace
 	.ci/test-package
 	$(TEST_GUIDE)
 
-test-turn: build-tools test-tools ## Test TURN on port 443 with coturn, Chromium and Firefox (30 seconds after the build; needs root)
+test-turn: build-tools test-tools ## Test TURN on port 443 with coturn, Chromium and Firefox (needs root)
 	$(TEST_TURN)
 
-test-release: build-tools release-test-tools ## Run the release workflow locally without publishing anything (1 minute)
+test-release: build-tools release-test-tools ## Run the release workflow locally without publishing anything
 	$(CARGO) build --workspace
 	.ci/test-release
 
-e2e: build-tools test-tools ## Test calls during routine operations on Kubernetes nodes (needs root and cgroup v1, or KUBECONFIG_TEST)
-	deploy/e2e/run $(ARGS)
+e2e: build-tools install-tools ## Test calls during routine operations on Kubernetes nodes (needs root and cgroup v1, or KUBECONFIG_TEST)
+	@# .ci/run sets E2E_TIMEOUT. E2E_KUBECONFIG applies only here, whereas KUBECONFIG_TEST also applies to `make test`.
+	@KUBECONFIG_TEST=$${E2E_KUBECONFIG:-$$KUBECONFIG_TEST} .ci/stage 'end-to-end scenarios' \
+	$(if $(E2E_TIMEOUT),timeout --verbose --kill-after 1m $(E2E_TIMEOUT)) deploy/e2e/run $(ARGS)
 
 # `make test` runs only a sample of these seeds and crash points.
 thorough: export PROPTEST_RNG_SEED := $(shell date +%s)
@@ -95,7 +119,7 @@ thorough: export ROOMPIN_SEEDS = 10000
 thorough: export ROOMPIN_SIM_SEEDS = 10000
 thorough: export ROOMPIN_CRASH_EVERY = 1
 thorough: export CARGO_PROFILE_DEV_OPT_LEVEL = 1
-thorough: build-tools ## Run the simulations with 10,000 seeds and crash at every write, on the newer Kubernetes (1 hour or more)
+thorough: build-tools ## Run the simulations with 10,000 seeds and crash at every write, on the newer Kubernetes
 	test -n "$$CONTROL_PLANE$$KUBECONFIG_TEST" || { CONTROL_PLANE=$$(.ci/control-plane go) && export CONTROL_PLANE; } && \
 	$(CARGO) test --workspace --tests -- --nocapture simulation:: crash:: random_seeds_uphold_invariants
 
@@ -104,13 +128,13 @@ released: released-api released-upgrade released-mesh test-tools ## Test compati
 	ROOMPIN_RELEASED_TREE=$$PWD/target/release-$$commit/tree ROOMPIN_RELEASED_BIN=$$PWD/target/release-$$commit/debug \
 	deploy/e2e/run --ignored released || exit; done
 
-released-mesh: build-tools ## Test that replicas of earlier releases and the current code agree while a shard fails (3 minutes)
+released-mesh: build-tools ## Test that replicas of earlier releases and the current code agree while a shard fails
 	for commit in $(LATER_RELEASES); do \
 	.ci/build-release $$commit && \
 	ROOMPIN_RELEASED=$$PWD/target/release-$$commit/debug/roompin-proxy \
 	$(CARGO) test --workspace --test proxy -- --ignored --nocapture cluster::released || exit; done
 
-released-upgrade: build-tools package-tools ## Test in-place upgrades from each release to the current code, and back (15 minutes)
+released-upgrade: build-tools package-tools ## Test in-place upgrades from each release to the current code, and back
 	for commit in $(RELEASES); do \
 	.ci/build-release $$commit && \
 	ROOMPIN_RELEASED=$$PWD/target/release-$$commit/debug/roompin-proxy \
@@ -118,21 +142,29 @@ released-upgrade: build-tools package-tools ## Test in-place upgrades from each 
 	$(CARGO) build --workspace && .ci/test-package target/release-$(FIRST_RELEASE)/debug/roompin-proxy
 
 # `testkit` is left out: it is only a dev-dependency of this workspace's tests. `page` has a compile test instead.
-released-api: build-tools ## Check that the crates keep the public API of the last release (5 minutes the first time)
-	@.ci/need python3
-	@.ci/need-cargo target/cargo-semver-checks cargo-semver-checks $(SEMVER_CHECKS_VERSION)
-	.ci/checkout-release $(LAST_RELEASE)
-	.ci/rustdoc-json $(LAST_RELEASE) target/release-$(LAST_RELEASE)/tree
+released-api: released-paths ## Check that the crates keep the public API of the last release
+	@CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_LTO=off \
+	.ci/need-cargo target/cargo-semver-checks cargo-semver-checks $(SEMVER_CHECKS_VERSION)
 	.ci/rustdoc-json current .
 	.ci/compare-api target/semver/$(LAST_RELEASE) target/semver/current common router_core proxy controller loadtest
-	$(CARGO) test --workspace --test released
+	$(CARGO) test --workspace --no-run --test released --test proxy --test controller
+
+released-paths: build-tools ## Regenerate the compile tests that name every public path of the last release
+	@.ci/need python3
+	.ci/checkout-release $(LAST_RELEASE)
+	.ci/rustdoc-json $(LAST_RELEASE) target/release-$(LAST_RELEASE)/tree
+	.ci/released-paths target/semver/$(LAST_RELEASE) common router_core proxy loadtest > proxy/tests/proxy/released_paths.rs
+	.ci/released-paths target/semver/$(LAST_RELEASE) controller > controller/tests/controller/released_paths.rs
 
 # The SDK takes 500 MB and more than half a minute to install, so `make test` uses its recorded requests.
-oracle-signatures: ## Check that the recorded Oracle Cloud requests equal those of Oracle's SDK (1 minute)
+oracle-signatures: ## Check that the recorded Oracle Cloud requests equal those of Oracle's SDK
 	@.ci/need-python target/oci-venv oci $(OCI_VERSION)
 	target/oci-venv/bin/python .ci/oracle-requests | diff controller/tests/data/oracle-requests.json -
 
-lint: build-tools deny workflows lint-scripts ## Check formatting, Clippy lints, API docs, dependencies, workflows and scripts
+lint-other:
+	@.ci/stage 'dependency, workflow and script lints' $(MAKE) --no-print-directory deny workflows lint-scripts
+
+lint: build-tools lint-other ## Check formatting, Clippy lints, API docs, dependencies, workflows and scripts
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" $(CARGO) doc --workspace --no-deps --document-private-items --quiet
@@ -205,7 +237,7 @@ workflows:
 	github.com/rhysd/actionlint/cmd/actionlint@v$(ACTIONLINT_VERSION)
 	target/actionlint/actionlint
 
-control-plane: ## Install a Kubernetes control plane for the controller's tests (a download with micromamba, otherwise a 13-minute build)
+control-plane: ## Install a Kubernetes control plane for the controller's tests (a download with micromamba, otherwise a build with Go)
 	@test -n "$$CONTROL_PLANE$$KUBECONFIG_TEST" || \
 	{ programs=$$(.ci/control-plane $(CONTROL_PLANE_SOURCE)) && mkdir -p target && ln -sfn "$$programs" target/control-plane; }
 
@@ -236,6 +268,9 @@ release-test-tools: package-tools sbom-tool helm
 	@.ci/need-python target/yaml-venv PyYAML $(PYYAML_VERSION)
 	@# The dry run has no network, and `cargo metadata` needs the dependencies of all platforms.
 	@$(CARGO) fetch --quiet --locked
+
+install-tools:
+	@.ci/stage 'installation of test tools' $(MAKE) --no-print-directory test-tools
 
 test-tools: release-test-tools bench-tools
 	@.ci/need prosody promtool:prometheus kubectl:kubernetes-client jq curl openssl chromium chromedriver:chromium-driver
