@@ -74,14 +74,7 @@ async fn participants_stay_and_rejoin() {
 async fn reconnecting_to_new_shard_counts_as_move() {
     let (mut stubs, _) = stubs(1).await.unwrap();
     let stay = Duration::from_secs(60);
-    let plan = ConferencePlan {
-        by: Transport::Websocket,
-        rooms: 5,
-        stay: Some(stay),
-        poll: 4 * stay,
-        duration: 4 * stay,
-        ..plan(&stubs)
-    };
+    let plan = ConferencePlan { by: Transport::Websocket, rooms: 5, stay: Some(stay), duration: stay, ..plan(&stubs) };
     let until_joined = async |stub: &StubShard| {
         let waiting = async {
             while stub.tunnels() < 10 {
@@ -92,15 +85,13 @@ async fn reconnecting_to_new_shard_counts_as_move() {
         // The participants run on this thread, and read their responses meanwhile.
         sleep(Duration::from_millis(100)).await;
     };
-    let (run, _other) = tokio::join!(run_plan(&plan), async {
+    let watch = Watch::default();
+    let (run, _other) = tokio::join!(async { run(&plan, &watch).await.unwrap() }, async {
         until_joined(&stubs[0]).await;
         stubs.remove(0).stop().await;
         let other = StubShard::start("other", plan.target[0]).await.unwrap();
         until_joined(&other).await;
-        // Skip the rest of the stay, which is long so that it cannot end early on a busy machine.
-        tokio::time::pause();
-        tokio::time::advance(stay).await;
-        tokio::time::resume();
+        watch.stop();
         other
     });
     assert_eq!((run.rooms, run.splits, run.disconnects, run.moved_rooms), (5, 0, 10, 5), "{run:?}");

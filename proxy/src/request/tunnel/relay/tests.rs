@@ -96,8 +96,10 @@ async fn relay_preserves_data_in_both_directions() {
     for seed in 0..24 {
         let mut rng = StdRng::seed_from_u64(seed);
         let [up, down] = [(); 2].map(|()| {
-            let size = rng.random_range(0..3_000_000);
-            (0..size).map(|_| rng.random()).collect::<Vec<u8>>()
+            // An unoptimised `rand` would take most of the test's time.
+            let mut data = vec![0; rng.random_range(0..3_000_000)];
+            blake3::Hasher::new_keyed(&rng.random()).finalize_xof().fill(&mut data);
+            data
         });
         let from_client = rng.random_range(0..=up.len().min(16_000));
         let from_shard = rng.random_range(0..=down.len().min(16_000));
