@@ -79,7 +79,7 @@ pub(crate) struct Upgrade<'a> {
 
 impl Upgrade<'_> {
     /// Writes the access log line for the upgrade request.
-    fn log(&self, shared: &ProxyState, client: SocketAddr, status: u16, error: Option<&dyn fmt::Display>) {
+    fn log(&self, shared: &ProxyState, client: SocketAddr, served: Served, error: Option<&dyn fmt::Display>) {
         let ended = EndedRequest {
             client,
             request: self.request,
@@ -91,10 +91,10 @@ impl Upgrade<'_> {
             connect: None,
             response: None,
             total: self.started.elapsed(),
-            served: Served { status, bytes: 0 },
+            served,
             error,
         };
-        if status == 101 { access_log::websocket(shared, &ended) } else { access_log::request(shared, &ended) }
+        if served.status == 101 { access_log::websocket(shared, &ended) } else { access_log::request(shared, &ended) }
     }
 }
 
@@ -169,16 +169,15 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
     }
     match outcome {
         AttemptOutcome::Responded(shard, response) if response.status == 101 => {
-            upgrade.log(shared, client.peer(), response.status, None);
+            upgrade.log(shared, client.peer(), Served { status: response.status, bytes: 0 }, None);
             if let Some(route) = upgrade.routed.route() {
                 shared.metrics.routes.request(route, RequestOutcome::Informational);
             }
             start(shared, client, shard, response, (upgrade.routed, upgrade.permit)).await;
         }
         AttemptOutcome::Responded(shard, response) => {
-            upgrade.log(shared, client.peer(), response.status, None);
             count(shared, &upgrade.routed, TunnelOutcome::Refused, RequestOutcome::from_status(response.status));
-            forward_rejection(client, shard, response, time_limit).await;
+            forward_rejection(shared, &upgrade, client, shard, response, time_limit).await;
         }
         AttemptOutcome::Failed(refusal, cause) => {
             let refusal = refusal.for_destination(upgrade.routed.service.is_some());
@@ -186,7 +185,7 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
                 Some(error) => error,
                 None => &refusal,
             };
-            upgrade.log(shared, client.peer(), refusal.status(), Some(error));
+            upgrade.log(shared, client.peer(), Served { status: refusal.status(), bytes: 0 }, Some(error));
             refuse(shared, client, refusal).await;
         }
         AttemptOutcome::ClientGone => {
@@ -301,13 +300,16 @@ async fn try_write_head(client: &mut (impl AsyncWrite + Unpin), head: &[u8], tim
     matches!(timeout(time_limit, write).await, Ok(Ok(())))
 }
 
-/// Forwards a shard's response other than 101, then closes the connection.
+/// Forwards a shard's response other than 101, logs it, and closes the connection.
 async fn forward_rejection(
+    shared: &ProxyState,
+    upgrade: &Upgrade<'_>,
     client: ClientStream,
     mut shard: ShardStream,
     response: UpgradeResponse,
     time_limit: Duration,
 ) {
+    let (peer, mut served) = (client.peer(), Served { status: response.status, bytes: 0 });
     let (mut client, _, _permit) = client.into_parts();
     let UpgradeResponse { head, rest: mut part, mut body, .. } = response;
     let pass = async {
@@ -315,14 +317,22 @@ async fn forward_rejection(
         loop {
             let body_len = body.take(&part).map_err(io::Error::other)?;
             client.write_all(&part[..body_len]).await?;
+            served.bytes += body_len as u64;
             part.clear();
             if body.is_complete() || shard.read_buf(&mut part).await? == 0 {
                 return io::Result::Ok(());
             }
         }
     };
-    match timeout(time_limit, pass).await {
-        Ok(Ok(())) => _ = close_gracefully(&mut client).await,
+    let result = timeout(time_limit, pass).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
+    let error: Option<&dyn fmt::Display> = match &result {
+        Ok(()) if body.is_complete() || body == ResponseBody::UntilClose => None,
+        Ok(()) => Some(&"the server closed the connection"),
+        Err(error) => Some(error),
+    };
+    upgrade.log(shared, peer, served, error);
+    match result {
+        Ok(()) => _ = close_gracefully(&mut client).await,
         _ if body == ResponseBody::UntilClose => client.reset_on_drop(),
         _ => {}
     }

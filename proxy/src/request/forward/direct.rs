@@ -356,11 +356,14 @@ impl Direct<'_> {
     /// Fails if the request failed, with the refusal to send if the client can still receive one.
     fn finish(&mut self, result: &Result<(), Failure>) -> Result<(), Option<Refusal>> {
         let is_service = self.ctx.routed.service.is_some();
-        let failed = result.as_ref().err().map(|failure| Failed {
-            refusal: failure.refusal().map(|refusal| refusal.for_destination(is_service)),
-            cause: failure,
+        let failure = result.as_ref().err();
+        let refusal = failure.and_then(Failure::refusal).map(|refusal| refusal.for_destination(is_service));
+        let failed = failure.map(|failure| match (failure, &refusal) {
+            // The refusal has the same text, but distinguishes a route's service from a shard.
+            (Failure::Refused(_) | Failure::Timeout(_), Some(cause)) => Failed { refusal, cause },
+            _ => Failed { refusal, cause: failure },
         });
-        let refusal = failed.as_ref().and_then(|failed| failed.refusal).filter(|_| self.served.status == 0);
+        let refusal = refusal.filter(|_| self.served.status == 0);
         let status = refusal.map_or(self.served.status, Refusal::status);
         self.ctx.record_outcome(self.shared, self.request, Served { status, ..self.served }, failed.as_ref());
         // Release the permit early, because closing the client connection can take time.

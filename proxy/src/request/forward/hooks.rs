@@ -310,7 +310,7 @@ impl ProxyHttp for PingoraHooks {
         let Some(refusal) = refusal else { return FailToProxy { error_code: 0, can_reuse_downstream: false } };
         let code = refusal.status();
         let front = &self.shared.settings.load_full().front;
-        if session.response_written().is_none()
+        if session.response_written().is_none_or(|response| response.status.is_informational())
             && let Err(error) = responses::respond(session, &refusal.response(front.error_page.as_ref()), front).await
         {
             tracing::debug!(%error, "client disconnected before the error response was sent");

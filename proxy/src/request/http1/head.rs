@@ -235,7 +235,8 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Head, HeadError> {
         is_ambiguous: !local && target != "*" && !is_url_of(target, fields.host.unwrap_or_default()),
         framing,
         websocket,
-        expects_continue: fields.expects_continue,
+        // HTTP/1.0 has no interim responses (RFC 9110 §10.1.1).
+        expects_continue: http_11 && fields.expects_continue,
         is_loop: fields.is_loop,
         simple,
     })

@@ -1,6 +1,12 @@
 //! The steps between reading a request head and forwarding the request, for both HTTP/1.1 and HTTP/2.
 
-use std::{net::SocketAddr, time::Instant};
+use std::{
+    mem,
+    net::SocketAddr,
+    time::{Duration, Instant},
+};
+
+use tokio::time::timeout;
 
 use super::ConnectionHandler;
 use crate::{
@@ -17,8 +23,11 @@ use crate::{
 
 /// The sender of a request: an HTTP/1.1 connection or an HTTP/2 stream.
 pub(super) trait Requester {
-    /// Handles `Expect: 100-continue`. Returns whether the client will send the body before the request is forwarded.
-    fn request_body(&mut self) -> bool;
+    /// Whether `Expect: 100-continue` is forwarded, so that the server can decline the body.
+    const FORWARDS_EXPECT: bool;
+
+    /// Sends `100 Continue`. An error is ignored, because reading the body then fails too.
+    async fn send_continue(&mut self, limit: Duration);
 
     /// Buffers the start of the body and returns it.
     ///
@@ -34,9 +43,10 @@ pub(super) trait Requester {
 }
 
 impl Requester for ClientStream {
-    fn request_body(&mut self) -> bool {
-        // Pingora forwards the expectation, and the server responds to it.
-        false
+    const FORWARDS_EXPECT: bool = true;
+
+    async fn send_continue(&mut self, limit: Duration) {
+        let _ = timeout(limit, self.send(b"HTTP/1.1 100 Continue\r\n\r\n")).await;
     }
 
     async fn buffer(&mut self) -> Result<&[u8], Option<Refusal>> {
@@ -71,36 +81,40 @@ impl<R: Into<Option<Refusal>>> From<R> for NotForwarded {
 impl ConnectionHandler {
     /// Applies the limits and the routes, chooses the destination, buffers the body and waits for a permit. Returns the
     /// context with which to forward the request.
-    pub(super) async fn dispatch(
+    pub(super) async fn dispatch<R: Requester>(
         &self,
-        client: &mut impl Requester,
+        client: &mut R,
         head: &Head,
         request: &RequestInfo<'_>,
         arrival: Arrival<'_>,
         settings: &Settings,
     ) -> Result<RequestContext, NotForwarded> {
         let (shared, started) = (&*self.shared, Instant::now());
-        let service = match self.decide(request, arrival, settings)? {
-            Decision::Shard => None,
-            Decision::Service(service) => Some(service),
+        let mut awaits_continue = head.expects_continue;
+        let routed = match self.decide(request, arrival, settings)? {
+            Decision::Shard => {
+                let target = settings.request_target(&request.url).map_err(Refusal::from)?;
+                if bosh::is_roomless(request.method, &request.url, &target.target) {
+                    // The session ID in the body determines the shard, so no shard can respond to `Expect`.
+                    if mem::take(&mut awaits_continue) {
+                        client.send_continue(settings.front.write_timeout).await;
+                    }
+                    let session = bosh::session(client.buffer().await?);
+                    shared.route_session(target, session).await?
+                } else {
+                    shared.route(target).await?
+                }
+            }
+            Decision::Service(service) => shared.routing.to_service(service),
             Decision::Respond(reply) => {
                 self.record_reply(&reply, request, arrival.peer, started);
                 return Err(NotForwarded::Reply(reply));
             }
         };
-        let sends_body = !head.expects_continue || client.request_body();
-        let routed = if let Some(service) = service {
-            shared.routing.to_service(service)
-        } else {
-            let target = settings.request_target(&request.url).map_err(Refusal::from)?;
-            if sends_body && bosh::is_roomless(request.method, &request.url, &target.target) {
-                let session = bosh::session(client.buffer().await?);
-                shared.route_session(target, session).await?
-            } else {
-                shared.route(target).await?
-            }
-        };
-        if sends_body && let Err(refusal) = client.buffer().await {
+        if !R::FORWARDS_EXPECT && mem::take(&mut awaits_continue) {
+            client.send_continue(settings.front.write_timeout).await;
+        }
+        if !awaits_continue && let Err(refusal) = client.buffer().await {
             shared.count(&routed, refusal.map_or(RequestOutcome::ClientGone, |_| RequestOutcome::Refused));
             return Err(refusal.into());
         }

@@ -16,16 +16,16 @@ const MAX_RESPONSE_HEAD: usize = 16 * 1024;
 /// Reason why a shard's upgrade response cannot be used.
 #[derive(Debug, Error)]
 pub(super) enum UpgradeError {
-    #[error("the shard closed the connection without a response")]
+    #[error("the server closed the connection without a response")]
     Closed,
-    #[error("the shard's response head exceeds {MAX_RESPONSE_HEAD} bytes")]
+    #[error("the server's response head exceeds {MAX_RESPONSE_HEAD} bytes")]
     TooLarge,
     /// The client requested WebSocket, and the proxy relays no other protocol.
-    #[error("the shard switched to a protocol other than WebSocket")]
+    #[error("the server switched to a protocol other than WebSocket")]
     Protocol,
-    #[error("the shard's response is not valid HTTP: {0}")]
+    #[error("the server's response is not valid HTTP: {0}")]
     Syntax(#[from] httparse::Error),
-    #[error("failed to read the shard's response: {0}")]
+    #[error("failed to read the server's response: {0}")]
     Io(#[from] std::io::Error),
 }
 

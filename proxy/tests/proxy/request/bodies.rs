@@ -1,7 +1,7 @@
 //! Request and response bodies, responses without a body, and the forms of the request target.
 
 use crate::support::{
-    RawShard, TestProxy, until,
+    RawShard, TestProxy, stub, until,
     wire::{get, pattern, post},
 };
 
@@ -130,4 +130,33 @@ async fn close_delimited_response_is_complete() {
         "{}",
         response.head
     );
+}
+
+#[tokio::test]
+async fn body_timeout_after_100_continue_results_in_503() {
+    let shard = RawShard::start(|mut wire, _| async move {
+        wire.send("HTTP/1.1 100 Continue\r\n\r\n").await;
+        wire.read_to_eof().await;
+    })
+    .await;
+    let proxy = TestProxy::for_shards(&[("s1", shard.addr)], "front: {body_timeout: 500ms}\n").await;
+    for target in ["/http-bind?room=a", "/http-bind"] {
+        let head = format!("POST {target} HTTP/1.1\r\nHost: m\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n");
+        assert_eq!(proxy.send_raw(head).await.status, 503, "{target}");
+    }
+}
+
+#[tokio::test]
+async fn bosh_session_without_a_room_stays_on_its_shard_with_expect() {
+    let (a, b) = (stub("a").await, stub("b").await);
+    let proxy = TestProxy::for_shards(&[("a", a.addr), ("b", b.addr)], "").await;
+    let opened = proxy.send_raw(post("/http-bind", "<body rid='1'/>")).await;
+    let text = opened.text();
+    let sid = text.split("sid='").nth(1).and_then(|rest| rest.split('\'').next()).unwrap();
+    for rid in 2..20 {
+        let (mut wire, body) = (proxy.connect().await, format!("<body rid='{rid}' sid='{sid}'/>"));
+        wire.send(post("/http-bind", &body).replace(&body, "").replace("Host:", "Expect: 100-continue\r\nHost:")).await;
+        assert!(wire.head().await.unwrap().starts_with("HTTP/1.1 100"));
+        assert_eq!(wire.request(body).await.stub(), opened.stub());
+    }
 }

@@ -158,3 +158,12 @@ async fn forwarding_loop_results_in_508() {
     let outer = TestProxy::for_shards(&[("inner", inner.front())], "").await;
     assert_eq!(outer.visit("a").await, "real");
 }
+
+#[tokio::test]
+async fn unreachable_service_is_not_logged_as_a_shard() {
+    let closed = Port::reserve();
+    let more = format!("log: {{access: all}}\nroutes: [{{path: /gone, to: '{}'}}]\n", closed.address());
+    let (proxy, _stub) = TestProxy::with_stub(&more).await;
+    proxy.get("/gone").await;
+    proxy.until_logged(&["/gone", "the service cannot be reached"]).await;
+}

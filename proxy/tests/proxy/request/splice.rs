@@ -51,7 +51,7 @@ async fn truncated_large_response_is_delivered_and_counted_as_a_shard_failure() 
     wire.head().await.unwrap();
     assert!(wire.read_to_eof().await == pattern(LENGTH));
     proxy.metric_reaches("roompin_requests_total{outcome=\"shard_failed\"", 1.0).await;
-    proxy.until_logged(&["the shard closed the connection", &format!("\"bytes\":{LENGTH},")]).await;
+    proxy.until_logged(&["the server closed the connection", &format!("\"bytes\":{LENGTH},")]).await;
 }
 
 /// A client that shuts down its sending side before it disconnects makes `splice` raise `SIGPIPE`.

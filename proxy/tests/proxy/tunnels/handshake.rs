@@ -60,3 +60,12 @@ async fn shard_may_switch_only_to_a_requested_websocket() {
         assert_eq!(proxy.send_raw(&request).await.status, status, "{request}");
     }
 }
+
+#[tokio::test]
+async fn truncated_refusal_is_logged_with_its_size_and_error() {
+    let shard = RawShard::responding_with("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhi").await;
+    let proxy = TestProxy::for_shards(&[("s1", shard.addr)], "log: {access: all}\n").await;
+    let mut wire = proxy.connect().await;
+    wire.send(upgrade("a", "")).await;
+    proxy.until_logged(&["status=200", "bytes=2", "the server closed the connection"]).await;
+}

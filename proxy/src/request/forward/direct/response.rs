@@ -33,7 +33,7 @@ pub(super) enum ResponseError {
     #[error("unexpected status {0} for a request without an upgrade")]
     Switch(u16),
     /// The connection closed before the response was complete.
-    #[error("the shard closed the connection")]
+    #[error("the server closed the connection")]
     Closed,
     #[error("{0}")]
     Io(#[from] std::io::Error),

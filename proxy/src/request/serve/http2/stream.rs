@@ -1,6 +1,6 @@
 //! Serves one request of an HTTP/2 connection.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use crate::request::{
     access_log::Served,
@@ -78,11 +78,12 @@ impl Stream<'_> {
 }
 
 impl Requester for StreamClient<'_> {
-    fn request_body(&mut self) -> bool {
+    const FORWARDS_EXPECT: bool = false;
+
+    async fn send_continue(&mut self, _limit: Duration) {
         if !self.body.is_received() {
             self.responder.send_continue();
         }
-        true
     }
 
     async fn buffer(&mut self) -> Result<&[u8], Option<Refusal>> {
