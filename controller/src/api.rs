@@ -17,6 +17,7 @@ pub use controller_api::{
     StrategyType, SubtitlesSpec, TEMPLATE_REVISION, TimeText, TurnServerSpec, TurnServiceSpec, TurnSpec, VERSION,
     VisitorsSpec, WebSpec, WhiteboardSpec, parse_time, write_time,
 };
+
 // Names from earlier releases.
 #[doc(hidden)]
 pub use controller_api::{

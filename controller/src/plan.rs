@@ -2,8 +2,9 @@
 //!
 //! The items are defined in the internal crate `controller-plan`. Only those listed here are public.
 
+pub(crate) use controller_plan::*;
+pub use controller_plan::{Note, bridges, demand, drain, recorders, report, scaling, shard, shards};
+
 // Names from earlier releases.
 #[doc(hidden)]
 pub use controller_plan::group;
-pub(crate) use controller_plan::*;
-pub use controller_plan::{Note, bridges, demand, drain, recorders, report, scaling, shard, shards};

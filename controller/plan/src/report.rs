@@ -1,7 +1,7 @@
 //! Status reports of an instance, polled from its HTTP API or sent by its sidecar or webhook.
 //!
-//! The latest report is stored in the pod's annotation [`controller_api::REPORT`], so any replica can receive it and a new
-//! leader can read it.
+//! The latest report is stored in the pod's annotation [`controller_api::REPORT`], so any replica can receive it and a
+//! new leader can read it.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};

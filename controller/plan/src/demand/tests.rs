@@ -9,7 +9,8 @@ use serde_json::json;
 use super::*;
 use crate::scaling::{Options, testing};
 
-/// Returns the default settings for this maximum number of shards. A test in `controller::validate` checks the defaults.
+/// Returns the default settings for this maximum number of shards. A test in `controller::validate` checks the
+/// defaults.
 fn model(max: i32) -> Autoscaling {
     let mut rule = testing::bridges();
     rule.options = Options { min: 1, max, up_threshold: 1.0, down_threshold: 0.9, ..rule.options };

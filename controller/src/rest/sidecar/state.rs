@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// Maximum length of a string reported by a sidecar, in characters.
 pub(crate) const MAX_TEXT_LEN: usize = 128;
+
 /// Metadata and status flags reported by a sidecar.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -178,8 +178,8 @@ impl Fixture {
     }
 }
 
-/// Makes measured times independent of the machine's load. The clock advances in small steps, because it would otherwise
-/// jump to a check's timeout while the check waits for its socket.
+/// Makes measured times independent of the machine's load. The clock advances in small steps, because it would
+/// otherwise jump to a check's timeout while the check waits for its socket.
 fn simulate_time() {
     tokio::time::pause();
     tokio::spawn(async {

@@ -40,9 +40,9 @@ const API_SERVER: &str = "--etcd-servers=unix://client:0 --bind-address=127.0.0.
     --authorization-mode=RBAC --enable-priority-and-fairness=false --allow-privileged --token-auth-file=tokens.csv
     --service-account-issuer=https://kubernetes.default.svc
     --service-account-key-file=server.crt --service-account-signing-key-file=server.key";
-/// Arguments of kube-controller-manager. They disable the cloud controllers, those that expect heartbeats from nodes, and
-/// the endpoint controllers, which would keep retrying because the API server rejects the pods' loopback addresses. The
-/// rate limit is high because many tests wait for this program at once. The volume plugin directory is overridden
+/// Arguments of kube-controller-manager. They disable the cloud controllers, those that expect heartbeats from nodes,
+/// and the endpoint controllers, which would keep retrying because the API server rejects the pods' loopback addresses.
+/// The rate limit is high because many tests wait for this program at once. The volume plugin directory is overridden
 /// because only root can create the default one.
 const CONTROLLER_MANAGER: &str = "--kubeconfig=kubeconfig --leader-elect=false --secure-port=0
     --controllers=*,-cloud-node-lifecycle,-endpoint,-endpointslice,-nodeipam,-nodelifecycle,-route,-service,-ttl

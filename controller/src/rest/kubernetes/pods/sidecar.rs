@@ -54,7 +54,12 @@ pub(super) async fn receive(rest: &Rest, message: &SidecarMessage, caller: &Call
         // The pod was deleted in the meantime.
         Err(error) if error.is_gone() => SidecarOutcome::Unknown,
         Err(error) => {
-            tracing::warn!(target: "controller::rest::pods::sidecar", %error, pod = pod.name_any(), "cannot store a sidecar's report");
+            tracing::warn!(
+                target: "controller::rest::pods::sidecar",
+                %error,
+                pod = pod.name_any(),
+                "cannot store a sidecar's report"
+            );
             SidecarOutcome::Failed
         }
     };
