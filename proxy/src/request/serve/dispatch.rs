@@ -63,7 +63,7 @@ impl Requester for ClientStream {
     }
 }
 
-/// The reason why a request is not forwarded.
+/// The reason why [`ConnectionHandler::dispatch`] does not forward a request.
 pub(super) enum NotForwarded {
     /// The proxy responds itself. The reply has been logged and counted.
     Reply(Box<Reply>),
@@ -90,13 +90,13 @@ impl ConnectionHandler {
         settings: &Settings,
     ) -> Result<RequestContext, NotForwarded> {
         let (shared, started) = (&*self.shared, Instant::now());
-        let mut awaits_continue = head.expects_continue;
+        let mut needs_continue = head.expects_continue;
         let routed = match self.decide(request, arrival, settings)? {
             Decision::Shard => {
                 let target = settings.request_target(&request.url).map_err(Refusal::from)?;
                 if bosh::is_roomless(request.method, &request.url, &target.target) {
                     // The session ID in the body determines the shard, so no shard can respond to `Expect`.
-                    if mem::take(&mut awaits_continue) {
+                    if mem::take(&mut needs_continue) {
                         client.send_continue(settings.front.write_timeout).await;
                     }
                     let session = bosh::session(client.buffer().await?);
@@ -111,10 +111,10 @@ impl ConnectionHandler {
                 return Err(NotForwarded::Reply(reply));
             }
         };
-        if !R::FORWARDS_EXPECT && mem::take(&mut awaits_continue) {
+        if !R::FORWARDS_EXPECT && mem::take(&mut needs_continue) {
             client.send_continue(settings.front.write_timeout).await;
         }
-        if !awaits_continue && let Err(refusal) = client.buffer().await {
+        if !needs_continue && let Err(refusal) = client.buffer().await {
             shared.count(&routed, refusal.map_or(RequestOutcome::ClientGone, |_| RequestOutcome::Refused));
             return Err(refusal.into());
         }
