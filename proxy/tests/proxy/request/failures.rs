@@ -165,5 +165,5 @@ async fn unreachable_service_is_not_logged_as_a_shard() {
     let more = format!("log: {{access: all}}\nroutes: [{{path: /gone, to: '{}'}}]\n", closed.address());
     let (proxy, _stub) = TestProxy::with_stub(&more).await;
     proxy.get("/gone").await;
-    proxy.until_logged(&["/gone", "the service cannot be reached"]).await;
+    proxy.until_logged(&["roompin_access", "the service cannot be reached"]).await;
 }
