@@ -184,7 +184,7 @@ bench: build-tools bench-tools ## Compare Roompin with HAProxy on this machine a
 	@# Each of the thousands of idle tunnels needs file descriptors. If a benchmark fails, the report is written before make fails.
 	@ulimit -n "$$(ulimit -Hn)"; failed=0; \
 	$(LOADTEST) join || failed=$$?; \
-	$(LOADTEST) abuse --markdown target/report/abuse.md || failed=$$?; \
+	$(LOADTEST) abuse --haproxy "$${HAPROXY:-/usr/sbin/haproxy}" --markdown target/report/abuse.md || failed=$$?; \
 	$(LOADTEST) versus haproxy --json target/report/versus.json --markdown target/report/versus.md || failed=$$?; \
 	$(LOADTEST) versus nginx || failed=$$?; \
 	$(LOADTEST) shards || failed=$$?; \

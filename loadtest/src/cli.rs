@@ -22,6 +22,7 @@ use crate::{
     conferences::{ConferencePlan, conferences},
     demo,
     jitsi::{bridge, jicofo},
+    launch::Network,
     load::{RequestPlan, TunnelPlan},
     measure::{abuse, idle, join, page, soak},
     report::Results,
@@ -171,7 +172,9 @@ impl Command {
     fn run(self) -> anyhow::Result<bool> {
         match self {
             Self::Abuse { what, markdown } => {
-                let run = run_interruptible(abuse::run(&what.options))?;
+                // The runtime's threads inherit the namespace, so it comes first.
+                let network = Network::open(true);
+                let run = run_interruptible(abuse::run(&what.options, &network))?;
                 markdown.map_or(Ok(()), |file| write(&file, &run.markdown()))?;
                 print_result(what.json, &run)
             }

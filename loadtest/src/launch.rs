@@ -10,17 +10,10 @@ mod ports;
 mod reconfigure;
 mod stubs;
 
-pub(crate) use certificate::{certificate, rsa_certificate};
-pub(crate) use child::{Child, READY_TIMEOUT};
-pub(crate) use coturn::Coturn;
-pub(crate) use metrics::{Metrics, label};
-pub(crate) use network::{Host, Network, loopback_hosts};
-pub(crate) use ports::pick as reserve_port;
-pub(crate) use reconfigure::set_state;
-pub(crate) use stubs::{stub_processes, stubs};
-
 use std::{
-    env, fs,
+    env,
+    ffi::OsString,
+    fs,
     io::Write as _,
     net::SocketAddr,
     os::unix::fs::OpenOptionsExt,
@@ -29,7 +22,15 @@ use std::{
 };
 
 use anyhow::{Context, bail};
+pub(crate) use certificate::{certificate, rsa_certificate};
+pub(crate) use child::{Child, READY_TIMEOUT};
+pub(crate) use coturn::Coturn;
+pub(crate) use metrics::{Metrics, label};
+pub(crate) use network::{Host, Network, loopback_hosts};
+pub(crate) use ports::pick as reserve_port;
+pub(crate) use reconfigure::set_state;
 use serde_json::Value;
+pub(crate) use stubs::{stub_processes, stub_processes_at, stubs};
 use tempfile::TempDir;
 use tokio::{
     process::Command,
@@ -130,6 +131,8 @@ pub(crate) struct Fleet {
     pub(crate) large_bodies: bool,
     /// Address of a TURN server that expects a PROXY header. The TLS listener forwards TURN connections to it.
     pub(crate) turn: Option<SocketAddr>,
+    /// A command and its arguments that limits each replica and then executes it.
+    pub(crate) wrapper: Vec<OsString>,
     /// Additional environment variables of the replicas.
     pub(crate) environment: Vec<(&'static str, &'static str)>,
 }
@@ -160,6 +163,7 @@ impl Fleet {
             access_log,
             large_bodies: false,
             turn: None,
+            wrapper: Vec::new(),
             environment,
         })
     }
@@ -210,13 +214,16 @@ impl Fleet {
         Ok(replicas)
     }
 
-    /// Builds the command, wrapped in `taskset` if a core is set. In that case a missing binary causes an early exit
-    /// instead of a spawn error.
+    /// Builds the command, with `taskset` if a core is set. With any wrapper, a missing binary causes an early exit
+    /// instead of a spawn error. Wrappers execute the binary, so the process ID stays the same.
     fn command(&self, binary: &Path) -> Command {
-        let Some(core) = self.core else { return Command::new(binary) };
-        // taskset execs the binary, so the process ID stays the same.
-        let mut command = Command::new("taskset");
-        command.args(["--cpu-list", &core.to_string()]).arg(binary);
+        let mut words = self.wrapper.clone();
+        if let Some(core) = self.core {
+            words.extend(["taskset", "--cpu-list", &core.to_string()].map(OsString::from));
+        }
+        words.push(binary.into());
+        let mut command = Command::new(&words[0]);
+        command.args(&words[1..]);
         command
     }
 

@@ -12,19 +12,12 @@ mod plan;
 mod pool;
 mod reactor;
 mod tasks;
-mod tls;
+pub(crate) mod tls;
 pub(crate) mod turn;
 mod watch;
 
 #[cfg(test)]
 mod tests;
-
-pub(crate) use clock::LatencyHistogram;
-pub(crate) use plan::{Pace, RequestPlan, TunnelPlan, defaults};
-pub(crate) use tasks::IdlePlan;
-pub(crate) use watch::{Watch, on_thread};
-
-pub use crate::process::cpu_time;
 
 use std::{
     collections::VecDeque,
@@ -33,9 +26,16 @@ use std::{
 };
 
 use anyhow::{Context, anyhow};
+pub(crate) use clock::LatencyHistogram;
+use pacer::Pacer;
+pub(crate) use plan::{Pace, RequestPlan, TunnelPlan, defaults};
+use pool::{Pool, PoolEvent};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use rustls::client::Resumption;
+pub(crate) use tasks::IdlePlan;
+pub(crate) use watch::{Watch, on_thread};
 
+pub use crate::process::cpu_time;
 use crate::{
     frame::EchoMessage,
     http::{ShardId, get, get_and_close, handshake, post},
@@ -44,8 +44,6 @@ use crate::{
     runtime::{Usage, one_thread},
     stub::RESPONSE_SIZE_PARAM,
 };
-use pacer::Pacer;
-use pool::{Pool, PoolEvent};
 
 /// Default timeout for one connection attempt, handshake or request.
 #[doc(hidden)]

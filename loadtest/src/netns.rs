@@ -133,7 +133,7 @@ impl Netns {
 }
 
 /// Runs a short command to completion in the calling thread's namespace.
-fn run(program: &str, arguments: &[&str]) -> io::Result<()> {
+pub(crate) fn run(program: &str, arguments: &[&str]) -> io::Result<()> {
     let output = Command::new(program).args(arguments).stdin(Stdio::null()).output().map_err(|error| {
         io::Error::new(error.kind(), format!("cannot run {program} (Debian's package iproute2): {error}"))
     })?;

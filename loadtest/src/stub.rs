@@ -26,13 +26,13 @@ use std::{
 };
 
 use hyper::StatusCode;
-use tokio::{net::TcpListener, sync::watch, task::JoinSet};
-
 pub(crate) use protocol::RESPONSE_SIZE_PARAM;
 pub use protocol::{JITSI_HEADER, SHARD_HEADER, WHO};
 pub(crate) use routes::attribute;
-
 use state::State;
+use tokio::{net::TcpListener, sync::watch, task::JoinSet};
+
+pub(crate) use self::protocol::HOLD_PARAM;
 
 /// Startup options of a stub.
 #[derive(Clone, Debug)]

@@ -1,6 +1,10 @@
 //! Starts stub shards for the proxies under test.
 
-use std::{env, net::Ipv4Addr, net::SocketAddr, time::Duration};
+use std::{
+    env,
+    net::{Ipv4Addr, SocketAddr},
+    time::Duration,
+};
 
 use tokio::process::Command;
 
@@ -21,12 +25,21 @@ pub(crate) async fn stubs(count: usize) -> anyhow::Result<(Vec<StubShard>, Vec<S
 /// Starts stub shards as child processes, so that they do not share the load generator's thread. They delay each
 /// response by `delay`.
 pub(crate) async fn stub_processes(count: usize, delay: Duration) -> anyhow::Result<(Vec<Child>, Vec<Shard>)> {
+    stub_processes_at(Ipv4Addr::LOCALHOST, count, delay).await
+}
+
+/// Like [`stub_processes`], on the given address.
+pub(crate) async fn stub_processes_at(
+    ip: Ipv4Addr,
+    count: usize,
+    delay: Duration,
+) -> anyhow::Result<(Vec<Child>, Vec<Shard>)> {
     let (mut processes, mut shards) = (Vec::new(), Vec::new());
     for number in 1..=count {
         let name = format!("shard-{number}");
         let mut command = Command::new(env::current_exe()?);
         // Omit the `X-Jitsi-Shard` header, so that every proxy under test incurs the cost of adding it.
-        command.args(["stub", "--no-jitsi-header", "--name", &name]);
+        command.args(["stub", "--no-jitsi-header", "--name", &name, "--listen", &format!("{ip}:0")]);
         if !delay.is_zero() {
             command.arg("--delay").arg(format!("{}ms", delay.as_millis()));
         }

@@ -19,7 +19,7 @@ use rustls::{
 const MAX_RECORD_BYTES: usize = 5 + (16 << 10) + 256;
 
 /// Returns a client configuration that trusts only the certificate in `file`.
-pub(super) fn client_config(file: &Path) -> anyhow::Result<ClientConfig> {
+pub(crate) fn client_config(file: &Path) -> anyhow::Result<ClientConfig> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(file).with_context(|| file.display().to_string())?)?;
     let cipher_suites = vec![ring::cipher_suite::TLS13_AES_128_GCM_SHA256];

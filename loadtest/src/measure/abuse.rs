@@ -2,21 +2,30 @@
 //!
 //! Each phase runs one kind of abuse next to the same background load: requests and tunnel messages at a fixed rate,
 //! for rooms on a healthy shard. A phase is compared with the quiet phase of the same round, and the median over all
-//! rounds is reported, so that temporary slowness of the machine affects both sides.
+//! rounds is reported, so that temporary slowness of the machine affects both sides. [`exhaustion`] then tries to use
+//! up each resource of the proxy.
 
 mod attack;
+mod call;
+mod cgroup;
+mod exhaustion;
 mod faulty_shard;
+mod greedy;
 
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::Context;
+use attack::{Attack, Attackers};
 use clap::{Args, ValueEnum};
+use faulty_shard::FaultyShard;
 use serde::Serialize;
 use tokio::time::sleep;
 
+use self::exhaustion::{ExhaustionOptions, Trial};
 use crate::{
     launch::{
-        self, Fleet, Metrics, Proxy, Replica, Shard, ShardState, default_binary, label, loopback_hosts, stub_processes,
+        self, Fleet, Metrics, Network, Proxy, Replica, Shard, ShardState, default_binary, label, loopback_hosts,
+        stub_processes,
     },
     load::{self, Pace, RequestPlan, TunnelPlan, defaults, room_name},
     result::{Outcome, RequestRun, TunnelRun},
@@ -24,8 +33,6 @@ use crate::{
     stats::{median, ratio},
     table::{Cell, Table},
 };
-use attack::{Attack, Attackers};
-use faulty_shard::FaultyShard;
 
 /// Number of rooms in the background load.
 const ROOMS: usize = 32;
@@ -64,6 +71,8 @@ pub(crate) struct Options {
     /// Seed for room names
     #[arg(long, default_value_t = 1)]
     seed: u64,
+    #[command(flatten)]
+    exhaustion: ExhaustionOptions,
 }
 
 /// Results of the `abuse` command. The first phase is the quiet baseline.
@@ -76,6 +85,7 @@ pub(crate) struct AbuseRun {
     /// Rate per second of well-behaved requests. Tunnel messages are sent at the same rate.
     per_second: f64,
     phases: Vec<Phase>,
+    exhaustion: Vec<Trial>,
 }
 
 /// Results for one kind of abuse.
@@ -94,7 +104,23 @@ struct Phase {
 }
 
 /// Runs the measurement. Exceeding the budget is not an error.
-pub(crate) async fn run(options: &Options) -> anyhow::Result<AbuseRun> {
+pub(crate) async fn run(options: &Options, network: &Network) -> anyhow::Result<AbuseRun> {
+    let (wants_phases, wants_trials) = (!options.only.is_empty(), !options.exhaustion.exhaust.is_empty());
+    let phases = if wants_phases || !wants_trials { measure_latency(options).await? } else { Vec::new() };
+    let exhaustion = if wants_phases && !wants_trials {
+        Vec::new()
+    } else if network.can_cut() {
+        exhaustion::run(&options.exhaustion, Proxy::Roompin(options.proxy.clone()), network).await?
+    } else {
+        anyhow::ensure!(!wants_trials, "--exhaust needs a network namespace; run as root, with iproute2 installed");
+        tracing::warn!("skipping the attempts to exhaust a resource, because they need root and iproute2");
+        Vec::new()
+    };
+    let seconds = options.duration.as_secs_f64();
+    Ok(AbuseRun { rounds: options.rounds, seconds, per_second: options.rate, phases, exhaustion })
+}
+
+async fn measure_latency(options: &Options) -> anyhow::Result<Vec<Phase>> {
     let (_healthy, mut shards) = stub_processes(1, Duration::ZERO).await?;
     let faulty = FaultyShard::start().await?;
     shards.push(Shard { number: 2, address: faulty.address, state: ShardState::Ready });
@@ -136,8 +162,7 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<AbuseRun> {
         }
     }
     launch::kill_all(replicas).await?;
-    let seconds = options.duration.as_secs_f64();
-    Ok(AbuseRun { rounds: options.rounds, seconds, per_second: options.rate, phases })
+    Ok(phases)
 }
 
 async fn background_load(options: &Options, target: SocketAddr) -> anyhow::Result<(RequestRun, TunnelRun)> {
@@ -192,21 +217,25 @@ impl AbuseRun {
         table
     }
 
-    fn with_caption(&self, table: &str) -> String {
-        let Self { rounds, seconds, per_second, .. } = self;
-        format!(
-            "{table}\n\n{per_second:.0} requests and as many messages a second; medians of {rounds} rounds of {seconds} s"
-        )
+    /// Formats the tables that have rows.
+    fn render(&self, format: impl Fn(&Table) -> String) -> String {
+        let Self { rounds, seconds, per_second, phases, exhaustion } = self;
+        let caption = format!(
+            "{per_second:.0} requests and as many messages a second; medians of {rounds} rounds of {seconds} s"
+        );
+        let mut parts = if phases.is_empty() { Vec::new() } else { vec![format(&self.table()), caption] };
+        parts.extend((!exhaustion.is_empty()).then(|| format(&exhaustion::table(exhaustion))));
+        parts.join("\n\n")
     }
 
     pub(crate) fn markdown(&self) -> String {
-        self.with_caption(&self.table().markdown()) + "\n"
+        self.render(Table::markdown) + "\n"
     }
 }
 
 impl Outcome for AbuseRun {
     fn summary(&self) -> String {
-        self.with_caption(&self.table().text(None))
+        self.render(|table| table.text(None))
     }
 
     /// Passes if no well-behaved operation failed and no p99 more than doubled.
@@ -214,6 +243,7 @@ impl Outcome for AbuseRun {
         let ratios = self.phases.iter().flat_map(|phase| self.ratios(phase));
         ratios.into_iter().all(|ratio| ratio.is_some_and(|ratio| ratio <= MAX_P99_RATIO))
             && self.phases.iter().all(|phase| phase.errors == 0)
+            && self.exhaustion.iter().all(Trial::passed)
     }
 }
 
@@ -236,7 +266,13 @@ mod tests {
                 refused: [("queue_full".to_owned(), 5)].into(),
                 ..Phase::default()
             };
-            let run = AbuseRun { rounds: 3, seconds: 1.0, per_second: 10.0, phases: vec![phase(quiet), phase(other)] };
+            let run = AbuseRun {
+                rounds: 3,
+                seconds: 1.0,
+                per_second: 10.0,
+                phases: vec![phase(quiet), phase(other)],
+                exhaustion: Vec::new(),
+            };
             assert_eq!(run.passed(), passed, "{other:?}");
             assert!(
                 run.markdown().contains("| 5 queue_full |") && run.summary().contains("0.10 ms"),

@@ -15,3 +15,5 @@ pub const WHO: &str = "who";
 
 /// Maximum size of a response body that a client can request.
 pub(super) const MAX_RESPONSE_BYTES: usize = 5_000_000;
+/// Query parameter with the number of seconds for which a BOSH request is held, like a long poll.
+pub(crate) const HOLD_PARAM: &str = "hold";

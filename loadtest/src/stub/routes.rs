@@ -1,6 +1,6 @@
 //! The stub's HTTP routes.
 
-use std::sync::LazyLock;
+use std::{sync::LazyLock, time::Duration};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
@@ -8,7 +8,7 @@ use hyper::{Method, Request, Response, StatusCode, body::Incoming, upgrade::OnUp
 use tokio::sync::mpsc;
 
 use super::{
-    protocol::{JITSI_HEADER, MAX_RESPONSE_BYTES, RESPONSE_SIZE_PARAM, SHARD_HEADER},
+    protocol::{HOLD_PARAM, JITSI_HEADER, MAX_RESPONSE_BYTES, RESPONSE_SIZE_PARAM, SHARD_HEADER},
     response::{Body, plain, typed},
     state::State,
     tunnel,
@@ -107,8 +107,11 @@ fn page(name: &str, path: &str) -> Response<Body> {
 }
 
 /// Handles a minimal subset of BOSH. A session belongs to the shard that opened it, and any other shard responds with
-/// `item-not-found`, like Prosody. Unlike Prosody, the stub never holds a request open.
+/// `item-not-found`, like Prosody. Unlike Prosody, the stub holds a request open only on demand.
 async fn bosh(request: Request<Incoming>, state: &State) -> Response<Body> {
+    if let Some(Ok(seconds)) = parameter(request.uri().query().unwrap_or_default(), HOLD_PARAM).map(str::parse) {
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+    }
     let name = &state.name;
     if request.method() != Method::POST {
         return typed("text/html; charset=utf-8", format!("<p>BOSH of the stub shard {name}: POST here.</p>\n"));
