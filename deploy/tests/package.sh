@@ -65,8 +65,16 @@ fails systemctl reload roompin-proxy
 journalctl --priority err --unit roompin-proxy --output cat | grep -E 'roompin.yaml:[0-9]+:10: threads'
 journalctl --priority err --unit roompin-proxy --output cat | grep 'the old process keeps serving'
 rooms | diff /tmp/before -
-cp /tmp/good.yaml $config
+
+step 'a reload replaces the process only if a setting requires it'
+before=$(main_pid)
+{ cat /tmp/good.yaml; echo 'tunnels: { idle: 2h }'; } > $config
 systemctl reload roompin-proxy
+[[ $(main_pid) == "$before" ]]
+echo 'threads: 1' >> $config
+systemctl reload roompin-proxy
+[[ $(main_pid) != "$before" ]]
+cp /tmp/good.yaml $config
 
 step 'a restart and a crash move no room'
 systemctl restart roompin-proxy

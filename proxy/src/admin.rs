@@ -70,6 +70,8 @@ pub(crate) struct AdminState {
     readiness: Readiness,
     /// Bearer token for write requests. Replaced on reload.
     token: Arc<ArcSwapOption<Token>>,
+    /// Whether the port listens on a loopback address.
+    is_loopback: bool,
     scans: Arc<Semaphore>,
     live: Live,
     media: Option<Arc<MediaMetrics>>,
@@ -105,6 +107,7 @@ impl From<AdminParts> for AdminState {
             updates,
             readiness,
             token: Arc::new(ArcSwapOption::from_pointee(token.as_deref().map(Token::new))),
+            is_loopback: true,
             scans: Arc::new(Semaphore::new(MAX_SCANS)),
             live: Live::default(),
             media: None,
@@ -228,6 +231,8 @@ pub(crate) async fn serve(
     handed_over: impl Future<Output = ()>,
     shutdown: impl Future<Output = ()>,
 ) {
+    let is_loopback = listener.local_addr().ok().is_none_or(|address| address.ip().to_canonical().is_loopback());
+    let state = AdminState { is_loopback, ..state };
     let (page_state, live) = (state.clone(), state.live.clone());
     let page_updates = TASKS.restarting("status page", move || Live::run(page_state.clone()));
     let handed_over = async move {

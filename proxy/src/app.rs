@@ -2,11 +2,12 @@
 
 mod admin_port;
 mod bind;
+mod capacity;
 mod components;
-mod files;
 mod haproxy;
 mod housekeeping;
 mod main_loop;
+mod memory;
 mod notify;
 mod old_process;
 mod reload;
@@ -77,13 +78,13 @@ fn run_until_stopped(start: Start, log: LogHandle) -> anyhow::Result<()> {
 
 async fn serve(mut start: Start, log: LogHandle) -> anyhow::Result<()> {
     let mut signals = Signals::listen()?;
-    files::raise_limit();
-    files::fit_to_limit(&mut start.config);
+    capacity::raise_file_limit();
+    let capacity = capacity::fit(&mut start.config);
     let base = Base::new(&start.config)?;
     let mut bound = Bound::bind(&start, &base).await?;
     let Start { path, config, .. } = start;
     let snapshots = bound.load_table(&config, &base).await?;
-    let mut parts = Components::start(&config, &base, bound, snapshots).await?;
+    let mut parts = Components::start(&config, &base, bound, snapshots, capacity).await?;
     tokio::select! {
         () = parts.find_shards(&config, &base) => {}
         _ = signals.stop_signal() => {

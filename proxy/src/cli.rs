@@ -51,7 +51,13 @@ enum Command {
     Reload(Connection),
     /// Replace the running process with a new one, and wait for the handover (docs/operations.md).
     #[command(after_help = help::MAIN)]
-    Upgrade(ConfigFile),
+    Upgrade {
+        #[command(flatten)]
+        file: ConfigFile,
+        /// Only reload the configuration, unless the binary or a changed setting requires a new process.
+        #[arg(long, env = "ROOMPIN_UPGRADE_IF_NEEDED", value_parser = clap::builder::BoolishValueParser::new())]
+        if_needed: bool,
+    },
     /// Validate a configuration. Print a summary if it is valid, or print all errors and exit with status 64.
     #[command(after_help = help::MAIN)]
     Check(ConfigFile),
@@ -111,7 +117,7 @@ struct Run {
 enum Task {
     Run { advertise: Option<Advertise>, upgrade: bool },
     Check,
-    Upgrade,
+    Upgrade { if_needed: bool },
 }
 
 /// Runs the program with the arguments of the process.
@@ -148,7 +154,7 @@ pub fn dispatch(
     let (file, task) = match command {
         Command::Run(Run { file, advertise, upgrade }) => (file.path(), Task::Run { advertise, upgrade }),
         Command::Check(file) => (file.path(), Task::Check),
-        Command::Upgrade(file) => (file.path(), Task::Upgrade),
+        Command::Upgrade { file, if_needed } => (file.path(), Task::Upgrade { if_needed }),
         Command::Import(args) => {
             return haproxy_import::command::run(&args, out, err).unwrap_or_else(|error| {
                 let _ = writeln!(err, "{error}");
@@ -178,7 +184,7 @@ pub fn dispatch(
             if file == Path::new(DEFAULT_CONFIG) && !file.exists() {
                 let _ = writeln!(err, "name another file with --config or ROOMPIN_CONFIG");
             }
-            if matches!(task, Task::Upgrade) {
+            if matches!(task, Task::Upgrade { .. }) {
                 let _ =
                     writeln!(err, "upgrade failed, the old process keeps serving; fix the configuration and try again");
             }
@@ -194,8 +200,12 @@ pub fn dispatch(
             }
             ExitCode::SUCCESS
         }
-        Task::Upgrade => match upgrade(&config) {
-            Ok(pid) => {
+        Task::Upgrade { if_needed } => match upgrade(&config, if_needed) {
+            Ok(None) => {
+                let _ = writeln!(out, "configuration reloaded; no new process was needed");
+                ExitCode::SUCCESS
+            }
+            Ok(Some(pid)) => {
                 let _ = writeln!(out, "process {pid} is now serving");
                 ExitCode::SUCCESS
             }
@@ -208,12 +218,12 @@ pub fn dispatch(
     }
 }
 
-fn upgrade(config: &Config) -> Result<u32, String> {
+fn upgrade(config: &Config, if_needed: bool) -> Result<Option<u32>, String> {
     let upgrade = config
         .upgrade
         .as_ref()
         .ok_or("upgrade.socket is not configured (under systemd, use: systemctl reload roompin-proxy)")?;
-    upgrade::operator::upgrade(&upgrade.socket)
+    upgrade::operator::upgrade(&upgrade.socket, if_needed)
 }
 
 fn report_errors(errors: &ConfigErrors, err: &mut impl Write) -> io::Result<()> {

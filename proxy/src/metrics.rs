@@ -3,6 +3,8 @@
 //! The hot path holds metric handles and never looks up a label. Values that the router already tracks (pins, table
 //! size, shard states) are read from it at scrape time instead of being counted twice.
 
+mod budgets;
+mod guard;
 mod haproxy;
 mod labels;
 mod missed;
@@ -31,9 +33,15 @@ use router_core::{
 };
 
 pub(crate) use self::{
+    budgets::Budget,
+    guard::GaugeGuard,
     labels::label,
     relays::{RelayCounters, RelayDirection, RelayEnd, RelayStatus},
     shard::RecentStatus,
+};
+use self::{
+    budgets::BudgetMetrics, missed::MissedPreferences, relays::RelayMetrics, routes::RouteMetrics, runtime::Runtimes,
+    shard::ShardFamilies, tls::TlsMetrics, upgrade::UpgradeMetrics,
 };
 pub use self::{
     labels::{
@@ -41,10 +49,6 @@ pub use self::{
         ProbeResult, RequestOutcome, Success, TunnelOutcome,
     },
     shard::{Counters, ShardMetrics},
-};
-use self::{
-    missed::MissedPreferences, relays::RelayMetrics, routes::RouteMetrics, runtime::Runtimes, shard::ShardFamilies,
-    tls::TlsMetrics, upgrade::UpgradeMetrics,
 };
 use crate::{clock::Clock, config::HaproxyNames, liveness::TASKS, log};
 
@@ -78,6 +82,8 @@ pub struct Metrics {
     pub(crate) page_viewers: IntGauge,
     /// Status page viewers refused because the limit was reached.
     pub(crate) page_refusals: IntCounter,
+    /// Metrics for the resources of the process.
+    pub(crate) budgets: BudgetMetrics,
     /// TLS and HTTP/2 metrics.
     pub(crate) tls: TlsMetrics,
     /// Metrics for TURN and TLS passthrough.
@@ -202,6 +208,7 @@ impl Metrics {
                 "roompin_page_viewers_refused_total",
                 "Status page viewers refused because the limit of 32 was reached.",
             ),
+            budgets: BudgetMetrics::new(to),
             tls: TlsMetrics::new(to),
             relays: RelayMetrics::new(to),
             routes: RouteMetrics::new(to),

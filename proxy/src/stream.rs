@@ -55,7 +55,14 @@ pub(crate) fn poll_read_large(
     stream: &mut (impl AsyncRead + Unpin),
     cx: &mut Context<'_>,
     into: &mut BytesMut,
+    max: usize,
 ) -> Poll<io::Result<usize>> {
+    if max < SCRATCH_SIZE {
+        return poll_read_into(stream, cx, into, max);
+    }
+    if into.capacity() - into.len() >= SCRATCH_SIZE {
+        return pin!(stream.read_buf(into)).poll(cx);
+    }
     SPARE.with_borrow_mut(|spare| {
         spare.reserve(SCRATCH_SIZE);
         let read = ready!(pin!(stream.read_buf(spare)).poll(cx))?;

@@ -22,11 +22,11 @@ const PROXY: &[&[&str]] = &[
     &["tunnel_registry"],
     &["metrics"],
     &["events"],
-    &["readiness"],
+    &["local_error", "readiness"],
     &["log"],
     &["liveness"],
     &["config"],
-    &["clock", "stream"],
+    &["clock", "socket_options", "stream"],
 ];
 
 /// Layers of the submodules of `request`.

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "this crate contains only tests and their helpers")]
 
+mod abuse;
 mod chaos;
 mod demo;
 mod load;

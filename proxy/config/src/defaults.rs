@@ -220,6 +220,8 @@ impl Default for Front {
             body_rate: BODY_RATE,
             write_timeout: WRITE_TIMEOUT,
             max_connections: MAX_CONNECTIONS,
+            memory: None,
+            budget_timeout: Duration::from_secs(30),
             redirect_https: None,
             // A university can have thousands of participants behind one address, so only the operator can choose a
             // limit.
@@ -306,7 +308,7 @@ impl Default for Admin {
 
 impl Default for Shutdown {
     fn default() -> Self {
-        Self { drain_delay: DRAIN_DELAY, drain_window: DRAIN_WINDOW }
+        Self { drain_delay: DRAIN_DELAY, drain_window: DRAIN_WINDOW, skips_window: true }
     }
 }
 

@@ -28,6 +28,10 @@ pub struct Front {
     /// Maximum number of concurrent client connections, including tunnels. Excess connections are closed on accept and
     /// counted. Default 50,000.
     pub max_connections: usize,
+    /// Number of bytes that the process may use. `None` (the default) uses the limit of its cgroup or machine.
+    pub memory: Option<usize>,
+    /// Maximum time for which a request waits for an upstream socket or for buffers. Default 30 s.
+    pub budget_timeout: Duration,
     /// Maximum number of concurrent connections per source address; trusted proxies are exempt. `None` (the default)
     /// means unlimited.
     pub source_connections: Option<usize>,

@@ -8,6 +8,7 @@
 pub mod account_key;
 mod acme;
 pub mod address;
+mod ban;
 pub mod certificate;
 mod cluster;
 pub mod defaults;

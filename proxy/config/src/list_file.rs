@@ -48,7 +48,7 @@ impl Entry for Pattern {
         if text.contains(char::is_control) {
             return Err("must not contain control characters".into());
         }
-        text.parse::<Self>().map_err(|error| error.to_string())
+        crate::ban::parse(text)
     }
 }
 

@@ -27,7 +27,7 @@ use self::{
     systemd::{systemd_default, systemd_dir},
 };
 use crate::{
-    AccessLog, Admin, Config, Log, LogFormat, Rooms, Shards, Shutdown, Snapshot, Tunnels, Upstream, defaults,
+    AccessLog, Admin, Config, Log, LogFormat, Rooms, Shards, Shutdown, Snapshot, Tunnels, Upstream, ban, defaults,
     haproxy_names, list_file,
     report::clip,
     secret,
@@ -55,8 +55,9 @@ pub(crate) fn config(root: &mut Section<'_>) -> Config {
     let listen_addresses: Vec<_> = listen.iter().map(|(_, address)| *address).collect();
     let shards = if without_shards { Shards::default() } else { shards::read(root, &listen_addresses) };
     let tls = tls.map(|section| tls::read(section, &listen, cluster.is_some()));
-    let routes = routes::read(root, &listen);
+    let routes = routes::read(root, &listen, &admin, tls.as_ref());
     let front = front::read(root.section("front"), &listen, &routes);
+    let is_alone = cluster.is_none();
     let mut config = Config {
         listen: listen.into_iter().map(|(_, address)| address).collect(),
         tls,
@@ -74,7 +75,7 @@ pub(crate) fn config(root: &mut Section<'_>) -> Config {
         cluster,
         haproxy: None,
         media: None,
-        shutdown: shutdown(root.section("shutdown")),
+        shutdown: shutdown(root.section("shutdown"), is_alone),
         upgrade: upgrade::read(root),
         log: log(root.section("log")),
     };
@@ -137,7 +138,7 @@ fn banned_pattern(field: &Field<'_>) -> Result<Pattern, String> {
         }
         field.warn(message);
     }
-    text.parse::<Pattern>().map_err(|error| error.to_string())
+    ban::parse(text)
 }
 
 fn tunnels(mut s: Section<'_>) -> Tunnels {
@@ -161,6 +162,15 @@ fn upstream(mut s: Section<'_>) -> Upstream {
         queue: s.number("queue", defaults.queue, 0, 1_000_000),
         queue_timeout: s.duration("queue_timeout", defaults.queue_timeout, 10 * MILLISECOND, 5 * MINUTE),
     };
+    let queue = [
+        ("queue", upstream.queue != defaults.queue),
+        ("queue_timeout", upstream.queue_timeout != defaults.queue_timeout),
+    ];
+    for (name, is_changed) in queue {
+        if is_changed && upstream.shard_connections.is_none() && s.all_valid(&["shard_connections"]) {
+            s.warn(name, "has no effect without upstream.shard_connections");
+        }
+    }
     if upstream.response_timeout <= warnings::MAX_BOSH_WAIT {
         let hold = format_duration(warnings::MAX_BOSH_WAIT);
         s.warn("response_timeout", format!("aborts BOSH requests, which Prosody holds open for up to {hold}"));
@@ -208,10 +218,11 @@ fn snapshot(root: &mut Section<'_>) -> Option<Snapshot> {
     })
 }
 
-fn shutdown(mut s: Section<'_>) -> Shutdown {
+fn shutdown(mut s: Section<'_>, is_alone: bool) -> Shutdown {
     let shutdown = Shutdown {
         drain_delay: s.duration("drain_delay", defaults::DRAIN_DELAY, Duration::ZERO, HOUR),
         drain_window: s.duration("drain_window", defaults::DRAIN_WINDOW, Duration::ZERO, HOUR),
+        skips_window: is_alone && s.field("drain_window").is_none(),
     };
     let total = shutdown.drain_delay + shutdown.drain_window;
     if total >= warnings::KUBERNETES_GRACE_PERIOD {

@@ -17,6 +17,10 @@ pub struct Route {
     pub paths: Vec<String>,
     /// Complete paths, in the same form as `paths`.
     pub exact_paths: Vec<String>,
+    /// Whether paths match regardless of their case.
+    pub ignore_case: bool,
+    /// Whether each path also matches with its trailing slash added or removed.
+    pub ignore_trailing_slash: bool,
     /// Addresses from the top-level `listen`.
     pub listen: Vec<SocketAddr>,
     /// Networks of the clients that may use the route; other clients receive 403. `None` allows all clients.

@@ -1,11 +1,13 @@
 //! Access control for `/v1`.
 //!
-//! If a token is configured, every write requires it. Reads do not, just like `/metrics`. A browser cannot be tricked
-//! into sending the token, so no other check is needed.
+//! If a token is configured, every write requires it. Reads do not, just like `/metrics`. If the port listens on
+//! loopback, reads are meant for this machine, so a read without the token must have a loopback `Host`.
 //!
 //! Without a token, the admin port listens on loopback (`check` enforces this unless the proxy routes only media). The
 //! threat is then a malicious page open in a browser on the same machine. Every `/v1` request must therefore come from
 //! a loopback address, have a loopback `Host` (against DNS rebinding) and, if a page sent it, be same-origin.
+//!
+//! A request that a Roompin proxy has forwarded never counts as local, whatever its address and `Host` are.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -37,6 +39,9 @@ impl Token {
 pub(super) async fn guard(State(state): State<AdminState>, request: Request, next: Next) -> Result<Response, ApiError> {
     match state.token.load().as_deref() {
         Some(token) if is_write(request.method()) => check_bearer(token, request.headers())?,
+        Some(token) if state.is_loopback && check_bearer(token, request.headers()).is_err() => {
+            local_host(request.headers(), "send the token")?;
+        }
         Some(_) => {}
         None => {
             let peer = request.extensions().get::<ConnectInfo<SocketAddr>>().map(|info| info.0.ip());
@@ -72,17 +77,7 @@ fn check_local(peer: Option<IpAddr>, headers: &HeaderMap) -> Result<(), ApiError
             "no token is configured, so /v1 is served on this machine only; set admin.token_file to change that",
         );
     }
-    let host = match headers.get(header::HOST).map(|host| host.to_str()) {
-        // A request without `Host` comes from an HTTP/1.0 client. Browsers always send the header.
-        None => None,
-        Some(Ok(host)) if is_loopback_host(host) => Some(host),
-        Some(_) => {
-            return refuse(
-                "no token is configured, so the request must be for localhost, 127.0.0.1 or [::1]; \
-                 set admin.token_file to use other names",
-            );
-        }
-    };
+    let host = local_host(headers, "set admin.token_file and send the token")?;
     let same_origin = match headers.get(header::ORIGIN).map(|origin| origin.to_str()) {
         None => true,
         Some(Ok(origin)) => origin.split_once("://").is_some_and(|(_, origin)| Some(origin) == host),
@@ -93,6 +88,21 @@ fn check_local(peer: Option<IpAddr>, headers: &HeaderMap) -> Result<(), ApiError
         return Ok(());
     }
     refuse("refused: this request was sent by a page from another origin")
+}
+
+/// Returns the `Host` of a request that is addressed to this machine. `remedy` completes the error message.
+fn local_host<'a>(headers: &'a HeaderMap, remedy: &str) -> Result<Option<&'a str>, ApiError> {
+    let is_forwarded = |names: &HeaderValue| memchr::memmem::find(names.as_bytes(), b"roompin-").is_some();
+    let why = match headers.get(header::HOST).map(HeaderValue::to_str) {
+        _ if headers.get_all("cdn-loop").iter().any(is_forwarded) => {
+            format!("the request came through the proxy's public port; {remedy} to use that port")
+        }
+        // A request without `Host` comes from an HTTP/1.0 client. Browsers always send the header.
+        None => return Ok(None),
+        Some(Ok(host)) if is_loopback_host(host) => return Ok(Some(host)),
+        Some(_) => format!("the request must be for localhost, 127.0.0.1 or [::1]; {remedy} to use other names"),
+    };
+    Err(ApiError::new(StatusCode::FORBIDDEN, why))
 }
 
 /// Returns whether a `Host` value, ignoring its port, is `localhost` or a loopback address.

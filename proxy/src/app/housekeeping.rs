@@ -1,14 +1,17 @@
-//! Periodic housekeeping: closes idle tunnels and connections, and expires unused pins.
+//! Periodic housekeeping: closes idle tunnels and connections, updates the budgets, and expires unused pins.
 
 use std::{sync::Arc, time::Duration};
 
 use router_core::time::Timestamp;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 
-use crate::{log, request::ProxyState};
+use super::memory;
+use crate::{local_error, log, request::ProxyState};
 
 /// Resolution of the idle timeouts.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between measurements of the memory in use.
+const MEMORY_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between expiry scans. Each scan covers one of the table's 256 groups, so a full pass takes about five
 /// seconds. Lookups ignore an expired pin even before it is removed.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(20);
@@ -17,6 +20,7 @@ const EXPIRY_INTERVAL: Duration = Duration::from_millis(20);
 /// restart of this task.
 pub(super) async fn run(shared: Arc<ProxyState>, started: Instant) {
     let (mut tick, mut expiry) = (ticks(TICK_INTERVAL), ticks(EXPIRY_INTERVAL));
+    let (mut measurement, meter) = (ticks(MEMORY_INTERVAL), memory::Meter::new());
     let mut reported = log::dropped();
     let mut scanned = scan_slot(shared.routing.clock.now());
     loop {
@@ -31,6 +35,14 @@ pub(super) async fn run(shared: Arc<ProxyState>, started: Instant) {
                 let settings = shared.settings.load();
                 shared.tunnels.tick(started.elapsed(), settings.tunnels.idle, settings.relays.idle);
                 shared.pool.sweep(settings.upstream.pool_idle);
+                shared.budgets.tick(&shared.routing.router.shards(), std::time::Instant::now());
+                let local_errors = &shared.metrics.budgets.local_errors;
+                local_errors.inc_by(local_error::count() - local_errors.get());
+            }
+            _ = measurement.tick() => {
+                if let Some(bytes) = meter.read() {
+                    shared.budgets.set_measured_memory(bytes);
+                }
             }
             _ = expiry.tick() => {
                 let now = shared.routing.clock.now();

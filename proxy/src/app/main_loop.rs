@@ -76,9 +76,9 @@ impl MainLoop {
                     }
                 }
                 caller = next_caller(&mut self.callers) => match caller {
-                    Caller::Operator(stream) => {
+                    Caller::Operator { stream, if_needed } => {
                         self.waiting.push(stream);
-                        self.start_new_process().await;
+                        self.serve_operator(reloader, if_needed).await;
                     }
                     Caller::NewProcess(stream) => {
                         let pid = stream.peer_cred().ok().and_then(|peer| peer.pid()).unwrap_or(0);
@@ -129,6 +129,20 @@ impl MainLoop {
             Ok(callers) => self.callers = Some(callers),
             Err(error) => tracing::error!(%error, "cannot open upgrade.socket; in-place upgrades are unavailable"),
         }
+    }
+
+    /// Starts an upgrade. With `if_needed`, it only reloads if that has the same effect, because an old process closes its
+    /// connections after `upgrade.window`.
+    async fn serve_operator(&mut self, reloader: &mut Reloader, if_needed: bool) {
+        if if_needed
+            && self.new_process.is_none()
+            && NewProcess::has_same_binary()
+            && let Some(result) = reloader.reload_if_possible().await
+        {
+            let reply = result.map_or_else(|refused| Message::No(refused.error), |()| Message::Reloaded);
+            return self.reply_to_operators(&reply).await;
+        }
+        self.start_new_process().await;
     }
 
     async fn start_new_process(&mut self) {

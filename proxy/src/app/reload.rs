@@ -11,8 +11,7 @@ use crate::{
     log::LogHandle,
     media::MediaRouter,
     replicas::{ClusterHandle, mesh::Keys},
-    request::tls::Tls,
-    request::{ProxyState, settings::Settings},
+    request::{ProxyState, limits::Capacity, settings::Settings, tls::Tls},
     shards::{
         discovery::DiscoveryHandle,
         probe::ProberHandle,
@@ -43,13 +42,27 @@ struct LoadedConfig {
     keys: Option<Keys>,
     client_tls: Option<ClientTls>,
     settings: Settings,
+    capacity: Capacity,
     acme: Option<acme::Settings>,
 }
 
 impl Reloader {
     /// Reads the configuration file and applies it. The result is also logged and shown on the status page.
     pub(super) async fn reload(&mut self) -> Result<(), RefusedReload> {
-        let result = match self.read().await {
+        let new = self.read().await;
+        self.apply(new).await
+    }
+
+    /// Like [`Self::reload`], but returns `None` without reporting a failure if the change needs a new process.
+    pub(super) async fn reload_if_possible(&mut self) -> Option<Result<(), RefusedReload>> {
+        match self.read().await {
+            Err(refused) if !refused.restart_required.is_empty() => None,
+            new => Some(self.apply(new).await),
+        }
+    }
+
+    async fn apply(&mut self, new: Result<LoadedConfig, RefusedReload>) -> Result<(), RefusedReload> {
+        let result = match new {
             Ok(new) => self.replace(new).await,
             Err(refused) => Err(refused),
         };
@@ -89,7 +102,7 @@ impl Reloader {
         for warning in &loaded.warnings {
             tracing::warn!("{file}:{warning}");
         }
-        super::files::fit_to_limit(&mut loaded.config);
+        let capacity = super::capacity::fit(&mut loaded.config);
         let config = loaded.config;
         let needs_restart = self.config.reload_refusals(&config);
         if !needs_restart.is_empty() {
@@ -116,11 +129,11 @@ impl Reloader {
         let settings = TASKS.file_io("configuration reload", move || Settings::of(&copy)).await;
         let settings = settings.map_err(|error| fixable(error.to_string()))?.map_err(fixable)?;
         let acme = acme::Settings::of(&config).map_err(fixable)?;
-        Ok(LoadedConfig { config, token, keys, client_tls, settings, acme })
+        Ok(LoadedConfig { config, token, keys, client_tls, settings, acme, capacity })
     }
 
     async fn replace(&mut self, new: LoadedConfig) -> Result<(), RefusedReload> {
-        let LoadedConfig { config, token, keys, client_tls, settings, acme } = new;
+        let LoadedConfig { config, token, keys, client_tls, settings, acme, capacity } = new;
         // This is the last step that can fail and the first that takes effect, which keeps the reload atomic.
         if let (Some(tls), Some(settings)) = (self.tls.clone(), config.tls.clone()) {
             let advice = "Correct this and reload again.".into();
@@ -132,6 +145,7 @@ impl Reloader {
                 restart_required: Vec::new(),
             })?;
         }
+        self.shared.budgets.set_capacity(capacity);
         self.shared.connector.set(client_tls);
         self.shared.connector.set_send_proxy(config.shards.send_proxy);
         self.shared.settings.store(Arc::new(settings));
@@ -183,5 +197,8 @@ impl Reloader {
 /// Returns whether an in-place upgrade could apply the new configuration, provided that there is an upgrade socket.
 fn can_upgrade(old: &Config, new: &Config) -> bool {
     let [old_socket, new_socket] = [old, new].map(|config| config.upgrade.as_ref().map(|upgrade| &upgrade.socket));
-    old_socket == new_socket && old.rooms.key_file == new.rooms.key_file && new.haproxy.is_none()
+    old_socket == new_socket
+        && old.rooms.key_file == new.rooms.key_file
+        && old.rooms.tenant_in_key == new.rooms.tenant_in_key
+        && new.haproxy.is_none()
 }

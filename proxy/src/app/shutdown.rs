@@ -19,6 +19,8 @@ use crate::{
 
 /// Extra time after the drain window for closing handshakes that are in progress.
 pub(super) const GRACE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The same for a single proxy, whose port refuses connections until it has restarted.
+const RESTART_GRACE_TIMEOUT: Duration = Duration::from_millis(250);
 /// Interval between checks for whether all connections have closed.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -115,9 +117,11 @@ impl GracefulShutdown {
     pub(super) async fn drain(mut self, config: &Shutdown, urgent: bool, signals: &mut Signals) {
         let (delay, window) =
             if urgent { (Duration::ZERO, Duration::ZERO) } else { (config.drain_delay, config.drain_window) };
+        let (window, grace) =
+            if config.skips_window { (Duration::ZERO, RESTART_GRACE_TIMEOUT) } else { (window, GRACE_TIMEOUT) };
         tracing::info!(tunnels = self.shared.tunnels.open(), ?delay, ?window, "starting graceful shutdown");
         tokio::select! {
-            () = self.close_connections(delay, window) => {}
+            () = self.close_connections(delay, window, grace) => {}
             _ = signals.stop_signal() => tracing::warn!("received a second stop signal, exiting immediately"),
         }
         let left = self.connections.open();
@@ -126,12 +130,12 @@ impl GracefulShutdown {
         }
     }
 
-    async fn close_connections(&mut self, delay: Duration, window: Duration) {
+    async fn close_connections(&mut self, delay: Duration, window: Duration, grace: Duration) {
         tokio::time::sleep(delay).await;
         self.close.send_replace(true);
         self.ports = Sockets::default();
         self.close_idle.send_replace(true);
-        let end = Instant::now() + window + GRACE_TIMEOUT;
+        let end = Instant::now() + window + grace;
         let all_closed = async {
             self.close.closed().await;
             while self.connections.open() > 0 {

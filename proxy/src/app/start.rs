@@ -32,7 +32,7 @@ use crate::{
     request::{
         ProxyState,
         forward::PingoraHooks,
-        limits::{Connections, Limits},
+        limits::{Budgets, Capacity, Connections, Limits},
         pool::Pool,
         serve::{ConnectionHandler, listen::accept},
         settings::Settings,
@@ -85,6 +85,7 @@ impl Components {
         base: &Base,
         bound: Bound,
         mut snapshots: Option<Snapshots>,
+        capacity: Capacity,
     ) -> anyhow::Result<Self> {
         let Bound { takeover, admin, front, tls, acme, mut mesh, haproxy, media, socket } = bound;
         let Base { clock, metrics, events, router, .. } = base;
@@ -147,6 +148,7 @@ impl Components {
             metrics: Arc::clone(metrics),
             tunnels,
             limits: Limits::default(),
+            budgets: Budgets::new(capacity, Arc::clone(metrics)),
             pool: Pool::new(workers.len()),
             connector,
             failure_reports,

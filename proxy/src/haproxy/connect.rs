@@ -1,5 +1,6 @@
 //! Establishes connections with HAProxy: accepts inbound ones, and dials peers that have a configured address.
 
+use crate::local_error;
 use std::{
     collections::BTreeSet,
     io,
@@ -177,7 +178,7 @@ impl Connector {
                 SocketAddr::new(*found.first().ok_or(io::Error::from(io::ErrorKind::NotFound))?, *port)
             }
         };
-        let mut stream = TcpStream::connect(address).await?;
+        let mut stream = local_error::connect(address).await?;
         let _ = stream.set_nodelay(true);
         let hello = Hello { to: peer.name.clone(), from: self.config.name.clone() };
         stream.write_all(hello.write().as_bytes()).await?;

@@ -108,7 +108,7 @@ label! {
         Moved = "moved",
         /// A socket error.
         Error = "error",
-        /// The receiving side read too slowly for too long.
+        /// The receiving side read too slowly while buffers were scarce.
         Slow = "slow",
     }
 }
@@ -186,6 +186,12 @@ label! {
         Denied = "denied",
         /// A route's servers were unreachable, did not respond in time or sent an invalid response.
         RouteFailed = "route_failed",
+        /// The proxy lacks the resources, or the source has used up its share of a budget.
+        Overloaded = "overloaded",
+        /// The source has created more than its share of the pins in a table that is filling up.
+        SourceRooms = "source_rooms",
+        /// The request is for a name in `tls.passthrough`.
+        Misdirected = "misdirected",
     }
 }
 

@@ -5,26 +5,19 @@
 
 use std::time::Duration;
 
-use prometheus::IntGauge;
 use router_core::router::Refusal;
 use tokio::time::{Instant, sleep};
 
 use super::settings::Settings;
-use crate::routing::{Location, RequestTarget, Routing};
+use crate::{
+    metrics::GaugeGuard,
+    routing::{Location, RequestTarget, Routing},
+};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Additional time that a request waits after the shard's grace period, because that period starts slightly later on
 /// other replicas.
 const EXTRA_DELAY: Duration = Duration::from_secs(1);
-
-/// Guard that decrements the gauge of waiting requests on drop.
-struct Waiting<'a>(&'a IntGauge);
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.0.dec();
-    }
-}
 
 /// Repeats the routing decision until the shard has recovered, the room has moved, or the grace period has passed.
 pub(super) async fn wait_for_shard(
@@ -38,8 +31,7 @@ pub(super) async fn wait_for_shard(
     if settings.grace.is_zero() || full {
         return Err(Refusal::Awaited);
     }
-    gauge.inc();
-    let _waiting = Waiting(gauge);
+    let _waiting = GaugeGuard::new(gauge);
     let deadline = Instant::now() + settings.grace + EXTRA_DELAY;
     loop {
         sleep(POLL_INTERVAL).await;

@@ -4,12 +4,15 @@
 //! HTTP/1.1 and translated back. The proxy's rules for headers therefore exist only once.
 
 mod body;
+mod frames;
 pub(crate) mod head;
+mod read_limit;
 mod responder;
 mod socket;
 
 pub(crate) use self::{
     body::RequestBody,
+    read_limit::ReadLimit,
     responder::{Responder, StreamClosed},
     socket::Socket,
 };

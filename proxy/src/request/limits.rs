@@ -1,11 +1,15 @@
 //! Resource limits per client, per source address and per shard.
 //!
 //! This module does the accounting. Callers enforce the limits: connection counts on accept, request rates after the
-//! head is read, body rates while the body is read, and shard limits before connecting. Per-source counters use
-//! fixed-size tables, so a flood of source addresses needs no additional memory.
+//! head is read, body rates while the body is read, and shard limits before connecting.
 
+mod budgets;
+mod cost;
+mod ledger;
+mod new_rooms;
 mod pace;
 mod queue;
+mod share;
 mod source;
 mod tables;
 
@@ -16,19 +20,25 @@ use std::sync::{
 
 use prometheus::{IntCounter, IntGauge};
 
-use self::tables::SourceCounts;
 pub(crate) use self::{
+    budgets::{Budgets, OverBudget, Reservation},
+    cost::{Cost, Destination, TRANSFER_BYTES},
+    ledger::Capacity,
+    new_rooms::{NewRooms, TableLevel},
     pace::BodyPace,
     source::{Source, client_address},
     tables::SourceRates,
 };
-pub(crate) use crate::log::throttle::LogThrottle;
-pub(crate) use crate::request::limits::queue::{Admission, ShardPermit, ShardQueues};
+pub(crate) use crate::{
+    log::throttle::LogThrottle,
+    request::limits::queue::{Admission, ShardPermit, ShardQueues},
+};
 
 /// State of the limits, shared by all connections.
 #[derive(Debug, Default)]
 pub(crate) struct Limits {
     pub(crate) requests: SourceRates,
+    pub(crate) new_rooms: NewRooms,
     pub(crate) shards: ShardQueues,
     pub(crate) throttles: LogThrottles,
 }
@@ -38,7 +48,7 @@ pub(crate) struct Limits {
 pub(crate) struct LogThrottles {
     pub(crate) accept: LogThrottle,
     pub(crate) tls: LogThrottle,
-    pub(crate) connections: LogThrottle,
+    pub(crate) source_rooms: LogThrottle,
     pub(crate) source_connections: LogThrottle,
     pub(crate) source_requests: LogThrottle,
     pub(crate) queue: LogThrottle,
@@ -65,7 +75,6 @@ struct WorkerLoad {
 #[derive(Debug)]
 struct Counts {
     open: AtomicUsize,
-    sources: SourceCounts,
     open_gauge: IntGauge,
     total_counter: IntCounter,
 }
@@ -73,7 +82,7 @@ struct Counts {
 impl Connections {
     /// Creates the counters for `workers` workers. `open_gauge` and `total_counter` export the counts in `/metrics`.
     pub(crate) fn new(workers: usize, open_gauge: IntGauge, total_counter: IntCounter) -> Self {
-        let counts = Counts { open: AtomicUsize::new(0), sources: SourceCounts::default(), open_gauge, total_counter };
+        let counts = Counts { open: AtomicUsize::new(0), open_gauge, total_counter };
         let counts = Arc::new(counts);
         Self { worker_loads: (0..workers).map(|_| Arc::new(WorkerLoad { counts: Arc::clone(&counts) })).collect() }
     }
@@ -82,20 +91,16 @@ impl Connections {
         &self.worker_loads[0].counts
     }
 
-    /// Returns the index of the least loaded worker and a permit for one connection, or `None` if `max` connections are
-    /// open. Round robin would not be enough: browsers open connections in regular patterns, so one worker could get
-    /// all the tunnels.
-    pub(crate) fn admit(&self, max: usize) -> Option<(usize, ConnectionPermit)> {
+    /// Returns the index of the least loaded worker and a permit for one connection. Round robin would not be enough:
+    /// browsers open connections in regular patterns, so one worker could get all the tunnels.
+    pub(crate) fn admit(&self, reservation: Reservation) -> (usize, ConnectionPermit) {
         let counts = self.counts();
-        let open = counts.open.fetch_add(1, Ordering::Relaxed);
+        counts.open.fetch_add(1, Ordering::Relaxed);
         counts.open_gauge.inc();
-        let (worker, load) = self.worker_loads.iter().enumerate().min_by_key(|(_, load)| Arc::strong_count(load))?;
-        let permit = ConnectionPermit { load: Arc::clone(load), source: None };
-        if open >= max {
-            return None;
-        }
         counts.total_counter.inc();
-        Some((worker, permit))
+        let loads = &self.worker_loads;
+        let worker = (0..loads.len()).min_by_key(|worker| Arc::strong_count(&loads[*worker])).unwrap_or(0);
+        (worker, ConnectionPermit { load: Arc::clone(&loads[worker]), reservation })
     }
 
     /// Returns the number of open connections.
@@ -108,28 +113,12 @@ impl Connections {
 #[derive(Debug)]
 pub(crate) struct ConnectionPermit {
     load: Arc<WorkerLoad>,
-    /// The source that this connection is also counted against, if any.
-    source: Option<Source>,
-}
-
-impl ConnectionPermit {
-    /// Counts the connection against its source. Returns `false` if the source already has `max` connections. Must be
-    /// called at most once per connection.
-    pub(crate) fn count_for(&mut self, source: Source, max: usize) -> bool {
-        debug_assert!(self.source.is_none(), "counted twice");
-        let source_count = self.load.counts.sources.open(source);
-        // A refused connection also stays counted, because it is open until the permit is dropped.
-        self.source = Some(source);
-        source_count <= max
-    }
+    pub(crate) reservation: Reservation,
 }
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         let counts = &self.load.counts;
-        if let Some(source) = self.source {
-            counts.sources.close(source);
-        }
         counts.open.fetch_sub(1, Ordering::Relaxed);
         counts.open_gauge.dec();
     }

@@ -10,7 +10,7 @@ use std::{
 use parking_lot::{Mutex, MutexGuard};
 use router_core::shard::ShardId;
 
-use super::workers;
+use super::{http1::forwarded::ClientId, workers};
 use crate::shards::connect::{Connector, OverTcp, ShardStream};
 
 /// The connection pool, with one partition per worker. Workers do not share connections, because a socket's readiness
@@ -28,8 +28,8 @@ struct Partition {
 }
 
 /// Pool key. It includes the shard because an address can be reassigned to another shard. All services share
-/// one placeholder ID.
-pub(crate) type PoolKey = (ShardId, SocketAddr);
+/// one placeholder ID. A connection on which a client has logged in belongs to that client.
+pub(crate) type PoolKey = (ShardId, SocketAddr, Option<ClientId>);
 
 #[derive(Debug)]
 struct IdleConn {
@@ -66,14 +66,14 @@ impl Pool {
     pub(crate) fn take(
         &self,
         connector: &Connector,
-        shard: ShardId,
+        (shard, owner): (ShardId, Option<ClientId>),
         addresses: &[SocketAddr],
         idle_timeout: Duration,
     ) -> Option<(ShardStream, SocketAddr)> {
         let part = self.part();
         let mut all = part.lock();
         addresses.iter().find_map(|&address| {
-            let idle = all.get_mut(&(shard, address))?;
+            let idle = all.get_mut(&(shard, address, owner))?;
             loop {
                 // Routes with different TLS settings can share an address, so other connections stay in the pool.
                 let conn = idle.remove(idle.iter().rposition(|conn| connector.may_reuse(&conn.stream))?);

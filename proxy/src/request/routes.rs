@@ -168,6 +168,7 @@ impl Routes {
             // The path is forwarded unchanged, and servers resolve dot segments in different ways. The server could
             // therefore see a restricted path where this proxy has seen another one.
             _ if found.has_dot_segments => Err(HeadError::DotSegments.into()),
+            _ if found.has_control_characters => Err(HeadError::ControlCharacter.into()),
             _ => Ok(decision),
         }
     }

@@ -21,6 +21,7 @@ use tokio::{net::TcpStream, sync::watch, time::Instant};
 
 pub(crate) use self::admission::AcceptedConnection;
 use self::dispatch::NotForwarded;
+use super::http2::ReadLimit;
 use crate::{
     config::Front,
     request::{
@@ -61,19 +62,19 @@ impl ConnectionHandler {
     /// Serves a connection until it closes, becomes a tunnel or selects HTTP/2.
     pub(crate) async fn serve(mut self, mut tcp: TcpStream, connection: AcceptedConnection) {
         let _ = tcp.set_nodelay(true);
-        let (accepted, listener) = (Instant::now(), connection.listener);
-        let Some((peer, permit)) = self.admit(&mut tcp, connection, accepted).await else { return };
+        let listener = connection.listener;
+        let Some((peer, permit, deadline)) = self.admit(&mut tcp, connection).await else { return };
         let mut may_be_turn = false;
         let mut client = match self.tls.clone() {
             None => ClientStream::new(tcp, peer, permit),
             // The TLS future is boxed to keep the task of a plain connection small.
-            Some(tls) => match Box::pin(self.accept_tls(&tls, tcp, peer, permit, accepted)).await {
+            Some(tls) => match Box::pin(self.accept_tls(&tls, tcp, peer, permit, deadline)).await {
                 Some((stream, permit)) => {
                     let http2 = stream.is_http2();
                     may_be_turn = stream.alpn().is_none_or(|protocol| protocol.starts_with(b"stun."));
                     let client = ClientStream::new(Transport::Tls(stream), peer, permit);
                     if http2 {
-                        return http2::spawn(self, client, listener);
+                        return http2::spawn(self, client, listener, deadline);
                     }
                     client
                 }
@@ -81,7 +82,7 @@ impl ConnectionHandler {
             },
         };
         let mut served = 0;
-        while let Some(next) = self.next_request(client, listener, accepted, served, may_be_turn).await {
+        while let Some(next) = self.next_request(client, listener, deadline, served, may_be_turn).await {
             served += 1;
             may_be_turn = false;
             client = next;
@@ -94,11 +95,11 @@ impl ConnectionHandler {
         &mut self,
         mut client: ClientStream,
         listener: SocketAddr,
-        accepted: Instant,
+        first_deadline: Instant,
         served: u32,
         may_be_turn: bool,
     ) -> Option<ClientStream> {
-        let fresh = (served == 0).then_some(accepted);
+        let fresh = (served == 0).then_some(first_deadline);
         if !self.wait_for_request(&mut client, fresh).await {
             return None;
         }
@@ -115,7 +116,7 @@ impl ConnectionHandler {
         let front = &settings.front;
         // The deadline of the first request starts when the connection is accepted, so that a new connection that sends
         // nothing is not kept for the whole `keepalive` time.
-        let deadline = fresh.unwrap_or_else(Instant::now) + front.head_timeout;
+        let deadline = fresh.unwrap_or_else(|| Instant::now() + front.head_timeout);
         let (head, bytes) = match client.read_head(front.head_max_bytes, deadline).await {
             Ok(read) => read,
             Err(error) => {
@@ -142,12 +143,14 @@ impl ConnectionHandler {
             Err(NotForwarded::ClientGone) => return None,
         };
         if head.websocket {
-            let RequestContext { origin, routed, permit, generated_id, proxy_addresses, started, .. } = ctx;
+            let RequestContext { origin, routed, permit, reservation, generated_id, proxy_addresses, started, .. } =
+                ctx;
             let upgrade = Upgrade {
                 head: &bytes,
                 origin,
                 routed,
                 permit,
+                reservation,
                 request: &request,
                 generated_id,
                 proxy_addresses,
@@ -169,6 +172,7 @@ impl ConnectionHandler {
                 simple,
                 ctx,
                 served: Served::default(),
+                read_limit: ReadLimit::default(),
             };
             return Box::pin(direct.serve(client)).await;
         }
@@ -188,15 +192,12 @@ impl ConnectionHandler {
     }
 
     /// Waits for the first byte of a request. Returns `false` on timeout, on disconnect, or shortly after idle
-    /// connections are told to close. `fresh` is the accept time if the connection has had no request yet.
+    /// connections are told to close. `fresh` is the deadline if the connection has had no request yet.
     async fn wait_for_request(&mut self, client: &mut ClientStream, fresh: Option<Instant>) -> bool {
-        let limit = {
-            let front = &self.shared.settings.load().front;
-            fresh.map_or(front.keepalive, |accepted| admission::time_remaining(front.head_timeout, accepted))
-        };
+        let deadline = fresh.unwrap_or_else(|| Instant::now() + self.shared.settings.load().front.keepalive);
         tokio::select! {
             biased;
-            result = tokio::time::timeout(limit, client.wait_for_request()) => matches!(result, Ok(Ok(true))),
+            result = tokio::time::timeout_at(deadline, client.wait_for_request()) => matches!(result, Ok(Ok(true))),
             () = self.closing() => false,
         }
     }

@@ -8,7 +8,7 @@ use router_core::{room::Target, router, shard::ShardId};
 use super::{
     grace,
     http1::refusal::Refusal,
-    limits::{Admission, Limits, ShardPermit},
+    limits::{Admission, Budgets, Limits, ShardPermit},
     pool::Pool,
     settings::Settings,
 };
@@ -26,6 +26,7 @@ pub(crate) struct ProxyState {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) tunnels: Arc<Tunnels>,
     pub(crate) limits: Limits,
+    pub(crate) budgets: Arc<Budgets>,
     /// Idle upstream connections.
     pub(crate) pool: Pool,
     pub(crate) connector: Connector,

@@ -27,6 +27,7 @@ use self::{
     relay::Relay,
     session::Session,
 };
+use super::limits::{Reservation, TRANSFER_BYTES};
 use crate::{
     metrics::{RequestOutcome, TunnelOutcome},
     request::{
@@ -46,7 +47,8 @@ use crate::{
         upstream::{self, Attempts},
     },
     routing::{PinOutcome, Routed},
-    shards::connect::ShardStream,
+    shards::connect::{OverTcp, ShardStream},
+    socket_options,
 };
 
 /// Timeout for writing the response head to the client. `front.write_timeout` applies if it is shorter.
@@ -67,6 +69,7 @@ pub(crate) struct Upgrade<'a> {
     pub(crate) routed: Routed,
     /// Connection permit for the shard, if shards have a connection limit.
     pub(crate) permit: Option<ShardPermit>,
+    pub(crate) reservation: Reservation,
     pub(crate) request: &'a RequestInfo<'a>,
     pub(crate) generated_id: GeneratedId,
     /// Source and destination for the PROXY header, if one is sent.
@@ -173,10 +176,16 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
             if let Some(route) = upgrade.routed.route() {
                 shared.metrics.routes.request(route, RequestOutcome::Informational);
             }
+            let is_tls = client.is_tls();
+            client.permit.reservation.become_tunnel(upgrade.reservation, is_tls);
             start(shared, client, shard, response, (upgrade.routed, upgrade.permit)).await;
         }
         AttemptOutcome::Responded(shard, response) => {
             count(shared, &upgrade.routed, TunnelOutcome::Refused, RequestOutcome::from_status(response.status));
+            // A server that ignores the upgrade may send a large file.
+            if response.status < 300 && upgrade.reservation.hold_buffers(TRANSFER_BYTES).is_err() {
+                return refuse(shared, client, Refusal::Overloaded).await;
+            }
             forward_rejection(shared, &upgrade, client, shard, response, time_limit).await;
         }
         AttemptOutcome::Failed(refusal, cause) => {
@@ -225,9 +234,13 @@ async fn attempt(
         Err(refusal) => return AttemptOutcome::Failed(refusal, None),
     };
     let result = tokio::select! {
-        result = timeout(time_limit, send_upgrade(&mut shard, upgrade)) => result,
-        () = client.disconnected() => return AttemptOutcome::ClientGone,
+        result = timeout(time_limit, send_upgrade(&mut shard, upgrade)) => Some(result),
+        () = client.disconnected() => None,
     };
+    if !matches!(result, Some(Ok(Ok(UpgradeResponse { status: 101, .. })))) {
+        socket_options::reset_on_close(shard.tcp(), true);
+    }
+    let Some(result) = result else { return AttemptOutcome::ClientGone };
     let (refusal, cause, outcome) = match result {
         Ok(Ok(response)) => return AttemptOutcome::Responded(shard, response),
         Ok(Err(error)) => (Refusal::ShardBroken, Some(error), RequestOutcome::ShardFailed),
@@ -265,11 +278,13 @@ async fn start(
     let time_limit = {
         let settings = shared.settings.load();
         shared.tunnels.set_buffer_max(settings.tunnels.buffer_max_bytes);
+        upstream::set_user_timeout(shard.tcp(), settings.upstream.response_timeout);
         settings.front.write_timeout.min(HEAD_WRITE_TIMEOUT)
     };
     let peer = client.peer();
     let (mut client, client_bytes, connection_permit) = client.into_parts();
     if !try_write_head(&mut client, &response.head, time_limit).await {
+        socket_options::reset_on_close(shard.tcp(), true);
         shared.counters(&routed).tunnels.inc(TunnelOutcome::ClientGone);
         return;
     }

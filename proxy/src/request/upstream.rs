@@ -14,16 +14,15 @@ use tokio::{
 
 pub(crate) use self::attempts::{Attempts, Next};
 use crate::{
+    local_error,
     request::{ProxyState, http1::refusal::Refusal, limits::ShardPermit},
     routing::{Routed, service::Service},
-    shards::connect::{OverTcp, ShardStream},
+    shards::connect::ShardStream,
+    socket_options,
     tunnel_registry::HealthChange,
 };
 
-/// `TCP_USER_TIMEOUT` for upstream connections: how long sent data may stay unacknowledged or blocked by a zero window.
-/// A machine that loses power sends no reset, and by default TCP would retransmit for about 15 minutes.
-pub(crate) const TCP_USER_TIMEOUT: Duration = Duration::from_secs(30);
-/// The shorter `TCP_USER_TIMEOUT` that applies while the shard fails its health checks. Idle tunnels send keepalives
+/// The `TCP_USER_TIMEOUT` of a tunnel while its shard fails its health checks. Idle tunnels send keepalives
 /// only during that time.
 const SHARD_DOWN_USER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between TCP keepalives to a shard that is down.
@@ -57,11 +56,11 @@ pub(crate) async fn dial(
         let connect_timeout = shared.settings.load().upstream.connect_timeout;
         match timeout(connect_timeout, shared.connector_for(routed).connect_for(address, client)).await {
             Ok(Ok(stream)) => {
-                set_user_timeout(stream.tcp());
                 let took = began.elapsed();
                 shared.counters(routed).connected_in(took);
                 return Ok(Dialled { stream, address, took });
             }
+            Ok(Err(error)) if local_error::is_local(&error) => return Err(Refusal::Overloaded),
             failure => {
                 let reason = match failure {
                     Ok(Err(error)) => error.to_string(),
@@ -80,20 +79,23 @@ pub(crate) async fn dial(
     }
 }
 
-/// Enables TCP keepalive on a new connection, to detect a lost server while a request waits for its response.
-pub(crate) fn set_keepalive(tcp: &TcpStream) {
+/// Prepares a new connection for ordinary requests. TCP keepalive detects a lost server while a request waits for its
+/// response. Closing with a reset, as HAProxy does, keeps cancelled requests from blocking a port for a minute each.
+pub(crate) fn configure_for_requests(tcp: &TcpStream) {
     const KEEPALIVE: socket2::TcpKeepalive = socket2::TcpKeepalive::new()
         .with_time(Duration::from_secs(60))
         .with_interval(Duration::from_secs(10))
         .with_retries(3);
     // This fails only if the connection is already closed, which the first write reports.
     let _ = socket2::SockRef::from(tcp).set_tcp_keepalive(&KEEPALIVE);
+    socket_options::reset_on_close(tcp, true);
 }
 
-/// Applies [`TCP_USER_TIMEOUT`] to a new connection.
-pub(crate) fn set_user_timeout(tcp: &TcpStream) {
+/// Limits the time for which a tunnel's data may stay unacknowledged or blocked by a zero window. A machine that loses
+/// power sends no reset, and by default TCP would retransmit for about 15 minutes.
+pub(crate) fn set_user_timeout(tcp: &TcpStream, limit: Duration) {
     // This fails only if the connection is already closed, which the first write reports.
-    let _ = socket2::SockRef::from(tcp).set_tcp_user_timeout(Some(TCP_USER_TIMEOUT));
+    let _ = socket2::SockRef::from(tcp).set_tcp_user_timeout(Some(limit));
 }
 
 /// Returns the next address to connect to, after waiting for any retry delay.
@@ -160,8 +162,8 @@ async fn next_service_address(
 
 /// Enables TCP keepalive on a tunnel while its shard is down, and disables it on recovery. Working tunnels stay open,
 /// because an overloaded shard may still serve its participants. Dead tunnels time out quickly, so that their clients
-/// reconnect to another shard.
-pub(crate) fn set_keepalive_for_shard_health(tunnel: &TcpStream, shard_health: HealthChange) {
+/// reconnect to another shard. `limit` is the timeout for a healthy shard.
+pub(crate) fn set_keepalive_for_shard_health(tunnel: &TcpStream, shard_health: HealthChange, limit: Duration) {
     let socket = socket2::SockRef::from(tunnel);
     let down = shard_health == HealthChange::Down;
     let result = match down {
@@ -171,8 +173,7 @@ pub(crate) fn set_keepalive_for_shard_health(tunnel: &TcpStream, shard_health: H
         false => socket.set_keepalive(false),
     };
     #[cfg(target_os = "linux")]
-    let result =
-        result.and(socket.set_tcp_user_timeout(Some(if down { SHARD_DOWN_USER_TIMEOUT } else { TCP_USER_TIMEOUT })));
+    let result = result.and(socket.set_tcp_user_timeout(Some(if down { SHARD_DOWN_USER_TIMEOUT } else { limit })));
     if let Err(error) = result {
         tracing::debug!("failed to configure TCP keepalive for a tunnel: {error}");
     }

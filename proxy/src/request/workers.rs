@@ -3,11 +3,12 @@
 
 use std::{cell::Cell, io, thread};
 
-use crate::liveness::TASKS;
 use tokio::{
     net::{TcpListener, TcpStream},
     runtime::{Builder, Handle},
 };
+
+use crate::liveness::TASKS;
 
 thread_local! {
     static WORKER_INDEX: Cell<Option<usize>> = const { Cell::new(None) };
@@ -91,19 +92,21 @@ mod tests {
     use tokio::io::AsyncReadExt;
 
     use super::*;
-    use crate::request::limits::Connections;
+    use crate::request::limits::{Budgets, Capacity, Connections, Cost};
 
     #[tokio::test]
     async fn connections_are_spread_evenly_and_run_on_assigned_worker() {
         let workers = start(3).unwrap();
         let (open, total) = (IntGauge::new("open", "-").unwrap(), IntCounter::new("total", "-").unwrap());
         let connections = Connections::new(workers.len(), open, total);
+        let budgets = Budgets::new(Capacity::default(), std::sync::Arc::default());
+        let admit = || connections.admit(budgets.reserve(None, Cost::default()).unwrap());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (served, seen) = mpsc::channel();
         let (mut clients, mut permits) = (Vec::new(), Vec::new());
         for _ in 0..6 {
             clients.push(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
-            let (worker, permit) = connections.admit(6).unwrap();
+            let (worker, permit) = admit();
             permits.push(permit);
             let served = served.clone();
             let serve = async move |mut tcp: TcpStream| {
@@ -117,8 +120,7 @@ mod tests {
         let mut seen: Vec<_> = (0..6).map(|_| seen.recv().unwrap()).collect();
         seen.sort_unstable();
         assert_eq!(seen, [0, 0, 1, 1, 2, 2].map(|number| (number, true)));
-        assert!(connections.admit(6).is_none(), "the connection limit is reached");
         drop(permits.remove(1));
-        assert_eq!(connections.admit(6).unwrap().0, 1, "the released permit frees capacity on its worker");
+        assert_eq!(admit().0, 1, "the released permit frees capacity on its worker");
     }
 }

@@ -10,15 +10,15 @@ use std::{io, net::SocketAddr, sync::Arc};
 use arc_swap::ArcSwapOption;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use tokio::{io::AsyncWriteExt, net::TcpStream};
+pub(super) use transport::{ClientHello, Transport};
 
 pub(crate) use self::tls::TlsToShard;
 use self::tls::{Purpose, TlsSettings};
 use crate::{
     config::{ProxyVersion, shard_tls::ClientTls},
+    local_error, socket_options,
     stream::Stream,
 };
-
-pub(super) use transport::{ClientHello, Transport};
 
 /// Opens connections to shards. Clones share the settings, which a reload replaces.
 #[derive(Clone, Debug, Default)]
@@ -44,6 +44,11 @@ impl Connector {
     /// Sets the version of the PROXY header that starts each new connection; `None` sends no header.
     pub(crate) fn set_send_proxy(&self, version: Option<ProxyVersion>) {
         self.send_proxy.store(version.map(Arc::new));
+    }
+
+    /// Returns whether new connections use TLS.
+    pub(crate) fn uses_tls(&self) -> bool {
+        self.tls.load().is_some()
     }
 
     /// Returns whether connections start with a PROXY header. Such a connection must not be reused for another client.
@@ -87,9 +92,10 @@ impl Connector {
         client: Option<(SocketAddr, SocketAddr)>,
         purpose: Purpose,
     ) -> io::Result<ShardStream> {
-        let mut tcp = TcpStream::connect(address).await?;
+        let mut tcp = local_error::connect(address).await?;
         // Writes are small and latency-sensitive, so disable Nagle's algorithm.
         let _ = tcp.set_nodelay(true);
+        socket_options::limit_unsent(&tcp);
         if let Some(version) = self.send_proxy.load_full() {
             tcp.write_all(&proxy_header::encode(*version, client)).await?;
         }

@@ -5,6 +5,7 @@
 //! if any of them is. They are checked concurrently, so that one unresponsive address does not use up the timeout.
 
 mod agent;
+mod check;
 pub mod compat;
 mod diagnosis;
 mod error;
@@ -15,6 +16,7 @@ mod pace;
 mod passive_check;
 mod tcp;
 
+use self::check::{Check, Success, probe};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -23,13 +25,11 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{StreamExt, stream::FuturesUnordered};
-use router_core::{
-    agent_check::AgentReply,
-    registry::{ProbeKind, ShardInput, Sign},
-    shard::{ShardId, ShardName},
-    shard_set::ShardSet,
-};
+use router_core::registry::ProbeKind;
+use router_core::registry::ShardInput;
+use router_core::shard::ShardId;
+use router_core::shard::ShardName;
+use router_core::shard_set::ShardSet;
 use tokio::{
     sync::{mpsc, watch},
     task::{AbortHandle, JoinHandle, JoinSet},
@@ -37,10 +37,8 @@ use tokio::{
 };
 
 use super::connect::Connector;
-use crate::{
-    config::{HttpProbe, ProbeTiming, Probes},
-    liveness::TASKS,
-};
+use crate::config::Probes;
+use crate::liveness::TASKS;
 
 use diagnosis::{Observation, Symptom};
 pub(crate) use error::ProbeError;
@@ -144,53 +142,6 @@ struct Context {
     connector: Connector,
 }
 
-/// The kind and configuration of a health check.
-#[derive(Clone)]
-enum Check {
-    Tcp(ProbeTiming),
-    Http(Arc<HttpProbe>),
-    Agent(ProbeTiming),
-}
-
-impl Check {
-    fn timing(&self) -> &ProbeTiming {
-        match self {
-            Self::Tcp(timing) | Self::Agent(timing) => timing,
-            Self::Http(probe) => &probe.timing,
-        }
-    }
-
-    /// Returns whether the result is ignored because the path is optional and the shard does not serve it.
-    fn is_ignored(&self, result: &Result<(), ProbeError>) -> bool {
-        let lacks_page = result.as_ref().is_err_and(|error| error.sign() == Sign::NoPage);
-        lacks_page && matches!(self, Self::Http(probe) if probe.may_lack)
-    }
-
-    fn kind(&self) -> ProbeKind {
-        match self {
-            Self::Tcp(_) => ProbeKind::Tcp,
-            Self::Http(_) => ProbeKind::Http,
-            Self::Agent(_) => ProbeKind::Agent,
-        }
-    }
-}
-
-/// The result of a successful health check.
-enum Success {
-    Connected,
-    Status(u16),
-    Agent(AgentReply),
-}
-
-impl Success {
-    fn status(&self) -> Option<u16> {
-        match self {
-            Self::Status(status) => Some(*status),
-            Self::Connected | Self::Agent(_) => None,
-        }
-    }
-}
-
 fn start(config: Probes, context: Context, new: bool) -> JoinHandle<()> {
     tokio::spawn(TASKS.restarting("probes", move || supervise(config.clone(), context.clone(), new)))
 }
@@ -280,6 +231,10 @@ async fn check_periodically(
             }
             let transport = context.connector.transport();
             let outcome = probe(&context.connector, shard, check, &addresses, agent_port).await;
+            if outcome.as_ref().is_err_and(ProbeError::is_local) {
+                tokio::time::sleep_until(started + timing.interval).await;
+                continue;
+            }
             let elapsed = started.elapsed();
             if let Some(observations) = observations {
                 let symptom = Symptom::of(check, outcome.as_ref().map(Success::status));
@@ -341,48 +296,6 @@ fn addresses(context: &Context, shard: &ShardName) -> Option<(ShardId, Vec<Socke
     let shard = set.by_name(shard.as_str())?;
     let addresses = shard.addresses.to_vec();
     (!addresses.is_empty()).then_some((shard.id, addresses, shard.agent_port))
-}
-
-/// Checks all addresses concurrently. Returns the first success, or else the last failure.
-async fn probe(
-    connector: &Connector,
-    shard: &ShardName,
-    check: &Check,
-    addresses: &[SocketAddr],
-    agent_port: Option<u16>,
-) -> Result<Success, ProbeError> {
-    let timeout = check.timing().timeout;
-    let addresses: BTreeSet<SocketAddr> = match (check, agent_port) {
-        (Check::Agent(_), Some(port)) => addresses.iter().map(|at| SocketAddr::new(at.ip(), port)).collect(),
-        _ => addresses.iter().copied().collect(),
-    };
-    let end = Instant::now() + timeout;
-    let mut attempts: FuturesUnordered<_> = addresses
-        .into_iter()
-        .map(|address| async move {
-            // Agents use neither TLS nor the PROXY protocol.
-            let plain = Connector::default();
-            let connector = if matches!(check, Check::Agent(_)) { &plain } else { connector };
-            let connected = timeout_at(end, tcp::connect(connector, address)).await;
-            let stream = connected.unwrap_or(Err(ProbeError::Unreachable(timeout)))?;
-            let attempt = async {
-                match check {
-                    Check::Tcp(_) => Ok(Success::Connected),
-                    Check::Http(probe) => http::probe(stream, probe, shard).await.map(Success::Status),
-                    Check::Agent(_) => agent::probe(stream).await.map(Success::Agent),
-                }
-            };
-            timeout_at(end, attempt).await.unwrap_or(Err(ProbeError::Timeout(timeout)))
-        })
-        .collect();
-    let mut failure = ProbeError::Closed;
-    while let Some(outcome) = attempts.next().await {
-        match outcome {
-            Ok(success) => return Ok(success),
-            Err(error) => failure = error,
-        }
-    }
-    Err(failure)
 }
 
 /// Logs an agent check problem only when it changes.

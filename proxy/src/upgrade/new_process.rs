@@ -1,6 +1,14 @@
 //! Spawns the new process for an upgrade, with the same command line and whichever binary is now at that path.
 
-use std::{env, ffi::OsString, fs, io, os::unix::ffi::OsStringExt, process::ExitStatus, time::Duration};
+use std::{
+    env,
+    ffi::OsString,
+    fs, io,
+    os::unix::{ffi::OsStringExt, fs::MetadataExt},
+    path::Path,
+    process::ExitStatus,
+    time::Duration,
+};
 
 use tokio::{
     process::{Child, Command},
@@ -40,6 +48,19 @@ impl NewProcess {
         let child = Command::new(&program).args(arguments).kill_on_drop(false).spawn()?;
         tracing::info!(pid = child.id(), program = %program.display(), "started a new process for the upgrade");
         Ok(Self { child, deadline: Instant::now() + TAKEOVER_TIMEOUT })
+    }
+
+    /// Returns whether a new process would certainly run the same file as this one.
+    pub(crate) fn has_same_binary() -> bool {
+        let identity = |path: &Path| path.metadata().ok().map(|file| (file.dev(), file.ino()));
+        let program = env::args_os().next().unwrap_or_default();
+        let installed = match program.as_encoded_bytes().contains(&b'/') {
+            true => identity(program.as_ref()),
+            false => {
+                env::split_paths(&env::var_os("PATH").unwrap_or_default()).find_map(|dir| identity(&dir.join(&program)))
+            }
+        };
+        installed.is_some() && installed == identity("/proc/self/exe".as_ref())
     }
 
     /// Kills the new process, unless it has already exited.

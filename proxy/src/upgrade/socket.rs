@@ -36,8 +36,8 @@ const MAX_QUEUED_CALLERS: usize = 4;
 pub(crate) enum Caller {
     /// A new process that wants to take over.
     NewProcess(UnixStream),
-    /// An operator who requests an upgrade.
-    Operator(UnixStream),
+    /// An operator who requests an upgrade. With `if_needed`, a reload is preferred.
+    Operator { stream: UnixStream, if_needed: bool },
 }
 
 /// The listening socket.
@@ -141,7 +141,7 @@ async fn receive(mut stream: UnixStream, shared: Arc<ProxyState>, room_key: u64,
         return;
     }
     let hello = tokio::time::timeout(HELLO_TIMEOUT, wire::receive_message(&mut stream)).await;
-    let Ok(Ok(Message::Hello { protocol, version, wants, room_key: theirs })) = hello else {
+    let Ok(Ok(Message::Hello { protocol, version, wants, room_key: theirs, if_needed })) = hello else {
         return tracing::warn!("upgrade.socket: refused a connection without a valid hello message");
     };
     let refusal = if protocol != PROTOCOL {
@@ -162,7 +162,7 @@ async fn receive(mut stream: UnixStream, shared: Arc<ProxyState>, room_key: u64,
     let caller = match wants {
         Intent::Bond => return link::serve_old(stream, shared).await,
         Intent::Takeover => Caller::NewProcess(stream),
-        Intent::Upgrade => Caller::Operator(stream),
+        Intent::Upgrade => Caller::Operator { stream, if_needed },
     };
     // Ignore a send error: the main loop ends only when the process exits.
     let _ = callers.send(caller).await;
@@ -170,7 +170,7 @@ async fn receive(mut stream: UnixStream, shared: Arc<ProxyState>, room_key: u64,
 
 /// Builds the first message that a client sends.
 pub(crate) fn hello(wants: Intent, room_key: u64) -> Message {
-    Message::Hello { protocol: PROTOCOL, version: env!("CARGO_PKG_VERSION").into(), wants, room_key }
+    Message::Hello { protocol: PROTOCOL, version: env!("CARGO_PKG_VERSION").into(), wants, room_key, if_needed: false }
 }
 
 #[cfg(test)]

@@ -63,6 +63,9 @@ pub(crate) enum Message {
         wants: Intent,
         /// Fingerprint of the key with which room names are hashed. Pins hashed with a different key are unusable.
         room_key: u64,
+        /// Whether a reload may take the place of the requested upgrade. Earlier releases ignore this field.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        if_needed: bool,
     },
     /// Accepts a hello.
     Welcome {
@@ -91,6 +94,8 @@ pub(crate) enum Message {
     Accept,
     /// Tells the operator that the upgrade succeeded, with the PID of the new process.
     Done { pid: u32 },
+    /// Tells an operator who has set `if_needed` that the running process has applied the configuration.
+    Reloaded,
     /// Changed tunnel counts of the old process. Rooms that are not listed are unchanged.
     Held(Vec<HeldRoom>),
     /// Query from the old process for a room's shard.

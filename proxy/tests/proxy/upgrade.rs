@@ -2,6 +2,7 @@
 
 mod crashes;
 mod failures;
+mod if_needed;
 mod interceptor;
 mod load;
 mod loader;

@@ -1,6 +1,6 @@
 //! Reader for the `front` section.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, time::Duration};
 
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue};
@@ -58,6 +58,8 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
         body_rate: s.number("body_rate", defaults.body_rate, 1, 1_000_000_000),
         write_timeout: s.duration("write_timeout", defaults.write_timeout, SECOND, 5 * MINUTE),
         max_connections: s.number("max_connections", defaults.max_connections, 1, 10_000_000),
+        memory: s.read("memory", defaults.memory, memory),
+        budget_timeout: s.duration("budget_timeout", defaults.budget_timeout, Duration::ZERO, 5 * MINUTE),
         source_connections: s.read("source_connections", defaults.source_connections, |f| f.limit(1, 10_000_000)),
         source_requests: s.read("source_requests", defaults.source_requests, |f| f.limit(1, 10_000_000)),
         redirect_https: s.read("redirect_https", defaults.redirect_https, redirect),
@@ -70,6 +72,9 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
         trusted_proxies: networks
             .map_or(defaults.trusted_proxies, |given| given.into_iter().map(|(_, network)| network).collect()),
     };
+    if front.source_connections.is_some_and(|max| max >= front.max_connections) && s.all_valid(&["max_connections"]) {
+        s.warn("source_connections", "has no effect, because it is not lower than front.max_connections");
+    }
     let has_restrictions =
         !front.deny.is_empty() || front.deny_file.is_some() || routes.iter().any(|route| route.allow.is_some());
     if has_restrictions && has_default_trust {
@@ -78,6 +83,17 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
         s.warn("trusted_proxies", message);
     }
     front
+}
+
+/// Reads `memory`: a size, or `auto`.
+fn memory(field: &Field<'_>) -> Result<Option<usize>, String> {
+    if field.text()?.eq_ignore_ascii_case("auto") {
+        return Ok(None);
+    }
+    field
+        .size(64 << 20, (1_usize << 30).saturating_mul(4096))
+        .map(Some)
+        .map_err(|error| format!("{error}; the default is auto"))
 }
 
 /// Reads `redirect_https`: `true` for port 443, `off`, or another HTTPS port.

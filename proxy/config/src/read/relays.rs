@@ -9,6 +9,9 @@ use crate::{
     units::{DAY, SECOND, parse_switch},
 };
 
+/// The ports on which TURN servers listen by default.
+const TURN_PORTS: [u16; 4] = [3478, 3479, 5349, 5350];
+
 /// Returns whether the `tls` section names a server to relay to, even if that field is invalid.
 pub(super) fn are_given(tls: &mut Section<'_>) -> bool {
     let is_given = |field: Field<'_>| !field.is_off() && !field.is_blank() && !field.is_empty_list();
@@ -33,15 +36,22 @@ pub(super) fn read(tls: &mut Section<'_>, own: &[SocketAddr]) -> Relays {
         let is_on =
             item.field("send_proxy").is_some_and(|field| field.text().ok().and_then(parse_switch) == Some(true));
         let send_proxy = if is_on { Some(ProxyVersion::V2) } else { send_proxy(&mut item) };
+        if matches!(address, Some(Peer::Address(to)) if to.ip().is_loopback() && TURN_PORTS.contains(&to.port()))
+            && send_proxy.is_none()
+        {
+            let message = "a TURN server on a loopback address reports that address to its clients, and Firefox then \
+                           discards the relay; use another address of the machine, or tls.turn";
+            item.warn("address", message);
+        }
         if let (Some(server_name), Some(address)) = (server_name, address) {
             passthrough.push(Passthrough { server_name, address, send_proxy });
         }
     }
-    Relays {
-        turn: turn.flatten(),
-        passthrough,
-        idle: tls.duration("relay_idle", defaults::RELAY_IDLE, SECOND, 7 * DAY),
+    let idle = tls.duration("relay_idle", defaults::RELAY_IDLE, SECOND, 7 * DAY);
+    if idle != defaults::RELAY_IDLE && !are_given(tls) {
+        tls.warn("relay_idle", "has no effect without tls.turn or tls.passthrough; WebSockets use tunnels.idle");
     }
+    Relays { turn: turn.flatten(), passthrough, idle }
 }
 
 fn address(field: &Field<'_>, own: &[SocketAddr]) -> Result<Peer, String> {

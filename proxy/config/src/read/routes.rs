@@ -1,5 +1,7 @@
 //! Reader for the `routes` list.
 
+mod effect;
+
 use std::net::SocketAddr;
 
 use bytes::Bytes;
@@ -7,7 +9,7 @@ use http::HeaderValue;
 
 use super::{front::MAX_NETWORKS, listen::listen_references, shards};
 use crate::{
-    Backend, FixedResponse, Peer, Redirect, Route, RouteAction, loops_back_to,
+    Admin, Backend, FixedResponse, Peer, Redirect, Route, RouteAction, Tls, loops_back_to,
     node::Value,
     report::clip,
     section::{Field, Section},
@@ -21,6 +23,7 @@ const MAX_SERVERS: usize = 64;
 const MAX_URL: usize = 2048;
 const MAX_BODY: usize = 64 * 1024;
 
+const CONDITIONS: [&str; 4] = ["host", "path", "exact_path", "listen"];
 const ACTIONS: [&str; 4] = ["to", "redirect", "respond", "readiness"];
 /// Fields that only one action uses, each with that action.
 const OPTIONS: [(&str, &str); 6] = [
@@ -35,22 +38,20 @@ const OPTIONS: [(&str, &str); 6] = [
 type Listen<'a, 'b> = &'a [(Option<Field<'b>>, SocketAddr)];
 
 /// Reads the list. `listen` contains the configured listen addresses.
-pub(super) fn read(root: &mut Section<'_>, listen: Listen<'_, '_>) -> Vec<Route> {
-    let mut catch_all: Option<String> = None;
-    let read = |mut s: Section<'_>| {
+pub(super) fn read(root: &mut Section<'_>, listen: Listen<'_, '_>, admin: &Admin, tls: Option<&Tls>) -> Vec<Route> {
+    let (mut routes, mut valid) = (Vec::new(), Vec::new());
+    for mut s in root.sections("routes", MAX_ROUTES) {
         let route = route(&mut s, listen);
-        let has_conditions = ["host", "path", "exact_path", "listen"].iter().any(|name| s.field(name).is_some())
-            || matches!(route.action, RouteAction::Redirect(Redirect { location: None, .. }));
-        match &catch_all {
-            Some(first) => {
-                s.warn_section(format!("is never used, because {first} matches every request"));
-            }
-            None if !has_conditions => catch_all = Some(s.full_path().to_owned()),
-            None => {}
+        // A route with an invalid condition would seem to match every request.
+        if s.all_valid(&CONDITIONS) && !CONDITIONS.iter().any(|name| s.field(name).is_some_and(|it| it.is_empty_list()))
+        {
+            effect::check_reachable(&s, &route, valid.iter().map(|&index| (index, &routes[index])), tls);
+            valid.push(routes.len());
         }
-        route
-    };
-    root.sections("routes", MAX_ROUTES).into_iter().map(read).collect()
+        effect::check_admin_port(&s, &route, admin);
+        routes.push(route);
+    }
+    routes
 }
 
 fn route(s: &mut Section<'_>, listen: Listen<'_, '_>) -> Route {
@@ -58,6 +59,8 @@ fn route(s: &mut Section<'_>, listen: Listen<'_, '_>) -> Route {
         hosts: s.values("host", MAX_VALUES, Field::host_pattern),
         paths: s.values("path", MAX_VALUES, path),
         exact_paths: s.values("exact_path", MAX_VALUES, path),
+        ignore_case: s.read("ignore_case", false, Field::boolean),
+        ignore_trailing_slash: s.read("ignore_trailing_slash", false, Field::boolean),
         listen: listen_references(s, "listen", listen),
         allow: s.field("allow").map(|_| s.values("allow", MAX_NETWORKS, Field::network)),
         action: action(s, listen),
@@ -66,6 +69,11 @@ fn route(s: &mut Section<'_>, listen: Listen<'_, '_>) -> Route {
     for name in ["host", "path", "exact_path", "listen", "to"] {
         if s.field(name).is_some_and(|field| matches!(&field.node.value, Value::List(items) if items.is_empty())) {
             s.error(name, "must have at least one value");
+        }
+    }
+    for name in ["ignore_case", "ignore_trailing_slash"] {
+        if s.field(name).is_some() && s.field("path").is_none() && s.field("exact_path").is_none() {
+            s.error(name, "is only valid with path or exact_path");
         }
     }
     if !route.paths.is_empty() && !route.exact_paths.is_empty() {

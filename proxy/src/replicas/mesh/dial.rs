@@ -1,5 +1,6 @@
 //! Dials peers, with one task for each address at which a replica is expected.
 
+use crate::local_error;
 use std::{
     collections::{BTreeSet, HashMap},
     net::SocketAddr,
@@ -254,9 +255,13 @@ impl Dialler {
 
     async fn attempt(&mut self) -> Outcome {
         let shared = Arc::clone(&self.shared);
-        let connect = TcpStream::connect(self.target.address);
-        let Ok(Ok(mut stream)) = tokio::time::timeout(shared.limits.connect, connect).await else {
-            return Outcome::Unreachable;
+        let mut stream = loop {
+            match tokio::time::timeout(shared.limits.connect, local_error::connect(self.target.address)).await {
+                Ok(Ok(stream)) => break stream,
+                // The peer has not been tried, so there is no outcome to record.
+                Ok(Err(error)) if local_error::is_local(&error) => tokio::time::sleep(shared.limits.backoff_min).await,
+                _ => return Outcome::Unreachable,
+            }
         };
         if link::configure_socket(&stream).is_err() {
             return Outcome::Unreachable;

@@ -7,7 +7,10 @@ use std::{
     io,
     net::SocketAddr,
     pin::Pin,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     task::{Context, Poll},
     time::Duration,
 };
@@ -25,10 +28,12 @@ use pingora::{
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, BufWriter, ReadBuf},
+    net::TcpStream,
     time::timeout,
 };
 
 use crate::{
+    local_error,
     request::{ProxyState, upstream},
     routing::Routed,
     shards::connect::{Connector, OverTcp, ShardStream},
@@ -50,24 +55,31 @@ pub(crate) struct Lease {
     connect_timeout: Duration,
     /// Whether the connection came from the pool.
     pub(super) reused: bool,
+    has_local_error: AtomicBool,
     slot: Slot,
 }
 
 impl Lease {
-    /// Creates a lease with a pooled connection if `may_reuse` is set and the pool has one. Otherwise the connection is
-    /// opened when pingora requests it.
+    /// Creates a lease. Without a pooled connection, one is opened when pingora requests it.
     pub(super) fn new(
         shared: &ProxyState,
         routed: &Routed,
         address: SocketAddr,
         client: Option<(SocketAddr, SocketAddr)>,
-        may_reuse: bool,
+        pooled: Option<ShardStream>,
     ) -> Arc<Self> {
         let (connector, settings) = (shared.connector_for(routed).clone(), shared.settings.load());
-        let take = || shared.pool.take(&connector, routed.shard, &[address], settings.upstream.pool_idle);
-        let pooled = (may_reuse && client.is_none()).then(take).flatten().map(|(stream, _)| buffered(stream));
+        let pooled = pooled.map(buffered);
         let (reused, connect_timeout) = (pooled.is_some(), settings.upstream.connect_timeout);
-        Arc::new(Self { connector, address, client, connect_timeout, reused, slot: Arc::new(Mutex::new(pooled)) })
+        Arc::new(Self {
+            connector,
+            address,
+            client,
+            connect_timeout,
+            reused,
+            has_local_error: AtomicBool::new(false),
+            slot: Arc::new(Mutex::new(pooled)),
+        })
     }
 
     /// Creates the peer through which pingora obtains this lease's connection.
@@ -80,14 +92,23 @@ impl Lease {
         peer
     }
 
-    /// Moves the connection to the pool if it is reusable. Must be called when pingora has finished the request. By
-    /// then, pingora has dropped the socket unless both messages were complete and the server allows keep-alive.
-    pub(super) fn release(&self, shared: &ProxyState, routed: &Routed) {
-        let Some(stream) = self.slot.lock().take() else { return };
-        if self.client.is_none() && stream.buffer().is_empty() {
-            let max_idle = shared.settings.load().upstream.pool_size;
-            shared.pool.keep(&self.connector, (routed.shard, self.address), stream.into_inner(), max_idle);
+    /// Returns whether connecting has failed for a local reason.
+    pub(super) fn has_local_error(&self) -> bool {
+        self.has_local_error.load(Relaxed)
+    }
+
+    /// Calls `configure` with the socket, if the connection is open.
+    pub(super) fn configure(&self, configure: impl FnOnce(&TcpStream)) {
+        if let Some(stream) = &*self.slot.lock() {
+            configure(stream.get_ref().tcp());
         }
+    }
+
+    /// Takes the connection back if it is reusable. Must be called when pingora has finished the request. By
+    /// then, pingora has dropped the socket unless both messages were complete and the server allows keep-alive.
+    pub(super) fn release(&self) -> Option<(ShardStream, SocketAddr)> {
+        let stream = self.slot.lock().take().filter(|stream| stream.buffer().is_empty())?;
+        Some((stream.into_inner(), self.address))
     }
 }
 
@@ -101,9 +122,9 @@ impl l4::Connect for Lease {
         if !self.reused {
             let stream = timeout(self.connect_timeout, self.connector.connect_for(self.address, self.client)).await;
             let stream = stream.or_err(ConnectTimedout, "connecting to a shard")?;
+            self.has_local_error.store(stream.as_ref().is_err_and(local_error::is_local), Relaxed);
             let stream = stream.or_err(ConnectError, "connecting to a shard")?;
-            upstream::set_user_timeout(stream.tcp());
-            upstream::set_keepalive(stream.tcp());
+            upstream::configure_for_requests(stream.tcp());
             *self.slot.lock() = Some(buffered(stream));
         }
         Ok(VirtualSocketStream::new(Box::new(LentSocket(Arc::clone(&self.slot)))).into())

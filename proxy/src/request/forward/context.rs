@@ -15,10 +15,11 @@ use crate::{
         access_log::{self, EndedRequest, Served},
         http1::{forwarded::Origin, refusal::Refusal},
         info::{GeneratedId, RequestInfo},
-        limits::ShardPermit,
+        limits::{Reservation, ShardPermit},
         upstream::Attempts,
     },
     routing::Routed,
+    shards::connect::ShardStream,
 };
 
 /// State of one request, created by the connection handler and updated during forwarding.
@@ -27,11 +28,15 @@ pub(crate) struct RequestContext {
     pub(crate) routed: Routed,
     /// Connection permit for the shard, if shards have a connection limit.
     pub(crate) permit: Option<ShardPermit>,
+    /// The upstream socket and the buffers of the request.
+    pub(crate) reservation: Reservation,
     pub(crate) origin: Origin,
     pub(crate) client: SocketAddr,
     /// Source and destination for the PROXY header, if one is sent. Such a connection is never shared with another
     /// request.
     pub(crate) proxy_addresses: Option<(SocketAddr, SocketAddr)>,
+    /// Whether the server knows the upstream connection as this client's, so that no other client may use it.
+    pub(crate) is_private: bool,
     pub(crate) generated_id: GeneratedId,
     /// Whether to close the connection after this request, even if the client requested keep-alive.
     pub(crate) close_connection: bool,
@@ -68,6 +73,7 @@ impl Failed<'_> {
                 Refusal::Unreachable
                 | Refusal::ServiceUnreachable
                 | Refusal::QueueFull
+                | Refusal::Overloaded
                 | Refusal::Head(_)
                 | Refusal::BodyTimeout,
             ) => RequestOutcome::Refused,
@@ -80,6 +86,7 @@ impl RequestContext {
     pub(crate) fn new(
         routed: Routed,
         permit: Option<ShardPermit>,
+        reservation: Reservation,
         origin: Origin,
         client: SocketAddr,
         proxy_addresses: Option<(SocketAddr, SocketAddr)>,
@@ -88,9 +95,11 @@ impl RequestContext {
         Self {
             routed,
             permit,
+            reservation,
             origin,
             client,
             proxy_addresses,
+            is_private: false,
             close_connection: false,
             generated_id: GeneratedId::random(),
             started,
@@ -100,6 +109,38 @@ impl RequestContext {
             connect_started: None,
             connect: None,
             response: None,
+        }
+    }
+
+    /// Takes an idle connection to `server`, or else to any address of the request's shard. The client's own connection
+    /// to a route's server is preferred, because an NTLM login takes several requests.
+    pub(super) fn take_pooled(
+        &mut self,
+        shared: &ProxyState,
+        server: Option<SocketAddr>,
+    ) -> Option<(ShardStream, SocketAddr)> {
+        if self.proxy_addresses.is_some() {
+            return None;
+        }
+        let (routed, idle_timeout) = (&self.routed, shared.settings.load().upstream.pool_idle);
+        let addresses = if server.is_some() { server.as_slice() } else { &routed.shard()?.addresses[..] };
+        let take =
+            |owner| shared.pool.take(shared.connector_for(routed), (routed.shard, owner), addresses, idle_timeout);
+        let own = (self.is_private || routed.service.is_some()).then(|| take(Some(self.origin.client))).flatten();
+        self.is_private |= own.is_some();
+        own.or_else(|| take(None))
+    }
+
+    /// Returns a connection to the pool after a complete response.
+    pub(super) fn keep_pooled(&self, shared: &ProxyState, stream: ShardStream, address: SocketAddr) {
+        if self.proxy_addresses.is_none() {
+            let key = (self.routed.shard, address, self.is_private.then_some(self.origin.client));
+            shared.pool.keep(
+                shared.connector_for(&self.routed),
+                key,
+                stream,
+                shared.settings.load().upstream.pool_size,
+            );
         }
     }
 

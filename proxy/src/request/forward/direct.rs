@@ -10,22 +10,19 @@ mod client;
 mod failure;
 #[cfg(any(fuzzing, test))]
 pub(crate) mod fuzzing;
+mod receive;
 mod response;
 mod upload;
 
-use std::{future::poll_fn, net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, time::Duration};
 
 use bytes::BytesMut;
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    sync::watch,
-    time::timeout,
-};
+use tokio::sync::watch;
 
 use self::{
     client::Client,
     failure::Failure,
-    response::{ResponseError, ResponseHead, ResponseOptions},
+    response::{ResponseError, ResponseHead},
     upload::Upload,
 };
 use super::{
@@ -43,13 +40,14 @@ use crate::{
             client::ClientStream, head::Simple, refusal::Refusal, response::set_headers, response_body::ResponseBody,
             upstream_head,
         },
-        http2::{RequestBody, Responder},
+        http2::{ReadLimit, RequestBody, Responder},
         info::RequestInfo,
-        upstream::{self, Attempts, Dialled},
+        upstream,
+        upstream::{Attempts, Dialled},
     },
     routing::{PinOutcome, Routed},
     shards::connect::{OverTcp, ShardStream},
-    stream::poll_read_large,
+    socket_options,
 };
 
 /// Hop-by-hop headers that a simple request may have. They are not forwarded.
@@ -60,9 +58,6 @@ const HTTP2_HOP_BY_HOP_HEADERS: [&str; 4] = ["te", "trailer", "expect", "proxy-a
 
 /// Maximum number of response bytes to search for the ID of a new BOSH session.
 const MAX_SESSION_SEARCH_BYTES: usize = 4 * 1024;
-
-/// Buffer size for reading the response body. Each read is forwarded before the next one starts.
-const READ_BUFFER_SIZE: usize = 64 * 1024;
 
 /// A connection to a shard, with the address it is connected to.
 struct UpstreamConn {
@@ -81,6 +76,7 @@ pub(crate) struct Direct<'a> {
     pub(crate) ctx: RequestContext,
     /// Status and number of body bytes sent to the client so far.
     pub(crate) served: Served,
+    pub(crate) read_limit: ReadLimit,
 }
 
 impl Direct<'_> {
@@ -128,6 +124,7 @@ impl Direct<'_> {
         upload: &mut Upload<'_>,
     ) -> Result<(), Failure> {
         let request = request.ok_or(ResponseError::Syntax(httparse::Error::Token))?;
+        let has_upload = !upload.is_complete();
         let (mut conn, response, rest) = tokio::select! {
             biased;
             result = self.send_request_and_record_session(&request, upload) => result?,
@@ -137,7 +134,7 @@ impl Direct<'_> {
         let (reusable, close_delimited) = (response.reusable, response.body == ResponseBody::UntilClose);
         let relayed = self.relay(client, &mut conn.stream, upload, response, rest).await;
         if relayed.is_err() && self.served.status != 0 {
-            client.abort(close_delimited);
+            client.abort(close_delimited || matches!(relayed, Err(Failure::ClientGone)));
         }
         let exact = relayed?;
         if self.served.status < 300 && !upload.is_complete() {
@@ -146,42 +143,24 @@ impl Direct<'_> {
             let limit = self.shared.settings.load().upstream.response_timeout;
             let _ = Box::pin(upload.run(&mut conn.stream, &mut BytesMut::new(), limit)).await;
         }
-        if exact && reusable && upload.is_complete() && self.uses_pool() {
-            let max_idle = self.shared.settings.load().upstream.pool_size;
-            let routed = &self.ctx.routed;
-            self.shared.pool.keep(
-                self.shared.connector_for(routed),
-                (routed.shard, conn.address),
-                conn.stream,
-                max_idle,
-            );
+        if has_upload && upload.is_complete() {
+            // A reset would discard the end of the body.
+            socket_options::reset_on_close(conn.stream.tcp(), false);
+        }
+        if exact && reusable && upload.is_complete() {
+            self.ctx.keep_pooled(self.shared, conn.stream, conn.address);
         }
         Ok(())
     }
 
-    /// Returns whether the request may share a connection with other requests. A PROXY header ties it to one client.
-    fn uses_pool(&self) -> bool {
-        self.ctx.proxy_addresses.is_none()
-    }
-
     /// Takes an idle connection to the request's shard, or to the preferred server of its service.
-    async fn take_pooled(&self) -> Option<UpstreamConn> {
-        if !self.uses_pool() {
-            return None;
-        }
-        let routed = &self.ctx.routed;
-        let server;
-        let addresses = match &routed.service {
-            Some(service) => {
-                // Do not wait for a DNS lookup, because connecting does so.
-                server = [Box::pin(service.next_address(&[], Duration::ZERO)).await?];
-                &server[..]
-            }
-            None => &routed.shard()?.addresses[..],
+    async fn take_pooled(&mut self) -> Option<UpstreamConn> {
+        let server = match &self.ctx.routed.service {
+            // Do not wait for a DNS lookup, because connecting does so.
+            Some(service) => Some(Box::pin(service.next_address(&[], Duration::ZERO)).await?),
+            None => None,
         };
-        let idle_timeout = self.shared.settings.load().upstream.pool_idle;
-        let (stream, address) =
-            self.shared.pool.take(self.shared.connector_for(routed), routed.shard, addresses, idle_timeout)?;
+        let (stream, address) = self.ctx.take_pooled(self.shared, server)?;
         Some(UpstreamConn { stream, address })
     }
 
@@ -204,7 +183,7 @@ impl Direct<'_> {
                 if id.is_some() || body.is_complete() || scanned >= MAX_SESSION_SEARCH_BYTES {
                     break id;
                 }
-                if read_body(&mut conn.stream, upload, &mut rest, response_timeout).await? == 0 {
+                if self.read_body(&mut conn.stream, upload, &mut rest, response_timeout).await? == 0 {
                     break None;
                 }
             };
@@ -241,59 +220,11 @@ impl Direct<'_> {
         // Boxed, so that it does not enlarge the future of requests that use a pooled connection.
         let dialled = Box::pin(upstream::dial(self.shared, routed, permit, attempts, *proxy_addresses, failed)).await;
         let Dialled { stream, address, took } = dialled.map_err(Failure::Refused)?;
-        upstream::set_keepalive(stream.tcp());
+        upstream::configure_for_requests(stream.tcp());
         self.ctx.connect = Some(took);
         let mut conn = UpstreamConn { stream, address };
         let response = self.exchange(&mut conn.stream, request, upload, &mut received).await?;
         Ok((conn, response, received))
-    }
-
-    /// Writes the request and reads the response head. Any bytes after the head remain in `received`.
-    async fn exchange(
-        &self,
-        shard: &mut ShardStream,
-        request: &[u8],
-        upload: &mut Upload<'_>,
-        received: &mut BytesMut,
-    ) -> Result<ResponseHead, Failure> {
-        let response_timeout = self.shared.settings.load().upstream.response_timeout;
-        let has_upload = !upload.is_complete();
-        if has_upload {
-            upload.queue(request.to_vec());
-            while let Some(read) = Box::pin(upload.run(shard, received, response_timeout)).await? {
-                if let Some(response) = self.find_response(read, received)? {
-                    return Ok(response);
-                }
-            }
-        }
-        let exchange = async {
-            if !has_upload {
-                shard.write_all(request).await?;
-                shard.flush().await?;
-            }
-            loop {
-                let read = poll_fn(|cx| poll_read_large(shard, cx, received)).await?;
-                if let Some(response) = self.find_response(read, received)? {
-                    return Ok::<_, Failure>(response);
-                }
-            }
-        };
-        timeout(response_timeout, exchange).await?
-    }
-
-    /// Removes the response head from `received` if it is complete. `read` is the size of the last read.
-    fn find_response(&self, read: usize, received: &mut BytesMut) -> Result<Option<ResponseHead>, ResponseError> {
-        if read == 0 {
-            return Err(ResponseError::Closed);
-        }
-        let options = ResponseOptions {
-            head_only: self.simple.head_only,
-            // Read the shutdown flag when the response arrives, because a BOSH long poll may have started before the
-            // shutdown.
-            close_connection: self.ctx.close_connection || *self.shutting_down.borrow(),
-            shard: self.ctx.routed.shard().map(|shard| shard.name.as_str()),
-        };
-        response::find(received, options)
     }
 
     /// Forwards the response to the client. `data` holds the body bytes that were already read. Returns whether the
@@ -312,6 +243,7 @@ impl Direct<'_> {
             (settings.upstream.response_timeout, settings.front.write_timeout)
         };
         let mut exact = C::extract_body(&mut response.body, &mut data)?;
+        self.hold_buffers(data.len(), response.body)?;
         self.served.status = response.status;
         self.ctx.close_connection = response.closes;
         let size = data.len() as u64;
@@ -332,7 +264,7 @@ impl Direct<'_> {
             data.clear();
             let read = tokio::select! {
                 biased;
-                read = read_body(shard, upload, &mut data, read_timeout) => read?,
+                read = self.read_body(shard, upload, &mut data, read_timeout) => read?,
                 () = client.gone_during_response() => return Err(Failure::ClientGone),
             };
             if read == 0 {
@@ -343,6 +275,7 @@ impl Direct<'_> {
                 return Ok(false);
             }
             exact = C::extract_body(&mut body, &mut data)?;
+            self.hold_buffers(data.len(), body)?;
             let size = data.len() as u64;
             client.send_body(&mut data, body.is_complete(), write_timeout).await?;
             self.served.bytes += size;
@@ -370,21 +303,4 @@ impl Direct<'_> {
         self.ctx.permit = None;
         if result.is_ok() { Ok(()) } else { Err(refusal) }
     }
-}
-
-/// Appends the next part of the response body to `data`, and continues the upload in the meantime. Returns the number
-/// of bytes read, which is 0 at EOF.
-async fn read_body(
-    shard: &mut ShardStream,
-    upload: &mut Upload<'_>,
-    data: &mut BytesMut,
-    limit: Duration,
-) -> Result<usize, Failure> {
-    if !upload.is_complete()
-        && let Some(read) = Box::pin(upload.run(shard, data, limit)).await?
-    {
-        return Ok(read);
-    }
-    data.reserve(READ_BUFFER_SIZE);
-    Ok(timeout(limit, shard.read_buf(data)).await??)
 }

@@ -32,6 +32,7 @@ use crate::{
         upstream::{self, Attempts},
     },
     routing::PinOutcome,
+    socket_options,
 };
 
 const SHARD_HEADER: HeaderName = HeaderName::from_static("x-jitsi-shard");
@@ -124,17 +125,8 @@ impl ProxyHttp for PingoraHooks {
     }
 
     async fn upstream_peer(&self, _session: &mut Session, ctx: &mut Context) -> Result<Box<HttpPeer>> {
-        let RequestContext {
-            routed,
-            permit,
-            attempts,
-            lease,
-            connect_started,
-            connect,
-            retry_refusal,
-            proxy_addresses,
-            ..
-        } = request_ctx(ctx)?;
+        let ctx = request_ctx(ctx)?;
+        let RequestContext { routed, permit, attempts, lease, connect_started, connect, retry_refusal, .. } = ctx;
         // If a pooled connection has failed, the server closed it just as it was reused. That does not count as an
         // attempt, and the request is repeated at once on a new connection.
         let pooled_failed = lease.take().is_some_and(|previous| previous.reused);
@@ -150,7 +142,10 @@ impl ProxyHttp for PingoraHooks {
             }
         };
         *connect_started = Some(Instant::now());
-        let mut peer = lease.insert(Lease::new(&self.shared, routed, address, *proxy_addresses, !pooled_failed)).peer();
+        let pooled = if pooled_failed { None } else { ctx.take_pooled(&self.shared, Some(address)) };
+        let lease =
+            Lease::new(&self.shared, &ctx.routed, address, ctx.proxy_addresses, pooled.map(|(stream, _)| stream));
+        let mut peer = ctx.lease.insert(lease).peer();
         let response_timeout = Some(self.shared.settings.load().upstream.response_timeout);
         (peer.options.read_timeout, peer.options.write_timeout) = (response_timeout, response_timeout);
         Ok(Box::new(peer))
@@ -170,6 +165,9 @@ impl ProxyHttp for PingoraHooks {
         let took = request_ctx.connect_started.take().map(|began| began.elapsed()).unwrap_or_default();
         request_ctx.connect = Some(if reused { Duration::ZERO } else { took });
         request_ctx.attempts.connected();
+        if let Some(lease) = request_ctx.lease.as_ref().filter(|_| !request_ctx.reservation.may_autotune) {
+            lease.configure(socket_options::fix_receive_buffer);
+        }
         if !reused {
             self.shared.counters(&request_ctx.routed).connected_in(took);
         }
@@ -184,6 +182,11 @@ impl ProxyHttp for PingoraHooks {
         mut error: Box<Error>,
     ) -> Box<Error> {
         let Some(request_ctx) = ctx else { return error };
+        if request_ctx.lease.as_deref().is_some_and(Lease::has_local_error) {
+            request_ctx.retry_refusal = Some(Refusal::Overloaded);
+            error.set_retry(false);
+            return error;
+        }
         self.shared.count(&request_ctx.routed, RequestOutcome::ConnectFailed);
         self.shared.report_failure(request_ctx.routed.shard);
         let mut may_retry = true;
@@ -235,6 +238,9 @@ impl ProxyHttp for PingoraHooks {
     ) -> Result<()> {
         let request_ctx = request_ctx(ctx)?;
         let headers = &session.req_header().headers;
+        for name in headers.keys().filter(|name| request_ctx.origin.forbids(name.as_str())) {
+            upstream.remove_header(name);
+        }
         let first = |name: &HeaderName| headers.get(name).map(HeaderValue::as_bytes);
         let chain = headers.get_all(forwarded::HEADERS[0].clone());
         // An HTTP/1.0 request may carry the host only in its target.
@@ -272,6 +278,12 @@ impl ProxyHttp for PingoraHooks {
         }
         let request_ctx = request_ctx(ctx)?;
         request_ctx.response = Some(request_ctx.started.elapsed());
+        if let Some(lease) =
+            request_ctx.lease.as_ref().filter(|_| response.status.is_success() && !session.is_body_done())
+        {
+            // The server has accepted the request early, and a reset would discard the end of the body.
+            lease.configure(|tcp| socket_options::reset_on_close(tcp, false));
+        }
         if !response.headers.contains_key(&SHARD_HEADER)
             && upstream_head::may_add_shard_header(response.status.as_u16())
             && let Some(shard) = request_ctx.routed.shard()
@@ -302,7 +314,8 @@ impl ProxyHttp for PingoraHooks {
     }
 
     async fn fail_to_proxy(&self, session: &mut Session, error: &Error, ctx: &mut Context) -> FailToProxy {
-        reset_if_close_delimited(session);
+        let is_stalled = matches!((error.esource(), error.etype()), (ErrorSource::Downstream, WriteTimedout));
+        reset_if_needed(session, is_stalled);
         let refusal = match ctx {
             Some(request_ctx) => Self::refusal(error, request_ctx),
             None => Some(Refusal::ShardBroken),
@@ -325,8 +338,8 @@ impl ProxyHttp for PingoraHooks {
 
     async fn logging(&self, session: &mut Session, error: Option<&Error>, ctx: &mut Context) {
         let Some(request_ctx) = ctx else { return };
-        if let Some(lease) = request_ctx.lease.take() {
-            lease.release(&self.shared, &request_ctx.routed);
+        if let Some((stream, address)) = request_ctx.lease.take().and_then(|lease| lease.release()) {
+            request_ctx.keep_pooled(&self.shared, stream, address);
         }
         let status = session.response_written().map_or(0, |response| response.status.as_u16());
         let request = RequestInfo::from_header(session.req_header());
@@ -337,12 +350,13 @@ impl ProxyHttp for PingoraHooks {
 }
 
 /// Resets the client connection to signal a failure in the middle of a close-delimited response, as sent to HTTP/1.0
-/// clients. HTTP/1.1 clients need no reset, because they notice the missing last chunk.
-fn reset_if_close_delimited(session: &Session) {
+/// clients. HTTP/1.1 clients need no reset, because they notice the missing last chunk. A stalled client is reset in
+/// order to free its socket buffer.
+fn reset_if_needed(session: &Session, is_stalled: bool) {
     let framing = [header::CONTENT_LENGTH, header::TRANSFER_ENCODING];
     if let Some(response) = session.response_written()
         && !response.status.is_informational()
-        && !framing.iter().any(|name| response.headers.contains_key(name))
+        && (is_stalled || !framing.iter().any(|name| response.headers.contains_key(name)))
         && let Some(client) = session.stream().and_then(|stream| stream.as_any().downcast_ref::<ClientStream>())
     {
         client.reset_on_drop();

@@ -72,7 +72,7 @@ pub(crate) struct ClientStream {
     body: Body,
     /// Minimum transfer rate of the request body.
     pace: BodyPace,
-    permit: ConnectionPermit,
+    pub(crate) permit: ConnectionPermit,
 }
 
 /// Reason why no request head could be read.

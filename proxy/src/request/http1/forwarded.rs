@@ -3,7 +3,10 @@
 //! Values from a trusted peer (the ingress that terminates TLS) are kept and extended. Values from any other peer are
 //! replaced, so that a client cannot spoof the address that Prosody's rate limits use.
 
-use std::{net::SocketAddr, sync::LazyLock};
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::LazyLock,
+};
 
 use http::{HeaderName, HeaderValue};
 use ipnet::IpNet;
@@ -25,15 +28,41 @@ pub(crate) const LOOP: HeaderName = HeaderName::from_static("cdn-loop");
 /// The name of this process in the `CDN-Loop` header.
 pub(crate) static OWN_NAME: LazyLock<String> = LazyLock::new(|| format!("roompin-{:016x}", rand::random::<u64>()));
 
-/// Maximum length in bytes of a forwarded `X-Forwarded-For` list. A longer list is replaced, as if the peer were
-/// untrusted.
+/// Maximum length in bytes of a forwarded `X-Forwarded-For` list. A longer list loses its first entries, which the client
+/// has written.
 const MAX_CHAIN: usize = 1024;
+
+/// Stands for an address that is not known (RFC 7239 §6.2).
+const UNKNOWN: &[u8] = b"unknown";
+
+/// Headers besides `X-Forwarded-*` from which servers take the client's address or the request's path.
+const OTHER_PROXY_HEADERS: [&[u8]; 6] =
+    [b"forwarded", b"x-real-ip", b"x-client-ip", b"x-original-forwarded-for", b"x-original-url", b"x-rewrite-url"];
+
+/// Returns whether only a proxy may set this header. CGI and WSGI servers read `_` in a name as `-`.
+pub(crate) fn is_proxy_header(name: &[u8]) -> bool {
+    let is = |name: &[u8], known: &[u8]| {
+        let is_same = |(&byte, &known): (&u8, &u8)| byte.to_ascii_lowercase() == known || (byte, known) == (b'_', b'-');
+        name.len() == known.len() && name.iter().zip(known).all(is_same)
+    };
+    name.get(..12).is_some_and(|start| is(start, b"x-forwarded-"))
+        || OTHER_PROXY_HEADERS.iter().any(|known| is(name, known))
+}
+
+/// Identifies one client on one connection. The address distinguishes the clients that share an ingress's connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ClientId {
+    connection: u64,
+    address: Option<IpAddr>,
+}
 
 /// The peer that a request was received from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Origin {
     /// The peer's IP address, formatted once per connection.
     peer: HeaderValue,
+    pub(crate) client: ClientId,
+    is_loopback: bool,
     trusted: bool,
     tls: bool,
 }
@@ -42,12 +71,35 @@ impl Origin {
     pub(crate) fn new(peer: SocketAddr, trusted: &[IpNet]) -> Self {
         let ip = peer.ip().to_canonical();
         let peer = HeaderValue::from_str(&ip.to_string()).unwrap_or(HeaderValue::from_static(""));
-        Self { peer, trusted: trusted.iter().any(|net| net.contains(&ip)), tls: false }
+        let client = ClientId { connection: rand::random(), address: Some(ip) };
+        Self {
+            peer,
+            client,
+            is_loopback: ip.is_loopback(),
+            trusted: trusted.iter().any(|net| net.contains(&ip)),
+            tls: false,
+        }
+    }
+
+    /// Returns the origin of a request with this client address, which is `None` if it is unknown.
+    pub(crate) fn for_client(&self, address: Option<IpAddr>) -> Self {
+        Self { client: ClientId { address, ..self.client }, ..self.clone() }
+    }
+
+    /// Returns whether a request header must be removed because the peer may not set it. No proxy writes underscores,
+    /// so a trusted peer has only passed such a header on.
+    pub(crate) fn forbids(&self, name: &str) -> bool {
+        is_proxy_header(name.as_bytes()) && (!self.trusted || name.contains('_'))
     }
 
     /// Sets whether the proxy terminates TLS on this connection.
     pub(crate) fn over_tls(self, tls: bool) -> Self {
         Self { tls, ..self }
+    }
+
+    /// Returns whether the proxy terminates TLS on this connection.
+    pub(crate) fn is_tls(&self) -> bool {
+        self.tls
     }
 
     /// Returns whether the client used HTTPS, given the request's `X-Forwarded-Proto` value.
@@ -84,13 +136,18 @@ impl Origin {
         let trusted_value =
             |name: &HeaderName| self.if_trusted(field(name)).and_then(|value| HeaderValue::from_bytes(value).ok());
         let chain = if self.trusted { joined(chain) } else { None };
-        // If a trusted peer sends no `X-Real-IP`, the client is the last address in its `X-Forwarded-For` list.
-        let last = chain.as_deref().and_then(|list| list.rsplit(|&b| b == b',').next());
-        let real_ip = trusted_value(&REAL_IP).or_else(|| HeaderValue::from_bytes(last?.trim_ascii()).ok());
+        // The list takes precedence, because many load balancers append to it and pass on a client's `X-Real-IP`.
+        let real_ip = match (&chain, self.client.address) {
+            (None, _) => trusted_value(&REAL_IP),
+            (Some(_), Some(client)) => HeaderValue::try_from(client.to_string()).ok(),
+            (Some(_), None) => HeaderValue::from_bytes(UNKNOWN).ok(),
+        };
         let proto = trusted_value(&PROTO).or(Some(HeaderValue::from_static(if self.tls { "https" } else { "http" })));
         let host = trusted_value(&HOST).or_else(|| HeaderValue::from_bytes(host?).ok());
-        let chain =
-            chain.and_then(|list| HeaderValue::from_bytes(&[&list[..], b", ", self.peer.as_bytes()].concat()).ok());
+        // A server would take a loopback address at the end of the list for a client on its own machine.
+        let extend =
+            |list: Vec<u8>| if self.is_loopback { list } else { [&list[..], b", ", self.peer.as_bytes()].concat() };
+        let chain = chain.and_then(|list| HeaderValue::try_from(extend(list)).ok());
         let or_peer = |value: Option<HeaderValue>| value.or_else(|| Some(self.peer.clone()));
         [(FOR, or_peer(chain)), (PROTO, proto), (HOST, host), (REAL_IP, or_peer(real_ip))]
             .into_iter()
@@ -102,7 +159,12 @@ impl Origin {
 fn joined<'a>(chain: impl Iterator<Item = &'a [u8]>) -> Option<Vec<u8>> {
     let parts: Vec<_> = chain.collect();
     let list = parts.join(&b", "[..]);
-    (!list.is_empty() && list.len() <= MAX_CHAIN).then_some(list)
+    if list.len() > MAX_CHAIN {
+        let whole_entries =
+            list[list.len() - MAX_CHAIN..].splitn(2, |&byte| byte == b',').nth(1).map(<[u8]>::trim_ascii);
+        return Some(whole_entries.filter(|entries| !entries.is_empty()).unwrap_or(UNKNOWN).to_vec());
+    }
+    (!list.is_empty()).then_some(list)
 }
 
 #[cfg(test)]
@@ -137,8 +199,11 @@ mod tests {
     }
 
     #[test]
-    fn overlong_forwarded_for_list_is_replaced() {
-        let long: &'static str = "1.1.1.1, ".repeat(200).leak();
-        assert_eq!(forwarded("10.1.2.3", &[("x-forwarded-for", long)])[0], "x-forwarded-for: 10.1.2.3");
+    fn overlong_forwarded_for_list_never_makes_the_client_look_like_the_peer() {
+        for (end, expected) in [(", 203.0.113.9", "203.0.113.9"), ("", "unknown"), (",", "unknown")] {
+            let long: &'static str = ("1".repeat(2000) + end).leak();
+            let sent = forwarded("10.1.2.3", &[("x-forwarded-for", long)]);
+            assert_eq!(sent[0], format!("x-forwarded-for: {expected}, 10.1.2.3"));
+        }
     }
 }

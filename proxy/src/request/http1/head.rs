@@ -3,12 +3,15 @@
 //! Validation is strict wherever two HTTP parsers could disagree about the end of a message (request smuggling, RFC
 //! 9112 §11.2). Such requests are rejected, never repaired. Accepted requests are forwarded unchanged.
 
+mod summary;
+
 use std::{ops::Range, str};
 
 use router_core::room::Request;
 use thiserror::Error;
 
-use super::forwarded::{LOOP, OWN_NAME};
+use self::summary::HeaderSummary;
+pub(crate) use self::summary::has_token;
 
 /// Maximum number of headers in a request. nginx and HAProxy (`tune.http.maxhdr` 101) have similar limits.
 pub(crate) const MAX_HEADERS: usize = 100;
@@ -42,6 +45,10 @@ pub(crate) enum HeadError {
     DotSegments,
     #[error("the path is ambiguous because of a semicolon")]
     PathParameters,
+    #[error("the path must not contain control characters")]
+    ControlCharacter,
+    #[error("the Connection header must not list Host or a forwarding header")]
+    ProtectedHeader,
     #[error("CONNECT is not supported")]
     Connect,
     #[error("a WebSocket upgrade must be a GET request without a body")]
@@ -76,6 +83,8 @@ pub(crate) struct Head {
     pub(crate) expects_continue: bool,
     /// Whether the request has already passed through this process, which indicates a forwarding loop.
     pub(crate) is_loop: bool,
+    /// Whether the request has credentials that the server applies to all later requests on the connection.
+    pub(crate) authenticates_connection: bool,
     /// Set if the request qualifies for the fast path.
     pub(crate) simple: Option<Simple>,
 }
@@ -238,6 +247,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Head, HeadError> {
         // HTTP/1.0 has no interim responses (RFC 9110 §10.1.1).
         expects_continue: http_11 && fields.expects_continue,
         is_loop: fields.is_loop,
+        authenticates_connection: fields.authenticates_connection,
         simple,
     })
 }
@@ -255,112 +265,6 @@ fn is_url_of(target: &str, host: &[u8]) -> bool {
 /// Returns whether the third token of the request line starts with `HTTP/`.
 fn has_http_version(head: &[u8]) -> bool {
     head.splitn(3, |&byte| byte == b' ').nth(2).is_some_and(|rest| rest.starts_with(b"HTTP/"))
-}
-
-/// Summary of the headers that validation, routes and the access log depend on.
-#[derive(Default)]
-struct HeaderSummary<'a> {
-    hosts: usize,
-    host: Option<&'a [u8]>,
-    user_agent: Option<&'a [u8]>,
-    request_id: Option<&'a [u8]>,
-    traceparent: Option<&'a [u8]>,
-    forwarded_for: Option<&'a [u8]>,
-    has_several_forwarded_for: bool,
-    forwarded_proto: Option<&'a [u8]>,
-    forwarded_host: Option<&'a [u8]>,
-    content_length: Option<&'a [u8]>,
-    transfer_encoding: Option<&'a [u8]>,
-    referer: Option<&'a [u8]>,
-    upgrade_token: bool,
-    websocket: bool,
-    /// `Connection: close`.
-    close: bool,
-    expects_continue: bool,
-    is_loop: bool,
-    /// The request has hop-by-hop headers other than `Connection` and `Keep-Alive`.
-    hop_by_hop: bool,
-}
-
-impl<'a> HeaderSummary<'a> {
-    fn collect(headers: &[httparse::Header<'a>]) -> Result<Self, HeadError> {
-        let mut fields = Self::default();
-        for header in headers {
-            let is = |name: &str| header.name.eq_ignore_ascii_case(name);
-            // Compare the length first, because most headers match none of these names.
-            match header.name.len() {
-                2 if is("te") => fields.hop_by_hop = true,
-                4 if is("host") => {
-                    fields.hosts += 1;
-                    fields.host = Some(header.value);
-                }
-                6 if is("expect") => {
-                    fields.expects_continue = true;
-                    fields.hop_by_hop = true;
-                }
-                7 if is("upgrade") => {
-                    fields.websocket |= has_token(header.value, "websocket");
-                    fields.hop_by_hop = true;
-                }
-                7 if is("trailer") => fields.hop_by_hop = true,
-                7 if is("referer") => fields.referer = Some(header.value),
-                8 if is(LOOP.as_str()) => fields.is_loop |= has_token(header.value, &OWN_NAME),
-                10 if is("connection") => {
-                    fields.upgrade_token |= has_token(header.value, "upgrade");
-                    fields.close |= has_token(header.value, "close");
-                    fields.hop_by_hop |= !only_tokens(header.value, ["close", "keep-alive"]);
-                }
-                10 if is("user-agent") => _ = fields.user_agent.get_or_insert(header.value),
-                11 if is("traceparent") => _ = fields.traceparent.get_or_insert(header.value),
-                12 if is("x-request-id") => _ = fields.request_id.get_or_insert(header.value),
-                14 if is("content-length") => set_once(&mut fields.content_length, header.value)?,
-                15 if is("x-forwarded-for") => {
-                    fields.has_several_forwarded_for |= fields.forwarded_for.replace(header.value).is_some();
-                }
-                16 if is("x-forwarded-host") => _ = fields.forwarded_host.get_or_insert(header.value),
-                17 if is("x-forwarded-proto") => _ = fields.forwarded_proto.get_or_insert(header.value),
-                16 if is("proxy-connection") => fields.hop_by_hop = true,
-                17 if is("transfer-encoding") => set_once(&mut fields.transfer_encoding, header.value)?,
-                19 if is("proxy-authorization") => fields.hop_by_hop = true,
-                _ => {}
-            }
-        }
-        Ok(fields)
-    }
-
-    /// Determines the body framing according to RFC 9112 §6, without any of the leniency that it permits.
-    fn framing(&self, http_11: bool) -> Result<Framing, HeadError> {
-        match (self.content_length, self.transfer_encoding) {
-            (None, None) => Ok(Framing::Length(0)),
-            (Some(length), None) => decimal(length).map(Framing::Length).ok_or(HeadError::Framing),
-            (None, Some(coding)) if http_11 && coding.eq_ignore_ascii_case(b"chunked") => Ok(Framing::Chunked),
-            _ => Err(HeadError::Framing),
-        }
-    }
-}
-
-fn set_once<'a>(slot: &mut Option<&'a [u8]>, value: &'a [u8]) -> Result<(), HeadError> {
-    match slot.replace(value) {
-        None => Ok(()),
-        Some(_) => Err(HeadError::Framing),
-    }
-}
-
-/// Parses a number that consists only of digits: no sign, whitespace or list.
-fn decimal(value: &[u8]) -> Option<u64> {
-    let digits = value.iter().all(u8::is_ascii_digit);
-    digits.then(|| str::from_utf8(value).ok()?.parse().ok()).flatten()
-}
-
-/// Returns whether a comma-separated list contains `token`, ignoring case.
-pub(crate) fn has_token(list: &[u8], token: &str) -> bool {
-    list.split(|&b| b == b',').any(|item| item.trim_ascii().eq_ignore_ascii_case(token.as_bytes()))
-}
-
-/// Returns whether a comma-separated list contains only the given tokens, ignoring case.
-fn only_tokens(list: &[u8], tokens: [&str; 2]) -> bool {
-    let items = list.split(|&b| b == b',').map(<[u8]>::trim_ascii).filter(|item| !item.is_empty());
-    items.into_iter().all(|item| tokens.iter().any(|token| item.eq_ignore_ascii_case(token.as_bytes())))
 }
 
 /// Returns the path and query of an origin-form, absolute-form or `*` target (RFC 9112 §3.2).

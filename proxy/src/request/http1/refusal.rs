@@ -9,7 +9,7 @@ use super::{
     head::HeadError,
     response::{LocalResponse, PLAIN_TEXT},
 };
-use crate::{config::Front, metrics::FrontRefusal};
+use crate::{config::Front, metrics::FrontRefusal, request::limits::OverBudget};
 
 /// Reason why the proxy sends its own error response instead of a shard's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -81,6 +81,15 @@ pub(crate) enum Refusal {
     /// The response of a route's server is invalid or incomplete.
     #[error("the service's response is invalid or incomplete")]
     ServiceBroken,
+    /// The request does not fit into a budget, or has failed with a local error.
+    #[error("the proxy is overloaded; try again")]
+    Overloaded,
+    /// The source has used up its share of the pin table.
+    #[error("too many new rooms from your address; try again")]
+    TooManyRooms,
+    /// The host is in `tls.passthrough`, so the client must open another connection (RFC 9110 §15.5.20).
+    #[error("this connection does not serve the requested host")]
+    Misdirected,
 }
 
 /// Value of `Retry-After` in seconds. Health checks need a few seconds to detect a change.
@@ -96,11 +105,14 @@ impl Refusal {
             Self::Head(_) | Self::PlainHttp => 400,
             Self::NameTooLong(_) => 414,
             Self::Banned | Self::Denied => 403,
+            Self::Misdirected => 421,
             Self::Loop => 508,
             // Avoid 408 and 429: Jitsi's client ends its session on any 4xx status, but retries after 503.
             Self::HeadTimeout
             | Self::BodyTimeout
             | Self::TooManyRequests
+            | Self::TooManyRooms
+            | Self::Overloaded
             | Self::NoShard
             | Self::TableFull
             | Self::Awaited
@@ -147,6 +159,9 @@ impl Refusal {
             Self::ShardTimeout => FrontRefusal::ShardTimeout,
             Self::ShardBroken => FrontRefusal::ShardBroken,
             Self::Denied => FrontRefusal::Denied,
+            Self::Overloaded => FrontRefusal::Overloaded,
+            Self::TooManyRooms => FrontRefusal::SourceRooms,
+            Self::Misdirected => FrontRefusal::Misdirected,
             Self::ServiceUnreachable | Self::ServiceTimeout | Self::ServiceBroken => FrontRefusal::RouteFailed,
         }
     }
@@ -181,5 +196,11 @@ impl From<router_core::router::Refusal> for Refusal {
             Core::Awaited => Self::Awaited,
             Core::Joining => Self::Joining,
         }
+    }
+}
+
+impl From<OverBudget> for Refusal {
+    fn from(_: OverBudget) -> Self {
+        Self::Overloaded
     }
 }

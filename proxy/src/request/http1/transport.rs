@@ -1,13 +1,10 @@
 //! The transport of a client connection: plain TCP or TLS.
 
-use std::{
-    os::fd::{AsRawFd, RawFd},
-    time::Duration,
-};
+use std::os::fd::{AsRawFd, RawFd};
 
 use tokio::net::TcpStream;
 
-use crate::{request::tls::TlsStream, stream::Stream};
+use crate::{request::tls::TlsStream, shards::connect::OverTcp, socket_options, stream::Stream};
 
 /// A plain socket, or a TLS connection that the proxy terminates.
 pub(crate) type Transport = Stream<TlsStream>;
@@ -30,8 +27,7 @@ impl Transport {
     /// delimited by the end of the connection is incomplete (RFC 9112 §8). Omitting `close_notify` is not enough: many
     /// clients tolerate that.
     pub(crate) fn reset_on_drop(&self) {
-        // This fails only if the connection is already closed.
-        let _ = socket2::SockRef::from(self.socket()).set_linger(Some(Duration::ZERO));
+        socket_options::reset_on_close(self.socket(), true);
     }
 }
 
@@ -47,5 +43,17 @@ impl AsRawFd for Transport {
             Self::Plain(tcp) => tcp.as_raw_fd(),
             Self::Tls(tls) => tls.as_raw_fd(),
         }
+    }
+}
+
+impl OverTcp for Transport {
+    fn tcp(&self) -> &TcpStream {
+        self.socket()
+    }
+}
+
+impl OverTcp for Box<TlsStream> {
+    fn tcp(&self) -> &TcpStream {
+        TlsStream::tcp(self)
     }
 }

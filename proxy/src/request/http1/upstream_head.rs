@@ -34,6 +34,7 @@ pub(crate) fn head(head: &[u8], origin: &Origin, request_id: &[u8], excluded: &[
         let is_ours = forwarded::HEADERS.iter().any(|ours| is(field, ours));
         peer_sent_any |= is_ours;
         !is_ours
+            && !origin.forbids(field.name)
             && !field.name.eq_ignore_ascii_case(forwarded::REQUEST_ID.as_str())
             && !excluded.iter().any(|name| field.name.eq_ignore_ascii_case(name))
     };

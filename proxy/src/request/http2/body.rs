@@ -1,6 +1,6 @@
 //! Receives the body of an HTTP/2 request and encodes it for HTTP/1.1.
 
-use std::{future::poll_fn, mem, time::Duration};
+use std::{future::poll_fn, mem};
 
 use h2::RecvStream;
 use tokio::time::{Instant, timeout_at};
@@ -24,8 +24,6 @@ pub(crate) struct RequestBody {
     is_chunked: bool,
     is_received: bool,
     pace: BodyPace,
-    /// Maximum pause between two parts of the body.
-    max_pause: Duration,
     /// Deadline for the next part, while the proxy waits for it.
     deadline: Option<Instant>,
 }
@@ -39,7 +37,6 @@ impl RequestBody {
             buffer: Vec::new(),
             is_chunked: framing == Framing::Chunked,
             pace: BodyPace::new(front.body_timeout, front.body_rate),
-            max_pause: front.body_timeout,
             deadline: None,
         }
     }
@@ -68,7 +65,7 @@ impl RequestBody {
     pub(crate) async fn receive(&mut self) -> Result<(), Option<Refusal>> {
         let now = Instant::now();
         self.pace.start_waiting(now.into_std());
-        let deadline = *self.deadline.get_or_insert(now + self.pace.remaining().min(self.max_pause));
+        let deadline = *self.deadline.get_or_insert(now + self.pace.remaining());
         let part = timeout_at(deadline, poll_fn(|cx| self.stream.poll_data(cx))).await;
         self.deadline = None;
         match part.map_err(|_| Refusal::BodyTimeout)? {

@@ -5,10 +5,25 @@ use std::{future::poll_fn, time::Duration};
 use bytes::Bytes;
 use h2::{Reason, SendStream, server::SendResponse};
 use http::{Response, StatusCode};
-use tokio::time::timeout;
+use tokio::{sync::oneshot, time::timeout};
 
 use super::head;
 use crate::{config::Front, request::http1::response::LocalResponse};
+
+/// Maximum size of the end of a response that may stay queued after its request has finished.
+const MAX_UNTRACKED_BYTES: usize = 512;
+
+/// A part of a body that reports when `h2` drops it.
+struct TrackedPart {
+    data: Bytes,
+    _on_drop: oneshot::Sender<()>,
+}
+
+impl AsRef<[u8]> for TrackedPart {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
+}
 
 /// Error for a stream that was reset, or whose client has stopped reading.
 #[derive(Debug)]
@@ -61,22 +76,18 @@ impl Responder {
         Ok(())
     }
 
-    /// Queues a part of the body as fast as flow control and the send buffer admit it, which bounds the data that is
-    /// queued for a slow client. Fails if nothing is admitted for `limit`.
-    pub(crate) async fn send(&mut self, mut data: Bytes, is_last: bool, limit: Duration) -> Result<(), StreamClosed> {
+    /// Sends a part of the body, and waits until it has left the stream's queue. A slow client therefore holds one part
+    /// per stream. Fails if the whole part has not left after `limit`.
+    pub(crate) async fn send(&mut self, data: Bytes, is_last: bool, limit: Duration) -> Result<(), StreamClosed> {
         let body = self.body.as_mut().ok_or(StreamClosed)?;
-        if data.is_empty() && is_last {
+        if is_last && data.len() <= MAX_UNTRACKED_BYTES {
             return Ok(body.send_data(data, true)?);
         }
-        while !data.is_empty() {
-            body.reserve_capacity(data.len());
-            match body.capacity() {
-                0 => {
-                    timeout(limit, poll_fn(|cx| body.poll_capacity(cx))).await.ok().flatten().ok_or(StreamClosed)??;
-                }
-                capacity if capacity < data.len() => body.send_data(data.split_to(capacity), false)?,
-                _ => return Ok(body.send_data(data, is_last)?),
-            }
+        if !data.is_empty() {
+            let (_on_drop, dropped) = oneshot::channel();
+            body.send_data(Bytes::from_owner(TrackedPart { data, _on_drop }), is_last)?;
+            // A reset drops the part too, and makes the next call fail.
+            let _ = timeout(limit, dropped).await.map_err(|_| StreamClosed)?;
         }
         Ok(())
     }

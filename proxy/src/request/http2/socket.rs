@@ -11,8 +11,12 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    time::Instant,
+};
 
+use super::frames::HeadTracker;
 use crate::request::http1::transport::Transport;
 
 /// Maximum number of bytes that are collected before they are sent.
@@ -32,11 +36,17 @@ struct State {
     collected: Vec<u8>,
     /// Number of bytes at the start of `collected` that the transport has accepted.
     sent: usize,
+    heads: HeadTracker,
 }
 
 impl Socket {
     pub(crate) fn new(transport: Transport) -> Self {
-        Self(Mutex::new(State { transport, collected: Vec::new(), sent: 0 }))
+        Self(Mutex::new(State { transport, collected: Vec::new(), sent: 0, heads: HeadTracker::new() }))
+    }
+
+    /// Returns the time at which the client started a request head that it has not completed.
+    pub(crate) fn incomplete_head_since(&self) -> Option<Instant> {
+        self.0.lock().heads.incomplete_since
     }
 
     /// Sends all collected data.
@@ -44,6 +54,15 @@ impl Socket {
         let mut state = self.0.lock();
         ready!(state.poll_write_collected(cx))?;
         Pin::new(&mut state.transport).poll_flush(cx)
+    }
+}
+
+impl Drop for State {
+    /// Frees the kernel's buffer too if the client has stopped reading.
+    fn drop(&mut self) {
+        if self.collected.len() == MAX_COLLECTED {
+            self.transport.reset_on_drop();
+        }
     }
 }
 
@@ -66,7 +85,10 @@ impl State {
 
 impl AsyncRead for &Socket {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0.lock().transport).poll_read(cx, buf)
+        let (mut state, start) = (self.0.lock(), buf.filled().len());
+        ready!(Pin::new(&mut state.transport).poll_read(cx, buf))?;
+        state.heads.scan(&buf.filled()[start..], Instant::now);
+        Poll::Ready(Ok(()))
     }
 }
 

@@ -16,6 +16,8 @@ pub(crate) struct TooSlow;
 pub(crate) struct BodyPace {
     /// Remaining time budget.
     remaining: Duration,
+    /// Maximum pause between two parts of the body.
+    max_pause: Duration,
     /// Number of bytes that add one second to the budget; never 0.
     per_second: u32,
     waiting_since: Option<Instant>,
@@ -23,12 +25,12 @@ pub(crate) struct BodyPace {
 
 impl BodyPace {
     pub(crate) fn new(grace: Duration, per_second: u32) -> Self {
-        Self { remaining: grace, per_second: per_second.max(1), waiting_since: None }
+        Self { remaining: grace, max_pause: grace, per_second: per_second.max(1), waiting_since: None }
     }
 
-    /// Returns the remaining time budget.
+    /// Returns the time allowed for the next part of the body.
     pub(crate) fn remaining(&self) -> Duration {
-        self.remaining
+        self.remaining.min(self.max_pause)
     }
 
     /// Records that the proxy is waiting for data from the client at `now`.

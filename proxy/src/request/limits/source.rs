@@ -1,6 +1,9 @@
 //! Determines the source address that a connection or request is counted against.
 
-use std::net::IpAddr;
+use std::{
+    fmt,
+    net::{IpAddr, Ipv6Addr},
+};
 
 use ipnet::IpNet;
 
@@ -29,9 +32,22 @@ impl Source {
 
     /// Returns the source of a request, which is that of its [`client_address`].
     ///
-    /// Returns `None` if the client is unknown or is itself trusted. Such requests are not counted.
-    pub(crate) fn of_request(peer: IpAddr, forwarded_for: &[u8], trusted: &[IpNet]) -> Option<Self> {
-        client_address(peer, forwarded_for, trusted).filter(|client| !is_trusted(*client, trusted)).map(Self::new)
+    /// Returns `None` if the client is itself trusted. An unknown client counts against the peer, so that a malformed
+    /// header does not lift the limits.
+    pub(crate) fn of_request(peer: IpAddr, client: Option<IpAddr>, trusted: &[IpNet]) -> Option<Self> {
+        match client {
+            Some(client) if is_trusted(client, trusted) => None,
+            client => Some(Self::new(client.unwrap_or(peer))),
+        }
+    }
+}
+
+impl fmt::Display for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::V4(octets) => IpAddr::from(octets).fmt(f),
+            Self::V6(prefix) => write!(f, "{}/64", Ipv6Addr::from_bits(u128::from(u64::from_be_bytes(prefix)) << 64)),
+        }
     }
 }
 
@@ -84,7 +100,8 @@ mod tests {
 
     fn of(peer: &str, chain: &[&str]) -> Option<Source> {
         let trusted = ["10.0.0.0/8".parse().unwrap(), "fd00::/8".parse().unwrap()];
-        Source::of_request(peer.parse().unwrap(), chain.join(",").as_bytes(), &trusted)
+        let peer = peer.parse().unwrap();
+        Source::of_request(peer, client_address(peer, chain.join(",").as_bytes(), &trusted), &trusted)
     }
 
     #[test]
@@ -109,8 +126,11 @@ mod tests {
     }
 
     #[test]
-    fn fully_trusted_or_invalid_chain_has_no_source() {
-        for chain in [&[][..], &["10.0.0.1, 10.0.0.2"], &["198.51.100.1, unknown"], &["198.51.100.1, "]] {
+    fn only_a_fully_trusted_chain_has_no_source() {
+        for invalid in ["198.51.100.1, unknown", "198.51.100.1, "] {
+            assert_eq!(of("10.1.2.3", &[invalid]), Some(source("10.1.2.3")), "{invalid}");
+        }
+        for chain in [&[][..], &["10.0.0.1, 10.0.0.2"]] {
             assert_eq!(of("10.1.2.3", chain), None, "{chain:?}");
         }
     }

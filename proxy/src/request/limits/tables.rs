@@ -1,8 +1,8 @@
 //! Per-source counters in a fixed amount of memory, implemented as count-min sketches.
 //!
 //! Each source hashes to one cell in each of four rows, and its count is the minimum of those cells. The count is never
-//! too low. It is too high only if other sources collide with the source in all four rows; with 50,000 connections from
-//! distinct sources, the error is at most a few connections. The hash keys are random, so an attacker cannot cause
+//! too low. It is too high only if other sources collide with the source in all four rows; with 50,000 events from
+//! distinct sources, the error is at most a few events. The hash keys are random, so an attacker cannot cause
 //! collisions on purpose.
 
 use std::{
@@ -19,12 +19,12 @@ use pingora_limits::estimator::Estimator;
 use super::Source;
 
 const ROWS: usize = 4;
-/// Number of cells per row, which gives 512 KiB per table. Tables are allocated only once a limit is configured.
+/// Number of cells per row, which gives 512 KiB per table. Tables are allocated on first use.
 const COLUMNS: usize = 16 * 1024;
 
 /// Window over which request rates are averaged. It is about as long as a page load, so that the burst of one page load
 /// is not mistaken for a flood.
-pub(super) const PERIOD: Duration = Duration::from_secs(10);
+const REQUEST_PERIOD: Duration = Duration::from_secs(10);
 
 fn table() -> Estimator {
     Estimator::new(ROWS, COLUMNS)
@@ -34,38 +34,12 @@ fn count(count: isize) -> usize {
     usize::try_from(count).unwrap_or(0)
 }
 
-/// Number of open connections per source.
-#[derive(Default)]
-pub(super) struct SourceCounts {
-    table: OnceLock<Estimator>,
-}
-
-impl SourceCounts {
-    /// Counts a new connection and returns the source's total.
-    pub(super) fn open(&self, source: Source) -> usize {
-        count(self.table.get_or_init(table).incr(source, 1))
-    }
-
-    /// Removes a connection that was counted by [`Self::open`].
-    pub(super) fn close(&self, source: Source) {
-        if let Some(table) = self.table.get() {
-            table.decr(source, 1);
-        }
-    }
-}
-
-impl fmt::Debug for SourceCounts {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("counts by source")
-    }
-}
-
-/// Requests per source in a sliding window of ten seconds (like HAProxy's `http_req_rate(10s)`): the count of the
+/// Events per source in a sliding window (like HAProxy's `http_req_rate(10s)`): the count of the
 /// current period, plus the fraction of the previous period's count that still overlaps the window.
 ///
 /// `pingora_limits::rate::Rate` works the same way, but its clock can go backwards between threads.
-#[derive(Default)]
 pub(crate) struct SourceRates {
+    period: Duration,
     windows: OnceLock<Windows>,
 }
 
@@ -76,16 +50,31 @@ struct Windows {
     tables: [Estimator; 2],
 }
 
+impl Default for SourceRates {
+    fn default() -> Self {
+        Self::new(REQUEST_PERIOD)
+    }
+}
+
 impl SourceRates {
+    pub(super) fn new(period: Duration) -> Self {
+        Self { period, windows: OnceLock::new() }
+    }
+
     /// Counts a request, or returns `false` if its source has reached an average of `per_second` requests. Refused
     /// requests are not counted, so a source that exceeds the limit still gets its allowed rate.
     pub(crate) fn admit(&self, source: Source, per_second: usize, now: Instant) -> bool {
+        self.admit_if(source, now, |count| count + 1.0 <= per_second as f64 * self.period.as_secs_f64())
+    }
+
+    /// Counts an event if `is_allowed` holds for the source's count in the window, and returns whether it does.
+    pub(super) fn admit_if(&self, source: Source, now: Instant, is_allowed: impl FnOnce(f64) -> bool) -> bool {
         let windows =
             self.windows.get_or_init(|| Windows { since: now, period: AtomicU64::new(0), tables: [table(), table()] });
-        let elapsed_fraction = windows.advance_to(now);
+        let elapsed_fraction = windows.advance_to(now, self.period);
         let [current, previous] = windows.current();
         let before = count(previous.get(source)) as f64 * (1.0 - elapsed_fraction);
-        if count(current.get(source)) as f64 + before + 1.0 > per_second as f64 * PERIOD.as_secs_f64() {
+        if !is_allowed(count(current.get(source)) as f64 + before) {
             return false;
         }
         current.incr(source, 1);
@@ -96,8 +85,8 @@ impl SourceRates {
 impl Windows {
     /// Starts the period that contains `now`, unless another thread already has. Returns the elapsed fraction of the
     /// period, from 0 to 1.
-    fn advance_to(&self, now: Instant) -> f64 {
-        let periods = now.saturating_duration_since(self.since).as_secs_f64() / PERIOD.as_secs_f64();
+    fn advance_to(&self, now: Instant, period: Duration) -> f64 {
+        let periods = now.saturating_duration_since(self.since).as_secs_f64() / period.as_secs_f64();
         #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a non-negative period count")]
         let period = periods as u64;
         let last = self.period.load(Ordering::Relaxed);
@@ -165,22 +154,5 @@ mod tests {
             let now = start + Duration::from_millis(210) * request_number;
             assert!(rates.admit(source(1), 5, now), "at {request_number}");
         }
-    }
-
-    #[test]
-    fn overestimate_is_small_with_fifty_thousand_sources() {
-        let counts = SourceCounts::default();
-        for number in 0..50_000 {
-            counts.open(source(number));
-        }
-        let worst = (0..1_000).map(|number| counts.open(source(1 << 31 | number))).max().unwrap();
-        assert!(worst <= 16, "a source's first connection was counted as {worst}");
-        for number in 0..50_000 {
-            counts.close(source(number));
-        }
-        for number in 0..1_000 {
-            counts.close(source(1 << 31 | number));
-        }
-        assert_eq!(counts.open(source(7)), 1, "all earlier connections were closed");
     }
 }

@@ -15,7 +15,7 @@ const LONG: Duration = Duration::from_secs(60);
 /// Creates a pool and `N` connected socket pairs (proxy side, shard side) for one key.
 async fn pool_with_sockets<const N: usize>() -> (Pool, PoolKey, [(TcpStream, TcpStream); N]) {
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
-    let key = (ShardId(0), listener.local_addr().unwrap());
+    let key = (ShardId(0), listener.local_addr().unwrap(), None);
     let mut pairs = Vec::new();
     for _ in 0..N {
         let ours = TcpStream::connect(key.1).await.unwrap();
@@ -25,13 +25,13 @@ async fn pool_with_sockets<const N: usize>() -> (Pool, PoolKey, [(TcpStream, Tcp
 }
 
 /// Takes a connection from the pool and returns its local port.
-fn take_port(pool: &Pool, (shard, address): PoolKey, idle_timeout: Duration) -> Option<u16> {
+fn take_port(pool: &Pool, (shard, address, owner): PoolKey, idle_timeout: Duration) -> Option<u16> {
     let plain = Connector::default();
     assert!(
-        pool.take(&plain, ShardId(shard.0 + 1), &[address], idle_timeout).is_none(),
+        pool.take(&plain, (ShardId(shard.0 + 1), owner), &[address], idle_timeout).is_none(),
         "got another shard's connection"
     );
-    Some(pool.take(&plain, shard, &[address], idle_timeout)?.0.tcp().local_addr().unwrap().port())
+    Some(pool.take(&plain, (shard, owner), &[address], idle_timeout)?.0.tcp().local_addr().unwrap().port())
 }
 
 #[tokio::test]
@@ -82,7 +82,7 @@ async fn plain_connection_is_neither_kept_nor_taken_once_tls_or_a_proxy_header_i
         pool.keep(&Connector::default(), key, ShardStream::Plain(before.0), 9);
         pool.keep(&changed, key, ShardStream::Plain(after.0), 9);
         assert_eq!(pool.count(), 1);
-        assert!(pool.take(&changed, key.0, &[key.1], LONG).is_none());
+        assert!(pool.take(&changed, (key.0, None), &[key.1], LONG).is_none());
     }
 }
 
@@ -95,7 +95,8 @@ async fn sweep_closes_tls_connections_with_unread_data_or_replaced_settings() {
     let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let acceptor = TlsAcceptor::from(Arc::new(config.with_single_cert(vec![issued.cert.into()], private_key).unwrap()));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (pool, connector, key) = (Pool::new(1), Connector::default(), (ShardId(0), listener.local_addr().unwrap()));
+    let (pool, connector, key) =
+        (Pool::new(1), Connector::default(), (ShardId(0), listener.local_addr().unwrap(), None));
     connector.set(unverified_tls());
     let mut shard_ends = Vec::new();
     for data in ["a", "a and more"] {

@@ -13,6 +13,11 @@ pub(super) struct NormalPath<'a> {
 }
 
 impl NormalPath<'_> {
+    /// Returns whether decoding has produced a control character. Regular expressions and C strings end at some of them.
+    pub(super) fn has_control_characters(&self) -> bool {
+        matches!(&self.bytes, Cow::Owned(bytes) if bytes.iter().any(u8::is_ascii_control))
+    }
+
     /// Returns the path as Java servers see it, without the `;name=value` parameters of its segments. Returns `None` if
     /// it has none.
     pub(super) fn without_parameters(&self) -> Option<Vec<u8>> {
@@ -35,19 +40,22 @@ pub(super) struct PathPattern {
     /// Whether any number of directories may precede `bytes`. One would not be enough, because a shard's nginx removes
     /// leading directories repeatedly.
     is_at_any_depth: bool,
+    ignores_case: bool,
 }
 
 impl PathPattern {
-    pub(super) fn new(text: &str, is_exact: bool) -> Self {
+    pub(super) fn new(text: &str, is_exact: bool, ignores_case: bool) -> Self {
         let below = text.strip_prefix("/*");
         let path = below.unwrap_or(text).as_bytes();
         let bytes = if is_exact { normalise(path).bytes.into_owned() } else { normalise_prefix(path) };
-        Self { bytes, is_exact, is_at_any_depth: below.is_some() }
+        let bytes = if ignores_case { fold_case(&bytes) } else { bytes };
+        Self { bytes, is_exact, is_at_any_depth: below.is_some(), ignores_case }
     }
 
     /// Returns whether a normalised path matches.
     pub(super) fn matches(&self, path: &[u8]) -> bool {
-        let own = &self.bytes[..];
+        let folded = self.ignores_case.then(|| fold_case(path));
+        let (own, path) = (&self.bytes[..], folded.as_deref().unwrap_or(path));
         if self.is_at_any_depth {
             return if self.is_exact { path.ends_with(own) } else { memchr::memmem::find(path, own).is_some() };
         }
@@ -55,6 +63,11 @@ impl PathPattern {
         own.get(1).is_none_or(|byte| path.get(1) == Some(byte))
             && if self.is_exact { path == own } else { path.starts_with(own) }
     }
+}
+
+/// Maps all spellings that differ only in case to one. The detour through upper case includes letters such as `ſ`.
+fn fold_case(path: &[u8]) -> Vec<u8> {
+    String::from_utf8_lossy(path).to_uppercase().chars().flat_map(char::to_lowercase).collect::<String>().into_bytes()
 }
 
 /// Normalises a path as nginx does: decodes it once, merges slashes and resolves dot segments. Some servers also treat

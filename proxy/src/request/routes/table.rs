@@ -56,6 +56,8 @@ pub(super) struct Found<'a> {
     pub(super) precedes_redirect: bool,
     /// Whether routes depend on the path, and the path has a `.` or `..` segment.
     pub(super) has_dot_segments: bool,
+    /// The same for an encoded control character.
+    pub(super) has_control_characters: bool,
 }
 
 impl RouteTable {
@@ -108,14 +110,22 @@ impl RouteTable {
             return Err(HeadError::PathParameters);
         }
         let precedes_redirect = route.is_some_and(|route| route.before_redirect || route.is_for_challenge(bytes));
-        Ok(Found { route, precedes_redirect, has_dot_segments: path.had_dot_segments })
+        Ok(Found {
+            route,
+            precedes_redirect,
+            has_dot_segments: path.had_dot_segments,
+            has_control_characters: path.has_control_characters(),
+        })
     }
 }
 
 impl Route {
     fn new(index: usize, route: &config::Route) -> Result<Self, String> {
-        let prefixes = route.paths.iter().map(|prefix| PathPattern::new(prefix, false));
-        let exact = route.exact_paths.iter().map(|exact| PathPattern::new(exact, true));
+        let prefixes = route.paths.iter().map(|prefix| PathPattern::new(prefix, false, route.ignore_case));
+        let variants = route.paths.iter().chain(&route.exact_paths).filter(|_| route.ignore_trailing_slash);
+        let variants = variants.map(|path| path.strip_suffix('/').map_or_else(|| format!("{path}/"), str::to_owned));
+        let exact = route.exact_paths.iter().cloned().chain(variants);
+        let exact = exact.map(|exact| PathPattern::new(&exact, true, route.ignore_case));
         let action = match &route.action {
             RouteAction::Shard => Action::Shard,
             RouteAction::Forward(backend) => Action::Forward(Arc::new(Service::new(index, backend)?)),

@@ -236,3 +236,27 @@ fn own_acme_challenges_precede_everything() {
         ],
     );
 }
+
+#[test]
+fn path_with_a_control_character_is_refused() {
+    let fixture = Fixture::new("", "routes: [{exact_path: /*/room-size, allow: 10.1.0.0/16}]");
+    for target in ["/a/room-size%0A", "/room-size%00", "/a%0d/b", "/%7f"] {
+        fixture.check(OUTSIDE, &[(&format!("GET {target} meet"), "400")]);
+    }
+}
+
+#[test]
+fn restriction_can_ignore_case_and_a_trailing_slash() {
+    let routes = "routes:
+      - {path: /Admin/, ignore_case: true, ignore_trailing_slash: true, respond: 403}
+      - {exact_path: [/stats, /é], ignore_case: true, ignore_trailing_slash: true, respond: 403}
+      - {exact_path: /strict, respond: 403}";
+    for (targets, expected) in [
+        (&["/aDMIN/x", "/admin", "/stats/", "/STATS//", "/%C3%89", "/%C5%BFtats"][..], "403"),
+        (&["/administration", "/stats/x", "/Strict", "/strict/"], "shard"),
+    ] {
+        for target in targets {
+            Fixture::new("", routes).check(OUTSIDE, &[(&format!("GET {target} meet"), expected)]);
+        }
+    }
+}

@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant as StdInstant},
 };
 
+use router_core::{room::Target, router::Route};
 use tokio::{
     net::TcpStream,
     time::{Instant, timeout},
@@ -15,15 +16,22 @@ use super::{
     proxy_protocol::{self, ReceiveError},
 };
 use crate::{
-    metrics::{FrontRefusal, RequestOutcome},
+    metrics::{Budget, FrontRefusal, RequestOutcome},
     request::{
         ProxyState,
         http1::refusal::Refusal,
-        limits::{Admission, ConnectionPermit, ShardPermit, Source},
+        limits::{
+            Admission, ConnectionPermit, Cost, Destination, OverBudget, Reservation, ShardPermit, Source, TableLevel,
+        },
         settings::Settings,
     },
     routing::Routed,
 };
+
+/// Time for which a denied client may keep its connection, in order to receive its 403.
+const DENIED_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum number of connections of a denied source, which is the number that a browser opens.
+const MAX_DENIED_CONNECTIONS: u64 = 6;
 
 /// A newly accepted connection.
 #[derive(Debug)]
@@ -39,8 +47,8 @@ pub(crate) struct AcceptedConnection {
 
 impl ConnectionHandler {
     /// Reads the PROXY header if the listener requires one, and counts the connection against its source. Returns the
-    /// client's address and the connection permit. Must be called before anything else is read, including the TLS
-    /// handshake.
+    /// client's address, the connection permit and the deadline for the first request head. Must be called before
+    /// anything else is read, including the TLS handshake.
     ///
     /// Returns `None` if the connection must be closed without a response. The metrics are already updated in that
     /// case.
@@ -48,14 +56,28 @@ impl ConnectionHandler {
         &self,
         tcp: &mut TcpStream,
         connection: AcceptedConnection,
-        accepted: Instant,
-    ) -> Option<(SocketAddr, ConnectionPermit)> {
+    ) -> Option<(SocketAddr, ConnectionPermit, Instant)> {
         let AcceptedConnection { peer, proxied, mut permit, .. } = connection;
         let settings = self.shared.settings.load_full();
-        let client = if proxied { self.read_proxy_header(tcp, peer, &settings, accepted).await? } else { peer };
+        let mut deadline = Instant::now() + settings.front.head_timeout;
+        let client = if proxied { self.read_proxy_header(tcp, peer, &settings, deadline).await? } else { peer };
+        let (budgets, source) = (&self.shared.budgets, Source::new(client.ip()));
+        let is_denied = settings.routes.denies(client.ip());
+        if settings.trusts(client.ip()) && !is_denied {
+            return Some((client, permit, deadline));
+        }
+        permit.reservation.assign(Some(source)).map_err(|over| self.shared.count_closed(over)).ok()?;
+        if is_denied {
+            deadline = deadline.min(Instant::now() + DENIED_TIMEOUT);
+            if budgets.connections_of(source) > MAX_DENIED_CONNECTIONS
+                || budgets.is_under_pressure(&[Budget::Connections, Budget::Files, Budget::Memory])
+            {
+                self.shared.metrics.refusals.inc(FrontRefusal::Denied);
+                return None;
+            }
+        }
         if let Some(max) = settings.front.source_connections
-            && !settings.trusts(client.ip())
-            && !permit.count_for(Source::new(client.ip()), max)
+            && budgets.connections_of(source) > max as u64
         {
             self.shared.metrics.refusals.inc(FrontRefusal::SourceConnections);
             if let Some(times) = self.shared.limits.throttles.source_connections.due(StdInstant::now()) {
@@ -64,7 +86,7 @@ impl ConnectionHandler {
             }
             return None;
         }
-        Some((client, permit))
+        Some((client, permit, deadline))
     }
 
     /// Reads the PROXY header and returns the client's address, or the load balancer's address if the header names no
@@ -74,7 +96,7 @@ impl ConnectionHandler {
         tcp: &mut TcpStream,
         peer: SocketAddr,
         settings: &Settings,
-        accepted: Instant,
+        deadline: Instant,
     ) -> Option<SocketAddr> {
         let throttles = &self.shared.limits.throttles;
         if !settings.trusts(peer.ip()) {
@@ -85,7 +107,7 @@ impl ConnectionHandler {
             }
             return None;
         }
-        match proxy_protocol::receive(tcp, accepted + settings.front.head_timeout).await {
+        match proxy_protocol::receive(tcp, deadline).await {
             // A dual-stack load balancer may send an IPv4-mapped IPv6 address.
             Ok(client) => Some(client.map_or(peer, |client| (client.ip().to_canonical(), client.port()).into())),
             // A load balancer's TCP health check connects and sends nothing.
@@ -102,20 +124,83 @@ impl ConnectionHandler {
     }
 
     /// Returns whether the request's source is within its rate limit (`front.source_requests`).
-    pub(super) fn check_rate_limit(
-        &self,
-        client: SocketAddr,
-        source: impl FnOnce() -> Option<Source>,
-        settings: &Settings,
-    ) -> bool {
+    pub(super) fn check_rate_limit(&self, client: SocketAddr, source: Option<Source>, settings: &Settings) -> bool {
         let Some(per_second) = settings.front.source_requests else { return true };
-        let Some(source) = source() else { return true };
+        let Some(source) = source else { return true };
         let allowed = self.shared.limits.requests.admit(source, per_second, StdInstant::now());
         if !allowed && let Some(times) = self.shared.limits.throttles.source_requests.due(StdInstant::now()) {
             tracing::warn!(%client, times, "request refused: source exceeds {per_second} requests per second \
                  (front.source_requests)");
         }
         allowed
+    }
+
+    /// Limits the creation of pins while the table is filling up. `starts_session` is set for WebSockets and `POST`
+    /// requests, with which a participant joins.
+    ///
+    /// # Errors
+    /// Fails if the request would create a pin, and its source has used up its share of the table.
+    pub(super) fn admit_room(
+        &self,
+        target: &mut Target,
+        source: Option<Source>,
+        starts_session: bool,
+    ) -> Result<(), Refusal> {
+        let (routing, limits) = (&self.shared.routing, &self.shared.limits);
+        let level = TableLevel { pins: routing.router.len(), max: routing.router.limits().1 };
+        let key = match &*target {
+            _ if !level.is_under_pressure() => return Ok(()),
+            Target::Room(name) => routing.hasher.key(name),
+            Target::Session(id) => routing.hasher.session(id),
+            _ => return Ok(()),
+        };
+        if routing.router.look(key, routing.clock.now()) != Route::Unknown {
+            return Ok(());
+        }
+        if let Target::Room(name) = target
+            && level.is_reserved()
+            && !starts_session
+        {
+            *target = Target::Page(name.clone());
+        } else if let Some(source) = source
+            && !limits.new_rooms.admit(source, level, StdInstant::now())
+        {
+            if let Some(times) = limits.throttles.source_rooms.due(StdInstant::now()) {
+                tracing::warn!(%source, times, "request refused: source has created too many rooms (rooms.max_pins)");
+            }
+            return Err(Refusal::TooManyRooms);
+        }
+        Ok(())
+    }
+
+    /// Reserves an upstream socket for a request, and buffers if `is_transfer` is set. Waits for them if necessary,
+    /// because a browser does not repeat a refused request for a file.
+    ///
+    /// # Errors
+    /// Fails with a refusal if the wait times out, and with `None` if `disconnected` resolves first.
+    pub(super) async fn reserve_upstream(
+        &self,
+        disconnected: impl Future<Output = ()>,
+        routed: &mut Routed,
+        source: Option<Source>,
+        is_transfer: bool,
+    ) -> Result<Reservation, Option<Refusal>> {
+        let shared = &*self.shared;
+        let route = routed.route().and_then(|route| u16::try_from(route).ok());
+        let destination = route.map_or(Destination::Shard(routed.shard), Destination::Route);
+        let cost = Cost::upstream(destination, shared.connector_for(routed).uses_tls(), is_transfer);
+        if let Ok(reservation) = shared.budgets.try_reserve(source, cost) {
+            return Ok(reservation);
+        }
+        // The futures are boxed, so that they do not enlarge that of every request.
+        let limit = shared.settings.load().front.budget_timeout;
+        let reservation = tokio::select! {
+            reserved = Box::pin(shared.budgets.wait(source, cost, limit)) => reserved.map_err(Refusal::from)?,
+            () = disconnected => return Err(None),
+        };
+        // The room may have moved during the wait.
+        Box::pin(shared.route_again(routed, &mut None)).await?;
+        Ok(reservation)
     }
 
     /// Acquires a permit for the request's shard, waiting in its queue if necessary. Returns `Ok(None)` if shards have
@@ -166,12 +251,12 @@ impl ConnectionHandler {
 }
 
 impl ProxyState {
-    /// Counts and logs a connection that exceeds `front.max_connections`.
-    pub(crate) fn too_many_connections(&self, max: usize) {
-        self.metrics.refusals.inc(FrontRefusal::TooManyConnections);
-        if let Some(times) = self.limits.throttles.connections.due(StdInstant::now()) {
-            tracing::warn!(times, "connection closed: limit of {max} connections reached (front.max_connections)");
-        }
+    /// Counts a connection that is closed because it does not fit into a budget.
+    pub(super) fn count_closed(&self, OverBudget(budget): OverBudget) {
+        self.metrics.refusals.inc(match budget {
+            Budget::Connections => FrontRefusal::TooManyConnections,
+            _ => FrontRefusal::Overloaded,
+        });
     }
 
     /// Logs that a request body timed out. The caller updates the metrics.
@@ -180,9 +265,4 @@ impl ProxyState {
             tracing::warn!(%client, times, "request body timed out (front.body_timeout, front.body_rate)");
         }
     }
-}
-
-/// Returns the remainder of a timeout that started at `since`.
-pub(super) fn time_remaining(time: Duration, since: Instant) -> Duration {
-    time.saturating_sub(since.elapsed())
 }

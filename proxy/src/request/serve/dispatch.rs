@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use router_core::room::Target;
 use tokio::time::timeout;
 
 use super::ConnectionHandler;
@@ -16,6 +17,7 @@ use crate::{
         forward::RequestContext,
         http1::{client::ClientStream, head::Head, refusal::Refusal},
         info::RequestInfo,
+        limits::{Reservation, Source},
         routes::{Arrival, Decision, Reply},
         settings::Settings,
     },
@@ -25,6 +27,12 @@ use crate::{
 pub(super) trait Requester {
     /// Whether `Expect: 100-continue` is forwarded, so that the server can decline the body.
     const FORWARDS_EXPECT: bool;
+
+    /// Returns whether the request takes the fast path with its whole body.
+    fn is_buffered_whole(head: &Head) -> bool;
+
+    /// Returns the reservation that covers the state of the request.
+    fn reservation(&mut self) -> &mut Reservation;
 
     /// Sends `100 Continue`. An error is ignored, because reading the body then fails too.
     async fn send_continue(&mut self, limit: Duration);
@@ -44,6 +52,14 @@ pub(super) trait Requester {
 
 impl Requester for ClientStream {
     const FORWARDS_EXPECT: bool = true;
+
+    fn is_buffered_whole(head: &Head) -> bool {
+        head.simple.is_some()
+    }
+
+    fn reservation(&mut self) -> &mut Reservation {
+        &mut self.permit.reservation
+    }
 
     async fn send_continue(&mut self, limit: Duration) {
         let _ = timeout(limit, self.send(b"HTTP/1.1 100 Continue\r\n\r\n")).await;
@@ -91,17 +107,28 @@ impl ConnectionHandler {
     ) -> Result<RequestContext, NotForwarded> {
         let (shared, started) = (&*self.shared, Instant::now());
         let mut needs_continue = head.expects_continue;
-        let routed = match self.decide(request, arrival, settings)? {
+        let address = request.client_address(arrival.peer.ip(), settings.trusted());
+        let source = Source::of_request(arrival.peer.ip(), address, settings.trusted());
+        if !self.check_rate_limit(arrival.peer, source, settings) {
+            return Err(Refusal::TooManyRequests.into());
+        }
+        // Behind a trusted proxy, the source is known only now.
+        client.reservation().assign(source).map_err(Refusal::from)?;
+        let is_post = request.method == b"POST";
+        let mut routed = match self.decide(request, arrival, settings)? {
             Decision::Shard => {
-                let target = settings.request_target(&request.url).map_err(Refusal::from)?;
+                let mut target = settings.request_target(&request.url).map_err(Refusal::from)?;
                 if bosh::is_roomless(request.method, &request.url, &target.target) {
                     // The session ID in the body determines the shard, so no shard can respond to `Expect`.
                     if mem::take(&mut needs_continue) {
                         client.send_continue(settings.front.write_timeout).await;
                     }
                     let session = bosh::session(client.buffer().await?);
+                    // A new session has no ID yet, but will get a pin too.
+                    self.admit_room(&mut Target::Session(session.clone().unwrap_or_default()), source, true)?;
                     shared.route_session(target, session).await?
                 } else {
+                    self.admit_room(&mut target.target, source, head.websocket || is_post)?;
                     shared.route(target).await?
                 }
             }
@@ -118,8 +145,13 @@ impl ConnectionHandler {
             shared.count(&routed, refusal.map_or(RequestOutcome::ClientGone, |_| RequestOutcome::Refused));
             return Err(refusal.into());
         }
+        // Signalling needs no buffers, so it never waits behind downloads.
+        let is_signalling = head.websocket || (is_post && R::is_buffered_whole(head));
+        let reservation = self.reserve_upstream(client.gone(), &mut routed, source, !is_signalling).await?;
         let permit = self.acquire_shard_permit(client.gone(), &routed, settings).await?;
         let proxy_addresses = settings.needs_proxy_header(&routed).then(|| client.proxy_addresses()).flatten();
-        Ok(RequestContext::new(routed, permit, arrival.origin.clone(), arrival.peer, proxy_addresses, started))
+        let origin = arrival.origin.for_client(address);
+        let ctx = RequestContext::new(routed, permit, reservation, origin, arrival.peer, proxy_addresses, started);
+        Ok(RequestContext { is_private: head.authenticates_connection, ..ctx })
     }
 }

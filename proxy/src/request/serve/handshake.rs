@@ -30,13 +30,13 @@ impl ConnectionHandler {
         tcp: TcpStream,
         peer: SocketAddr,
         permit: ConnectionPermit,
-        accepted: Instant,
+        deadline: Instant,
     ) -> Option<(Box<TlsStream>, ConnectionPermit)> {
         if self.shared.settings.load().relays.has_passthrough() {
             let settings = self.shared.settings.load_full();
             let name = tokio::select! {
                 biased;
-                name = timeout_at(accepted + settings.front.head_timeout, Box::pin(peek_server_name(&tcp))) => name,
+                name = timeout_at(deadline, Box::pin(peek_server_name(&tcp))) => name,
                 () = self.closing() => return None,
             };
             // Without a name, the handshake encounters the same timeout or invalid data, and records the result.
@@ -46,7 +46,7 @@ impl ConnectionHandler {
                 return None;
             }
         }
-        self.tls_handshake(tls, tcp, peer, permit, accepted).await
+        self.tls_handshake(tls, tcp, peer, permit, deadline).await
     }
 
     /// Resolves shortly after the signal to close idle connections.
@@ -58,7 +58,7 @@ impl ConnectionHandler {
         tokio::time::sleep(LAST_REQUEST_TIMEOUT).await;
     }
 
-    /// Performs the handshake, which must finish within `front.head_timeout` of accept. Records the result in the
+    /// Performs the handshake, which must finish before `deadline`. Records the result in the
     /// metrics and returns `None` on failure.
     async fn tls_handshake(
         &mut self,
@@ -66,7 +66,7 @@ impl ConnectionHandler {
         tcp: TcpStream,
         peer: SocketAddr,
         permit: ConnectionPermit,
-        accepted: Instant,
+        deadline: Instant,
     ) -> Option<(Box<TlsStream>, ConnectionPermit)> {
         let mut stream = match TlsStream::new(tcp, tls.current()) {
             Ok(stream) => Box::new(stream),
@@ -77,10 +77,9 @@ impl ConnectionHandler {
                 return None;
             }
         };
-        let limit = self.shared.settings.load().front.head_timeout;
         let done = tokio::select! {
             biased;
-            done = timeout_at(accepted + limit, stream.handshake()) => done,
+            done = timeout_at(deadline, stream.handshake()) => done,
             () = self.closing() => return None,
         };
         let metrics = &self.shared.metrics;

@@ -21,23 +21,30 @@ use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use h2::{RecvStream, server::SendResponse};
 use http::Request;
-use prometheus::IntGauge;
 use thiserror::Error;
-use tokio::time::{Instant, Sleep, sleep_until, timeout};
+use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
 
 use self::{
     stream::{Endpoints, Outcome, Stream, StreamClient},
     wakeup::Wakeup,
 };
 use super::{ConnectionHandler, LAST_REQUEST_TIMEOUT};
-use crate::request::{
-    http1::{client::ClientStream, forwarded::Origin, refusal::Refusal},
-    http2::{RequestBody, Responder, Socket, head},
-    settings::Settings,
+use crate::{
+    metrics::{Budget, GaugeGuard},
+    request::{
+        http1::{client::ClientStream, forwarded::Origin, head::Framing, refusal::Refusal},
+        http2::{ReadLimit, RequestBody, Responder, Socket, head},
+        limits::{Cost, Source},
+        settings::Settings,
+    },
 };
 
 /// Maximum number of concurrent streams per connection. HAProxy and nginx have similar limits.
 const MAX_STREAMS: u32 = 100;
+
+/// The limit for connections that start while memory is scarce. The browser then queues its other requests itself, so
+/// that a page fits into the smallest share of the budgets.
+const MAX_STREAMS_UNDER_PRESSURE: u32 = 10;
 
 /// Maximum number of running requests per connection, including those of streams that the client has reset. The
 /// connection is closed above this limit, to stop clients that use resets to bypass the stream limit (CVE-2023-44487).
@@ -51,9 +58,6 @@ const MAX_CANCELLED: u32 = 4 * MAX_STREAMS;
 /// not block the bodies of other requests.
 const CONNECTION_WINDOW: u32 = 1024 * 1024;
 
-/// Maximum number of queued response bytes per stream before the proxy stops reading from the shard.
-const SEND_BUFFER: usize = 64 * 1024;
-
 /// Number of malformed requests after which the connection is closed.
 const MAX_MALFORMED: u32 = 32;
 
@@ -65,6 +69,8 @@ const GOAWAY_TIMEOUT: Duration = Duration::from_secs(2);
 enum ConnectionError {
     #[error("the handshake timed out")]
     HandshakeTimeout,
+    #[error("timed out reading a request head")]
+    HeadTimeout,
     #[error("too many reset streams")]
     TooManyResets,
     #[error("{MAX_MALFORMED} malformed requests")]
@@ -75,28 +81,19 @@ enum ConnectionError {
     Io(#[from] io::Error),
 }
 
-/// Decrements the gauge of open HTTP/2 connections on drop.
-struct OpenConnectionGuard(IntGauge);
-
-impl Drop for OpenConnectionGuard {
-    fn drop(&mut self) {
-        self.0.dec();
-    }
-}
-
 /// The running requests of a connection. They are boxed, because the set keeps one entry allocated while it is empty.
 type Requests<'a> = FuturesUnordered<BoxFuture<'a, Outcome>>;
 
 /// Serves an HTTP/2 connection in a new task, so that the much larger task for HTTP/1 is freed. `client` holds the
-/// connection permit.
-pub(super) fn spawn(handler: ConnectionHandler, client: ClientStream, listener: SocketAddr) {
-    tokio::spawn(serve(handler, client, listener));
+/// connection permit. The first request must arrive before `deadline`.
+pub(super) fn spawn(handler: ConnectionHandler, client: ClientStream, listener: SocketAddr, deadline: Instant) {
+    tokio::spawn(serve(handler, client, listener, deadline));
 }
 
-async fn serve(handler: ConnectionHandler, client: ClientStream, listener: SocketAddr) {
+async fn serve(handler: ConnectionHandler, client: ClientStream, listener: SocketAddr, deadline: Instant) {
     let endpoints = Endpoints { listener, peer: client.peer(), proxy_addresses: client.addresses() };
     let mut requests = Requests::new();
-    if let Err(error) = run(&handler, &endpoints, client, &mut requests).await {
+    if let Err(error) = run(&handler, &endpoints, client, &mut requests, deadline).await {
         tracing::debug!(client = %endpoints.peer, "HTTP/2 connection failed: {error}");
     }
     // The remaining requests detect the closed connection and log it.
@@ -108,15 +105,17 @@ async fn run<'a>(
     endpoints: &'a Endpoints,
     client: ClientStream,
     requests: &mut Requests<'a>,
+    deadline: Instant,
 ) -> Result<(), ConnectionError> {
-    let open = &handler.shared.metrics.tls.http2_open;
-    open.inc();
-    let _open = OpenConnectionGuard(open.clone());
-    let (transport, _, _permit) = client.into_parts();
+    let _open = GaugeGuard::new(&handler.shared.metrics.tls.http2_open);
+    let (transport, _, mut permit) = client.into_parts();
+    permit.reservation.set(Cost::HTTP2_CONNECTION);
+    let is_under_pressure = handler.shared.budgets.is_under_pressure(&[Budget::Memory, Budget::Buffers]);
+    let max_streams = if is_under_pressure { MAX_STREAMS_UNDER_PRESSURE } else { MAX_STREAMS };
     let socket = Socket::new(transport);
     let settings = handler.shared.settings.load_full();
     // Boxed, so that the state of the handshake is freed afterwards.
-    let h2 = Box::pin(handshake(&socket, &settings)).await?;
+    let h2 = Box::pin(handshake(&socket, &settings, max_streams, deadline)).await?;
     let now = Instant::now();
     let mut connection = Connection {
         handler,
@@ -128,6 +127,10 @@ async fn run<'a>(
         requests_wakeup: Wakeup::new(),
         origin: Origin::new(endpoints.peer, settings.trusted()).over_tls(true),
         settings,
+        source: permit.reservation.source(),
+        read_limit: ReadLimit::shared(),
+        first_deadline: deadline,
+        is_denied: false,
         accepted: 0,
         cancelled: 0,
         malformed: 0,
@@ -148,21 +151,25 @@ async fn run<'a>(
 async fn handshake<'s>(
     socket: &'s Socket,
     settings: &Settings,
+    max_streams: u32,
+    deadline: Instant,
 ) -> Result<h2::server::Connection<&'s Socket, Bytes>, ConnectionError> {
     let mut handshake = h2::server::Builder::new()
-        .max_concurrent_streams(MAX_STREAMS)
+        .max_concurrent_streams(max_streams)
+        // After a stall, many requests arrive together with their cancellations.
+        .max_pending_accept_reset_streams(MAX_CANCELLED as usize)
+        .max_concurrent_reset_streams(MAX_STREAMS as usize)
         // The HTTP/2 limit is slightly stricter, because RFC 9113 §6.5.2 adds 32 bytes of overhead per header. `h2`
         // derives the limit on CONTINUATION frames from it.
         .max_header_list_size(u32::try_from(settings.front.head_max_bytes).unwrap_or(u32::MAX))
         .initial_connection_window_size(CONNECTION_WINDOW)
-        .max_send_buffer_size(SEND_BUFFER)
         .handshake(socket);
     let handshake = poll_fn(|cx| -> Poll<Result<_, ConnectionError>> {
         let result = handshake.poll_unpin(cx)?;
         let _ = socket.poll_send(cx)?;
         result.map(Ok)
     });
-    timeout(settings.front.head_timeout, handshake).await.map_err(|_| ConnectionError::HandshakeTimeout)?
+    timeout_at(deadline, handshake).await.map_err(|_| ConnectionError::HandshakeTimeout)?
 }
 
 /// An established connection.
@@ -177,6 +184,12 @@ struct Connection<'a, 's> {
     /// The settings at the time of the last request, and the origin that was derived from them.
     settings: Arc<Settings>,
     origin: Origin,
+    source: Option<Source>,
+    read_limit: ReadLimit,
+    /// Deadline for the first request.
+    first_deadline: Instant,
+    /// Whether the peer was in `front.deny` at its last request.
+    is_denied: bool,
     /// Number of requests so far.
     accepted: u32,
     cancelled: u32,
@@ -198,13 +211,19 @@ impl Connection<'_, '_> {
             }
             self.h2_wakeup.suspend(cx.waker());
             self.requests_wakeup.suspend(cx.waker());
-            let Some(deadline) = self.deadline() else { return Poll::Pending };
+            let head_deadline =
+                self.socket.incomplete_head_since().map(|since| since + self.settings.front.head_timeout);
+            let Some(deadline) = self.deadline().into_iter().chain(head_deadline).min() else { return Poll::Pending };
             if timer.deadline() != deadline {
                 timer.as_mut().reset(deadline);
             }
             // Polling alone would miss the deadline if the client's frames use up the task's budget every time.
             if !timer.is_elapsed() {
                 ready!(timer.as_mut().poll(cx));
+            }
+            if head_deadline == Some(deadline) {
+                self.handler.record_refusal(self.endpoints.peer, Refusal::HeadTimeout);
+                return Poll::Ready(Err(ConnectionError::HeadTimeout));
             }
             if self.goaway_sent.is_some() {
                 return Poll::Ready(Ok(()));
@@ -245,7 +264,16 @@ impl Connection<'_, '_> {
     }
 
     /// Starts to serve a new stream.
-    fn accept(&mut self, request: Request<RecvStream>, respond: SendResponse<Bytes>) -> Result<(), ConnectionError> {
+    fn accept(
+        &mut self,
+        request: Request<RecvStream>,
+        mut respond: SendResponse<Bytes>,
+    ) -> Result<(), ConnectionError> {
+        // `h2` accepts new streams until the client acknowledges the GOAWAY, which the client can postpone forever.
+        if self.goaway_sent.is_some_and(|sent| sent.elapsed() > GOAWAY_TIMEOUT) {
+            respond.send_reset(h2::Reason::REFUSED_STREAM);
+            return Ok(());
+        }
         let Self { handler, endpoints, .. } = *self;
         handler.shared.metrics.tls.http2_streams.inc();
         let settings = handler.shared.settings.load_full();
@@ -255,7 +283,8 @@ impl Connection<'_, '_> {
         }
         let front = &settings.front;
         self.accepted = self.accepted.saturating_add(1);
-        if front.keepalive_requests.is_some_and(|max| self.accepted >= max) {
+        self.is_denied = settings.routes.denies(endpoints.peer.ip());
+        if self.is_denied || front.keepalive_requests.is_some_and(|max| self.accepted >= max) {
             self.send_goaway();
         }
         let mut responder = Responder::new(respond);
@@ -264,19 +293,28 @@ impl Connection<'_, '_> {
             return Ok(());
         }
         let (parts, body) = request.into_parts();
-        match head::request(&parts, !body.is_end_stream()) {
-            Ok((head, bytes)) => {
+        let admitted = head::request(&parts, !body.is_end_stream()).map_err(Refusal::Head).and_then(|(head, bytes)| {
+            let body_length = if let Framing::Length(length) = head.framing { length } else { u64::MAX };
+            let cost = Cost::http2_request(bytes.len(), body_length);
+            Ok((head, bytes, handler.shared.budgets.reserve(self.source, cost)?))
+        });
+        match admitted {
+            Ok((head, bytes, reservation)) => {
                 let (body, origin) = (RequestBody::new(body, head.framing, front), self.origin.clone());
-                let stream = Stream { handler, settings, origin, client: StreamClient { endpoints, body, responder } };
+                let client = StreamClient { endpoints, body, responder, reservation };
+                let stream = Stream { handler, settings, origin, read_limit: self.read_limit.clone(), client };
                 self.requests.push(Box::pin(stream.serve(head, bytes)));
                 self.requests_wakeup.wake();
             }
-            Err(error) => {
-                let refusal = Refusal::Head(error);
+            Err(refusal) => {
                 handler.record_refusal(endpoints.peer, refusal);
-                responder.send_local(&refusal.response(None), parts.method.as_str().as_bytes(), front);
+                responder.send_local(
+                    &refusal.response(front.error_page.as_ref()),
+                    parts.method.as_str().as_bytes(),
+                    front,
+                );
                 self.idle_since = Instant::now();
-                self.malformed += 1;
+                self.malformed += u32::from(refusal != Refusal::Overloaded);
             }
         }
         if self.malformed >= MAX_MALFORMED {
@@ -292,6 +330,8 @@ impl Connection<'_, '_> {
             // A GOAWAY before the first request would only make the client reconnect, possibly to this process.
             None if self.is_shutting_down && self.accepted == 0 => Some(self.idle_since + LAST_REQUEST_TIMEOUT),
             None if self.is_shutting_down => Some(self.idle_since),
+            None if self.accepted == 0 => Some(self.first_deadline),
+            Some(sent) if self.is_denied => Some(sent + GOAWAY_TIMEOUT),
             _ if !self.requests.is_empty() => None,
             None => Some(self.idle_since + front.keepalive),
             // The end of a response is still queued.

@@ -10,7 +10,13 @@ use std::{
 use tokio::{net::TcpListener, sync::watch};
 
 use super::{AcceptedConnection, ConnectionHandler};
-use crate::request::{limits::Connections, workers::Worker};
+use crate::{
+    request::{
+        limits::{Connections, Cost},
+        workers::Worker,
+    },
+    socket_options,
+};
 
 /// Delay after `accept` fails for lack of file descriptors or memory. Retrying immediately would busy-loop.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -25,22 +31,19 @@ pub(crate) async fn accept(
     workers: Arc<[Worker]>,
     mut closed: watch::Receiver<bool>,
 ) {
+    socket_options::limit_unsent(&listener);
     loop {
         let accepted = tokio::select! {
             accepted = common::net::accept(&listener) => accepted,
             _ = closed.wait_for(|&closed| closed) => return,
         };
         let dispatched = accepted.and_then(|(tcp, peer)| {
-            let (max, proxied) = {
-                let front = &handler.shared.settings.load().front;
-                (front.max_connections, front.accept_proxy.contains(&configured))
-            };
-            let Some((worker, permit)) = connections.admit(max) else {
-                // Close the connection without a response, because responding would use the resources that the limit
-                // protects.
-                handler.shared.too_many_connections(max);
-                return Ok(());
-            };
+            let proxied = handler.shared.settings.load().front.accept_proxy.contains(&configured);
+            let reserved = handler.shared.budgets.reserve(None, Cost::CONNECTION);
+            // Close the connection without a response, because responding would use the resources that the budgets
+            // protect.
+            let Ok(reservation) = reserved.map_err(|over| handler.shared.count_closed(over)) else { return Ok(()) };
+            let (worker, permit) = connections.admit(reservation);
             let (handler, connection) =
                 (handler.clone(), AcceptedConnection { peer, listener: configured, proxied, permit });
             workers[worker].serve(tcp, move |tcp| handler.serve(tcp, connection))

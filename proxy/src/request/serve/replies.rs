@@ -6,32 +6,32 @@ use super::ConnectionHandler;
 use crate::{
     metrics::{FrontRefusal, RequestOutcome},
     request::{
-        access_log::{self, EndedRequest, Served},
+        access_log,
+        access_log::{EndedRequest, Served},
         http1::{
             client::{ClientStream, ReadHeadError},
             refusal::Refusal,
         },
         info::{GeneratedId, RequestInfo},
-        limits::Source,
         routes::{Arrival, Decision, ProcessState, Reply, ReplyKind},
         settings::Settings,
     },
 };
 
 impl ConnectionHandler {
-    /// Checks the rate limit, and decides where the request goes.
+    /// Decides where the request goes.
     ///
     /// # Errors
-    /// Fails if the request exceeds the rate limit, or if the routes refuse it.
+    /// Fails if the request belongs on another connection, or if the routes refuse it.
     pub(super) fn decide<'s>(
         &self,
         request: &RequestInfo<'_>,
         arrival: Arrival<'_>,
         settings: &'s Settings,
     ) -> Result<Decision<'s>, Refusal> {
-        let source = || Source::of_request(arrival.peer.ip(), &request.forwarded_for, settings.trusted());
-        if !self.check_rate_limit(arrival.peer, source, settings) {
-            return Err(Refusal::TooManyRequests);
+        // A browser reuses a connection for every name that the certificate covers.
+        if arrival.origin.is_tls() && settings.relays.passes_host(request.host) {
+            return Err(Refusal::Misdirected);
         }
         let state = ProcessState { readiness: &self.shared.readiness, acme_thumbprint: &self.shared.acme_thumbprint };
         settings.routes.decide(request, arrival, state)
@@ -74,7 +74,8 @@ impl ConnectionHandler {
         keep_alive: bool,
         settings: &Settings,
     ) -> Option<ClientStream> {
-        let is_final = matches!(reply.kind, ReplyKind::ToHttps | ReplyKind::Denied);
+        let is_final =
+            matches!(reply.kind, ReplyKind::ToHttps | ReplyKind::Denied) || settings.routes.denies(client.peer().ip());
         let closes = is_final || !keep_alive || *self.shutting_down.borrow();
         let bytes = reply.response.to_http1(method, closes, &settings.front.response_headers);
         if closes {

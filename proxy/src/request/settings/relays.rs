@@ -57,6 +57,12 @@ impl RelayServers {
         !self.passthrough.is_empty()
     }
 
+    /// Returns whether a request's `Host` names a passthrough server.
+    pub(crate) fn passes_host(&self, host: &[u8]) -> bool {
+        let name = || str::from_utf8(host).ok()?.split(':').next();
+        self.has_passthrough() && name().is_some_and(|name| self.passthrough(name).is_some())
+    }
+
     /// Returns the passthrough server for an exact name, or else for a wildcard, which matches exactly one label.
     pub(crate) fn passthrough(&self, server_name: &str) -> Option<&RelayServer> {
         let name = server_name.trim_end_matches('.').to_ascii_lowercase();

@@ -259,7 +259,8 @@ impl State {
             false => vec![b"http/1.1".into()],
         };
         if self.settings.relays.turn.is_some() {
-            config.alpn_protocols.extend(ALPN_STUN.map(Vec::from));
+            // These come first, because some TURN clients also offer HTTP, and no HTTP client offers TURN.
+            config.alpn_protocols.splice(..0, ALPN_STUN.map(Vec::from));
         }
         // Sessions are resumed from stateless tickets, so a mass reconnect cannot overflow a server-side session cache.
         config.ticketer = Arc::clone(tickets);

@@ -14,12 +14,13 @@ use tokio::time::timeout;
 use super::relay::{ByteCounts, Relay, SessionStatus, TunnelEnd};
 use crate::{
     config::AccessLog,
+    local_error,
     log::{access, access::TARGET},
     metrics::{FrontRefusal, Label, RelayCounters, RelayDirection, RelayEnd},
     request::{
         ProxyState,
         http1::{client::ClientStream, transport::Transport},
-        limits::ConnectionPermit,
+        limits::{ConnectionPermit, Cost, Destination},
         settings::{RelayServer, Settings},
     },
     routing::NO_SHARD,
@@ -37,13 +38,18 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, client: ClientStream, server:
     }
     // This fails only if the client has disconnected.
     let Some(addresses) = client.addresses() else { return };
+    let cost = Cost::upstream(Destination::Relay, false, false);
+    let Ok(reservation) = shared.budgets.reserve(client.permit.reservation.source(), cost) else {
+        return shared.metrics.refusals.inc(FrontRefusal::Overloaded);
+    };
     // Register before connecting, so that a drain also waits for this connection.
     let registered = shared.tunnels.register_relay(NO_SHARD);
     let counters = shared.metrics.relays.server(&server.name);
     let upstream = match connect(server, addresses, settings.upstream.connect_timeout).await {
         Ok(upstream) => upstream,
+        Err(error) if local_error::is_local(&error) => return shared.metrics.refusals.inc(FrontRefusal::Overloaded),
         Err(error) => {
-            if let Some(times) = counters.record_failure(&error) {
+            if let Some(times) = counters.record_failure(&error.to_string()) {
                 let RelayServer { name, field, address, .. } = server;
                 tracing::warn!(client = %peer, server = name, %address, times,
                     "connection closed: cannot connect to the server in {field}: {error}");
@@ -53,9 +59,9 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, client: ClientStream, server:
     };
     counters.record_open();
     shared.tunnels.set_buffer_max(settings.tunnels.buffer_max_bytes);
-    let (transport, already_read, permit) = client.into_parts();
-    let bookkeeping =
-        Bookkeeping { counters, shared: Arc::clone(shared), opened: Instant::now(), peer, _permit: permit };
+    let (transport, already_read, mut permit) = client.into_parts();
+    permit.reservation.become_tunnel(reservation, transport.is_tls());
+    let bookkeeping = Bookkeeping { counters, shared: Arc::clone(shared), opened: Instant::now(), peer, permit };
     let relay = Relay::new(transport, upstream, &already_read, &[], registered);
     // A task of its own frees the much larger task that serves HTTP.
     tokio::spawn(Session { relay, bookkeeping: Box::new(bookkeeping), end: RelayEnd::Error });
@@ -66,7 +72,7 @@ async fn connect(
     server: &RelayServer,
     client: (SocketAddr, SocketAddr),
     time_limit: Duration,
-) -> Result<ShardStream, String> {
+) -> io::Result<ShardStream> {
     let (service, mut tried, mut last_error) = (&server.service, Vec::new(), None);
     while let Some(address) = service.next_address(&tried, time_limit).await {
         // The configuration rejects a literal address of the proxy, but a host name can resolve to one.
@@ -79,13 +85,14 @@ async fn connect(
         };
         last_error = Some(match timeout(time_limit, connect).await {
             Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => "timed out (upstream.connect_timeout)".to_owned(),
+            Ok(Err(error)) if local_error::is_local(&error) => return Err(error),
+            Ok(Err(error)) => error,
+            Err(_) => io::Error::other("timed out (upstream.connect_timeout)"),
         });
         service.record_failure(address);
         tried.push(address);
     }
-    Err(last_error.unwrap_or_else(|| "the host name has no known address".to_owned()))
+    Err(last_error.unwrap_or_else(|| io::Error::other("the host name has no known address")))
 }
 
 /// The future that is spawned for each relayed connection. Bookkeeping data is boxed to keep the task small.
@@ -100,7 +107,7 @@ struct Bookkeeping {
     shared: Arc<ProxyState>,
     opened: Instant,
     peer: SocketAddr,
-    _permit: ConnectionPermit,
+    permit: ConnectionPermit,
 }
 
 impl SessionStatus for Bookkeeping {
@@ -118,6 +125,7 @@ impl Future for Session {
         let Self { relay, bookkeeping, end } = &mut *self;
         let before = relay.byte_counts();
         let polled = relay.poll(cx, &**bookkeeping);
+        let polled = relay.account(polled, &mut bookkeeping.permit.reservation);
         let after = relay.byte_counts();
         // All workers share the counters, so a direction without traffic is not written.
         for (direction, bytes) in
@@ -133,7 +141,7 @@ impl Future for Session {
                 TunnelEnd::Shard => RelayEnd::Server,
                 TunnelEnd::ClosedByProxy(CloseCause::Idle) => RelayEnd::Idle,
                 TunnelEnd::ClosedByProxy(CloseCause::Drain | CloseCause::Moved) => RelayEnd::Drain,
-                TunnelEnd::Failed => RelayEnd::Error,
+                TunnelEnd::Failed | TunnelEnd::Slow => RelayEnd::Error,
             };
         })
     }

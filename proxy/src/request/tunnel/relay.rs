@@ -23,8 +23,12 @@ use self::flow::{Flow, Stop};
 use super::frames::FrameScanner;
 use crate::{
     metrics::{CloseReason, Label},
-    request::upstream,
+    request::{
+        limits::{Reservation, TRANSFER_BYTES},
+        upstream,
+    },
     shards::connect::OverTcp,
+    socket_options,
     stream::with_scratch,
     tunnel_registry::{CloseCause, Tunnel, TunnelGuard},
 };
@@ -40,6 +44,8 @@ pub(crate) enum TunnelEnd {
     ClosedByProxy(CloseCause),
     /// A socket failed, for example with a reset or a timeout.
     Failed,
+    /// One side did not read, and there were no buffers for its data.
+    Slow,
 }
 
 impl TunnelEnd {
@@ -57,6 +63,7 @@ impl TunnelEnd {
             Self::ClosedByProxy(CloseCause::Drain) => CloseReason::Drain,
             Self::ClosedByProxy(CloseCause::Moved) => CloseReason::Moved,
             Self::Failed => CloseReason::Error,
+            Self::Slow => CloseReason::Slow,
         }
     }
 }
@@ -128,6 +135,34 @@ impl<C, S> Relay<C, S> {
     }
 }
 
+impl<C: OverTcp, S: OverTcp> Relay<C, S> {
+    pub(super) fn sockets(&self) -> impl Iterator<Item = &TcpStream> {
+        [Some(self.client.tcp()), self.shard.as_ref().map(S::tcp)].into_iter().flatten()
+    }
+
+    /// Updates the tunnel's reservation after [`Self::poll`] has returned `polled`. A tunnel needs buffers only while a
+    /// receiver falls behind, and ends if it cannot get them.
+    pub(super) fn account(&self, mut polled: Poll<TunnelEnd>, reservation: &mut Reservation) -> Poll<TunnelEnd> {
+        let is_blocked = self.up.is_blocked() || self.down.is_blocked();
+        if !is_blocked {
+            reservation.release_buffers();
+        } else if polled.is_pending() && !reservation.has_buffers() {
+            let unread: usize = self.sockets().map(socket_options::receive_buffer).sum();
+            if reservation.hold_buffers(u32::try_from(unread).unwrap_or(0).saturating_add(TRANSFER_BYTES)).is_err() {
+                polled = Poll::Ready(TunnelEnd::Slow);
+            }
+        }
+        match polled {
+            Poll::Ready(TunnelEnd::Slow) => {
+                self.sockets().for_each(|socket| socket_options::reset_on_close(socket, true));
+            }
+            Poll::Ready(TunnelEnd::Client | TunnelEnd::Failed) => reservation.charge_time_wait(),
+            _ => {}
+        }
+        polled
+    }
+}
+
 impl<C: AsyncRead + AsyncWrite + Unpin, S: AsyncRead + AsyncWrite + OverTcp + Unpin> Relay<C, S> {
     /// Relays data. Returns `Ready` when both directions have finished.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>, session_status: &impl SessionStatus) -> Poll<TunnelEnd> {
@@ -158,7 +193,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin, S: AsyncRead + AsyncWrite + OverTcp + Un
         }
         let Some(shard) = &mut self.shard else { return Poll::Ready(TunnelEnd::Failed) };
         if let Some(shard_health) = shard_health {
-            upstream::set_keepalive_for_shard_health(shard.tcp(), shard_health);
+            upstream::set_keepalive_for_shard_health(shard.tcp(), shard_health, session_status.send_timeout());
         }
         let before = (self.up.bytes_written, self.down.bytes_written);
         let max_len = self.registered.buffer_max().min(scratch.len());

@@ -6,7 +6,7 @@ use std::{
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use router_core::shard::ShardState;
@@ -25,8 +25,13 @@ use crate::{
     },
     routing::{PinOutcome, Routed},
     shards::connect::OverTcp,
+    socket_options,
     tunnel_registry::{CloseCause, Tunnel, TunnelGuard},
 };
+
+/// Traffic after which a tunnel's socket buffers are limited. They cannot be large earlier, so opening a tunnel does not
+/// need the system calls.
+const MIN_BUSY_BYTES: u64 = 16 * 1024;
 
 /// The future that is spawned for each tunnel. Bookkeeping data is boxed to keep the task small.
 pub(super) struct Session<C, S = TcpStream> {
@@ -39,7 +44,7 @@ struct Bookkeeping {
     shared: Arc<ProxyState>,
     opened: Instant,
     /// The client connection permit and the shard permit.
-    _permits: (ConnectionPermit, Option<ShardPermit>),
+    permits: (ConnectionPermit, Option<ShardPermit>),
     /// The client's address, in half the size of a [`SocketAddr`]. The IPv6 flow label and scope ID are not needed.
     peer: (IpAddr, u16),
     pin: PinOutcome,
@@ -53,6 +58,10 @@ impl SessionStatus for Bookkeeping {
         self.xmpp
             && routing.decider.is_local()
             && tunnel.room().is_some_and(|room| routing.has_left(room, tunnel.shard()))
+    }
+
+    fn send_timeout(&self) -> Duration {
+        self.shared.settings.load().upstream.response_timeout
     }
 }
 
@@ -88,7 +97,7 @@ impl<C, S> Session<C, S> {
             counters,
             shared: Arc::clone(shared),
             opened: Instant::now(),
-            _permits: permits,
+            permits,
             peer: (peer.ip(), peer.port()),
             pin: routed.pin,
             xmpp,
@@ -108,7 +117,7 @@ impl<C, S> Session<C, S> {
 
     fn record_close(&mut self, end: TunnelEnd) {
         if let Some(bookkeeping) = self.bookkeeping.take() {
-            let Bookkeeping { counters, shared, opened, _permits, peer, pin, .. } = *bookkeeping;
+            let Bookkeeping { counters, shared, opened, peer, pin, .. } = *bookkeeping;
             counters.tunnels_open.dec();
             counters.tunnels_closed.inc(end.reason());
             let tunnel = self.relay.tunnel();
@@ -134,15 +143,22 @@ impl<C, S> Session<C, S> {
     }
 }
 
-impl<C: AsyncRead + AsyncWrite + Unpin, S: AsyncRead + AsyncWrite + OverTcp + Unpin> Future for Session<C, S> {
+impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + OverTcp + Unpin> Future
+    for Session<C, S>
+{
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
-        let Some(bookkeeping) = &this.bookkeeping else { return Poll::Ready(()) };
+        let Some(bookkeeping) = &mut this.bookkeeping else { return Poll::Ready(()) };
         let before = this.relay.byte_counts();
         let polled = this.relay.poll(cx, &**bookkeeping);
+        let polled = this.relay.account(polled, &mut bookkeeping.permits.0.reservation);
         this.count_bytes(before);
+        let is_busy = |counts: ByteCounts| counts.up + counts.down >= MIN_BUSY_BYTES;
+        if !is_busy(before) && is_busy(this.relay.byte_counts()) {
+            this.relay.sockets().for_each(socket_options::limit_for_websocket);
+        }
         polled.map(|end| this.record_close(end))
     }
 }
@@ -166,9 +182,9 @@ mod tests {
         assert!(size_of::<Session<TcpStream>>() <= 256 - 104, "{} bytes", size_of::<Session<TcpStream>>());
     }
 
-    /// The allocator's next size class after 96 bytes is 112 bytes.
+    /// The allocator's next size class after 128 bytes is 160 bytes.
     #[test]
-    fn bookkeeping_fits_in_96_bytes() {
-        assert!(size_of::<Bookkeeping>() <= 96, "{} bytes", size_of::<Bookkeeping>());
+    fn bookkeeping_fits_in_128_bytes() {
+        assert!(size_of::<Bookkeeping>() <= 128, "{} bytes", size_of::<Bookkeeping>());
     }
 }

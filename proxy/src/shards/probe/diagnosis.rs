@@ -7,6 +7,7 @@
 mod advice;
 mod trial;
 
+use crate::local_error;
 use std::{io, net::SocketAddr, time::Duration};
 
 use router_core::{registry::ShardInput, shard::ShardName};
@@ -108,6 +109,7 @@ pub(super) async fn run(
     loop {
         let observation = observations.borrow_and_update().clone();
         let trial = Trial::new(shard, check, &observation);
+        let local_errors = local_error::count();
         let diagnosis = tokio::select! {
             diagnosis = trial.diagnose() => diagnosis,
             changed = observations.changed() => {
@@ -115,6 +117,8 @@ pub(super) async fn run(
                 continue;
             }
         };
+        // A request that failed for a local reason looks as if the shard had rejected the settings.
+        let diagnosis = diagnosis.filter(|_| local_error::count() == local_errors);
         let problem = diagnosis.as_ref().map(|diagnosis| diagnosis.advice.clone());
         if let Some(problem) = problem.as_ref().filter(|_| problem != logged) {
             tracing::warn!(%shard, problem, "the configuration does not match the shard");

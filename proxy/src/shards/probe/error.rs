@@ -1,5 +1,6 @@
 //! Errors of health checks.
 
+use crate::local_error;
 use std::{io, time::Duration};
 
 use router_core::{
@@ -53,6 +54,11 @@ impl ProbeError {
             Self::Status(_) => "status",
             Self::Agent(_) => "malformed",
         }
+    }
+
+    /// Returns whether this process has caused the failure, so that the check has no result.
+    pub(super) fn is_local(&self) -> bool {
+        matches!(self, Self::Connect(error) if local_error::is_local(error))
     }
 
     /// Classifies what the failure indicates about the shard.

@@ -11,7 +11,10 @@ use tokio::{
 };
 
 use super::*;
-use crate::fixtures;
+use crate::{
+    config::{HttpProbe, ProbeTiming},
+    fixtures,
+};
 
 const NONE: Probes = Probes { tcp: None, http: None, agent: None, grace: Duration::ZERO };
 

@@ -33,7 +33,7 @@ async fn ipv4_clients_keep_their_address_in_networks_limits_and_logs() {
     let shard = RawShard::mirror().await;
     let (proxy, at, _ports) = start_dual_stack(&shard, "source_connections: 1").await;
     let mut kept = Vec::new();
-    for (last, expected) in [(2, "192.0.2.1, 127.0.0.2"), (3, "127.0.0.3"), (4, "127.0.0.4")] {
+    for (last, expected) in [(2, "192.0.2.1"), (3, "127.0.0.3"), (4, "127.0.0.4")] {
         let (wire, forwarded) = forwarded_for(Wire::connect_from(last, at).await, "").await;
         assert_eq!(forwarded, expected);
         kept.push(wire);

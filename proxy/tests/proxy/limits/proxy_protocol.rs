@@ -45,10 +45,10 @@ async fn client_address_is_taken_from_the_proxy_header() {
         assert_eq!(forwarded_client(V1, request).await, ["203.0.113.7"; 2]);
         assert_eq!(forwarded_client(&v2_ipv6(), request).await, ["2001:db8::7"; 2]);
         // If the PROXY header has no client address, the load balancer counts as the client. The load balancer is
-        // trusted, so its address is appended to the existing `X-Forwarded-For` chain.
+        // trusted, so an existing `X-Forwarded-For` chain is kept.
         for header in ["PROXY UNKNOWN 1 2 3\r\n".as_bytes(), &v2(0x20, 0, &[]), &v2(0x21, 0, &[])] {
             let [chain, _] = forwarded_client(header, request).await;
-            assert!(chain.ends_with("127.0.0.2"), "{chain:?}");
+            assert_eq!(chain, if request == spoofed_request { "1.1.1.1" } else { "127.0.0.2" });
         }
     }
     for client in ["client=203.0.113.7:4660", "client=[2001:db8::7]:4660", "client=127.0.0.2:"] {

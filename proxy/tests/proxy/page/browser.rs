@@ -50,7 +50,8 @@ impl Browser {
             "--hide-scrollbars",
             &format!("--user-data-dir={}", profile.display()),
         ];
-        let wanted = json!({"goog:chromeOptions": {"binary": chromium, "args": arguments}});
+        let wanted =
+            json!({"acceptInsecureCerts": true, "goog:chromeOptions": {"binary": chromium, "args": arguments}});
         let client = ClientBuilder::new(HttpConnector::new())
             .capabilities(wanted.as_object().unwrap().clone())
             .connect(&format!("http://127.0.0.1:{number}"))

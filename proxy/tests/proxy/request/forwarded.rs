@@ -11,11 +11,13 @@ const FORWARDED_HEADERS: &str = "X-Forwarded-For: 198.51.100.7\r\nX-Forwarded-Fo
 #[tokio::test]
 async fn forwarded_headers_are_extended_if_trusted_and_otherwise_replaced() {
     let shard = RawShard::mirror().await;
-    let extended = ["198.51.100.7, 10.9.9.9, 127.0.0.1", "https", "meet.public.example", "198.51.100.7"];
+    let extended = ["198.51.100.7, 10.9.9.9", "https", "meet.public.example", "198.51.100.7"];
     let own = ["127.0.0.1", "http", "meet.example", "127.0.0.1"];
-    for (trusted, client_headers, expected) in
-        [("127.0.0.0/8", FORWARDED_HEADERS, extended), ("", FORWARDED_HEADERS, own), ("127.0.0.0/8", "", own)]
-    {
+    for (trusted, client_headers, expected) in [
+        ("127.0.0.0/8, 10.0.0.0/8", FORWARDED_HEADERS, extended),
+        ("", FORWARDED_HEADERS, own),
+        ("127.0.0.0/8", "", own),
+    ] {
         let proxy =
             TestProxy::for_shards(&[("s1", shard.addr)], &format!("front: {{trusted_proxies: [{trusted}]}}\n")).await;
         let request = format!("GET /http-bind?room=a HTTP/1.1\r\nHost: meet.example\r\n{client_headers}\r\n");
@@ -35,10 +37,7 @@ async fn connection_header_cannot_remove_forwarded_headers() {
     let named = "Connection: X-Forwarded-For, X-Real-IP, X-Forwarded-Proto, Host\r\nX-Real-IP: 6.6.6.6\r\n";
     let request = format!("GET /http-bind?room=a HTTP/1.1\r\nHost: meet.example\r\n{named}\r\n");
     assert_eq!(proxy.send_raw(request).await.status, 400);
-    let head = proxy.send_raw(upgrade("a", named)).await.text();
-    for field in ["x-forwarded-for", "x-real-ip", "x-forwarded-proto", "host"] {
-        assert_eq!(fields(&head, field).len(), 1, "{field} in {head}");
-    }
+    assert_eq!(proxy.send_raw(upgrade("a", named)).await.status, 400);
 }
 
 /// The rest of the request head arrives unchanged, for both ordinary requests and upgrades.

@@ -1,5 +1,9 @@
 //! Behaviour that is the same on every forwarding path.
 
+mod guards;
+mod limits;
+mod resources;
+
 use std::net::SocketAddr;
 
 use crate::{
@@ -22,9 +26,12 @@ enum Path {
     /// HTTP/1.1 with a hop-by-hop header, which makes pingora forward the request.
     Pingora,
     Http2,
+    /// A WebSocket handshake, which must be a `GET` request without a body.
+    WebSocket,
 }
 
 const PATHS: [Path; 3] = [Path::Http1, Path::Pingora, Path::Http2];
+const PATHS_WITH_WEBSOCKET: [Path; 4] = [Path::Http1, Path::Pingora, Path::Http2, Path::WebSocket];
 
 #[derive(Clone, Copy)]
 enum Body<'a> {
@@ -38,13 +45,24 @@ struct Client {
     path: Path,
     secure: TlsProxy,
     http2: Http2,
+    /// Additional headers of every request.
+    headers: Vec<(&'static str, String)>,
 }
 
 impl Client {
     async fn start(path: Path, shards: &[(&str, SocketAddr)], more: &str) -> Self {
         // With one thread, the number of pooled connections is predictable.
         let secure = TlsProxy::start(shards, "", &format!("threads: 1\n{more}")).await;
-        Self { path, http2: Http2::connect(secure.proxy.front()).await, secure }
+        Self { path, http2: Http2::connect(secure.proxy.front()).await, secure, headers: Vec::new() }
+    }
+
+    async fn get(&self, target: &str) -> (u16, String) {
+        self.send("GET", target, Body::None).await
+    }
+
+    /// Makes further requests come from this client, through a trusted proxy.
+    fn forward_for(&mut self, client: &str) {
+        self.headers = vec![("x-forwarded-for", client.to_owned())];
     }
 
     /// Returns the status and the body of the response.
@@ -57,20 +75,28 @@ impl Client {
     }
 
     async fn send_http1(&self, method: &str, target: &str, body: Body<'_>) -> Wire {
-        let hop_by_hop = if self.path == Path::Pingora { "TE: trailers\r\n" } else { "" };
+        let hop_by_hop = match self.path {
+            Path::Pingora => "TE: trailers\r\n",
+            Path::WebSocket => "Connection: upgrade\r\nUpgrade: websocket\r\n",
+            Path::Http1 | Path::Http2 => "",
+        };
         let rest = match body {
             Body::None => "\r\n".to_owned(),
             Body::WithLength(text) => format!("Content-Length: {}\r\n\r\n{text}", text.len()),
             Body::Chunked("") => "Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n".to_owned(),
             Body::Chunked(text) => format!("Transfer-Encoding: chunked\r\n\r\n{:x}\r\n{text}\r\n0\r\n\r\n", text.len()),
         };
+        let headers: String = self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
         let mut wire = Wire::connect(self.secure.plain).await;
-        wire.send(format!("{method} {target} HTTP/1.1\r\nHost: meet.example\r\n{hop_by_hop}{rest}")).await;
+        wire.send(format!("{method} {target} HTTP/1.1\r\nHost: meet.example\r\n{hop_by_hop}{headers}{rest}")).await;
         wire
     }
 
     async fn send_http2(&self, method: &str, target: &str, body: Body<'_>) -> Result<(u16, String), h2::Error> {
         let mut head = request(method, target);
+        for (name, value) in &self.headers {
+            head.headers_mut().append(*name, value.parse().unwrap());
+        }
         if let Body::WithLength(text) = body {
             head.headers_mut().insert("content-length", text.len().into());
         }

@@ -104,9 +104,11 @@ async fn routed_websocket_survives_reload_and_upgrade_and_closes_at_shutdown() {
 #[tokio::test]
 async fn proxy_header_names_each_client() {
     let mirror = RawShard::mirror().await;
-    let inner =
-        TestProxy::for_shards(&[("s1", mirror.addr)], "front: {accept_proxy: \"@LISTEN@\"}\nlog: {access: all}\n")
-            .await;
+    let inner = TestProxy::for_shards(
+        &[("s1", mirror.addr)],
+        "front: {accept_proxy: \"@LISTEN@\", trusted_proxies: 127.0.0.1}\nlog: {access: all}\n",
+    )
+    .await;
     let more = format!("routes: [{{path: /pad/, to: '{}', send_proxy: v1}}]\n", inner.front());
     let secure = TlsProxy::start(&[("s1", inner.front())], "", &more).await;
     let file = secure.proxy.file("roompin.yaml");
@@ -120,7 +122,7 @@ async fn proxy_header_names_each_client() {
         let requests = [get(path), chunked(path, &[]), upgrade("a", "").replace("/xmpp-websocket?room=a", path)];
         for (last, request) in (2..).zip(requests.iter().flat_map(|request| [request, request])) {
             let head = Wire::connect_from(last, secure.plain).await.request(request).await.text();
-            assert_eq!(fields(&head, "x-forwarded-for"), [format!("127.0.0.{last}, 127.0.0.{last}")], "{request}");
+            assert_eq!(fields(&head, "x-forwarded-for"), [format!("127.0.0.{last}")], "{request}");
         }
     }
 }

@@ -1,6 +1,8 @@
 //! HTTP/2: routing of each stream by its own room, and per-connection limits.
 
+mod browser;
 mod forwarding;
+mod frames;
 mod limits;
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};

@@ -1,5 +1,6 @@
 //! Parses sample expressions that fetch a room or tenant from a request (HAProxy configuration manual, 7.1 and 7.3).
 
+use proxy_config::list_file::Entry;
 use router_core::bans::Pattern;
 
 /// The value that a sample fetches.
@@ -61,7 +62,7 @@ pub(super) fn pattern(word: &str, method: &str, subject: Subject) -> Option<Stri
         (Subject::Tenant, "str") => format!("{name}/*"),
         _ => return None,
     };
-    text.parse::<Pattern>().is_ok().then_some(text)
+    Pattern::parse(&text).is_ok().then_some(text)
 }
 
 /// Describes how to write the names from a file as `rooms.banned` patterns.

@@ -50,8 +50,9 @@ pub(super) trait Client {
     /// Returns the client's socket if the body can be written to it unchanged.
     fn body_socket(&self) -> Option<&TcpStream>;
 
-    /// Ensures that the client can detect that the response is incomplete.
-    fn abort(&mut self, is_close_delimited: bool);
+    /// Ensures that the client can detect that the response is incomplete. `needs_reset` is set if closing a connection
+    /// normally would look like the end of the body, or would leave unread data in the kernel.
+    fn abort(&mut self, needs_reset: bool);
 }
 
 impl Client for ClientStream {
@@ -98,9 +99,9 @@ impl Client for ClientStream {
         self.plain_socket()
     }
 
-    fn abort(&mut self, is_close_delimited: bool) {
-        // With any other framing, it is enough that the caller drops the connection.
-        if is_close_delimited {
+    fn abort(&mut self, needs_reset: bool) {
+        // Otherwise, it is enough that the caller drops the connection.
+        if needs_reset {
             self.reset_on_drop();
         }
     }
@@ -143,13 +144,14 @@ impl Client for Responder {
         None
     }
 
-    fn abort(&mut self, _is_close_delimited: bool) {
+    fn abort(&mut self, _needs_reset: bool) {
         self.reset();
     }
 }
 
-/// Returns the data for a stream's send queue. Data that fills little of its buffer is copied, because a queue of small
-/// parts would otherwise hold many large buffers.
+/// Returns the data for a stream's send queue. Data that fills little of its buffer is copied, because a stalled
+/// stream would otherwise hold the whole buffer.
 fn take_bytes(data: &mut BytesMut) -> Bytes {
-    if data.len() < data.capacity() / 2 { Bytes::copy_from_slice(data) } else { mem::take(data).into() }
+    let data = mem::take(data);
+    if data.len() < data.capacity() / 2 { Bytes::copy_from_slice(&data) } else { data.into() }
 }

@@ -9,6 +9,7 @@ use super::{client::ClientGone, response::ResponseError};
 use crate::request::{
     forward::splice::SpliceError,
     http1::{chunks::MalformedChunk, refusal::Refusal},
+    limits::OverBudget,
 };
 
 /// Reason why a request failed.
@@ -16,7 +17,7 @@ use crate::request::{
 pub(super) enum Failure {
     #[error("the client disconnected")]
     ClientGone,
-    /// No connection to a shard could be established, or the request body arrived too slowly.
+    /// No connection to a shard could be established, the request body arrived too slowly, or buffers are scarce.
     #[error("{0}")]
     Refused(Refusal),
     #[error("the shard did not respond in time")]
@@ -63,5 +64,11 @@ impl From<io::Error> for Failure {
 impl From<MalformedChunk> for Failure {
     fn from(error: MalformedChunk) -> Self {
         Self::Response(error.into())
+    }
+}
+
+impl From<OverBudget> for Failure {
+    fn from(error: OverBudget) -> Self {
+        Self::Refused(error.into())
     }
 }

@@ -7,11 +7,12 @@ use crate::request::{
     forward::Direct,
     http1::{
         forwarded::Origin,
-        head::{Head, Simple},
+        head::{Framing, Head, MAX_SMALL_BODY, Simple},
         refusal::Refusal,
     },
-    http2::{RequestBody, Responder},
+    http2::{ReadLimit, RequestBody, Responder},
     info::RequestInfo,
+    limits::Reservation,
     routes::Arrival,
     serve::{
         ConnectionHandler,
@@ -42,6 +43,7 @@ pub(super) struct Stream<'a> {
     pub(super) handler: &'a ConnectionHandler,
     pub(super) settings: Arc<Settings>,
     pub(super) origin: Origin,
+    pub(super) read_limit: ReadLimit,
     pub(super) client: StreamClient<'a>,
 }
 
@@ -50,6 +52,7 @@ pub(super) struct StreamClient<'a> {
     pub(super) endpoints: &'a Endpoints,
     pub(super) body: RequestBody,
     pub(super) responder: Responder,
+    pub(super) reservation: Reservation,
 }
 
 impl Stream<'_> {
@@ -63,7 +66,16 @@ impl Stream<'_> {
             Ok(ctx) => {
                 let (shared, shutting_down) = (&*handler.shared, &handler.shutting_down);
                 let (simple, served) = (Simple::of_http2(request.method), Served::default());
-                let mut direct = Direct { shared, shutting_down, request, bytes: &bytes, simple, ctx, served };
+                let mut direct = Direct {
+                    shared,
+                    shutting_down,
+                    request,
+                    bytes: &bytes,
+                    simple,
+                    ctx,
+                    served,
+                    read_limit: self.read_limit,
+                };
                 direct.serve_http2(&mut client.responder, &mut client.body).await;
             }
             Err(NotForwarded::Reply(reply)) => client.responder.send_local(&reply.response, request.method, front),
@@ -79,6 +91,14 @@ impl Stream<'_> {
 
 impl Requester for StreamClient<'_> {
     const FORWARDS_EXPECT: bool = false;
+
+    fn is_buffered_whole(head: &Head) -> bool {
+        matches!(head.framing, Framing::Length(length) if length <= MAX_SMALL_BODY as u64)
+    }
+
+    fn reservation(&mut self) -> &mut Reservation {
+        &mut self.reservation
+    }
 
     async fn send_continue(&mut self, _limit: Duration) {
         if !self.body.is_received() {

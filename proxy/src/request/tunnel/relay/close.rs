@@ -31,6 +31,11 @@ pub(in crate::request::tunnel) trait SessionStatus {
 
     /// Returns whether the session is lost because a reconnecting client would reach another shard.
     fn is_lost(&self, tunnel: &Tunnel) -> bool;
+
+    /// Returns the time for which a healthy shard may leave data unread. Zero selects the kernel's default.
+    fn send_timeout(&self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// Starts the deadline for closing a tunnel.

@@ -20,7 +20,7 @@ pub(super) struct Flow {
     pub(super) bytes_written: u64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Backlog {
     bytes: Vec<u8>,
     written: usize,
@@ -74,7 +74,7 @@ impl Flow {
         cx: &mut Context<'_>,
         sink: &mut (impl AsyncWrite + Unpin),
     ) -> Poll<io::Result<()>> {
-        while let Some(backlog) = &mut self.backlog {
+        while let Some(backlog) = self.backlog.as_mut().filter(|backlog| !backlog.bytes.is_empty()) {
             let written = ready!(Pin::new(&mut *sink).poll_write(cx, &backlog.bytes[backlog.written..]))?;
             if written == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
@@ -85,7 +85,15 @@ impl Flow {
                 self.backlog = None;
             }
         }
-        Pin::new(sink).poll_flush(cx)
+        let flushed = Pin::new(sink).poll_flush(cx);
+        // An empty backlog records that the sink holds the data, without making idle tunnels larger.
+        self.backlog = flushed.is_pending().then(Box::default);
+        flushed
+    }
+
+    /// Returns whether data is waiting for the sink.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.backlog.is_some()
     }
 
     /// Shuts down the sink once the source has reached EOF. Fails if the flow stopped with an error.

@@ -24,7 +24,13 @@ enum Xmpp {
     Lost,
 }
 
+const SEND_TIMEOUT: Duration = Duration::from_secs(65);
+
 impl SessionStatus for watch::Receiver<Xmpp> {
+    fn send_timeout(&self) -> Duration {
+        SEND_TIMEOUT
+    }
+
     fn is_lost(&self, _: &Tunnel) -> bool {
         *self.borrow() == Xmpp::Lost
     }
@@ -171,7 +177,7 @@ async fn tcp_keepalive_is_enabled_while_shard_is_down() {
         };
         timeout(Duration::from_secs(20), applied).await.unwrap();
         let user_timeout = socket.tcp_user_timeout().unwrap().unwrap();
-        assert_eq!(user_timeout < upstream::TCP_USER_TIMEOUT, keepalive_enabled, "{health_change:?}: {user_timeout:?}");
+        assert_eq!(user_timeout < SEND_TIMEOUT, keepalive_enabled, "{health_change:?}: {user_timeout:?}");
     }
 }
 

@@ -1,11 +1,8 @@
-//! Protection against HTTP/2 clients that are slow or that flood the connection.
+//! Protection against HTTP/2 clients that are slow or that cancel requests.
 
 use bytes::Bytes;
 use h2::client;
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    time::timeout,
-};
+use tokio::{io::AsyncWriteExt, time::timeout};
 
 use super::{Http2, forwarding::post, read_response, request};
 use crate::{
@@ -123,35 +120,4 @@ async fn connection_ends_after_keepalive_requests() {
         assert_eq!(connection.get("/http-bind?room=a").await.status(), 200);
     }
     connection.end().await.unwrap();
-}
-
-fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
-    [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
-}
-
-#[tokio::test]
-async fn flood_of_resets_continuations_or_malformed_requests_closes_the_connection() {
-    const HEADERS: u8 = 1;
-    const RST_STREAM: u8 = 3;
-    const SETTINGS: u8 = 4;
-    const CONTINUATION: u8 = 9;
-    const END_STREAM_AND_HEADERS: u8 = 5;
-    /// `GET https://m/` in HPACK. The first three bytes alone lack the authority.
-    const GET: &[u8] = b"\x82\x87\x84\x01\x01m";
-    let (secure, stub) = TlsProxy::with_stub("", "front: {keepalive: 1h}\n").await;
-    let streams = || (1..100).step_by(2);
-    let resets = streams().flat_map(|stream| {
-        [frame(HEADERS, END_STREAM_AND_HEADERS, stream, GET), frame(RST_STREAM, 0, stream, &[0, 0, 0, 8])].concat()
-    });
-    let continuations = [frame(HEADERS, 0, 1, GET), frame(CONTINUATION, 0, 1, &[]).repeat(100)].concat();
-    let malformed = streams().flat_map(|stream| frame(HEADERS, END_STREAM_AND_HEADERS, stream, &GET[..3]));
-    for flood in [resets.collect(), continuations, malformed.collect()] {
-        let mut stream = Tls::new().alpn(&["h2"]).connect(secure.proxy.front()).await;
-        let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-        stream.write_all(&[&preface[..], &frame(SETTINGS, 0, 0, &[]), &flood].concat()).await.unwrap();
-        let _ = timeout(STEP_TIMEOUT, stream.read_to_end(&mut Vec::new())).await.expect("the connection did not close");
-    }
-    secure.proxy.until_no_connections().await;
-    assert_eq!(stub.hits(), 0);
 }

@@ -92,7 +92,8 @@ async fn turn_shares_the_port_with_http_and_is_reported() {
     assert_eq!(metrics.get(r#"roompin_relay_connections_open{server="turn"}"#), Some(0.0));
     assert_eq!(metrics.get(r#"roompin_relay_closed_total{reason="server",server="turn"}"#), Some(1.0));
 
-    let client = Tls::new().alpn(&["stun.turn"]).wire(front).await;
+    // coturn's test client offers both protocols.
+    let client = Tls::new().alpn(&["http/1.1", "stun.turn"]).wire(front).await;
     let source = client.tcp.get_ref().0.local_addr().unwrap();
     Call::over(client, [source, front], &turn).await;
 }

@@ -1,0 +1,250 @@
+//! The budgets of the process, and the reservations that connections and requests hold in them.
+
+use std::{
+    collections::{HashMap, VecDeque},
+    fmt, mem,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use parking_lot::Mutex;
+use router_core::shard_set::ShardSet;
+use tokio::time::{sleep, timeout};
+
+use super::{
+    cost::{Cost, Destination},
+    ledger::{Capacity, Charge, Ledger},
+    share::PRESSURE,
+    source::Source,
+};
+use crate::{
+    log::throttle::LogThrottle,
+    metrics::{Budget, GaugeGuard, Label, Metrics},
+};
+
+/// Interval at which the first waiting request of a source checks the budgets again.
+const RETRY_INTERVAL: Duration = Duration::from_millis(10);
+/// Time for which Linux keeps the port of a connection that this side has closed first.
+const TIME_WAIT: Duration = Duration::from_secs(60);
+/// Utilisation of the buffers up to which the kernel may grow socket buffers beyond their reservation.
+const MAX_AUTOTUNED_UTILISATION: f64 = 1.0 / 64.0;
+
+/// The waiting requests of one source for one destination. Tokio's mutex serves them in order of arrival.
+type Queues = HashMap<(Option<Source>, Option<Destination>), Arc<tokio::sync::Mutex<()>>>;
+
+/// Error for work that does not fit into a budget. It has been counted and logged.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OverBudget(pub(crate) Budget);
+
+/// The budgets, shared by all workers.
+pub(crate) struct Budgets {
+    ledger: Mutex<Ledger>,
+    queues: Mutex<Queues>,
+    /// Ports of closed connections, with the times at which they become free.
+    time_wait: Mutex<VecDeque<(Instant, Charge)>>,
+    throttles: [LogThrottle; Budget::ALL.len()],
+    metrics: Arc<Metrics>,
+}
+
+impl Budgets {
+    pub(crate) fn new(capacity: Capacity, metrics: Arc<Metrics>) -> Arc<Self> {
+        let (ledger, queues, time_wait, throttles) = Default::default();
+        let budgets = Self { ledger, queues, time_wait, throttles, metrics };
+        budgets.set_capacity(capacity);
+        Arc::new(budgets)
+    }
+
+    /// Changes the size of the budgets. Work in progress continues even if it no longer fits.
+    pub(crate) fn set_capacity(&self, capacity: Capacity) {
+        self.ledger.lock().capacity = capacity;
+        self.export();
+    }
+
+    /// Records the number of bytes that the process really uses.
+    pub(crate) fn set_measured_memory(&self, bytes: u64) {
+        self.ledger.lock().measured_memory = bytes;
+    }
+
+    /// Follows changes of the shards, frees ports and updates the metrics. Must be called periodically.
+    pub(crate) fn tick(&self, shards: &ShardSet, now: Instant) {
+        let addresses = shards.iter().map(|shard| (Destination::Shard(shard.id), shard.addresses.len() as u64));
+        self.ledger.lock().addresses = addresses.filter(|(_, count)| *count > 1).collect();
+        while let Some((_, charge)) = self.time_wait.lock().pop_front_if(|(free_at, _)| *free_at <= now) {
+            self.ledger.lock().remove(charge);
+        }
+        self.queues.lock().retain(|_, queue| Arc::strong_count(queue) > 1);
+        self.export();
+    }
+
+    fn export(&self) {
+        let ledger = self.ledger.lock();
+        for &budget in Budget::ALL {
+            self.metrics.budgets.set(budget, ledger.utilisation(budget), ledger.limit(budget));
+        }
+    }
+
+    /// Returns whether one of these budgets limits its heaviest sources.
+    pub(crate) fn is_under_pressure(&self, budgets: &[Budget]) -> bool {
+        let ledger = self.ledger.lock();
+        budgets.iter().any(|budget| ledger.utilisation(*budget) >= PRESSURE)
+    }
+
+    /// Returns the number of open connections of a source.
+    pub(crate) fn connections_of(&self, source: Source) -> u64 {
+        self.ledger.lock().held(source, Budget::Connections)
+    }
+
+    /// Reserves resources for new work, or refuses it.
+    pub(crate) fn reserve(self: &Arc<Self>, source: Option<Source>, cost: Cost) -> Result<Reservation, OverBudget> {
+        self.try_reserve(source, cost).map_err(|budget| self.refuse(source, budget))
+    }
+
+    /// Like [`Self::reserve`], but a failure does not count as a refusal.
+    pub(crate) fn try_reserve(self: &Arc<Self>, source: Option<Source>, cost: Cost) -> Result<Reservation, Budget> {
+        let (charge, mut ledger) = (Charge { source, cost }, self.ledger.lock());
+        ledger.check(charge)?;
+        ledger.add(charge);
+        let may_autotune = cost.buffers == 0 || ledger.utilisation(Budget::Buffers) < MAX_AUTOTUNED_UTILISATION;
+        Ok(Reservation { budgets: Arc::clone(self), charge, may_autotune, borrowed: 0 })
+    }
+
+    /// Like [`Self::reserve`], but waits up to `limit` for the resources.
+    pub(crate) async fn wait(
+        self: &Arc<Self>,
+        source: Option<Source>,
+        cost: Cost,
+        limit: Duration,
+    ) -> Result<Reservation, OverBudget> {
+        let _waiting = GaugeGuard::new(&self.metrics.budgets.waiting);
+        let queue = Arc::clone(self.queues.lock().entry((source, cost.upstream)).or_default());
+        let wait = async {
+            let _first = queue.lock().await;
+            loop {
+                match self.try_reserve(source, cost) {
+                    Ok(reservation) => return reservation,
+                    Err(_) => sleep(RETRY_INTERVAL).await,
+                }
+            }
+        };
+        timeout(limit, wait).await.or_else(|_| self.reserve(source, cost))
+    }
+
+    fn refuse(&self, source: Option<Source>, budget: Budget) -> OverBudget {
+        self.metrics.budgets.refusals.inc(budget);
+        if let Some(times) = self.throttles[budget.index()].due(Instant::now()) {
+            let (utilisation, limit, held) = {
+                let ledger = self.ledger.lock();
+                (ledger.utilisation(budget), ledger.limit(budget), source.map(|source| ledger.held(source, budget)))
+            };
+            let setting = match budget {
+                Budget::Connections => "front.max_connections",
+                Budget::Files => "LimitNOFILE, ulimit -n",
+                Budget::Ports => "net.ipv4.ip_local_port_range",
+                Budget::Memory | Budget::Buffers => "front.memory",
+            };
+            let (source, name, percent) = (source.map(tracing::field::display), budget.as_str(), 100.0 * utilisation);
+            tracing::warn!(
+                source,
+                held,
+                limit,
+                times,
+                "client refused: the {name} budget is {percent:.0}% used ({setting})"
+            );
+        }
+        OverBudget(budget)
+    }
+}
+
+impl fmt::Debug for Budgets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("budgets")
+    }
+}
+
+/// Resources that a piece of work holds until this value is dropped.
+#[derive(Debug)]
+pub(crate) struct Reservation {
+    budgets: Arc<Budgets>,
+    charge: Charge,
+    /// Whether so few transfers are in progress that the kernel may choose the size of this one's socket buffer.
+    pub(crate) may_autotune: bool,
+    /// Bytes of the memory budget that serve as buffers.
+    borrowed: u32,
+}
+
+impl Reservation {
+    pub(crate) fn source(&self) -> Option<Source> {
+        self.charge.source
+    }
+
+    /// Counts the work against another source, if it fits into that source's share.
+    pub(crate) fn assign(&mut self, source: Option<Source>) -> Result<(), OverBudget> {
+        if source == self.charge.source {
+            return Ok(());
+        }
+        let mut ledger = self.budgets.ledger.lock();
+        ledger.remove(self.charge);
+        self.charge.source = source;
+        let result = ledger.check(self.charge);
+        ledger.add(self.charge);
+        drop(ledger);
+        result.map_err(|budget| self.budgets.refuse(source, budget))
+    }
+
+    /// Changes the cost of work that has already been admitted.
+    pub(crate) fn set(&mut self, cost: Cost) {
+        let mut ledger = self.budgets.ledger.lock();
+        ledger.remove(self.charge);
+        self.charge.cost = cost;
+        ledger.add(self.charge);
+    }
+
+    /// Merges the reservations of a client connection and an upstream socket into that of a tunnel.
+    pub(crate) fn become_tunnel(&mut self, upstream: Self, is_client_tls: bool) {
+        let cost = upstream.charge.cost.tunnel(is_client_tls);
+        drop(upstream);
+        self.set(cost);
+    }
+
+    pub(crate) fn has_buffers(&self) -> bool {
+        self.charge.cost.buffers > 0 || self.borrowed > 0
+    }
+
+    /// Reserves buffers for data that has already arrived, unless the work has some. Waiting would free nothing, so
+    /// they come from the memory budget if necessary. A source's downloads therefore cannot interrupt its calls.
+    pub(crate) fn hold_buffers(&mut self, bytes: u32) -> Result<(), OverBudget> {
+        if self.has_buffers() {
+            return Ok(());
+        }
+        let (Charge { source, cost }, budgets) = (self.charge, &self.budgets);
+        let buffers = budgets.try_reserve(source, Cost { buffers: bytes, ..Cost::default() });
+        let mut extra = buffers.or_else(|_| budgets.reserve(source, Cost { memory: bytes, ..Cost::default() }))?;
+        let Cost { memory, buffers, .. } = mem::take(&mut extra.charge).cost;
+        (self.charge.cost, self.borrowed) = (Cost { memory: cost.memory + memory, buffers, ..cost }, memory);
+        Ok(())
+    }
+
+    pub(crate) fn release_buffers(&mut self) {
+        if self.has_buffers() {
+            let memory = self.charge.cost.memory - mem::take(&mut self.borrowed);
+            self.set(Cost { memory, buffers: 0, ..self.charge.cost });
+        }
+    }
+
+    /// Keeps the upstream socket charged to its source for as long as the kernel keeps its port after closing. A source
+    /// could otherwise use up the ports by opening and closing tunnels quickly.
+    pub(crate) fn charge_time_wait(&self) {
+        if self.charge.source.is_some() {
+            let charge =
+                Charge { cost: Cost { upstream: self.charge.cost.upstream, ..Cost::default() }, ..self.charge };
+            self.budgets.ledger.lock().add(charge);
+            self.budgets.time_wait.lock().push_back((Instant::now() + TIME_WAIT, charge));
+        }
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.budgets.ledger.lock().remove(self.charge);
+    }
+}

@@ -1,0 +1,114 @@
+//! One health check of a shard.
+
+use super::{ProbeError, agent, http, tcp};
+use crate::{
+    config::{HttpProbe, ProbeTiming},
+    local_error::LocalError,
+    shards::connect::Connector,
+};
+use futures_util::{StreamExt, stream::FuturesUnordered};
+use router_core::{
+    agent_check::AgentReply,
+    registry::{ProbeKind, Sign},
+    shard::ShardName,
+};
+use std::{collections::BTreeSet, net::SocketAddr, sync::Arc, time::Duration};
+use tokio::time::{Instant, timeout_at};
+
+/// A timeout that is noticed later than this shows that the proxy itself was not running.
+const MAX_TIMER_DELAY: Duration = Duration::from_millis(250);
+
+/// The kind and configuration of a health check.
+#[derive(Clone)]
+pub(super) enum Check {
+    Tcp(ProbeTiming),
+    Http(Arc<HttpProbe>),
+    Agent(ProbeTiming),
+}
+
+impl Check {
+    pub(super) fn timing(&self) -> &ProbeTiming {
+        match self {
+            Self::Tcp(timing) | Self::Agent(timing) => timing,
+            Self::Http(probe) => &probe.timing,
+        }
+    }
+
+    /// Returns whether the result is ignored because the path is optional and the shard does not serve it.
+    pub(super) fn is_ignored(&self, result: &Result<(), ProbeError>) -> bool {
+        let lacks_page = result.as_ref().is_err_and(|error| error.sign() == Sign::NoPage);
+        lacks_page && matches!(self, Self::Http(probe) if probe.may_lack)
+    }
+
+    pub(super) fn kind(&self) -> ProbeKind {
+        match self {
+            Self::Tcp(_) => ProbeKind::Tcp,
+            Self::Http(_) => ProbeKind::Http,
+            Self::Agent(_) => ProbeKind::Agent,
+        }
+    }
+}
+
+/// The result of a successful health check.
+pub(super) enum Success {
+    Connected,
+    Status(u16),
+    Agent(AgentReply),
+}
+
+impl Success {
+    pub(super) fn status(&self) -> Option<u16> {
+        match self {
+            Self::Status(status) => Some(*status),
+            Self::Connected | Self::Agent(_) => None,
+        }
+    }
+}
+
+/// Checks all addresses concurrently. Returns the first success, or else the last failure. A local error takes
+/// precedence over other failures, because the address that was not checked may be healthy.
+pub(super) async fn probe(
+    connector: &Connector,
+    shard: &ShardName,
+    check: &Check,
+    addresses: &[SocketAddr],
+    agent_port: Option<u16>,
+) -> Result<Success, ProbeError> {
+    let timeout = check.timing().timeout;
+    let addresses: BTreeSet<SocketAddr> = match (check, agent_port) {
+        (Check::Agent(_), Some(port)) => addresses.iter().map(|at| SocketAddr::new(at.ip(), port)).collect(),
+        _ => addresses.iter().copied().collect(),
+    };
+    let end = Instant::now() + timeout;
+    let mut attempts: FuturesUnordered<_> = addresses
+        .into_iter()
+        .map(|address| async move {
+            // Agents use neither TLS nor the PROXY protocol.
+            let plain = Connector::default();
+            let connector = if matches!(check, Check::Agent(_)) { &plain } else { connector };
+            let timed_out = |error| match end.elapsed() > MAX_TIMER_DELAY {
+                true => ProbeError::Connect(LocalError::Stalled.record(address)),
+                false => error,
+            };
+            let connected = timeout_at(end, tcp::connect(connector, address)).await;
+            let stream = connected.unwrap_or_else(|_| Err(timed_out(ProbeError::Unreachable(timeout))))?;
+            let attempt = async {
+                match check {
+                    Check::Tcp(_) => Ok(Success::Connected),
+                    Check::Http(probe) => http::probe(stream, probe, shard).await.map(Success::Status),
+                    Check::Agent(_) => agent::probe(stream).await.map(Success::Agent),
+                }
+            };
+            timeout_at(end, attempt).await.unwrap_or_else(|_| Err(timed_out(ProbeError::Timeout(timeout))))
+        })
+        .collect();
+    let mut failure = ProbeError::Closed;
+    while let Some(outcome) = attempts.next().await {
+        match outcome {
+            Ok(success) => return Ok(success),
+            Err(_) if failure.is_local() => {}
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
+}
