@@ -137,6 +137,7 @@ def proxy():
                 area("Requests by outcome", "reqps", (f"sum by (outcome) ({rate('roompin_requests_total', p)})", "{{outcome}}")),
                 area("Requests by shard", "reqps", (f"sum by (shard) ({rate('roompin_requests_total', p)})", "{{shard}}")),
                 graph("Refused at the door", "reqps", (f"sum by (reason) ({rate('roompin_front_refusals_total', p)})", "{{reason}}")),
+                graph("Budgets in use", "percentunit", (f"max by (budget) (roompin_budget_used_ratio{{{p}}})", "{{budget}}")),
                 graph("Attempts to open a tunnel", "cps", (f"sum by (outcome) ({rate('roompin_tunnels_total', p)})", "{{outcome}}")),
                 graph("Why tunnels ended", "cps", (f"sum by (reason) ({rate('roompin_tunnels_closed_total', p)})", "{{reason}}")),
                 graph("Through tunnels", "Bps", (f"sum by (direction) ({rate('roompin_tunnel_bytes_total', p)})", "{{direction}}")),

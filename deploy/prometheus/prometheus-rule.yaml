@@ -88,6 +88,32 @@ spec:
             description: Requests for new rooms receive status 503.
             runbook: docs/alerts.md#roompinnoshardready
 
+        - alert: RoompinBudgetFilling
+          expr: avg_over_time(roompin_budget_used_ratio[2m]) > 0.5
+          for: 2m
+          labels: {severity: warning}
+          annotations:
+            summary: The {{ $labels.budget }} budget of {{ $labels.instance }} is {{ $value | humanizePercentage }} used.
+            description: From 60%, the proxy refuses new work from the heaviest sources.
+            runbook: docs/alerts.md#roompinbudgetfilling
+
+        - alert: RoompinOverloaded
+          expr: sum by (job, instance) (increase(roompin_front_refusals_total{reason=~"overloaded|too_many_connections|source_rooms"}[5m])) > 0
+          labels: {severity: warning}
+          annotations:
+            summary: The proxy {{ $labels.instance }} is refusing clients for lack of resources.
+            description: Running calls continue. The log names the resource and the source.
+            runbook: docs/alerts.md#roompinoverloaded
+
+        - alert: RoompinLocalErrors
+          expr: increase(roompin_local_errors_total[2m]) > 0
+          for: 3m
+          labels: {severity: critical}
+          annotations:
+            summary: The proxy {{ $labels.instance }} lacks ports, files, memory or CPU time.
+            description: Requests fail, and health checks have no result.
+            runbook: docs/alerts.md#roompinlocalerrors
+
         - alert: RoompinTableNearBound
           expr: max by (job) (roompin_table_entries / roompin_table_limit) > 0.8
           for: 5m

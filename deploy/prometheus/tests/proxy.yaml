@@ -216,6 +216,24 @@ tests:
           - {labels: '{alertname="RoompinTableFull"}', value: 1}
           - {labels: '{alertname="RoompinTableNearBound"}', value: 1}
 
+  - name: a budget fills up before clients are refused, and one local error raises no alert
+    interval: 1m
+    input_series:
+      - {series: 'roompin_budget_used_ratio{job="p", instance="a", budget="ports"}', values: 0.4x4 0.55x20}
+      - {series: 'roompin_front_refusals_total{job="p", instance="a", reason="overloaded"}', values: 0x12 1+1x12}
+      - {series: 'roompin_local_errors_total{job="p", instance="a"}', values: 0 1x12 2+1x12}
+    promql_expr_test:
+      - {eval_time: 4m, expr: 'count by (alertname) (ALERTS{alertstate="firing"})', exp_samples: []}
+      - eval_time: 11m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{alertname="RoompinBudgetFilling"}', value: 1}]
+      - eval_time: 20m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RoompinBudgetFilling"}', value: 1}
+          - {labels: '{alertname="RoompinLocalErrors"}', value: 1}
+          - {labels: '{alertname="RoompinOverloaded"}', value: 1}
+
   - name: claims fall back briefly after a crash
     interval: 30s
     input_series:
