@@ -1,4 +1,4 @@
-//! Errors that this machine causes, such as a lack of file descriptors. They say nothing about the peer.
+//! Errors that this machine causes, such as a lack of file descriptors. They do not indicate a failure of the peer.
 
 use std::{
     io,

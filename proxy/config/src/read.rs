@@ -138,6 +138,14 @@ fn banned_pattern(field: &Field<'_>) -> Result<Pattern, String> {
         }
         field.warn(message);
     }
+    let is_host = |name: &str| name.rsplit_once('.').is_some_and(|(start, end)| !start.is_empty() && end.len() > 1);
+    if text.ends_with(".*") {
+        field.warn(
+            "is not a regular expression, so it bans only names with this dot; remove the dot, or write it as %2E",
+        );
+    } else if text.split_once('/').is_some_and(|(first, _)| is_host(first) && !first.contains('@')) {
+        field.warn("is read as tenant/room; start a link with https://");
+    }
     ban::parse(text)
 }
 
@@ -170,6 +178,9 @@ fn upstream(mut s: Section<'_>) -> Upstream {
         if is_changed && upstream.shard_connections.is_none() && s.all_valid(&["shard_connections"]) {
             s.warn(name, "has no effect without upstream.shard_connections");
         }
+    }
+    if upstream.pool_size == 0 && upstream.pool_idle != defaults.pool_idle {
+        s.warn("pool_idle", "has no effect, because upstream.pool_size is 0");
     }
     if upstream.response_timeout <= warnings::MAX_BOSH_WAIT {
         let hold = format_duration(warnings::MAX_BOSH_WAIT);

@@ -99,7 +99,9 @@ fn local_host<'a>(headers: &'a HeaderMap, remedy: &str) -> Result<Option<&'a str
         }
         // A request without `Host` comes from an HTTP/1.0 client. Browsers always send the header.
         None => return Ok(None),
-        Some(Ok(host)) if is_loopback_host(host) => return Ok(Some(host)),
+        Some(Ok(host)) if is_loopback_host(host) && headers.get_all(header::HOST).iter().count() == 1 => {
+            return Ok(Some(host));
+        }
         Some(_) => format!("the request must be for localhost, 127.0.0.1 or [::1]; {remedy} to use other names"),
     };
     Err(ApiError::new(StatusCode::FORBIDDEN, why))
@@ -107,10 +109,8 @@ fn local_host<'a>(headers: &'a HeaderMap, remedy: &str) -> Result<Option<&'a str
 
 /// Returns whether a `Host` value, ignoring its port, is `localhost` or a loopback address.
 fn is_loopback_host(host: &str) -> bool {
-    let name = match host.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-        Some((name, _)) => name,
-        None => host.split_once(':').map_or(host, |(name, _)| name),
-    };
+    let name = host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(host, |(name, _)| name);
+    let name = name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(name);
     name.eq_ignore_ascii_case("localhost") || name.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
@@ -152,7 +152,16 @@ mod tests {
             assert_eq!(status_for(&[("host", host)]), 200, "{host}");
         }
         assert_eq!(status_for(&[]), 200);
-        for host in ["evil.example", "localhost.evil.example:9090", "10.0.0.1", "127.0.0.1.evil.example", "[::2]", ""] {
+        assert_eq!(status_for(&[("host", "localhost"), ("host", "evil.example")]), 403);
+        for host in [
+            "evil.example",
+            "localhost.evil.example:9090",
+            "10.0.0.1",
+            "127.0.0.1.evil.example",
+            "[::2]",
+            "localhost:1@evil",
+            "",
+        ] {
             assert_eq!(status_for(&[("host", host)]), 403, "{host}");
         }
         let host = ("host", "localhost:9090");

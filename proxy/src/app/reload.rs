@@ -53,10 +53,13 @@ impl Reloader {
         self.apply(new).await
     }
 
-    /// Like [`Self::reload`], but returns `None` without reporting a failure if the change needs a new process.
+    /// Like [`Self::reload`], but returns `None` without reporting a failure if the change needs an upgrade.
     pub(super) async fn reload_if_possible(&mut self) -> Option<Result<(), RefusedReload>> {
+        // Both processes of an upgrade must compute the same room keys.
+        let is_upgradable =
+            |fields: &[String]| !fields.is_empty() && !fields.iter().any(|field| field.starts_with("rooms."));
         match self.read().await {
-            Err(refused) if !refused.restart_required.is_empty() => None,
+            Err(refused) if is_upgradable(&refused.restart_required) => None,
             new => Some(self.apply(new).await),
         }
     }

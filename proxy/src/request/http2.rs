@@ -13,6 +13,6 @@ mod socket;
 pub(crate) use self::{
     body::RequestBody,
     read_limit::ReadLimit,
-    responder::{Responder, StreamClosed},
+    responder::{Responder, SendError},
     socket::Socket,
 };

@@ -183,6 +183,7 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
         AttemptOutcome::Responded(shard, response) => {
             count(shared, &upgrade.routed, TunnelOutcome::Refused, RequestOutcome::from_status(response.status));
             // A server that ignores the upgrade may send a large file.
+            socket_options::fix_receive_buffer(shard.tcp());
             if response.status < 300 && upgrade.reservation.hold_buffers(TRANSFER_BYTES).is_err() {
                 return refuse(shared, client, Refusal::Overloaded).await;
             }

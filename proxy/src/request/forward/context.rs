@@ -66,7 +66,7 @@ pub(super) struct Failed<'a> {
 impl Failed<'_> {
     fn outcome(&self) -> RequestOutcome {
         match self.refusal {
-            None => RequestOutcome::ClientGone,
+            None | Some(Refusal::WriteTimeout) => RequestOutcome::ClientGone,
             Some(Refusal::ShardTimeout | Refusal::ServiceTimeout) => RequestOutcome::ShardTimeout,
             // Failed connection attempts were already counted when they happened.
             Some(

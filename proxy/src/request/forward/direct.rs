@@ -134,7 +134,7 @@ impl Direct<'_> {
         let (reusable, close_delimited) = (response.reusable, response.body == ResponseBody::UntilClose);
         let relayed = self.relay(client, &mut conn.stream, upload, response, rest).await;
         if relayed.is_err() && self.served.status != 0 {
-            client.abort(close_delimited || matches!(relayed, Err(Failure::ClientGone)));
+            client.abort(close_delimited || matches!(relayed, Err(Failure::Refused(Refusal::WriteTimeout))));
         }
         let exact = relayed?;
         if self.served.status < 300 && !upload.is_complete() {
@@ -243,7 +243,7 @@ impl Direct<'_> {
             (settings.upstream.response_timeout, settings.front.write_timeout)
         };
         let mut exact = C::extract_body(&mut response.body, &mut data)?;
-        self.hold_buffers(data.len(), response.body)?;
+        self.hold_buffers(shard, data.len(), response.body)?;
         self.served.status = response.status;
         self.ctx.close_connection = response.closes;
         let size = data.len() as u64;
@@ -275,7 +275,7 @@ impl Direct<'_> {
                 return Ok(false);
             }
             exact = C::extract_body(&mut body, &mut data)?;
-            self.hold_buffers(data.len(), body)?;
+            self.hold_buffers(shard, data.len(), body)?;
             let size = data.len() as u64;
             client.send_body(&mut data, body.is_complete(), write_timeout).await?;
             self.served.bytes += size;

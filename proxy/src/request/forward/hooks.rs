@@ -69,7 +69,8 @@ impl PingoraHooks {
                 Some(request_ctx.retry_refusal.unwrap_or(Refusal::Unreachable))
             }
             (ErrorSource::Upstream, ReadTimedout | WriteTimedout) => Some(Refusal::ShardTimeout),
-            (ErrorSource::Downstream, WriteError | ReadError | ConnectionClosed | WriteTimedout) => None,
+            (ErrorSource::Downstream, WriteError | ReadError | ConnectionClosed) => None,
+            (ErrorSource::Downstream, WriteTimedout) => Some(Refusal::WriteTimeout),
             (_, HTTPStatus(503)) => Some(Refusal::NoShard),
             (ErrorSource::Downstream, _) => Some(Refusal::Head(HeadError::Syntax)),
             _ => Some(Refusal::ShardBroken),
@@ -314,12 +315,11 @@ impl ProxyHttp for PingoraHooks {
     }
 
     async fn fail_to_proxy(&self, session: &mut Session, error: &Error, ctx: &mut Context) -> FailToProxy {
-        let is_stalled = matches!((error.esource(), error.etype()), (ErrorSource::Downstream, WriteTimedout));
-        reset_if_needed(session, is_stalled);
         let refusal = match ctx {
             Some(request_ctx) => Self::refusal(error, request_ctx),
             None => Some(Refusal::ShardBroken),
         };
+        reset_if_needed(session, refusal == Some(Refusal::WriteTimeout));
         let Some(refusal) = refusal else { return FailToProxy { error_code: 0, can_reuse_downstream: false } };
         let code = refusal.status();
         let front = &self.shared.settings.load_full().front;

@@ -29,8 +29,8 @@ pub(super) const MIN_LENGTH: u64 = 32 * 1024;
 /// Reason why a body was not transferred completely.
 #[derive(Debug)]
 pub(super) enum SpliceError {
-    /// The client disconnected or stopped reading.
     ClientGone,
+    ClientTimeout,
     ShardClosed,
     ShardTimeout(Elapsed),
     ShardFailed(io::Error),
@@ -68,9 +68,8 @@ impl Splice<'_> {
             }
             *remaining -= pipe.buffered() as u64;
             while pipe.buffered() > 0 {
-                let Ok(Ok(())) = timeout(self.write_timeout, self.send(&mut pipe, sent)).await else {
-                    return Err(SpliceError::ClientGone);
-                };
+                let written = timeout(self.write_timeout, self.send(&mut pipe, sent)).await;
+                written.map_err(|_| SpliceError::ClientTimeout)?.map_err(|_| SpliceError::ClientGone)?;
             }
         }
         Ok(())

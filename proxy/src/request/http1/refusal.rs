@@ -90,6 +90,9 @@ pub(crate) enum Refusal {
     /// The host is in `tls.passthrough`, so the client must open another connection (RFC 9110 §15.5.20).
     #[error("this connection does not serve the requested host")]
     Misdirected,
+    /// The client has stopped reading. The response has started, so this is only logged and counted.
+    #[error("the client did not read the response in time (front.write_timeout)")]
+    WriteTimeout,
 }
 
 /// Value of `Retry-After` in seconds. Health checks need a few seconds to detect a change.
@@ -113,6 +116,7 @@ impl Refusal {
             | Self::TooManyRequests
             | Self::TooManyRooms
             | Self::Overloaded
+            | Self::WriteTimeout
             | Self::NoShard
             | Self::TableFull
             | Self::Awaited
@@ -159,6 +163,7 @@ impl Refusal {
             Self::ShardTimeout => FrontRefusal::ShardTimeout,
             Self::ShardBroken => FrontRefusal::ShardBroken,
             Self::Denied => FrontRefusal::Denied,
+            Self::WriteTimeout => FrontRefusal::WriteTimeout,
             Self::Overloaded => FrontRefusal::Overloaded,
             Self::TooManyRooms => FrontRefusal::SourceRooms,
             Self::Misdirected => FrontRefusal::Misdirected,

@@ -10,7 +10,7 @@ use tokio::{sync::oneshot, time::timeout};
 use super::head;
 use crate::{config::Front, request::http1::response::LocalResponse};
 
-/// Maximum size of the end of a response that may stay queued after its request has finished.
+/// Maximum size of the end of a response that counts as sent once flow control admits it.
 const MAX_UNTRACKED_BYTES: usize = 512;
 
 /// A part of a body that reports when `h2` drops it.
@@ -25,13 +25,16 @@ impl AsRef<[u8]> for TrackedPart {
     }
 }
 
-/// Error for a stream that was reset, or whose client has stopped reading.
+/// Reason why a client does not receive its response.
 #[derive(Debug)]
-pub(crate) struct StreamClosed;
+pub(crate) enum SendError {
+    Closed,
+    TimedOut,
+}
 
-impl From<h2::Error> for StreamClosed {
+impl From<h2::Error> for SendError {
     fn from(_: h2::Error) -> Self {
-        Self
+        Self::Closed
     }
 }
 
@@ -70,24 +73,27 @@ impl Responder {
     }
 
     /// Queues a response head, given in its HTTP/1.1 form.
-    pub(crate) fn start(&mut self, status: u16, head: &[u8], is_last: bool) -> Result<(), StreamClosed> {
-        let response = head::response(status, head).ok_or(StreamClosed)?;
+    pub(crate) fn start(&mut self, status: u16, head: &[u8], is_last: bool) -> Result<(), SendError> {
+        let response = head::response(status, head).ok_or(SendError::Closed)?;
         self.body = Some(self.respond.send_response(response, is_last)?);
         Ok(())
     }
 
     /// Sends a part of the body, and waits until it has left the stream's queue. A slow client therefore holds one part
     /// per stream. Fails if the whole part has not left after `limit`.
-    pub(crate) async fn send(&mut self, data: Bytes, is_last: bool, limit: Duration) -> Result<(), StreamClosed> {
-        let body = self.body.as_mut().ok_or(StreamClosed)?;
+    pub(crate) async fn send(&mut self, data: Bytes, is_last: bool, limit: Duration) -> Result<(), SendError> {
+        let body = self.body.as_mut().ok_or(SendError::Closed)?;
         if is_last && data.len() <= MAX_UNTRACKED_BYTES {
-            return Ok(body.send_data(data, true)?);
+            body.reserve_capacity(data.len());
+            if body.capacity() >= data.len() {
+                return Ok(body.send_data(data, true)?);
+            }
         }
         if !data.is_empty() {
             let (_on_drop, dropped) = oneshot::channel();
             body.send_data(Bytes::from_owner(TrackedPart { data, _on_drop }), is_last)?;
             // A reset drops the part too, and makes the next call fail.
-            let _ = timeout(limit, dropped).await.map_err(|_| StreamClosed)?;
+            let _ = timeout(limit, dropped).await.map_err(|_| SendError::TimedOut)?;
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::metrics::{Budget, Label};
 
-/// What one participant needs. A source's share is never smaller, however small the budget is.
+/// The needs of one participant. A source's share is never smaller, however small the budget is.
 const PARTICIPANT: Amounts = [8, 8, 4, 256 * 1024, 1];
 
 /// The resources that the process has for clients.

@@ -9,20 +9,10 @@ use super::response::ResponseHead;
 use crate::{
     request::{
         http1::{chunks::MalformedChunk, client::ClientStream, response_body::ResponseBody},
-        http2::{Responder, StreamClosed},
+        http2::{Responder, SendError},
     },
     stream::MIN_UNCOPIED,
 };
-
-/// Error for a client that has disconnected or has stopped reading.
-#[derive(Debug)]
-pub(super) struct ClientGone;
-
-impl From<StreamClosed> for ClientGone {
-    fn from(_: StreamClosed) -> Self {
-        Self
-    }
-}
 
 /// The receiver of a response. The methods that send `data` may take it or leave it in place.
 pub(super) trait Client {
@@ -42,10 +32,10 @@ pub(super) trait Client {
         response: &mut ResponseHead,
         data: &mut BytesMut,
         limit: Duration,
-    ) -> Result<(), ClientGone>;
+    ) -> Result<(), SendError>;
 
     /// Sends another part of the body.
-    async fn send_body(&mut self, data: &mut BytesMut, is_last: bool, limit: Duration) -> Result<(), ClientGone>;
+    async fn send_body(&mut self, data: &mut BytesMut, is_last: bool, limit: Duration) -> Result<(), SendError>;
 
     /// Returns the client's socket if the body can be written to it unchanged.
     fn body_socket(&self) -> Option<&TcpStream>;
@@ -76,7 +66,7 @@ impl Client for ClientStream {
         response: &mut ResponseHead,
         data: &mut BytesMut,
         limit: Duration,
-    ) -> Result<(), ClientGone> {
+    ) -> Result<(), SendError> {
         let mut bytes = mem::take(&mut response.head);
         if data.len() >= MIN_UNCOPIED
             && let Some(socket) = self.plain_socket()
@@ -91,7 +81,7 @@ impl Client for ClientStream {
         send_within(self, &bytes, limit).await
     }
 
-    async fn send_body(&mut self, data: &mut BytesMut, _is_last: bool, limit: Duration) -> Result<(), ClientGone> {
+    async fn send_body(&mut self, data: &mut BytesMut, _is_last: bool, limit: Duration) -> Result<(), SendError> {
         send_within(self, data, limit).await
     }
 
@@ -107,8 +97,8 @@ impl Client for ClientStream {
     }
 }
 
-async fn send_within(client: &mut ClientStream, bytes: &[u8], limit: Duration) -> Result<(), ClientGone> {
-    timeout(limit, client.send(bytes)).await.ok().and_then(Result::ok).ok_or(ClientGone)
+async fn send_within(client: &mut ClientStream, bytes: &[u8], limit: Duration) -> Result<(), SendError> {
+    timeout(limit, client.send(bytes)).await.map_err(|_| SendError::TimedOut)?.map_err(|_| SendError::Closed)
 }
 
 impl Client for Responder {
@@ -130,14 +120,14 @@ impl Client for Responder {
         response: &mut ResponseHead,
         data: &mut BytesMut,
         limit: Duration,
-    ) -> Result<(), ClientGone> {
+    ) -> Result<(), SendError> {
         let is_last = response.body.is_complete();
         self.start(response.status, &mem::take(&mut response.head), is_last && data.is_empty())?;
         if data.is_empty() { Ok(()) } else { self.send_body(data, is_last, limit).await }
     }
 
-    async fn send_body(&mut self, data: &mut BytesMut, is_last: bool, limit: Duration) -> Result<(), ClientGone> {
-        Ok(self.send(take_bytes(data), is_last, limit).await?)
+    async fn send_body(&mut self, data: &mut BytesMut, is_last: bool, limit: Duration) -> Result<(), SendError> {
+        self.send(take_bytes(data), is_last, limit).await
     }
 
     fn body_socket(&self) -> Option<&TcpStream> {

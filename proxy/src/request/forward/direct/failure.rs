@@ -5,10 +5,11 @@ use std::io;
 use thiserror::Error;
 use tokio::time::error::Elapsed;
 
-use super::{client::ClientGone, response::ResponseError};
+use super::response::ResponseError;
 use crate::request::{
     forward::splice::SpliceError,
     http1::{chunks::MalformedChunk, refusal::Refusal},
+    http2::SendError,
     limits::OverBudget,
 };
 
@@ -17,7 +18,7 @@ use crate::request::{
 pub(super) enum Failure {
     #[error("the client disconnected")]
     ClientGone,
-    /// No connection to a shard could be established, the request body arrived too slowly, or buffers are scarce.
+    /// No connection to a shard could be established, the client was too slow, or buffers are scarce.
     #[error("{0}")]
     Refused(Refusal),
     #[error("the shard did not respond in time")]
@@ -38,9 +39,12 @@ impl Failure {
     }
 }
 
-impl From<ClientGone> for Failure {
-    fn from(_: ClientGone) -> Self {
-        Self::ClientGone
+impl From<SendError> for Failure {
+    fn from(error: SendError) -> Self {
+        match error {
+            SendError::Closed => Self::ClientGone,
+            SendError::TimedOut => Self::Refused(Refusal::WriteTimeout),
+        }
     }
 }
 
@@ -48,6 +52,7 @@ impl From<SpliceError> for Failure {
     fn from(error: SpliceError) -> Self {
         match error {
             SpliceError::ClientGone => Self::ClientGone,
+            SpliceError::ClientTimeout => SendError::TimedOut.into(),
             SpliceError::ShardClosed => ResponseError::Closed.into(),
             SpliceError::ShardTimeout(elapsed) => elapsed.into(),
             SpliceError::ShardFailed(error) => error.into(),

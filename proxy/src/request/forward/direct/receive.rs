@@ -100,14 +100,15 @@ impl Direct<'_> {
     }
 
     /// Ensures that the request has buffers for a part of `size` bytes and for the `rest` of the body.
-    pub(super) fn hold_buffers(&mut self, size: usize, rest: ResponseBody) -> Result<(), Failure> {
+    pub(super) fn hold_buffers(&mut self, shard: &ShardStream, size: usize, rest: ResponseBody) -> Result<(), Failure> {
         let rest = match rest {
             ResponseBody::Length(length) => length,
             _ if rest.is_complete() => 0,
             _ => u64::MAX,
         };
         let bytes = u32::try_from(rest.saturating_add(size as u64)).unwrap_or(u32::MAX).min(TRANSFER_BYTES);
-        if bytes > MAX_SMALL_RESPONSE {
+        if bytes > MAX_SMALL_RESPONSE && !self.ctx.reservation.has_buffers() {
+            socket_options::fix_receive_buffer(shard.tcp());
             self.ctx.reservation.hold_buffers(bytes)?;
         }
         Ok(())

@@ -51,7 +51,7 @@ async fn data_for_a_stalled_client_does_not_reach_the_next_client() {
     let (mut remaining, mut sent) = (u64::MAX, 0);
     let splice = Splice { shard: &shard, client: &client, read_timeout: LONG, write_timeout: SHORT };
     let result = splice.transfer_through(&pipes, &mut remaining, &mut sent).await;
-    assert!(matches!(result, Err(SpliceError::ClientGone)), "{result:?}");
+    assert!(matches!(result, Err(SpliceError::ClientTimeout)), "{result:?}");
     let left_in_pipe = u64::MAX - remaining - sent;
     assert!((1..=PIPE_SIZE as u64).contains(&left_in_pipe), "{left_in_pipe}");
     assert_eq!(transfer_whole(&pipes, b"body").await, b"body");

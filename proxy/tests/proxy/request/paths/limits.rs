@@ -92,6 +92,7 @@ async fn client_that_does_not_read_releases_the_server() {
         let client = start(path, &server, "front: {write_timeout: 1s}").await;
         let _unread = join_all(TARGETS.map(|target| client.send_http1("GET", target, Body::None))).await;
         until("both responses to be abandoned", async || server.heads().len() == 2 && server.open() == 0).await;
+        client.secure.proxy.metric_reaches(r#"roompin_front_refusals_total{reason="write_timeout"}"#, 2.0).await;
     }
 }
 

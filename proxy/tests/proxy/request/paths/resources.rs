@@ -7,7 +7,7 @@ use tokio::{io::AsyncWriteExt, net::TcpStream};
 
 use super::{Body, Client, PATHS_WITH_WEBSOCKET, Path, ROOM};
 use crate::{
-    media::namespace::isolated,
+    media::namespace::{isolated, shell},
     support::{
         RawShard,
         proxy::FAST_HEALTH_CHECKS,
@@ -128,4 +128,21 @@ async fn tunnels_that_do_not_read_are_closed_when_buffers_are_scarce() {
     let _unread = join_all((0..120).map(|_| client.send_http1("GET", ROOM, Body::None))).await;
     client.secure.proxy.metric_reaches(r#"roompin_budget_refusals_total{budget="memory"}"#, 40.0).await;
     light.read_bytes(4_000_000).await;
+}
+
+/// Both requests start without buffers. Reading quickly at first would make the kernel grow the socket's buffer.
+#[tokio::test]
+async fn unexpected_large_response_does_not_grow_the_socket_buffer() {
+    let shard = RawShard::start(|mut wire, head| async move {
+        wire.send(if head.starts_with("POST") { "HTTP/1.1 200 OK\r\n\r\n" } else { SWITCHING_PROTOCOLS }).await;
+        while wire.tcp.write_all(&[b'x'; 65_536]).await.is_ok() {}
+    })
+    .await;
+    for (path, method) in [(Path::Http1, "POST"), (Path::WebSocket, "GET")] {
+        let client = Client::start(path, &[("s1", shard.addr)], "").await;
+        let mut wire = client.send_http1(method, ROOM, Body::None).await;
+        wire.read_bytes(8_000_000).await;
+        let sockets = shell(&format!("ss --tcp --numeric --memory state established dst {}", shard.addr));
+        assert!(sockets.contains(",rb131072,"), "{path:?}: {sockets}");
+    }
 }

@@ -47,7 +47,7 @@ async fn stream_that_is_not_read_is_reset_and_releases_the_shard() {
 
 #[tokio::test]
 async fn write_timeout_applies_to_a_response_that_arrives_in_one_part() {
-    let shard = RawShard::start(|mut wire, _| async move { wire.respond_ok(&[b'x'; 1000], "").await }).await;
+    let shard = RawShard::start(|mut wire, _| async move { wire.respond_ok(&[b'x'; 100], "").await }).await;
     let secure = TlsProxy::start(&[("s1", shard.addr)], "", "front: {write_timeout: 1s}\n").await;
     let tls = Tls::new().alpn(&["h2"]).connect(secure.proxy.front()).await;
     let (mut send, connection) =
@@ -55,6 +55,7 @@ async fn write_timeout_applies_to_a_response_that_arrives_in_one_part() {
     tokio::spawn(connection);
     let (response, _) = send.send_request(request("GET", "/small"), true).unwrap();
     assert_eq!(read_response(response).await.unwrap_err().reason(), Some(h2::Reason::INTERNAL_ERROR));
+    secure.proxy.until_logged(&["status=200", "front.write_timeout"]).await;
 }
 
 /// The first request holds the only connection to the shard until its body is complete, so the upload waits in the
