@@ -2,6 +2,7 @@
 
 use std::{
     fs,
+    os::unix::fs::FileExt,
     path::{Path, PathBuf},
 };
 
@@ -17,31 +18,48 @@ pub(super) fn limit() -> u64 {
 
 fn limit_below(root: &Path) -> u64 {
     let files = cgroups(root).into_iter().flat_map(|directory| LIMIT_FILES.map(|name| directory.join(name)));
+    let number = |path: &Path, prefix| Field::open(path, prefix)?.read();
     let machine = number(&root.join("proc/meminfo"), "MemTotal:").map(|kibibytes| kibibytes * 1024);
     files.filter_map(|file| number(&file, "")).chain(machine).min().unwrap_or(u64::MAX)
 }
 
 /// Measures the memory that the kernel cannot reclaim from this process.
 pub(super) struct Meter {
-    /// The file and the line with the size of the socket buffers in the process's cgroup.
-    sockets: Option<(PathBuf, &'static str)>,
+    status: Option<Field>,
+    /// The size of the socket buffers in the process's cgroup.
+    sockets: Option<Field>,
 }
 
 impl Meter {
     pub(super) fn new() -> Self {
-        let files = |directory: PathBuf| SOCKET_FILES.map(|(name, prefix)| (directory.join(name), prefix));
-        Self {
-            sockets: cgroups(Path::new("/"))
-                .into_iter()
-                .flat_map(files)
-                .find(|(file, prefix)| number(file, prefix).is_some()),
-        }
+        let open = |directory: PathBuf| SOCKET_FILES.map(|(name, prefix)| Field::open(&directory.join(name), prefix));
+        let sockets = cgroups(Path::new("/")).into_iter().flat_map(open).flatten().find(|field| field.read().is_some());
+        Self { status: Field::open(Path::new("/proc/self/status"), "RssAnon:"), sockets }
     }
 
     /// Returns the number of bytes in use.
     pub(super) fn read(&self) -> Option<u64> {
-        let sockets = self.sockets.as_ref().and_then(|(file, prefix)| number(file, prefix)).unwrap_or(0);
-        Some(number(Path::new("/proc/self/status"), "RssAnon:")? * 1024 + sockets)
+        Some(self.status.as_ref()?.read()? * 1024 + self.sockets.as_ref().and_then(Field::read).unwrap_or(0))
+    }
+}
+
+/// A number in one of the kernel's files. The file stays open, so reading takes one system call and no new descriptor.
+struct Field {
+    file: fs::File,
+    /// The start of the number's line.
+    prefix: &'static str,
+}
+
+impl Field {
+    fn open(path: &Path, prefix: &'static str) -> Option<Self> {
+        Some(Self { file: fs::File::open(path).ok()?, prefix })
+    }
+
+    fn read(&self) -> Option<u64> {
+        let mut buffer = [0; 4096];
+        let length = self.file.read_at(&mut buffer, 0).ok()?;
+        let text = String::from_utf8_lossy(&buffer[..length]);
+        text.lines().find_map(|line| line.strip_prefix(self.prefix))?.split_whitespace().next()?.parse().ok()
     }
 }
 
@@ -57,15 +75,15 @@ fn cgroups(root: &Path) -> Vec<PathBuf> {
     directories
 }
 
-/// Returns the number on the first line of a file that starts with `prefix`.
-fn number(file: &Path, prefix: &str) -> Option<u64> {
-    let text = fs::read_to_string(file).ok()?;
-    text.lines().find_map(|line| line.strip_prefix(prefix))?.split_whitespace().next()?.parse().ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn meter_can_be_read_repeatedly() {
+        let (meter, _held) = (Meter::new(), std::hint::black_box(vec![1_u8; 8 << 20]));
+        assert!(meter.read() > Some(8 << 20) && meter.read() > Some(8 << 20));
+    }
 
     #[test]
     fn limit_is_the_lowest_of_the_machine_and_all_enclosing_cgroups() {

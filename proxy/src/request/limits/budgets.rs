@@ -26,8 +26,6 @@ use crate::{
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// Time for which Linux keeps the port of a connection that this side has closed first.
 const TIME_WAIT: Duration = Duration::from_secs(60);
-/// Utilisation of the buffers up to which the kernel may grow socket buffers beyond their reservation.
-const MAX_AUTOTUNED_UTILISATION: f64 = 1.0 / 64.0;
 
 /// The waiting requests of one source for one destination. Tokio's mutex serves them in order of arrival.
 type Queues = HashMap<(Option<Source>, Option<Destination>), Arc<tokio::sync::Mutex<()>>>;
@@ -56,18 +54,18 @@ impl Budgets {
 
     /// Changes the size of the budgets. Work in progress continues even if it no longer fits.
     pub(crate) fn set_capacity(&self, capacity: Capacity) {
-        self.ledger.lock().capacity = capacity;
+        self.ledger.lock().set_capacity(capacity);
         self.export();
     }
 
     /// Records the number of bytes that the process really uses.
     pub(crate) fn set_measured_memory(&self, bytes: u64) {
-        self.ledger.lock().measured_memory = bytes;
+        self.ledger.lock().set_measured_memory(bytes);
     }
 
     /// Follows changes of the shards, frees ports and updates the metrics. Must be called periodically.
     pub(crate) fn tick(&self, shards: &ShardSet, now: Instant) {
-        let addresses = shards.iter().map(|shard| (Destination::Shard(shard.id), shard.addresses.len() as u64));
+        let addresses = shards.iter().map(|shard| (Destination::Shard(shard.id).index(), shard.addresses.len() as u64));
         self.ledger.lock().addresses = addresses.filter(|(_, count)| *count > 1).collect();
         while let Some((_, charge)) = self.time_wait.lock().pop_front_if(|(free_at, _)| *free_at <= now) {
             self.ledger.lock().remove(charge);
@@ -104,7 +102,7 @@ impl Budgets {
         let (charge, mut ledger) = (Charge { source, cost }, self.ledger.lock());
         ledger.check(charge)?;
         ledger.add(charge);
-        let may_autotune = cost.buffers == 0 || ledger.utilisation(Budget::Buffers) < MAX_AUTOTUNED_UTILISATION;
+        let may_autotune = cost.buffers == 0 || ledger.has_few_transfers();
         Ok(Reservation { budgets: Arc::clone(self), charge, may_autotune, borrowed: 0 })
     }
 

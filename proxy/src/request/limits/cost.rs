@@ -25,12 +25,23 @@ pub(crate) struct Cost {
 }
 
 /// The peer of an upstream socket. Local ports must be unique only among connections to the same address.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Destination {
     Shard(ShardId),
     Route(u16),
     /// The servers of `tls.turn` and `tls.passthrough`.
     Relay,
+}
+
+impl Destination {
+    /// Returns a small number that is unique to the destination.
+    pub(super) fn index(self) -> usize {
+        match self {
+            Self::Relay => 0,
+            Self::Shard(ShardId(id)) => 1 + 2 * usize::from(id),
+            Self::Route(route) => 2 + 2 * usize::from(route),
+        }
+    }
 }
 
 impl Cost {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap, hash_map::Entry};
 
 use super::{
     cost::{Amounts, Cost, Destination},
-    share::is_within_share,
+    share::{PRESSURE, is_within_share},
     source::Source,
 };
 use crate::metrics::{Budget, Label};
@@ -36,22 +36,40 @@ pub(super) struct Charge {
 /// The resources in use, in total and by source.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    pub(super) capacity: Capacity,
-    /// Bytes that the process really uses. This corrects estimates that are too low.
-    pub(super) measured_memory: u64,
-    /// Number of addresses of the destinations that have several.
-    pub(super) addresses: BTreeMap<Destination, u64>,
+    limits: Amounts,
+    /// Bytes that the whole process may use.
+    memory: u64,
+    /// Utilisation that follows from the measured memory. This corrects estimates that are too low.
+    measured: f64,
+    /// Number of addresses of the destinations that have several, by index.
+    pub(super) addresses: BTreeMap<usize, u64>,
     total: Amounts,
-    ports: BTreeMap<Destination, u64>,
+    /// Upstream sockets by [`Destination::index`].
+    ports: Vec<u64>,
     /// Only sources that hold something have an entry, so the budgets bound the size of the map.
     sources: HashMap<Source, Amounts>,
 }
 
 impl Ledger {
+    pub(super) fn set_capacity(&mut self, Capacity { connections, files, ports, memory }: Capacity) {
+        self.limits = [connections, files, ports, memory / 2, memory / 5 * 2].map(|limit| limit.max(1));
+        self.memory = memory;
+    }
+
+    /// Records the number of bytes that the process really uses. Pressure starts at 75 % of its memory, and the budgets
+    /// are exhausted at 95 %.
+    pub(super) fn set_measured_memory(&mut self, bytes: u64) {
+        self.measured = 2.0 * bytes as f64 / self.memory as f64 - 0.9;
+    }
+
+    /// Returns whether so few transfers are in progress that their socket buffers may exceed their reservations.
+    pub(super) fn has_few_transfers(&self) -> bool {
+        self.total[Budget::Buffers.index()] < self.limit(Budget::Buffers) / 64 && self.measured <= 0.0
+    }
+
     /// Returns the size of a budget.
     pub(super) fn limit(&self, budget: Budget) -> u64 {
-        let Capacity { connections, files, ports, memory } = self.capacity;
-        [connections, files, ports, memory / 2, memory / 5 * 2][budget.index()].max(1)
+        self.limits[budget.index()]
     }
 
     /// Returns the amount that a source holds.
@@ -62,31 +80,32 @@ impl Ledger {
     /// Returns the fraction of a budget that is in use. For ports, it is that of the busiest destination.
     pub(super) fn utilisation(&self, budget: Budget) -> f64 {
         match budget {
-            Budget::Ports => self.ports.keys().map(|to| self.level(budget, Some(*to)).0).fold(0.0, f64::max),
+            Budget::Ports => (0..self.ports.len()).map(|to| self.level(budget, Some(to)).0).fold(0.0, f64::max),
             _ => self.level(budget, None).0,
         }
     }
 
-    /// Returns the utilisation and the size of a budget, for work with this destination.
-    fn level(&self, budget: Budget, destination: Option<Destination>) -> (f64, u64) {
+    /// Returns the utilisation and the size of a budget, for work with the destination of this index.
+    fn level(&self, budget: Budget, destination: Option<usize>) -> (f64, u64) {
         let (mut used, mut limit) = (self.total[budget.index()], self.limit(budget));
         if let (Budget::Ports, Some(to)) = (budget, destination) {
-            used = self.ports.get(&to).copied().unwrap_or(0);
+            used = self.ports.get(to).copied().unwrap_or(0);
             limit *= self.addresses.get(&to).copied().unwrap_or(1);
         }
-        let measured = match budget {
-            // Pressure starts at 75 % of the process's memory, and the budgets are exhausted at 95 %.
-            Budget::Memory | Budget::Buffers => 2.0 * self.measured_memory as f64 / self.capacity.memory as f64 - 0.9,
-            _ => 0.0,
-        };
+        let measured = if matches!(budget, Budget::Memory | Budget::Buffers) { self.measured } else { 0.0 };
         ((used as f64 / limit as f64).max(measured), limit)
     }
 
     /// Returns the first budget into which new work does not fit.
     pub(super) fn check(&self, Charge { source, cost }: Charge) -> Result<(), Budget> {
+        // Usually every budget is less than half full, which is much cheaper to establish.
+        if self.measured < PRESSURE && self.total.iter().zip(&self.limits).all(|(used, limit)| *used < limit / 2) {
+            return Ok(());
+        }
         let held = source.and_then(|source| self.sources.get(&source)).copied().unwrap_or_default();
         for (&budget, _) in Budget::ALL.iter().zip(cost.amounts()).filter(|(_, amount)| *amount > 0) {
-            let ((utilisation, limit), held) = (self.level(budget, cost.upstream), held[budget.index()]);
+            let ((utilisation, limit), held) =
+                (self.level(budget, cost.upstream.map(Destination::index)), held[budget.index()]);
             if utilisation >= 1.0
                 || (held >= PARTICIPANT[budget.index()] && !is_within_share(held as f64, limit, utilisation))
             {
@@ -109,9 +128,11 @@ impl Ledger {
             sums.iter_mut().zip(cost.amounts()).for_each(|(sum, amount)| *sum = operation(*sum, amount));
         };
         update(&mut self.total);
-        if let Some(destination) = cost.upstream {
-            let ports = self.ports.entry(destination).or_default();
-            *ports = operation(*ports, 1);
+        if let Some(index) = cost.upstream.map(Destination::index) {
+            if self.ports.len() <= index {
+                self.ports.resize(index + 1, 0);
+            }
+            self.ports[index] = operation(self.ports[index], 1);
         }
         let Some(source) = source else { return };
         let mut held = match self.sources.entry(source) {

@@ -151,7 +151,8 @@ impl ConnectionHandler {
         let permit = self.acquire_shard_permit(client.gone(), &routed, settings).await?;
         let proxy_addresses = settings.needs_proxy_header(&routed).then(|| client.proxy_addresses()).flatten();
         let origin = arrival.origin.for_client(address);
-        let ctx = RequestContext::new(routed, permit, reservation, origin, arrival.peer, proxy_addresses, started);
-        Ok(RequestContext { is_private: head.authenticates_connection, ..ctx })
+        let mut ctx = RequestContext::new(routed, permit, reservation, origin, arrival.peer, proxy_addresses, started);
+        ctx.is_private = head.authenticates_connection;
+        Ok(ctx)
     }
 }

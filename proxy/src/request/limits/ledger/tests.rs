@@ -9,7 +9,9 @@ const SHARD: Destination = Destination::Shard(ShardId(0));
 /// Returns the ledger of a proxy with the chart's memory limit.
 fn ledger() -> Ledger {
     let capacity = Capacity { connections: 50_000, files: 1_000_000, ports: 27_000, memory: 512 << 20 };
-    Ledger { capacity, ..Ledger::default() }
+    let mut ledger = Ledger::default();
+    ledger.set_capacity(capacity);
+    ledger
 }
 
 fn from(address: u32, cost: Cost) -> Charge {
@@ -55,8 +57,8 @@ fn one_source_gets_three_fifths_of_a_budget_and_a_trusted_proxy_all_of_it() {
 #[test]
 fn each_destination_address_has_its_own_ports() {
     let mut ledger = ledger();
-    ledger.capacity.ports = 100;
-    ledger.addresses.insert(SHARD, 3);
+    ledger.limits[Budget::Ports.index()] = 100;
+    ledger.addresses.insert(SHARD.index(), 3);
     for (destination, ports) in [(SHARD, 300), (Destination::Route(0), 100)] {
         let charge = Charge { source: None, cost: Cost::upstream(destination, false, false) };
         assert_eq!(take(&mut ledger, charge, usize::MAX), ports);
@@ -68,7 +70,7 @@ fn measured_memory_overrides_lower_estimates() {
     let mut ledger = ledger();
     take(&mut ledger, from(1, Cost::CONNECTION), 100);
     for (mebibytes, admitted) in [(380, [true, true]), (440, [false, true]), (490, [false, false])] {
-        ledger.measured_memory = mebibytes << 20;
+        ledger.set_measured_memory(mebibytes << 20);
         assert_eq!([1, 2].map(|address| ledger.check(from(address, Cost::CONNECTION)).is_ok()), admitted);
     }
 }
