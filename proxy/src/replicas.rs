@@ -6,6 +6,7 @@ pub(crate) mod challenges;
 pub(crate) mod membership;
 pub mod mesh;
 pub(crate) mod metrics;
+pub(crate) mod sessions;
 mod task;
 
 use std::{

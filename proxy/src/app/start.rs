@@ -97,6 +97,7 @@ impl Components {
         let replica_metrics = Arc::new(ReplicaMetrics::new(metrics.registry()));
         let peering = Arc::new(PeeringMetrics::new(metrics.registry()));
         let failure_reports = FailureReports::default();
+        let sessions = Arc::default();
         let membership = match (&mesh, &config.cluster) {
             (Some(mesh), Some(cluster)) => {
                 let parts = ClusterParts {
@@ -110,6 +111,7 @@ impl Components {
                     readiness: readiness.clone(),
                     events: events.clone(),
                     challenges: tls.as_ref().map(|tls| Arc::clone(&tls.challenges)).unwrap_or_default(),
+                    sessions: Arc::clone(&sessions),
                     claim_timeout: cluster.claim_timeout,
                 };
                 let address = mesh.advertised().await.context("cluster.advertise")?;
@@ -149,6 +151,7 @@ impl Components {
             routing,
             metrics: Arc::clone(metrics),
             tunnels,
+            sessions,
             limits: Limits::default(),
             budgets: Budgets::new(capacity, Arc::clone(metrics)),
             pools: std::array::from_fn(|_| Pool::new(workers.len())),

@@ -32,6 +32,7 @@ use crate::{
         challenges::Challenges,
         mesh::{Mesh, MeshEvent, MeshHandle, Sent},
         metrics::ReplicaMetrics,
+        sessions::SuspendedSessions,
     },
     shards::{probe::FailureReports, updates::ShardUpdates},
     tunnel_registry::Tunnels,
@@ -58,6 +59,7 @@ pub(crate) struct ClusterParts {
     pub(crate) readiness: Readiness,
     pub(crate) events: Events,
     pub(crate) challenges: Arc<Challenges>,
+    pub(crate) sessions: Arc<SuspendedSessions>,
     pub(crate) claim_timeout: Duration,
 }
 
@@ -164,7 +166,7 @@ impl Task {
     }
 
     fn mesh_event(&mut self, event: MeshEvent) {
-        if self.parts.challenges.handle(&event, &self.mesh) {
+        if self.parts.challenges.handle(&event, &self.mesh) || self.parts.sessions.handle(&event) {
             return;
         }
         match event {

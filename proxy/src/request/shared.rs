@@ -15,6 +15,7 @@ use super::{
 use crate::{
     metrics::{Metrics, RequestOutcome, ShardMetrics},
     readiness::Readiness,
+    replicas::sessions::SuspendedSessions,
     routing::{NO_SHARD, PinOutcome, RequestTarget, Routed, Routing},
     shards::{connect::Connector, probe::FailureReports},
     tunnel_registry::Tunnels,
@@ -25,6 +26,7 @@ pub(crate) struct ProxyState {
     pub(crate) routing: Arc<Routing>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) tunnels: Arc<Tunnels>,
+    pub(crate) sessions: Arc<SuspendedSessions>,
     pub(crate) limits: Limits,
     pub(crate) budgets: Arc<Budgets>,
     /// Idle connections to shards, and to the servers of routes.

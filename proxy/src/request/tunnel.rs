@@ -1,9 +1,12 @@
 //! Tunnels: WebSocket connections that the proxy relays without pingora. `docs/architecture.md` explains why.
 
+mod evidence;
 mod frames;
 #[cfg(any(fuzzing, test))]
 pub(crate) mod fuzzing;
 mod handshake;
+mod messages;
+mod observer;
 pub(crate) mod opaque;
 mod rejoin;
 mod relay;
@@ -291,7 +294,7 @@ async fn start(
     };
     let peer = client.peer();
     let (mut client, client_bytes, connection_permit) = client.into_parts();
-    let mut xmpp = if response.xmpp { XmppSession::new(&routed, request, &client_bytes) } else { None };
+    let mut xmpp = if response.xmpp { XmppSession::new(shared, &routed, request, &client_bytes) } else { None };
     let mut result = handshake::send(&mut client, &response.head, time_limit).await;
     if let Some(xmpp) = &mut xmpp
         && result.is_ok()
@@ -299,6 +302,8 @@ async fn start(
         && xmpp.resumes_after_move(shared, &routed, request)
     {
         result = Box::pin(xmpp.observe_resumption(&mut client, &mut shard, &mut response.rest, time_limit)).await;
+    } else if let Some(xmpp) = &mut xmpp {
+        xmpp.scan_shard(&response.rest);
     }
     if result.is_err() {
         socket_options::reset_on_close(shard.tcp(), true);

@@ -15,7 +15,8 @@ use crate::{
 /// - Version 3 adds the shard that served a room's page, and weight overrides.
 /// - Version 4 adds reports of failed health checks.
 /// - Version 5 adds ACME challenges. They have the type byte 128, and the proxy handles them without this crate.
-pub const PROTOCOL: u16 = 5;
+/// - Version 6 adds interrupted XMPP sessions. They have the type byte 129, and the proxy handles them too.
+pub const PROTOCOL: u16 = 6;
 
 /// First protocol version with preferences in claims. Older replicas get the claim without one and may choose any
 /// shard.

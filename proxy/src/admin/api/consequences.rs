@@ -21,7 +21,10 @@ use crate::admin::AdminState;
 /// Describes what a move means for a meeting.
 fn describe_move(state: &AdminState) -> String {
     let rejoin = match state.silent_rejoin.load(Ordering::Relaxed) {
-        true => "Browsers rejoin by themselves within seconds, and other clients may have to reload.",
+        true => {
+            "Browsers in open rooms rejoin by themselves within seconds. With a password, a lobby, moderation or \
+             end-to-end encryption, pages reload and participants have to join again."
+        }
         false => "Their pages reload 10 to 30 seconds later, and they have to join again.",
     };
     format!("{rejoin} A room that moves loses its password, lobby and moderator roles, and its recording ends.")

@@ -74,6 +74,13 @@ impl FrameScanner {
         Some(at)
     }
 
+    /// Scans `bytes` up to the end of the current or next message and returns its offset, or `None` if there is none.
+    pub(super) fn scan_message(&mut self, bytes: &[u8]) -> Option<usize> {
+        let (first, rest) = bytes.split_at_checked(1)?;
+        self.scan(first);
+        self.scan_to_boundary(rest).map(|length| length + 1)
+    }
+
     fn remaining(&self) -> u64 {
         u64::from_ne_bytes(self.remaining)
     }

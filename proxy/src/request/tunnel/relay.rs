@@ -204,6 +204,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin, S: AsyncRead + AsyncWrite + OverTcp + Un
         let scan = |bytes: &[u8]| {
             if T::IS_WEBSOCKET {
                 self.frames.scan(bytes);
+                session_status.scan_shard(bytes);
             }
         };
         let down = match self.down_finished {
@@ -213,10 +214,19 @@ impl<C: AsyncRead + AsyncWrite + Unpin, S: AsyncRead + AsyncWrite + OverTcp + Un
         if before != (self.up.bytes_written, self.down.bytes_written) {
             self.registered.touch();
         }
-        match (up, down) {
-            (Poll::Pending, Poll::Pending) => Poll::Pending,
-            _ => self.poll_ends(cx, up, down),
+        if up.is_pending() && down.is_pending() {
+            return Poll::Pending;
         }
+
+        let is_shard_gone = matches!(
+            (up, down),
+            (Poll::Ready(Stop::SinkFailed), _) | (Poll::Pending, Poll::Ready(Stop::Ended | Stop::SourceFailed))
+        );
+        if is_shard_gone {
+            session_status.shard_disconnected();
+        }
+
+        self.poll_ends(cx, up, down)
     }
 
     /// Propagates EOF or an error in each direction that has stopped.

@@ -57,22 +57,33 @@ struct Bookkeeping {
 impl SessionStatus for Bookkeeping {
     fn scan_client(&mut self, bytes: &[u8]) {
         if let Some(xmpp) = &mut self.xmpp {
-            xmpp.client_frames.scan(bytes);
+            xmpp.scan_client(bytes);
+        }
+    }
+
+    fn scan_shard(&mut self, bytes: &[u8]) {
+        if let Some(xmpp) = &mut self.xmpp {
+            xmpp.scan_shard(bytes);
+        }
+    }
+
+    fn shard_disconnected(&mut self) {
+        if let Some(xmpp) = &mut self.xmpp {
+            xmpp.shard_disconnected();
         }
     }
 
     fn end_if_lost(&mut self, tunnel: &Tunnel) -> Option<LostSession> {
-        let (routing, xmpp) = (&self.shared.routing, self.xmpp.as_ref()?);
+        let routing = &self.shared.routing;
+        let xmpp = self.xmpp.as_mut()?;
+
         // After a hand-over, this process learns a room's current shard only when it is told that the room has moved.
         let is_informed = routing.decider.is_local() || tunnel.close_cause() == Some(CloseCause::Moved);
         if !(xmpp.was_refused || is_informed && routing.has_left(tunnel.room()?, tunnel.shard())) {
             return None;
         }
-        let rejoin_frames = xmpp.participant.rejoin_frames(&self.shared.settings.load().tunnels.rejoin);
-        if !rejoin_frames.is_empty() {
-            self.shared.metrics.rejoin_requests.inc();
-        }
-        Some(LostSession { rejoin_frames, client_at_boundary: xmpp.client_frames.at_boundary() })
+
+        Some(xmpp.end(&self.shared))
     }
 
     fn send_timeout(&self) -> Duration {
@@ -133,12 +144,15 @@ impl<C, S> Session<C, S> {
 
     fn record_close(&mut self, end: TunnelEnd) {
         if let Some(bookkeeping) = self.bookkeeping.take() {
-            let Bookkeeping { counters, shared, opened, peer, pin, .. } = *bookkeeping;
+            let Bookkeeping { counters, shared, opened, peer, pin, xmpp, .. } = *bookkeeping;
             counters.tunnels_open.dec();
             counters.tunnels_closed.inc(end.reason());
             let tunnel = self.relay.tunnel();
             if self.relay.dropped_by_shard() {
                 shared.report_failure(tunnel.shard());
+            }
+            if let Some(xmpp) = xmpp {
+                xmpp.suspend(&shared, tunnel.shard());
             }
             if let Some(key) = tunnel.room() {
                 shared.routing.router.tunnel_closed(key, tunnel.shard(), shared.routing.clock.now());
@@ -170,6 +184,9 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
         let before = this.relay.byte_counts();
         let polled = this.relay.poll(cx, &mut **bookkeeping);
         let polled = this.relay.account(polled, &mut bookkeeping.permits.0.reservation);
+        if let Some(xmpp) = &mut bookkeeping.xmpp {
+            xmpp.account(&mut bookkeeping.permits.0.reservation);
+        }
         this.count_bytes(before);
         let is_busy = |counts: ByteCounts| counts.up + counts.down >= MIN_BUSY_BYTES;
         if !is_busy(before) && is_busy(this.relay.byte_counts()) {

@@ -2,22 +2,32 @@
 //!
 //! When a shard drops a tunnel, nobody knows yet whether the shard will recover. The proxy passes the disconnect on at
 //! once, so that the client's reconnection delay runs during the outage. If the room then moves, the new shard refuses to
-//! resume the session (XEP-0198), and the page would reload. The proxy replaces that refusal with a request to rejoin.
+//! resume the session (XEP-0198), and the page would reload. If it is safe to rejoin, the proxy replaces that refusal
+//! with a request to do so.
 
 use std::{io, time::Duration};
 
+use router_core::shard::{ShardId, ShardState};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite},
-    time::{Instant, sleep_until},
+    time::{Instant, sleep_until, timeout},
 };
 
 use super::{
+    evidence::Verdict,
     frames::{FrameScanner, text_frame, text_of},
     handshake::send,
+    observer::Observer,
     rejoin::{Participant, parameter},
+    relay::LostSession,
 };
 use crate::{
-    request::{ProxyState, info::RequestInfo},
+    replicas::sessions::SessionKey,
+    request::{
+        ProxyState,
+        info::RequestInfo,
+        limits::{Reservation, TRANSFER_BYTES},
+    },
     routing::Routed,
 };
 
@@ -30,24 +40,94 @@ const MAX_LOGIN_BYTES: usize = 8 * 1024;
 /// The client handles no stanza before this element. It has no `h` attribute, because the count is unknown and Jitsi's
 /// client rejects a wrong one.
 const RESUMED: &str = "<resumed xmlns='urn:xmpp:sm:3'/>";
+const ACK_REQUEST: &str = "<r xmlns='urn:xmpp:sm:3'/>";
 
 /// State of a tunnel that carries XMPP for a room.
 #[derive(Debug)]
 pub(super) struct XmppSession {
-    pub(super) participant: Participant,
+    participant: Participant,
     /// Position in the client's frames.
-    pub(super) client_frames: FrameScanner,
+    client_frames: FrameScanner,
+    /// `None` if the client will not be asked to rejoin.
+    observer: Option<Box<Observer>>,
     /// Whether the shard has refused to resume the session.
     pub(super) was_refused: bool,
 }
 
 impl XmppSession {
     /// Returns `None` if the request has no room. `from_client` holds the bytes that followed the request.
-    pub(super) fn new(routed: &Routed, request: &RequestInfo<'_>, from_client: &[u8]) -> Option<Box<Self>> {
+    pub(super) fn new(
+        shared: &ProxyState,
+        routed: &Routed,
+        request: &RequestInfo<'_>,
+        from_client: &[u8],
+    ) -> Option<Box<Self>> {
         let participant = Participant::new(&routed.room.as_ref()?.1, request);
-        let mut client_frames = FrameScanner::default();
-        client_frames.scan(from_client);
-        Some(Box::new(Self { participant, client_frames, was_refused: false }))
+        let resuming = || {
+            let key = SessionKey::new(parameter(request, b"previd=")?);
+            Some(Observer::resuming(key, &shared.sessions.get(key)?))
+        };
+        let can_rejoin = participant.can_rejoin(&shared.settings.load().tunnels.rejoin);
+        let observer = can_rejoin.then(|| Box::new(resuming().unwrap_or_default()));
+
+        let mut session = Self { participant, client_frames: FrameScanner::default(), observer, was_refused: false };
+        session.scan_client(from_client);
+        Some(Box::new(session))
+    }
+
+    pub(super) fn scan_client(&mut self, bytes: &[u8]) {
+        self.client_frames.scan(bytes);
+        if let Some(observer) = &mut self.observer {
+            observer.scan_client(bytes);
+        }
+    }
+
+    pub(super) fn scan_shard(&mut self, bytes: &[u8]) {
+        if let Some(observer) = &mut self.observer {
+            observer.scan_shard(bytes);
+        }
+    }
+
+    pub(super) fn shard_disconnected(&mut self) {
+        if let Some(observer) = &mut self.observer {
+            observer.shard_failed = true;
+        }
+    }
+
+    /// Reserves memory for an incomplete message. If none is left, the call continues without being observed.
+    pub(super) fn account(&mut self, reservation: &mut Reservation) {
+        let is_buffering = self.observer.as_deref().is_some_and(Observer::is_buffering);
+        if is_buffering && !reservation.has_buffers() && reservation.hold_buffers(TRANSFER_BYTES).is_err() {
+            self.observer = None;
+        }
+    }
+
+    /// Ends a session whose room has moved, and decides what its client is asked to do.
+    pub(super) fn end(&mut self, shared: &ProxyState) -> LostSession {
+        let observer = self.observer.take();
+        let verdict = observer.as_deref().map_or(Verdict::Reload("the session was not observed"), Observer::verdict);
+        let frame = self.participant.frame(verdict, &shared.settings.load().tunnels.rejoin);
+
+        match (&frame, verdict) {
+            (Ok(_), Verdict::Rejoin(_)) => shared.metrics.rejoin_requests.inc(),
+            (Ok(_), _) => {}
+            (Err(reason), _) => log_reload(reason),
+        }
+
+        LostSession { rejoin_frames: frame.unwrap_or_default(), client_at_boundary: self.client_frames.at_boundary() }
+    }
+
+    /// Passes what is known about the session on to the tunnel through which the client will resume it.
+    pub(super) fn suspend(self, shared: &ProxyState, shard: ShardId) {
+        let Some(mut observer) = self.observer else { return };
+
+        // A frozen shard does not disconnect. Its clients do so when their pings time out.
+        let shards = shared.routing.router.shards();
+        observer.shard_failed |= shards.get(shard).is_some_and(|shard| shard.health == ShardState::Down);
+
+        if let Some((key, state)) = observer.suspend() {
+            shared.sessions.publish(key, &state, shared.routing.cluster.as_ref());
+        }
     }
 
     /// Returns whether the client may be resuming a session of the room's previous shard.
@@ -57,9 +137,7 @@ impl XmppSession {
             let view = shared.routing.router.lookup(room, now);
             view.is_some_and(|view| view.pin.epoch > 1 && now.since(view.pin.created) < RECENT_MOVE_TTL)
         };
-        parameter(request, b"previd=").is_some()
-            && self.participant.can_rejoin(&shared.settings.load().tunnels.rejoin)
-            && routed.key().is_some_and(has_just_moved)
+        parameter(request, b"previd=").is_some() && self.observer.is_some() && routed.key().is_some_and(has_just_moved)
     }
 
     /// Relays the login until the shard accepts or refuses the resumption, or until `time_limit` has passed. Before and
@@ -72,13 +150,15 @@ impl XmppSession {
         time_limit: Duration,
     ) -> io::Result<()> {
         let deadline = Instant::now() + time_limit;
-        let (mut from_client, mut total) = ([0; 512], 0);
+        let mut from_client = [0; 512];
+        let mut total = 0;
+        self.scan_shard(to_client);
+
         while total < MAX_LOGIN_BYTES {
-            while let Some(length) = message_length(to_client) {
+            while let Some(length) = FrameScanner::default().scan_message(to_client) {
                 let text = text_of(&to_client[..length]).filter(|text| text.contains("urn:xmpp:sm:3"));
                 if text.is_some_and(|text| text.starts_with("<failed ")) {
-                    (self.was_refused, *to_client) = (true, text_frame(RESUMED));
-                    return Ok(());
+                    return self.replace_refusal(client, to_client, time_limit).await;
                 } else if text.is_some_and(|text| text.starts_with("<resumed ")) {
                     return Ok(());
                 }
@@ -86,10 +166,14 @@ impl XmppSession {
                 to_client.drain(..length);
             }
             let length = tokio::select! {
-                length = shard.read_buf(to_client) => length?,
+                length = shard.read_buf(to_client) => {
+                    let length = length?;
+                    self.scan_shard(&to_client[to_client.len() - length..]);
+                    length
+                }
                 length = client.read(&mut from_client) => {
                     let bytes = &from_client[..length?];
-                    self.client_frames.scan(bytes);
+                    self.scan_client(bytes);
                     send(shard, bytes, time_limit).await?;
                     bytes.len()
                 }
@@ -102,12 +186,42 @@ impl XmppSession {
         }
         Ok(())
     }
+
+    /// Confirms the resumption in the shard's place, unless the client has to reload anyway.
+    ///
+    /// The participant may have enabled encryption or started a screen share during the outage. The client reports that
+    /// as soon as it has resumed, and so before it responds to a request for an acknowledgement.
+    async fn replace_refusal(
+        &mut self,
+        client: &mut (impl AsyncRead + AsyncWrite + Unpin),
+        to_client: &mut Vec<u8>,
+        time_limit: Duration,
+    ) -> io::Result<()> {
+        let Some(observer) = &mut self.observer else { return Ok(()) };
+        if let Verdict::Reload(reason) = observer.verdict() {
+            log_reload(reason);
+            return Ok(());
+        }
+
+        self.was_refused = true;
+        observer.awaits_ack = true;
+        to_client.clear();
+        send(client, &[RESUMED, ACK_REQUEST].map(text_frame).concat(), time_limit).await?;
+
+        let read_until_ack = async {
+            let mut bytes = [0; 512];
+            while observer.awaits_ack || observer.is_buffering() {
+                let Ok(length @ 1..) = client.read(&mut bytes).await else { break };
+                observer.scan_client(&bytes[..length]);
+            }
+        };
+
+        // Without an acknowledgement, the verdict is to reload.
+        let _ = timeout(time_limit, read_until_ack).await;
+        Ok(())
+    }
 }
 
-/// Returns the length of the first message, if it is complete.
-fn message_length(bytes: &[u8]) -> Option<usize> {
-    let (first, rest) = bytes.split_at_checked(1)?;
-    let mut scanner = FrameScanner::default();
-    scanner.scan(first);
-    scanner.scan_to_boundary(rest).map(|length| length + 1)
+fn log_reload(reason: &str) {
+    tracing::debug!(reason, "client of a moved room has to reload");
 }

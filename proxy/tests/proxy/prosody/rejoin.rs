@@ -57,14 +57,24 @@ impl Deployment {
     }
 
     /// Asserts that all clients rejoin on `shard`, in rooms of `size` occupants, after `attempts` attempts to resume.
+    /// They do not use the replica through which they first joined.
     async fn assert_rejoin(&self, clients: &mut [ResumableClient], shard: &str, size: usize, attempts: usize) {
         let rejoins = clients.iter_mut().enumerate().map(async |(n, client)| {
-            assert_eq!(client.rejoin(&self.base(n)).await.unwrap(), attempts);
+            assert_eq!(client.rejoin(&self.base(n + 1)).await.unwrap(), attempts);
         });
         join_all(rejoins).await;
         for client in clients {
             assert_eq!((client.shard().as_str(), client.occupants().await.unwrap()), (shard, size));
         }
+    }
+
+    /// Asserts that each client gets the stream error or the refusal to resume, after which the application reloads.
+    async fn assert_reload(&self, clients: &mut [ResumableClient]) {
+        let reloads = clients.iter_mut().enumerate().map(async |(n, client)| {
+            let error = client.rejoin(&self.base(n)).await.expect_err("the client must not rejoin").to_string();
+            assert!(error.contains("system-shutdown") || error.contains("item-not-found"), "{error}");
+        });
+        join_all(reloads).await;
     }
 }
 
@@ -92,9 +102,60 @@ async fn clients_of_a_killed_shard_rejoin_when_they_try_to_resume() {
     let mut clients = deployment.meeting().await;
     let target = other_shard(&clients);
     deployment.shards[usize::from(target == "a")].process.kill();
-    deployment.assert_rejoin(&mut clients, target, 3, 1).await;
+
+    // One participant enables encryption during the outage.
+    let property = "jitsi_participant_e2ee.enabled";
+    clients[2].unsent = Some(format!("<presence xmlns='jabber:client'><{property}>true</{property}></presence>"));
+    let (plain, encrypted) = clients.split_at_mut(2);
+    tokio::join!(deployment.assert_rejoin(plain, target, 2, 1), deployment.assert_reload(encrypted));
+
     // A session that the new shard knows still resumes.
     clients[0].resume(&deployment.base(1), 0).await.unwrap();
+}
+
+#[tokio::test]
+async fn neither_host_nor_waiting_guest_follows_a_protected_room() {
+    let mut deployment = Deployment::start().await;
+
+    for is_killed in [false, true] {
+        let mut clients = Vec::new();
+        for (field, value) in [("membersonly", "1"), ("roomsecret", "secret")] {
+            let room = format!("{field}-{is_killed}");
+            for replica in &deployment.cluster.replicas {
+                assert_eq!(replica.proxy.put(&room, "a").await.status, 200);
+            }
+
+            let mut host = deployment.join(0, &room).await;
+            host.configure(field, value).await;
+            let guest = deployment.join(1, &room).await;
+            assert_eq!(host.occupants().await.unwrap(), 1, "the guest is outside");
+            clients.extend([host, guest]);
+
+            if !is_killed {
+                assert_eq!(deployment.cluster.proxy(0).put(&room, "b").await.status, 200);
+            }
+        }
+
+        if is_killed {
+            deployment.shards[0].process.kill();
+        }
+        deployment.assert_reload(&mut clients).await;
+    }
+}
+
+#[tokio::test]
+async fn client_that_was_offline_during_a_move_reloads_and_one_that_had_resumed_rejoins() {
+    let deployment = Deployment::start().await;
+    let mut clients = deployment.meeting().await;
+    let target = other_shard(&clients);
+
+    let (online, offline) = clients.split_at_mut(2);
+    tokio::join!(online[0].disconnect(), offline[0].disconnect());
+    online[0].resume(&deployment.base(1), 0).await.unwrap();
+
+    assert_eq!(deployment.cluster.proxy(0).put(ROOM, target).await.status, 200);
+    deployment.assert_rejoin(online, target, 2, 0).await;
+    deployment.assert_reload(offline).await;
 }
 
 #[tokio::test]

@@ -24,6 +24,8 @@ pub(super) struct ResumableClient {
     jid: String,
     /// Stream management ID used to resume the session.
     pub(super) id: String,
+    /// A stanza that the client sends as soon as it has resumed.
+    pub(super) unsent: Option<String>,
 }
 
 impl ResumableClient {
@@ -40,7 +42,7 @@ impl ResumableClient {
         let mut session = Self::connect(base, &room, &user, "").await?;
         let jid = session.bind().await?;
         let id = timeout(STEP_TIMEOUT, session.stream().enable_resumption()).await??;
-        Ok(Self { session, user, room, jid, id })
+        Ok(Self { session, user, room, jid, id, unsent: None })
     }
 
     pub(super) fn shard(&self) -> String {
@@ -89,6 +91,9 @@ impl ResumableClient {
         let (jid, mut attempts) = (format!("{}@{CONFERENCE}", backend_safe(&self.room)), 0);
         loop {
             match timeout(4 * STEP_TIMEOUT, self.session.receive()).await? {
+                Ok(element) if element.name == "r" && attempts > 0 => {
+                    self.session.send("<a xmlns='urn:xmpp:sm:3' h='0'/>").await?;
+                }
                 Ok(element) => {
                     let reason = element.child("x").and_then(|x| x.child("destroy")?.child("reason"));
                     let room = element.attribute("from").and_then(|from| from.split('/').next());
@@ -99,15 +104,38 @@ impl ResumableClient {
                 Err(error) if error.is::<StreamEnded>() => return Err(error),
                 Err(_) => {
                     attempts += 1;
+                    self.disconnect().await;
                     self.session = Self::connect(base, &self.room, &self.user, &format!("&previd={}", self.id)).await?;
                     self.session.send(&format!("<resume xmlns='urn:xmpp:sm:3' previd='{}' h='0'/>", self.id)).await?;
                     self.session.expect("resumed").await?;
+                    if let Some(stanza) = self.unsent.take() {
+                        self.session.send(&stanza).await?;
+                    }
                 }
             }
         }
         *self = Self::log_in_as(base, self.user.clone(), self.room.clone()).await?;
         self.join().await?;
         Ok(attempts)
+    }
+
+    /// Drops the connection, and waits for the application's shortest delay before an attempt to resume.
+    pub(super) async fn disconnect(&mut self) {
+        self.session = Session::Closed;
+        tokio::time::sleep(Duration::from_millis(1500)).await;
+    }
+
+    /// Sets a field of the room's configuration.
+    pub(super) async fn configure(&mut self, field: &str, value: &str) {
+        let form = format!(
+            "<query xmlns='http://jabber.org/protocol/muc#owner'><x xmlns='jabber:x:data' type='submit'>\
+             <field var='FORM_TYPE'><value>http://jabber.org/protocol/muc#roomconfig</value></field>\
+             <field var='muc#roomconfig_{field}'><value>{value}</value></field></x></query>"
+        );
+        let room = format!("{}@{CONFERENCE}", backend_safe(&self.room));
+
+        let response = self.session.send_iq("set", &room, &form).await.unwrap();
+        assert_eq!(response.attribute("type"), Some("result"), "{response:?}");
     }
 
     /// Reconnects and resumes the session, reporting `handled` stanzas as processed.

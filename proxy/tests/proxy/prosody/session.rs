@@ -38,6 +38,7 @@ pub(crate) enum Session {
     /// The stream, and the `X-Jitsi-Shard` value of the handshake response.
     WebSocket(Box<Stream<TcpStream>>, Option<String>),
     Bosh(Bosh),
+    Closed,
 }
 
 impl Session {
@@ -66,6 +67,7 @@ impl Session {
         match &mut session {
             Self::WebSocket(stream, _) => stream.send(&xmpp::open(DOMAIN)).await?,
             Self::Bosh(stream) => stream.restart().await?,
+            Self::Closed => bail!("the session is closed"),
         }
         session.expect("features").await?;
         Ok(session)
@@ -110,6 +112,7 @@ impl Session {
         match self {
             Self::WebSocket(_, shard) => shard.iter().cloned().collect(),
             Self::Bosh(stream) => stream.shard_headers.clone(),
+            Self::Closed => Vec::new(),
         }
     }
 
@@ -118,6 +121,7 @@ impl Session {
         match self {
             Self::WebSocket(stream, _) => stream.send(xml).await,
             Self::Bosh(stream) => stream.send(xml).await,
+            Self::Closed => bail!("the session is closed"),
         }
     }
 
@@ -126,6 +130,7 @@ impl Session {
         match self {
             Self::WebSocket(stream, _) => stream.receive().await,
             Self::Bosh(stream) => stream.receive().await,
+            Self::Closed => bail!("the session is closed"),
         }
     }
 

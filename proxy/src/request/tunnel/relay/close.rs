@@ -29,7 +29,7 @@ const REJOIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An XMPP session that cannot be resumed.
 pub(in crate::request::tunnel) struct LostSession {
-    /// The frames that ask the client to rejoin, if any.
+    /// The frames that ask the client to rejoin or to leave, if any.
     pub(in crate::request::tunnel) rejoin_frames: Vec<u8>,
     /// Whether the client's data so far ends with a complete message.
     pub(in crate::request::tunnel) client_at_boundary: bool,
@@ -42,6 +42,12 @@ pub(in crate::request::tunnel) trait SessionStatus {
 
     /// Inspects the bytes that the client sends.
     fn scan_client(&mut self, _bytes: &[u8]) {}
+
+    /// Inspects the bytes that the shard sends.
+    fn scan_shard(&mut self, _bytes: &[u8]) {}
+
+    /// Records that the shard has disconnected before the client.
+    fn shard_disconnected(&mut self) {}
 
     /// Returns how to end the session if it is lost, because a reconnecting client would reach another shard. It is
     /// called at most once.
@@ -91,7 +97,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin, S: AsyncRead + AsyncWrite + Unpin> Relay
             let step = closing.step;
             let has_timed_out = closing.deadline.as_mut().poll(cx).is_ready();
             let polled = match step {
-                Step::FinishMessage => self.poll_finish_message(cx, scratch),
+                Step::FinishMessage => self.poll_finish_message(cx, scratch, session_status),
                 Step::AwaitRejoin | Step::AwaitClose => self.poll_client_end(cx, scratch, step),
             };
             match (step, polled) {
@@ -108,7 +114,12 @@ impl<C: AsyncRead + AsyncWrite + Unpin, S: AsyncRead + AsyncWrite + Unpin> Relay
     }
 
     /// Forwards the rest of the shard's current message.
-    fn poll_finish_message(&mut self, cx: &mut Context<'_>, scratch: &mut [u8]) -> Poll<io::Result<()>> {
+    fn poll_finish_message(
+        &mut self,
+        cx: &mut Context<'_>,
+        scratch: &mut [u8],
+        session_status: &mut impl SessionStatus,
+    ) -> Poll<io::Result<()>> {
         while let Some(shard) = &mut self.shard {
             ready!(self.down.poll_flush(cx, &mut self.client))?;
             if self.down_finished || self.frames.at_boundary() {
@@ -119,6 +130,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin, S: AsyncRead + AsyncWrite + Unpin> Relay
                 return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
             }
             let length = self.frames.scan_to_boundary(bytes).unwrap_or(bytes.len());
+            session_status.scan_shard(&bytes[..length]);
             self.down.push_backlog(&bytes[..length]);
         }
         Poll::Ready(Ok(()))

@@ -1,0 +1,169 @@
+//! Decides from a session's stanzas whether its client can rejoin a moved room without losing any protection.
+//!
+//! A room starts afresh on its new shard. A client may therefore follow it without a click only if it was inside, and
+//! the room itself has reported that it is open.
+
+use std::collections::BTreeSet;
+
+use roxmltree::Node;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+const MUC_USER: &str = "http://jabber.org/protocol/muc#user";
+const DISCO_INFO: &str = "http://jabber.org/protocol/disco#info";
+const E2EE_ENABLED: &str = "jitsi_participant_e2ee.enabled";
+/// Status code of a presence that refers to its recipient (XEP-0045).
+const SELF_PRESENCE: &str = "110";
+/// Status code of a notice that the room's configuration has changed.
+const CONFIGURATION_CHANGED: &str = "104";
+
+/// Every stanza that matters to [`Evidence::received`] contains one of these strings. Others need not be parsed.
+pub(super) const MARKERS: [&str; 4] = ["<status ", "muc_", "av_moderation", E2EE_ENABLED];
+
+/// What a client should do when its room has moved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict<'a> {
+    /// Rejoin the room with this JID.
+    Rejoin(&'a str),
+    /// Leave the room with this JID. After a reload, a recorder would enter the new room, which does not announce it.
+    Leave(&'a str),
+    /// Reload the page, for this reason.
+    Reload(&'static str),
+}
+
+/// What a session has revealed about its room and its client. Replicas exchange it, so the field names are fixed.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Evidence {
+    /// JID of the room that the client is in.
+    room: Option<Box<str>>,
+    /// Whether the room has reported, since its last change, that it has neither a password nor a lobby.
+    open: bool,
+    /// The media types that are moderated.
+    moderated: BTreeSet<Box<str>>,
+    /// Whether any participant has used end-to-end encryption during this session.
+    encrypted: bool,
+    sharing: bool,
+    recorder: bool,
+    /// Whether the proxy has missed a stanza, or could not read one.
+    incomplete: bool,
+}
+
+impl Evidence {
+    pub(super) fn verdict(&self) -> Verdict<'_> {
+        match self.room.as_deref() {
+            Some(room) if self.recorder => Verdict::Leave(room),
+            _ if self.incomplete => Verdict::Reload("a part of the session was not observed"),
+            None => Verdict::Reload("the client is not in the room"),
+            _ if !self.open => Verdict::Reload("the room may have a password or a lobby"),
+            _ if !self.moderated.is_empty() => Verdict::Reload("the room is moderated"),
+            _ if self.encrypted => Verdict::Reload("the meeting has used end-to-end encryption"),
+            // After a rejoin, the application shows the share as ended, but still captures and sends its sound.
+            _ if self.sharing => Verdict::Reload("the client is sharing its screen"),
+            Some(room) => Verdict::Rejoin(room),
+        }
+    }
+
+    pub(super) fn is_in_room(&self) -> bool {
+        self.room.is_some()
+    }
+
+    pub(super) fn mark_incomplete(&mut self) {
+        self.incomplete = true;
+    }
+
+    /// Records a presence that the client has sent. It counts at once, because a failing shard may never reflect it.
+    pub(super) fn sent_presence(&mut self, presence: Node<'_, '_>) {
+        self.encrypted |= text_of(presence, E2EE_ENABLED) == Some("true");
+        self.recorder |= text_of(presence, "stats-id") == Some("jibri") || text_of(presence, "session_id").is_some();
+
+        if let Some(sources) = text_of(presence, "SourceInfo") {
+            self.sharing = shares_screen(sources);
+        }
+
+        let is_to_room = presence.attribute("to").map(bare_jid) == self.room.as_deref();
+        if is_to_room && presence.attribute("type") == Some("unavailable") {
+            self.leave();
+        }
+    }
+
+    /// Records a stanza that the shard has sent to the client.
+    pub(super) fn received(&mut self, stanza: Node<'_, '_>) {
+        let Some(from) = stanza.attribute("from") else { return };
+        // An occupant's address has a resource, and a user's has a local part, so neither can pose as these senders.
+        let is_from_room = self.room.as_deref() == Some(from);
+        let is_from_component = !from.contains(['@', '/']);
+
+        match stanza.tag_name().name() {
+            "presence" => self.received_presence(stanza, bare_jid(from)),
+            "iq" if is_from_room && stanza.attribute("type") == Some("result") => self.received_room_info(stanza),
+            // The client responds by requesting the room's information again.
+            "message" if is_from_room && has_status(stanza, CONFIGURATION_CHANGED) => self.open = false,
+            "message" if is_from_component => self.received_moderation(stanza),
+            _ => {}
+        }
+    }
+
+    fn received_presence(&mut self, presence: Node<'_, '_>, room: &str) {
+        self.encrypted |= text_of(presence, E2EE_ENABLED) == Some("true");
+        if !has_status(presence, SELF_PRESENCE) {
+            return;
+        }
+
+        // Only the first room counts, because a moderator also joins the lobby's room.
+        match presence.attribute("type") {
+            None if self.room.is_none() => self.room = Some(room.into()),
+            Some("unavailable") if self.room.as_deref() == Some(room) => self.leave(),
+            _ => {}
+        }
+    }
+
+    fn received_room_info(&mut self, result: Node<'_, '_>) {
+        let Some(query) = result.children().find(|child| child.has_tag_name((DISCO_INFO, "query"))) else { return };
+        let has_feature = |name| query.children().any(|feature| feature.attribute("var") == Some(name));
+
+        self.open = ["muc_unsecured", "muc_open", "muc_unmoderated"].into_iter().all(has_feature);
+    }
+
+    fn received_moderation(&mut self, message: Node<'_, '_>) {
+        let Some(json) = text_of(message, "json-message") else { return };
+        let Ok(notice) = serde_json::from_str::<Value>(json) else { return self.mark_incomplete() };
+        // An error returns the client's own message.
+        if notice["type"] != "av_moderation" || message.attribute("type") == Some("error") {
+            return;
+        }
+
+        let media_type = notice["mediaType"].as_str().unwrap_or_default();
+        match notice["enabled"].as_bool() {
+            Some(true) => _ = self.moderated.insert(media_type.into()),
+            Some(false) => _ = self.moderated.remove(media_type),
+            None => {}
+        }
+    }
+
+    fn leave(&mut self) {
+        self.room = None;
+        self.open = false;
+    }
+}
+
+fn bare_jid(jid: &str) -> &str {
+    jid.split_once('/').map_or(jid, |(bare, _)| bare)
+}
+
+fn text_of<'a>(stanza: Node<'a, '_>, name: &str) -> Option<&'a str> {
+    stanza.children().find(|child| child.tag_name().name() == name)?.text()
+}
+
+fn has_status(stanza: Node<'_, '_>, code: &str) -> bool {
+    let extensions = stanza.children().filter(|child| child.has_tag_name((MUC_USER, "x")));
+    extensions.flat_map(|x| x.children()).any(|status| status.attribute("code") == Some(code))
+}
+
+/// Reads the JSON in `<SourceInfo>`. A share that has ended stays there as a muted source.
+fn shares_screen(sources: &str) -> bool {
+    let Ok(Value::Object(sources)) = serde_json::from_str(sources) else { return true };
+    let is_screen = |source: &Value| source["videoType"].as_str().is_some_and(|kind| kind != "camera");
+
+    sources.values().any(|source| is_screen(source) && source["muted"] != true)
+}

@@ -1,0 +1,167 @@
+//! Collects [`Evidence`] from both directions of an XMPP tunnel, and carries it across a resumption (XEP-0198).
+
+use roxmltree::{Document, Node, ParsingOptions};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    evidence::{Evidence, MARKERS, Verdict},
+    messages::{Message, MessageReader},
+};
+use crate::replicas::sessions::SessionKey;
+
+/// Limit on a stanza's nodes, because the parser is recursive. A room's information has about 60.
+const MAX_NODES: u32 = 256;
+/// Limit on a stanza's attributes, because the parser compares them in pairs.
+const MAX_ATTRIBUTES: usize = 256;
+
+/// What the proxy knew about a session when its tunnel ended. Replicas exchange it, so the field names are fixed.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+struct Suspended {
+    evidence: Evidence,
+    stanzas: u32,
+    shard_failed: bool,
+}
+
+/// Reads a session's messages without changing them.
+#[derive(Debug, Default)]
+pub(super) struct Observer {
+    from_client: MessageReader,
+    from_shard: MessageReader,
+    evidence: Evidence,
+    /// Identifies the session while it can be resumed.
+    key: Option<SessionKey>,
+    /// Number of stanzas that the shard has sent, counted like the attribute `h`.
+    stanzas: u32,
+    /// The session that the request's URL names, until the shard responds to the attempt to resume it.
+    previous: Option<Box<(SessionKey, Suspended)>>,
+    /// Whether the client has yet to respond to the proxy's request for an acknowledgement.
+    pub(super) awaits_ack: bool,
+    /// Whether the shard, as opposed to the client, has interrupted this tunnel.
+    pub(super) shard_failed: bool,
+}
+
+impl Observer {
+    /// Creates the observer of a client that is about to resume a session. `state` comes from [`Self::suspend`].
+    pub(super) fn resuming(key: SessionKey, state: &[u8]) -> Self {
+        let previous = serde_json::from_slice(state).ok().map(|suspended| Box::new((key, suspended)));
+        Self { previous, ..Self::default() }
+    }
+
+    /// Returns the state for the session's next tunnel, if the client is in a room and may resume.
+    pub(super) fn suspend(self) -> Option<(SessionKey, Vec<u8>)> {
+        let key = self.key.filter(|_| self.evidence.is_in_room() && self.previous.is_none())?;
+        let suspended = Suspended { evidence: self.evidence, stanzas: self.stanzas, shard_failed: self.shard_failed };
+
+        Some((key, serde_json::to_vec(&suspended).ok()?))
+    }
+
+    pub(super) fn verdict(&self) -> Verdict<'_> {
+        match self.evidence.verdict() {
+            Verdict::Rejoin(_) if self.awaits_ack || self.is_buffering() || self.previous.is_some() => {
+                Verdict::Reload("a message is still in transit")
+            }
+            verdict => verdict,
+        }
+    }
+
+    /// Returns whether a part of a message is held in memory.
+    pub(super) fn is_buffering(&self) -> bool {
+        !(self.from_client.at_boundary() && self.from_shard.at_boundary())
+    }
+
+    pub(super) fn scan_client(&mut self, mut bytes: &[u8]) {
+        while let Some(message) = self.from_client.next(&mut bytes) {
+            let Some(text) = self.readable_text(&message) else { continue };
+
+            match element_name(text) {
+                b"presence" => self.parse(text, |this, presence| this.evidence.sent_presence(presence)),
+                b"resume" => self.parse(text, Self::resume),
+                b"a" => self.awaits_ack = false,
+                b"close" => self.key = None,
+                _ => {}
+            }
+        }
+    }
+
+    pub(super) fn scan_shard(&mut self, mut bytes: &[u8]) {
+        while let Some(message) = self.from_shard.next(&mut bytes) {
+            let Some(text) = self.readable_text(&message) else { continue };
+
+            match element_name(text) {
+                b"presence" | b"message" | b"iq" => {
+                    self.stanzas = self.stanzas.wrapping_add(1);
+                    if matches!(message, Message::Text(_)) && has_marker(text) {
+                        self.parse(text, |this, stanza| this.evidence.received(stanza));
+                    }
+                }
+                b"enabled" => self.parse(text, Self::enable_resumption),
+                b"resumed" => self.previous = None,
+                b"failed" => self.fail_resumption(),
+                _ => {}
+            }
+        }
+    }
+
+    /// Returns a message's text. Of the stanzas that can report a protection, only a presence can be long.
+    fn readable_text<'a>(&mut self, message: &'a Message) -> Option<&'a [u8]> {
+        match message {
+            Message::Text(text) => Some(text),
+            Message::Truncated(text) if matches!(element_name(text), b"message" | b"iq") => Some(text),
+            _ => {
+                self.evidence.mark_incomplete();
+                None
+            }
+        }
+    }
+
+    fn parse(&mut self, text: &[u8], apply: impl FnOnce(&mut Self, Node<'_, '_>)) {
+        let is_within_limit = memchr::memchr_iter(b'=', text).count() <= MAX_ATTRIBUTES;
+        let text = str::from_utf8(text).ok().filter(|_| is_within_limit);
+        let options = ParsingOptions { nodes_limit: MAX_NODES, ..ParsingOptions::default() };
+
+        match text.and_then(|text| Document::parse_with_options(text, options).ok()) {
+            Some(document) => apply(self, document.root_element()),
+            None => self.evidence.mark_incomplete(),
+        }
+    }
+
+    fn enable_resumption(&mut self, enabled: Node<'_, '_>) {
+        self.key = enabled.attribute("id").map(|id| SessionKey::new(id.as_bytes()));
+        self.stanzas = 0;
+        self.previous = None;
+    }
+
+    /// Adopts the previous tunnel's evidence, unless the client has handled stanzas that it does not cover.
+    fn resume(&mut self, request: Node<'_, '_>) {
+        self.key = request.attribute("previd").map(|id| SessionKey::new(id.as_bytes()));
+        self.stanzas = request.attribute("h").and_then(|handled| handled.parse().ok()).unwrap_or(u32::MAX);
+
+        let previous = self.previous.as_deref().filter(|(key, _)| self.key == Some(*key));
+        match previous {
+            Some((_, suspended)) if self.stanzas <= suspended.stanzas => self.evidence = suspended.evidence.clone(),
+            _ => self.evidence.mark_incomplete(),
+        }
+    }
+
+    /// If the shard kept working while the client was away, the room may have been locked in the meantime.
+    fn fail_resumption(&mut self) {
+        self.key = None;
+        if !self.previous.take().is_some_and(|previous| previous.1.shard_failed) {
+            self.evidence.mark_incomplete();
+        }
+    }
+}
+
+/// Returns the name of the element that a message consists of (RFC 7395 §3.3.3).
+fn element_name(text: &[u8]) -> &[u8] {
+    let tag = text.trim_ascii_start().strip_prefix(b"<").unwrap_or_default();
+    tag.split(|byte| !byte.is_ascii_alphabetic()).next().unwrap_or_default()
+}
+
+fn has_marker(text: &[u8]) -> bool {
+    MARKERS.iter().any(|marker| memchr::memmem::find(text, marker.as_bytes()).is_some())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,145 @@
+use super::*;
+use crate::request::tunnel::{frames::text_frame, messages::MAX_MESSAGE_BYTES};
+
+const ROOM: &str = "board@muc.test";
+const E2EE: &str = "<jitsi_participant_e2ee.enabled>true</jitsi_participant_e2ee.enabled>";
+
+#[derive(Debug)]
+enum Step {
+    Client(String),
+    Shard(String),
+}
+
+fn status(code: u16) -> String {
+    format!("<x xmlns='http://jabber.org/protocol/muc#user'><status code='{code}'/></x>")
+}
+
+fn own_presence(room: &str, attributes: &str) -> Step {
+    Step::Shard(format!("<presence from='{room}/me' {attributes}>{}</presence>", status(110)))
+}
+
+fn other_presence(content: &str) -> Step {
+    Step::Shard(format!("<presence from='{ROOM}/other'>{content}</presence>"))
+}
+
+fn sent_presence(content: &str) -> Step {
+    Step::Client(format!("<presence to='{ROOM}/me'>{content}</presence>"))
+}
+
+fn info(from: &str, password: &str, lobby: &str) -> Step {
+    let features = [password, lobby, "unmoderated"].map(|name| format!("<feature var='muc_{name}'/>")).concat();
+    let query = format!("<query xmlns='http://jabber.org/protocol/disco#info'>{features}</query>");
+    Step::Shard(format!("<iq type='result' from='{from}'>{query}</iq>"))
+}
+
+fn open(from: &str) -> Step {
+    info(from, "unsecured", "open")
+}
+
+fn change() -> Step {
+    Step::Shard(format!("<message from='{ROOM}'>{}</message>", status(104)))
+}
+
+fn moderation(from: &str, media: &str, enabled: bool) -> Step {
+    let json = serde_json::json!({"type": "av_moderation", "mediaType": media, "enabled": enabled}).to_string();
+    Step::Shard(format!(
+        "<message from='{from}'><json-message>{}</json-message></message>",
+        json.replace('"', "&quot;")
+    ))
+}
+
+fn share(muted: bool) -> Step {
+    sent_presence(&format!(r#"<SourceInfo>{{"me-v1":{{"muted":{muted},"videoType":"desktop"}}}}</SourceInfo>"#))
+}
+
+fn play(mut observer: Observer, steps: &[Step]) -> Observer {
+    for step in steps {
+        match step {
+            Step::Client(text) => observer.scan_client(&text_frame(text)),
+            Step::Shard(text) => observer.scan_shard(&text_frame(text)),
+        }
+    }
+    observer
+}
+
+/// Returns the observer of the session `s`, which has received two stanzas.
+fn in_open_room() -> Observer {
+    play(Observer::default(), &[Step::Shard("<enabled id='s'/>".into()), own_presence(ROOM, ""), open(ROOM)])
+}
+
+#[test]
+fn occupant_of_an_open_room_rejoins() {
+    let long = "av_moderation ".repeat(MAX_MESSAGE_BYTES);
+    for steps in [
+        vec![],
+        vec![change(), own_presence("board@lobby.test", ""), change(), open(ROOM)],
+        vec![moderation("av.test", "audio", true), moderation("av.test", "audio", false)],
+        vec![share(false), share(true)],
+        vec![sent_presence(r#"<SourceInfo>{"me-v0":{"muted":false}}</SourceInfo>"#)],
+        vec![Step::Shard(format!("<message from='{ROOM}/other'><body>{long}</body></message>"))],
+    ] {
+        assert_eq!(play(in_open_room(), &steps).verdict(), Verdict::Rejoin(ROOM), "{steps:?}");
+    }
+}
+
+#[test]
+fn any_protection_or_doubt_causes_a_reload() {
+    let occupant = format!("{ROOM}/other");
+    let moderate = |media| moderation("av.test", media, true);
+    for steps in [
+        vec![change()],
+        vec![change(), info(ROOM, "passwordprotected", "open")],
+        vec![change(), info(ROOM, "unsecured", "membersonly")],
+        vec![change(), open(&occupant), open("other@muc.test")],
+        vec![moderate("audio"), moderate("video"), moderation("av.test", "audio", false)],
+        vec![moderate("audio"), moderation(&occupant, "audio", false)],
+        vec![sent_presence(E2EE)],
+        vec![other_presence(E2EE)],
+        vec![share(false)],
+        vec![sent_presence("<SourceInfo>?</SourceInfo>")],
+        vec![own_presence(ROOM, "type='unavailable'"), other_presence(&status(100)), open(ROOM)],
+        vec![own_presence(ROOM, "type='unavailable'"), own_presence(ROOM, "")],
+        vec![Step::Client(format!("<presence to='{ROOM}/me' type='unavailable'/>"))],
+        vec![other_presence(&"x".repeat(MAX_MESSAGE_BYTES))],
+        vec![sent_presence(&"<a>".repeat(10_000))],
+    ] {
+        assert!(matches!(play(in_open_room(), &steps).verdict(), Verdict::Reload(_)), "{steps:?}");
+    }
+
+    for frames in [b"\xc1\x01x", b"\x81\x7e\x01"] {
+        let mut observer = in_open_room();
+        observer.scan_client(frames);
+        assert!(matches!(observer.verdict(), Verdict::Reload(_)), "{frames:?}");
+    }
+}
+
+#[test]
+fn recorder_leaves_any_room() {
+    for steps in
+        [vec![sent_presence("<stats-id>jibri</stats-id>")], vec![sent_presence("<session_id>1</session_id>"), change()]]
+    {
+        assert_eq!(play(in_open_room(), &steps).verdict(), Verdict::Leave(ROOM));
+    }
+}
+
+#[test]
+fn evidence_survives_a_resumption_only_without_a_gap() {
+    for (request, shard_failed, response, rejoins) in [
+        ("previd='s' h='2'", false, "<resumed/>", true),
+        ("previd='s' h='2'", true, "<failed/>", true),
+        ("previd='s' h='2'", false, "<failed/>", false),
+        ("previd='s' h='2'", true, "<r/>", false),
+        ("previd='s' h='3'", true, "<resumed/>", false),
+        ("previd='s'", true, "<resumed/>", false),
+        ("previd='t' h='2'", true, "<resumed/>", false),
+    ] {
+        let (key, state) = Observer { shard_failed, ..in_open_room() }.suspend().unwrap();
+        let steps = [Step::Client(format!("<resume {request}/>")), Step::Shard(response.into())];
+        let observer = play(Observer::resuming(key, &state), &steps);
+        assert_eq!(observer.verdict() == Verdict::Rejoin(ROOM), rejoins, "{steps:?}, {shard_failed}");
+
+        // Later stanzas do not reveal whether moderation was enabled during a gap.
+        let observer = play(observer, &[own_presence(ROOM, ""), open(ROOM)]);
+        assert_eq!(observer.verdict() == Verdict::Rejoin(ROOM), rejoins, "{steps:?}, {shard_failed}");
+    }
+}
