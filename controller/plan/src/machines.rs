@@ -150,7 +150,7 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
         why: scaled.decision.why.replace(" pods ", " machines "),
         limit,
         undeletable: finished.undeletable,
-        unlisted: snapshot.unlisted().map(id).collect(),
+        unlisted: snapshot.unlisted(input.provider).map(id).collect(),
         unmatched: unmatched.map(|(id, ..)| id.to_owned()).collect(),
         failed: snapshot.machines.iter().filter(|one| one.has_failed() && !one.is_leaving()).map(id).collect(),
         ..plan.summary
@@ -182,5 +182,9 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
     plan.repeat = repeat.into_iter().take(requests).collect();
     requests -= plan.repeat.len();
     plan.delete = finished.delete.into_iter().take(requests).collect();
+
+    for id in plan.delete.iter().filter(|id| finished.confirmed.contains(id)) {
+        state.accept_confirmation(id);
+    }
     plan
 }

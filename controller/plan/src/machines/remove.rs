@@ -55,6 +55,8 @@ pub(super) fn unusable(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Vec<(Strin
 pub(super) struct Finished {
     /// IDs of the machines to delete.
     pub(super) delete: Vec<String>,
+    /// IDs of the deletable machines whose shutdown is complete according to a confirmation.
+    pub(super) confirmed: Vec<String>,
     /// IDs of the machines that should be gone, but cannot be deleted.
     pub(super) undeletable: Vec<String>,
 }
@@ -93,6 +95,7 @@ pub(super) fn finished(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Finished {
         }
         if machine.is_deletable(input.provider) {
             finished.undeletable.extend(snapshot.observed.deletion_is_failing(&id).then(|| id.clone()));
+            finished.confirmed.extend(machine.has_confirmed_end().then(|| id.clone()));
             finished.delete.extend(is_call_due(machine, snapshot.observed, input.now).then_some(id));
         } else if machine.listed.is_some() || machine.record.unlisted.is_some() || !machine.follows_list(input.provider)
         {

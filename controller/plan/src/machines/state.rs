@@ -151,7 +151,7 @@ impl Record {
 pub struct Shutdown {
     pub reason: Reason,
     pub requested: Timestamp,
-    /// Time at which the sidecar first reported that the shutdown is in progress. The deadline counts from here.
+    /// Time at which the sidecar first reported the shutdown as begun or complete. The deadline counts from here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<Timestamp>,
     /// Used only by earlier releases, and kept for a downgrade.
@@ -268,6 +268,14 @@ impl GroupState {
     /// Records that a machine has shut down. Returns whether the machine is known.
     pub fn confirm_shutdown(&mut self, id: &str, now: Timestamp) -> bool {
         self.machines.get_mut(id).map(|record| record.confirmed.get_or_insert(now)).is_some()
+    }
+
+    /// Counts a machine's confirmation as the acknowledgement of its shutdown. The reports that made the confirmation
+    /// plausible are not stored, and a deleted machine cannot repeat them to a successor of this process.
+    pub(super) fn accept_confirmation(&mut self, id: &str) {
+        if let Some(Record { shutdown: Some(shutdown), confirmed, .. }) = self.machines.get_mut(id) {
+            shutdown.acknowledged = shutdown.acknowledged.or(*confirmed);
+        }
     }
 
     /// Ends the backoff after failed starts, removes the records of launches whose result was never known, and trusts

@@ -146,6 +146,14 @@ impl<'a> Machine<'a> {
 
     /// Returns whether the machine's shutdown is complete.
     pub(super) fn has_ended(&self) -> bool {
+        self.record.deleted.is_some()
+            || self.has_power(Power::Terminating)
+            || self.has_confirmed_end()
+            || (self.record.shutdown.is_some() && self.is_off())
+    }
+
+    /// Returns whether the machine's shutdown was confirmed, and can have happened since its last known state.
+    pub(super) fn has_confirmed_end(&self) -> bool {
         // If the last known state is "in use", only a machine that received the command can have shut down since.
         let is_plausible = match self.sidecar {
             Some(sidecar) if sidecar.was_in_use(self.timeouts) => {
@@ -154,10 +162,7 @@ impl<'a> Machine<'a> {
             Some(_) => true,
             None => self.record.is_starting() || self.received_command(),
         };
-        self.record.deleted.is_some()
-            || self.has_power(Power::Terminating)
-            || (self.is_confirmed() && is_plausible)
-            || (self.record.shutdown.is_some() && self.is_off())
+        self.is_confirmed() && is_plausible
     }
 
     /// Returns whether the response to a report has carried the shutdown command. An idle machine often ends
@@ -261,9 +266,14 @@ impl<'a> Snapshot<'a> {
     }
 
     /// Returns the machines that the provider's list should show by now, and that may still exist.
-    pub(super) fn unlisted(&self) -> impl Iterator<Item = &Machine<'a>> {
+    pub(super) fn unlisted(&self, provider: Provider) -> impl Iterator<Item = &Machine<'a>> {
         let is_overdue = |one: &&Machine<'_>| one.record.unlisted.is_some() && self.is_absent(one);
-        self.machines.iter().filter(is_overdue)
+
+        // An earlier process may have deleted the machine without storing the result. The next call settles that.
+        let is_being_deleted = move |one: &Machine<'_>| {
+            one.has_ended() && one.is_deletable(provider) && !self.observed.deletion_is_failing(one.id)
+        };
+        self.machines.iter().filter(is_overdue).filter(move |one| !is_being_deleted(one))
     }
 
     /// Returns whether the latest two lists lack a machine, although they had time to show it.

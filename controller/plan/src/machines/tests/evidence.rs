@@ -47,6 +47,64 @@ fn machines_that_no_list_shows_are_reported_and_deleted_or_counted() {
     }
 }
 
+/// Returns a group whose only machine was in no list, and fell silent right after it received the shutdown command.
+fn with_unlisted_stopping_machine(participants: u64) -> Group {
+    let mut group = Group::new(CLOUD, 1);
+    group.wrong_list = true;
+    group.run(2);
+
+    group.report("id-0", bridge(participants));
+    group.set_desired(0);
+    group.run(2);
+    assert!(group.sidecars.remove("id-0").unwrap().1, "the sidecar has received the command");
+    group
+}
+
+/// Returns a group whose controller was killed before it stored the result of deleting an unlisted machine.
+fn with_interrupted_deletion() -> Group {
+    let mut group = with_unlisted_stopping_machine(0);
+    group.confirm("id-0");
+    group.step();
+    assert!(group.deleted.remove("id-0").is_some());
+
+    group.minute += 10;
+    group.restart();
+    group
+}
+
+#[test]
+fn successor_completes_the_deletion_of_a_machine_that_no_list_has_shown() {
+    let mut group = with_interrupted_deletion();
+    for _ in 0..3 {
+        assert_eq!(group.step().unlisted, [""; 0]);
+    }
+
+    assert!(group.deleted.contains_key("id-0"), "only the provider's response shows that the machine is gone");
+    assert_eq!(group.events.last(), Some(&Event::Removed { id: "id-0".to_owned() }));
+    assert!(group.state.machines.is_empty());
+}
+
+#[test]
+fn successor_reports_an_unlisted_machine_that_it_fails_to_delete() {
+    let mut group = with_interrupted_deletion();
+    group.outcome = Some(Outcome::Refused);
+
+    let summary = group.run(5);
+    assert_eq!(summary.unlisted, ["id-0"]);
+    assert_eq!(summary.undeletable, ["id-0"]);
+}
+
+#[test]
+fn successor_does_not_act_on_a_confirmation_that_reports_contradicted() {
+    let mut group = with_unlisted_stopping_machine(9);
+    group.confirm("id-0");
+    group.step();
+    group.restart();
+
+    assert_eq!(group.run(60).unlisted, ["id-0"]);
+    assert!(group.deleted.is_empty());
+}
+
 #[test]
 fn list_corrects_the_id_that_a_launch_script_printed() {
     let mut group = Group::new(CLOUD, 1);
