@@ -3,14 +3,17 @@
 
 mod clock;
 mod cluster;
+mod command;
 mod control_plane;
 mod fault_layer;
 mod json;
 mod node;
 mod stubs;
+mod workloads;
 
 pub use self::{
     cluster::Cluster,
+    command::{NoCluster, cluster_command},
     control_plane::ControlPlane,
     fault_layer::{Fault, FaultLayer, each_crash_point, request::RequestInfo},
     json::{JSON_PATCH, Json, MERGE, Reply},

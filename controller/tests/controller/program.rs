@@ -73,7 +73,7 @@ impl Replica {
     }
 
     async fn get_at(&self, address: SocketAddr, path: &str) -> Result<(u16, String), String> {
-        let response = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(5)).build().unwrap();
+        let response = reqwest::Client::builder().no_proxy().timeout(WAIT_TIMEOUT).build().unwrap();
         let response =
             response.get(format!("http://{address}{path}")).send().await.map_err(|error| error.to_string())?;
         let status = response.status().as_u16();
@@ -108,6 +108,13 @@ impl Replica {
 
 async fn wait_until<T>(what: &str, check: impl AsyncFnMut() -> Result<T, String>) -> T {
     eventually(what, WAIT_TIMEOUT, check).await
+}
+
+/// Asserts that a step takes less than 10 s, apart from the delay that a busy machine causes.
+async fn assert_prompt(what: &str, step: impl Future<Output = ()>) {
+    let started = Instant::now();
+    let ((), delay) = testkit::with_scheduling_delay(step).await;
+    assert!(started.elapsed() < Duration::from_secs(10) + delay, "{what} took {:?}", started.elapsed());
 }
 
 /// Starts a cluster with HTTP stubs for Jicofo and the proxies.
@@ -189,13 +196,8 @@ async fn two_replicas_scale_shards_up_and_down_across_failover() {
     // The leader exits during the drain despite an open status stream. It releases the lease, so the standby takes over
     // at once.
     let metrics = first.get("/metrics").await.unwrap().1;
-    let signalled = Instant::now();
-    first.process.terminate().await;
-    let time = signalled.elapsed();
-    assert!(time < Duration::from_secs(10), "{time:?}");
-    let left = Instant::now();
-    second.wait_for_leadership(true).await;
-    assert!(left.elapsed() < Duration::from_secs(10), "{:?}", left.elapsed());
+    assert_prompt("the shutdown", first.process.terminate()).await;
+    assert_prompt("the takeover", second.wait_for_leadership(true)).await;
     assert!(kit.leader().await.unwrap().starts_with("second_"));
     assert!(kit.shards().get("jitsi-sample-1").await.is_ok(), "failover keeps the shard");
     set_conferences(&kit, "0").await;

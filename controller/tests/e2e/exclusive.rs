@@ -1,9 +1,8 @@
 //! Scenarios that affect the whole cluster, and therefore run one at a time.
 
-use std::process::Command;
-
 use crate::{
     call::Call,
+    cluster,
     concurrent::router_on_node_port,
     site::{Site, name, quick_start, repository},
 };
@@ -40,8 +39,9 @@ struct Uncordon<'a>(&'a [&'a str]);
 
 impl Drop for Uncordon<'_> {
     fn drop(&mut self) {
-        let _ = Command::new("kubectl").arg("uncordon").args(self.0).output();
-        let _ = Command::new("kubectl").args(["taint", "node"]).args(self.0).arg("karpenter.sh/disrupted-").output();
+        let _ = cluster::command("kubectl").arg("uncordon").args(self.0).output();
+        let _ =
+            cluster::command("kubectl").args(["taint", "node"]).args(self.0).arg("karpenter.sh/disrupted-").output();
     }
 }
 
@@ -78,14 +78,14 @@ async fn node_drain_by_karpenter() {
 
 /// Removes a node that runs all pods of the installation, during a call.
 async fn remove_node(scenario: &str, port: u16, remove: impl AsyncFnOnce(&Site, &str)) {
-    let output = Command::new("kubectl")
+    let output = cluster::command("kubectl")
         .args(["get", "nodes", "--field-selector=spec.unschedulable=false", "-o=jsonpath={.items[*].metadata.name}"])
         .output();
     let nodes = String::from_utf8(output.unwrap().stdout).unwrap();
     let nodes: Vec<_> = nodes.split_whitespace().collect();
     let (node, others) = nodes.split_last().filter(|(_, others)| !others.is_empty()).expect("this needs two nodes");
     let _uncordon = Uncordon(&nodes);
-    assert!(Command::new("kubectl").arg("cordon").args(others).output().unwrap().status.success());
+    assert!(cluster::command("kubectl").arg("cordon").args(others).output().unwrap().status.success());
     let site = Site::install(scenario, router_on_node_port(port)).await;
     drop(Uncordon(others));
     let call = Call::start(&site).await;

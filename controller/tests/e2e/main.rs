@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, reason = "helper functions of tests")]
 
 mod call;
+mod cluster;
 mod concurrent;
 mod exclusive;
 mod ingress;

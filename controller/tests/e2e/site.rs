@@ -1,7 +1,7 @@
 //! One installation of Roompin with one Jitsi, in a namespace of its own.
 
 use std::{
-    env, fs,
+    fs,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
     process::Command,
@@ -17,7 +17,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::ingress::Ingress;
+use crate::{cluster, ingress::Ingress};
 
 /// Timeout of every wait and command. Only a failing scenario reaches it.
 const TIMEOUT: Duration = Duration::from_secs(200);
@@ -58,10 +58,9 @@ pub(crate) fn name(object: &Value) -> &str {
 impl Site {
     /// Prepares a site without installing anything.
     pub(crate) async fn new(namespace: &str, domain: &str, tree: &Path) -> Self {
-        assert!(env::var_os("ROOMPIN_E2E").is_some(), "these tests change a cluster: run them with `make e2e`");
+        let client = cluster::client().await;
         let directory = tempfile::tempdir().unwrap();
         symlink(tree.join("deploy"), directory.path().join("deploy")).unwrap();
-        let client = kube::Client::try_default().await.unwrap();
         let (namespace, domain) = (namespace.to_owned(), domain.to_owned());
         Self { namespace, fault: Fault::default(), domain, directory, client, started: Instant::now() }
     }
@@ -105,7 +104,7 @@ impl Site {
     }
 
     fn shell(&self, script: &str) -> Command {
-        let mut shell = Command::new("timeout");
+        let mut shell = cluster::command("timeout");
         shell.arg(TIMEOUT.as_secs().to_string()).args(["bash", "-euo", "pipefail", "-c", script]);
         shell.current_dir(self.directory.path());
         shell

@@ -2,7 +2,10 @@
 //!
 //! When the runtime is idle, tokio's paused clock jumps to the next timer, so every request in flight would time out.
 //! This clock instead advances in steps with a short real delay between them, and stops while a request is in flight. A
-//! simulated hour takes less than a minute, and the Kubernetes controllers, which run in real time, keep up.
+//! simulated hour takes less than a minute.
+//!
+//! Kubernetes' controllers run in real time, so the clock slows to real time while they lag. It does not stop, because
+//! a broken watch looks the same, and needs a timer to reconnect.
 
 use std::{sync::Arc, time::Duration};
 
@@ -61,13 +64,16 @@ impl Clock {
         InFlightGuard(self.in_flight.clone())
     }
 
-    /// Advances tokio's clock in steps if the test has paused it.
-    pub(crate) async fn run(self) {
+    /// Returns whether the test has paused tokio's clock.
+    pub(crate) fn is_paused() -> bool {
         let before = Instant::now();
         sleep_real_time(Duration::from_millis(1));
-        if Instant::now() != before {
-            return;
-        }
+        Instant::now() == before
+    }
+
+    /// Advances tokio's paused clock in steps, and no faster than real time while `is_lagging` returns true.
+    pub(crate) async fn run(self, is_lagging: impl Fn() -> bool) {
+        let mut last_step = std::time::Instant::now();
         loop {
             let in_flight = self.in_flight.clone();
             // While a blocking task runs, tokio serves sockets and does not advance paused time.
@@ -78,7 +84,11 @@ impl Clock {
             if delay.await.is_err() {
                 return;
             }
-            tokio::time::sleep(STEP).await;
+
+            if last_step.elapsed() >= STEP || !is_lagging() {
+                tokio::time::sleep(STEP).await;
+                last_step = std::time::Instant::now();
+            }
         }
     }
 }

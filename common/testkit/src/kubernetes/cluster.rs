@@ -22,10 +22,13 @@ use crate::{
         clock::Clock,
         fault_layer::{FaultLayer, FaultService, TEST_USER},
         node::{Nodes, OWNER_LABEL},
+        workloads::Workloads,
     },
 };
 
 const RBAC: &str = "rbac.authorization.k8s.io";
+/// Timeout for the control plane to act on a new namespace or role binding.
+const SETUP_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A test's namespace, with its API clients and optional simulated nodes.
 pub struct Cluster {
@@ -60,7 +63,6 @@ impl Cluster {
         let number = NUMBER.fetch_add(1, Relaxed);
         let namespace = format!("t{}-{number}", Timestamp::now().as_millisecond() % 1_000_000_000);
         let (fault_layer, credentials) = (FaultLayer::new(Clock::start()), plane.credentials());
-        let clock_task = tokio::spawn(fault_layer.clock.clone().run());
         let client = client(&fault_layer, TEST_USER, credentials.clone(), &namespace).await;
         let (pods, writer) = reflector::store();
         let mut cluster = Self {
@@ -70,14 +72,21 @@ impl Cluster {
             nodes: Nodes::default(),
             pods: pods.clone(),
             credentials,
-            tasks: vec![clock_task],
+            tasks: Vec::new(),
         };
+
+        if Clock::is_paused() {
+            let workloads = (nodes > 0).then(|| Workloads::watch(&client, pods.clone()));
+            let is_lagging = move || workloads.as_ref().is_some_and(Workloads::are_lagging);
+            cluster.tasks.push(tokio::spawn(cluster.faults.clock.clone().run(is_lagging)));
+        }
+
         let api = cluster.api();
         let labels = json!({OWNER_LABEL: "true"});
         api.post("/api/v1/namespaces", &json!({"metadata": {"name": namespace, "labels": labels}})).await.ok();
         // The API server rejects pods until the default service account exists.
         let account = async || api.get("v1/serviceaccounts/default").await.code == 200;
-        eventually("the namespace has a service account", Duration::from_secs(30), account).await;
+        eventually("the namespace has a service account", SETUP_TIMEOUT, account).await;
         if nodes > 0 {
             Nodes::create(&client, &namespace, nodes)
                 .await
@@ -185,7 +194,7 @@ impl Cluster {
             let review = json!({"spec": {"user": "somebody", "groups": [self.namespace], "resourceAttributes": {
                 "namespace": self.namespace, "verb": rule["verbs"][0], "group": rule["apiGroups"][0],
                 "resource": rule["resources"][0]}}});
-            eventually("the role binding takes effect", Duration::from_secs(30), async || {
+            eventually("the role binding takes effect", SETUP_TIMEOUT, async || {
                 let response = api.post("/apis/authorization.k8s.io/v1/subjectaccessreviews", &review).await.ok();
                 response["status"]["allowed"] == true
             })

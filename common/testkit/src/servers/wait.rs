@@ -6,6 +6,8 @@ use tokio::time::{Instant, sleep};
 
 /// Timeout in real time for any condition. It is generous because tests may share two cores with a compiler.
 pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum timeout in real time for a condition that is awaited on a paused clock.
+const MAX_REAL_TIMEOUT: Duration = Duration::from_secs(300);
 /// Maximum interval between two polls.
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -45,14 +47,16 @@ impl<T, E: std::fmt::Display> PollResult for Result<T, E> {
 /// Polls `predicate` until it succeeds.
 ///
 /// # Panics
-/// If it has not succeeded after both `limit` on the test's clock and one minute of real time. The message includes the
-/// last result.
+/// If it has not succeeded after `limit`, both on the test's clock and in real time, because it may depend on another
+/// program. The real limit is between one and five minutes. The message includes the last result.
 pub async fn eventually<A: PollResult>(
     description: &str,
     limit: Duration,
     mut predicate: impl AsyncFnMut() -> A,
 ) -> A::Value {
-    let (end, real) = (Instant::now() + limit, std::time::Instant::now() + WAIT_TIMEOUT);
+    let end = Instant::now() + limit;
+    let real = std::time::Instant::now() + limit.clamp(WAIT_TIMEOUT, MAX_REAL_TIMEOUT);
+
     let mut pause = Duration::from_millis(20);
     loop {
         let last = match predicate().await.into_result() {

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use testkit::repository::root;
+use testkit::{NoCluster, repository::root};
 
 use super::*;
 
@@ -10,7 +10,8 @@ use super::*;
 fn template(values: &str, args: &[&str]) -> Result<Vec<Value>, String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, values).unwrap();
-    let mut helm = Command::new(root().join("target/helm-cli/bin/helm"));
+    let no_cluster = NoCluster::default();
+    let mut helm = no_cluster.command(root().join("target/helm-cli/bin/helm"));
     helm.arg("template").args(args).arg(root().join("deploy/helm/roompin")).arg("--values").arg(file.path());
     let output = helm.output().expect("helm is missing: make test-tools installs it");
     if !output.status.success() {

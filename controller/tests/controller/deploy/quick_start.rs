@@ -1,6 +1,6 @@
 //! Runs the documented installation commands verbatim, with the real kubectl and Helm.
 
-use std::{env, os::unix::fs::symlink, process::Command};
+use std::{env, os::unix::fs::symlink};
 
 use controller::{api::Jitsi, validate};
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Secret};
@@ -27,10 +27,10 @@ fn run(cluster: &ControlPlane, blocks: &[&str]) -> String {
     let helm = root().join("target/helm-cli/bin");
     assert!(helm.join("helm").exists(), "{} has no helm: make test-tools installs it", helm.display());
     let script: String = blocks.iter().map(|name| block(name) + "\n").collect();
-    let mut shell = Command::new("bash");
+    let mut shell = testkit::cluster_command("bash", cluster.kubeconfig());
     shell.args(["-euxo", "pipefail", "-c", &format!("exec 2>&1\n{script}")]).current_dir(directory.path());
     shell.env("PATH", format!("{}:{}", helm.display(), env::var("PATH").unwrap()));
-    shell.env("KUBECONFIG", cluster.kubeconfig()).env("HOME", directory.path());
+    shell.env("HOME", directory.path());
     let output = shell.output().unwrap();
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success(), "{printed}");

@@ -4,7 +4,7 @@ use std::{
     fmt::Debug,
     io::{BufRead, BufReader, Write},
     path::Path,
-    process::{Child, ChildStdin, ChildStdout, Command, Stdio},
+    process::{Child, ChildStdin, ChildStdout, Stdio},
 };
 
 use controller::api::Jitsi;
@@ -31,7 +31,7 @@ struct Helm {
 
 impl Helm {
     fn new(kubeconfig: &Path) -> Self {
-        let mut command = Command::new(python());
+        let mut command = testkit::cluster_command(python(), kubeconfig);
         command
             .arg(root().join("deploy/release.py"))
             .arg(root().join("deploy/helm/roompin"))

@@ -4,11 +4,10 @@ use std::{
     collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
-    process::Command,
 };
 
 use serde_json::{Value, json};
-use testkit::repository::root;
+use testkit::{NoCluster, repository::root};
 
 pub(crate) fn documents(yaml: &str) -> Vec<Value> {
     let all: Vec<Value> = serde_saphyr::from_multiple(yaml).unwrap_or_else(|error| panic!("{error}\n{yaml}"));
@@ -18,7 +17,7 @@ pub(crate) fn documents(yaml: &str) -> Vec<Value> {
 /// Returns the output of `kubectl kustomize deploy/kustomize/DIRECTORY`.
 pub(crate) fn kustomize(directory: &str) -> Vec<Value> {
     let path = root().join("deploy/kustomize").join(directory);
-    let output = Command::new("kubectl").arg("kustomize").arg(&path).output();
+    let output = NoCluster::default().command("kubectl").arg("kustomize").arg(&path).output();
     let output = output.unwrap_or_else(|error| panic!("kubectl is needed ({error}): make test-tools installs it"));
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(
@@ -75,7 +74,8 @@ pub(crate) fn helm_in(cases: &[Case], kubeconfig: Option<&Path>) -> Chart {
         .collect();
     fs::write(&file, serde_json::to_string(&inputs).unwrap()).unwrap();
     let chart = root().join("deploy/helm/roompin");
-    let mut command = Command::new(python());
+    let no_cluster = NoCluster::default();
+    let mut command = no_cluster.command(python());
     command.arg(root().join("deploy/render.py")).arg(chart).arg(&file).args(kubeconfig);
     let output = command.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -13,8 +13,8 @@ use super::abuse::{FIRST_RECORDER_IP, SECOND_RECORDER_IP, WebhookFixture};
 const BATCH_SIZE: usize = 100;
 /// Number of batches on each of the five connections.
 const BATCHES: usize = 80;
-/// Only a hung server reaches this timeout.
-const FLOOD_TIMEOUT: Duration = Duration::from_secs(120);
+/// Timeout for each line of a response. Only a hung server reaches it.
+const READ_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Sends these requests repeatedly. Returns the number of responses, and how many of them were 2xx.
 async fn flood(stream: TcpStream, requests: Vec<String>) -> (usize, usize) {
@@ -25,7 +25,8 @@ async fn flood(stream: TcpStream, requests: Vec<String>) -> (usize, usize) {
     for round in 1..=BATCHES {
         to.write_all(batch.as_bytes()).await.unwrap();
         while responses < round * BATCH_SIZE {
-            let line = lines.next_line().await.unwrap().expect("the server keeps the connection open");
+            let read = tokio::time::timeout(READ_TIMEOUT, lines.next_line()).await.expect("the server still responds");
+            let line = read.unwrap().expect("the server keeps the connection open");
             // A body may end without a newline, so the next status line can start in the middle of a line.
             responses += line.matches("HTTP/1.1 ").count();
             successes += line.matches("HTTP/1.1 2").count();
@@ -57,12 +58,12 @@ async fn flood_of_invalid_reports_is_rejected_and_counted() {
     let mut tasks = Vec::new();
     for n in 0..4 {
         let stream = fixture.connect(&format!("127.77.1.{n}")).await;
-        tasks.push(tokio::spawn(tokio::time::timeout(FLOOD_TIMEOUT, flood(stream, junk.clone()))));
+        tasks.push(tokio::spawn(flood(stream, junk.clone())));
     }
     // One real recorder sends reports in the name of another.
     let forged = vec![text(&fixture.path("x-0-jibri-0"))];
     let stream = fixture.connect(SECOND_RECORDER_IP).await;
-    tasks.push(tokio::spawn(tokio::time::timeout(FLOOD_TIMEOUT, flood(stream, forged))));
+    tasks.push(tokio::spawn(flood(stream, forged)));
     // Meanwhile the first recorder's own reports are still accepted.
     while !tasks.iter().all(tokio::task::JoinHandle::is_finished) {
         assert_eq!(fixture.post(FIRST_RECORDER_IP, &fixture.path("x-0-jibri-0"), "IDLE").await, 200);
@@ -70,7 +71,7 @@ async fn flood_of_invalid_reports_is_rejected_and_counted() {
     }
     let (mut responses, mut successes) = (0, 0);
     for task in tasks {
-        let (all, task_successes) = task.await.unwrap().expect("the server still responds");
+        let (all, task_successes) = task.await.unwrap();
         responses += all;
         successes += task_successes;
     }

@@ -4,7 +4,7 @@ use controller::api::{JitsiShard, Phase, ShardState, ShardStatus};
 use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Service};
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
-use testkit::Fault;
+use testkit::{Fault, MERGE};
 
 use crate::support::{MINUTE, TestController, groups::ShardFixture};
 
@@ -176,7 +176,18 @@ async fn shards_do_not_block_namespace_deletion() {
     for name in ["alone", "other"] {
         kit.set_conferences(name, 3);
     }
-    kit.api().delete(&format!("/api/v1/namespaces/{}", kit.namespace())).await.ok();
+
+    // The namespace controller runs in real time. It deletes the shards only once the pods are gone, and these pods
+    // outlast its first two checks, as real ones do.
+    tokio::time::resume();
+    kit.nodes().stops_after("jvb", MINUTE / 4);
+    let namespace = format!("/api/v1/namespaces/{}", kit.namespace());
+    kit.api().delete(&namespace).await.ok();
+    kit.eventually("the pods are deleted", async || kit.cluster.pods().is_empty()).await;
+
+    // Because of the pods' long grace periods, the next check is minutes away unless the namespace changes.
+    let reply = kit.api().patch(&namespace, MERGE, &json!({"metadata": {"annotations": {"recheck": "true"}}})).await;
+    assert!(matches!(reply.code, 200 | 404), "status {}", reply.code);
     for name in ["alone", "other"] {
         kit.wait_deleted(name).await;
     }

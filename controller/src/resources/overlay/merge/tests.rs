@@ -1,11 +1,10 @@
 //! Compares the merge with `kubectl patch`, and tests the intended differences.
 
-use std::{fs, process::Command};
+use std::fs;
 
 use proptest::prelude::*;
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::SliceRandom};
 use serde_json::{Value, json};
-use tokio::net::TcpSocket;
 
 fn merge(base: &Value, patch: &Value) -> Value {
     super::object("", Some(base.clone()), patch.as_object().unwrap()).into()
@@ -125,16 +124,11 @@ fn kubectl_patch(base: &Value, patch: &Value) -> Value {
     let file = directory.path().join("template.json");
     let object = json!({"apiVersion": "v1", "kind": "PodTemplate", "metadata": {"name": "x"}, "template": base});
     fs::write(&file, object.to_string()).unwrap();
-    // Some distributions of kubectl query a server's version even with `--local`. This socket refuses connections.
-    let server = TcpSocket::new_v4().unwrap();
-    server.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    let output = Command::new("kubectl")
+    let output = testkit::NoCluster::default()
+        .command("kubectl")
         .args(["patch", "--local", "--type=strategic", "--output=json"])
-        .arg(format!("--server=http://{}", server.local_addr().unwrap()))
         .arg(format!("--filename={}", file.display()))
         .arg(format!("--patch={}", json!({"template": patch})))
-        .env("KUBECONFIG", "/dev/null")
-        .env("HOME", directory.path())
         .output()
         .expect("kubectl must be installed; run `make test-tools`");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -145,6 +139,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 16, max_shrink_iters: 0, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "needs kubectl: make test-all"]
     fn merge_agrees_with_kubectl_and_is_idempotent(seed in any::<u64>()) {
         let mut rng = StdRng::seed_from_u64(seed);
         let base = generate(&mut rng, "", &shape(), None);
