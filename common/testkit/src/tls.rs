@@ -11,7 +11,7 @@ use rustls::{
 
 /// Returns a self-signed certificate and its key in PEM format.
 pub fn pem(name: &str, not_after_year: i32) -> [String; 2] {
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut params = rcgen::CertificateParams::new(vec![format!("{name}.example")]).unwrap();
     params.not_after = rcgen::date_time_ymd(not_after_year, 1, 1);
     [params.self_signed(&key).unwrap().pem(), key.serialize_pem()]
@@ -23,7 +23,7 @@ pub fn client_config(
     versions: &[&'static SupportedProtocolVersion],
     expected: Option<CertificateDer<'static>>,
 ) -> ClientConfig {
-    let provider = ring::default_provider();
+    let provider = provider();
     let verifier = Arc::new(Verifier { expected, algorithms: provider.signature_verification_algorithms });
     let builder = ClientConfig::builder_with_provider(provider.into()).with_protocol_versions(versions).unwrap();
     builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth()
@@ -72,4 +72,10 @@ impl ServerCertVerifier for Verifier {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.algorithms.supported_schemes()
     }
+}
+
+/// Returns the cryptography for the TLS clients and servers of tests.
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, but is otherwise supported")]
+pub fn provider() -> rustls::crypto::CryptoProvider {
+    ring::default_provider()
 }

@@ -10,7 +10,7 @@ use tokio::process::Command;
 /// Creates a PEM file with a self-signed loopback certificate and its key. It uses ECDSA P-256, like most current
 /// sites.
 pub(crate) fn certificate() -> anyhow::Result<NamedTempFile> {
-    self_signed(&KeyPair::generate()?)
+    self_signed(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?)
 }
 
 /// Like [`certificate`], but with a 2048-bit RSA key. OpenSSL generates the key, because ring cannot.

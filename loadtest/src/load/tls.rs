@@ -24,7 +24,7 @@ pub(crate) fn client_config(file: &Path) -> anyhow::Result<ClientConfig> {
     roots.add(CertificateDer::from_pem_file(file).with_context(|| file.display().to_string())?)?;
     let cipher_suites = vec![ring::cipher_suite::TLS13_AES_128_GCM_SHA256];
     let kx_groups = vec![ring::kx_group::X25519];
-    let provider = Arc::new(CryptoProvider { cipher_suites, kx_groups, ..ring::default_provider() });
+    let provider = Arc::new(CryptoProvider { cipher_suites, kx_groups, ..default_provider() });
     let config = ClientConfig::builder_with_provider(provider).with_protocol_versions(&[&TLS13])?;
     Ok(config.with_root_certificates(roots).with_no_client_auth())
 }
@@ -60,6 +60,11 @@ pub(super) fn decrypt(
     }
 }
 
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, but is otherwise supported")]
+fn default_provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
 #[cfg(test)]
 mod tests {
     use std::{io::Write as _, net::Ipv4Addr};
@@ -73,7 +78,7 @@ mod tests {
     fn plaintext_is_independent_of_read_sizes() {
         let file = certificate().unwrap();
         let chain = vec![CertificateDer::from_pem_file(file.path()).unwrap()];
-        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let config = ServerConfig::builder_with_provider(Arc::new(default_provider()));
         let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
         let config = config.with_single_cert(chain, PrivateKeyDer::from_pem_file(file.path()).unwrap()).unwrap();
         let (config, sent) = (Arc::new(config), (0..=250).cycle().take(100_000).collect::<Vec<u8>>());

@@ -159,6 +159,7 @@ pub fn read(path: &Path) -> Result<Vec<u8>, CertificateError> {
 }
 
 /// Returns the cryptography provider for TLS.
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, but is otherwise supported")]
 pub fn provider() -> CryptoProvider {
     ring::default_provider()
 }
@@ -196,9 +197,13 @@ impl Certificate {
     /// # Errors
     /// Fails if a name is not ASCII, or if no random numbers are available.
     pub fn self_signed(names: &[String]) -> Result<Self, Error> {
-        let created = rcgen::generate_simple_self_signed(names).map_err(|error| Error::General(error.to_string()))?;
-        let key = PrivateKeyDer::Pkcs8(created.signing_key.serialize_der().into());
-        Self::new(vec![created.cert.der().clone()], key).map_err(|error| Error::General(error.to_string()))
+        let general = |error: rcgen::Error| Error::General(error.to_string());
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(general)?;
+        let params = rcgen::CertificateParams::new(names).map_err(general)?;
+        let certificate = params.self_signed(&key).map_err(general)?;
+
+        let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
+        Self::new(vec![certificate.der().clone()], key).map_err(|error| Error::General(error.to_string()))
     }
 
     /// Reads and combines a chain file and a key file.

@@ -136,8 +136,6 @@ fn number(digits: &[u8]) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
-
     use super::*;
 
     #[test]
@@ -164,7 +162,7 @@ mod tests {
     fn not_after_returns_the_expiry_time() {
         let mut params = rcgen::CertificateParams::new(vec!["meet.example".into()]).unwrap();
         params.not_after = rcgen::date_time_ymd(2031, 2, 3);
-        let key = rcgen::KeyPair::generate().unwrap();
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let certificate = params.self_signed(&key).unwrap();
         let at = not_after(certificate.der()).unwrap();
         assert_eq!(at, time(GENERALIZED_TIME, b"20310203000000Z").unwrap());
@@ -174,10 +172,33 @@ mod tests {
         }
     }
 
-    proptest! {
-        #[test]
-        fn arbitrary_bytes_do_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-            let _ = not_after(&bytes);
+    /// Random bytes would fail at the first tag, so the input is a real certificate with one changed byte.
+    #[test]
+    fn damaged_certificate_is_read_or_rejected() {
+        let mut params = rcgen::CertificateParams::new(vec!["meet.example".into()]).unwrap();
+        params.use_authority_key_identifier_extension = true;
+        let certificate =
+            params.self_signed(&rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap()).unwrap();
+
+        let mut outcomes = std::collections::BTreeSet::new();
+        for position in 0..certificate.der().len() {
+            let mut der = certificate.der().to_vec();
+            for byte in 0..=u8::MAX {
+                der[position] = byte;
+                let has_key = public_key(&der).is_some();
+                outcomes.insert([
+                    has_key,
+                    not_before(&der).is_some(),
+                    not_after(&der).is_some(),
+                    identifier(&der).is_some(),
+                ]);
+            }
         }
+
+        // Damage has reached each field, and a damaged field does not hide the others.
+        for field in 1..4 {
+            assert!(outcomes.contains(&std::array::from_fn(|index| index != field)), "{field}: {outcomes:?}");
+        }
+        assert!(outcomes.contains(&[true; 4]) && outcomes.contains(&[false; 4]), "{outcomes:?}");
     }
 }

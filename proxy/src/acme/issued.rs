@@ -135,7 +135,11 @@ pub(super) mod tests {
     }
 
     fn authority() -> CertifiedIssuer<'static, KeyPair> {
-        CertifiedIssuer::self_signed(CertificateParams::default(), KeyPair::generate().unwrap()).unwrap()
+        CertifiedIssuer::self_signed(
+            CertificateParams::default(),
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        )
+        .unwrap()
     }
 
     fn params(names: &[String], years: [i32; 2]) -> CertificateParams {
@@ -145,18 +149,22 @@ pub(super) mod tests {
     }
 
     pub(in crate::acme) fn issued() -> Issued {
-        let (key, authority) = (KeyPair::generate().unwrap(), authority());
+        let (key, authority) = (KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(), authority());
         let leaf = params(&subject().domains, [2027, 2028]).signed_by(&key, &authority).unwrap();
         Issued::accept(&subject(), &key.serialize_pem(), &(leaf.pem() + &authority.pem()), NOW).unwrap()
     }
 
     #[test]
     fn wrong_certificates_are_rejected() {
-        let (key, issuer, domains) = (KeyPair::generate().unwrap(), authority(), subject().domains);
+        let (key, issuer, domains) =
+            (KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(), authority(), subject().domains);
         let leaf = |names, years, key: &KeyPair| params(names, years).signed_by(key, &issuer).unwrap().pem();
         let correct = leaf(&domains, [2027, 2028], &key);
         for (chain, expected) in [
-            (leaf(&domains, [2027, 2028], &KeyPair::generate().unwrap()), "for another key"),
+            (
+                leaf(&domains, [2027, 2028], &KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap()),
+                "for another key",
+            ),
             (leaf(&domains[..1], [2027, 2028], &key), "not valid for www.example"),
             (leaf(&domains, [2026, 2027], &key), "current time"),
             (leaf(&domains, [2028, 2029], &key), "current time"),

@@ -240,7 +240,7 @@ fn validation_error(authorization: &AuthorizationState, kind: AcmeChallenge) -> 
 fn signing_request(subject: &Subject) -> Result<(rcgen::KeyPair, rcgen::CertificateSigningRequest), rcgen::Error> {
     let mut params = rcgen::CertificateParams::new(subject.domains.clone())?;
     params.distinguished_name = rcgen::DistinguishedName::new();
-    let key = rcgen::KeyPair::generate()?;
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let request = params.serialize_request(&key)?;
     Ok((key, request))
 }

@@ -142,7 +142,8 @@ impl Store {
                 let _ = fs::rename(&path, path.with_extension("key.damaged"));
             }
         }
-        let key = rcgen::KeyPair::generate().map_err(|error| format!("cannot generate an account key: {error}"))?;
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+            .map_err(|error| format!("cannot generate an account key: {error}"))?;
         self.write(&path, key.serialize_pem().as_bytes())?;
         tracing::info!(file = %path.display(), "created an ACME account key");
         AccountKey::read(&path).map_err(|error| format!("{} {error}", path.display()))

@@ -20,7 +20,7 @@ use crate::{config::certificate, fixtures::sockets};
 
 /// Returns a server configuration and a client configuration that trusts its certificate.
 fn configs(version: &'static SupportedProtocolVersion) -> (Arc<ServerConfig>, Arc<ClientConfig>) {
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let params = rcgen::CertificateParams::new(vec!["meet.example".into()]).unwrap();
     let certificate = params.self_signed(&key).unwrap();
     let mut roots = RootCertStore::empty();

@@ -6,7 +6,6 @@ use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use parking_lot::Mutex;
 use rustls::{
     ServerConfig,
-    crypto::ring,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
 use serde_json::{Value, json};
@@ -36,7 +35,7 @@ pub(super) struct Gateway {
 impl Gateway {
     pub(super) async fn start(pebble: &Pebble) -> Self {
         let chain = vec![CertificateDer::from_pem_file(pebble.ca()).unwrap()];
-        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let config = ServerConfig::builder_with_provider(Arc::new(testkit::tls::provider()))
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()

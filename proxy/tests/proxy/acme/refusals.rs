@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use rustls::{ServerConfig, crypto::ring, pki_types::PrivateKeyDer};
+use rustls::{ServerConfig, pki_types::PrivateKeyDer};
 use tempfile::TempDir;
 use tokio::{io::AsyncWriteExt, net::TcpListener, task::JoinSet};
 use tokio_rustls::TlsAcceptor;
@@ -33,7 +33,7 @@ impl MockAuthority {
         let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
         let files = tempfile::tempdir().unwrap();
         fs::write(files.path().join("ca.pem"), own.cert.pem()).unwrap();
-        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let config = ServerConfig::builder_with_provider(Arc::new(testkit::tls::provider()))
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()

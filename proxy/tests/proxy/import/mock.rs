@@ -4,7 +4,6 @@ use std::{collections::BTreeSet, net::SocketAddr, path::Path, sync::Arc};
 
 use rustls::{
     ServerConfig,
-    crypto::ring,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
 use tokio::{
@@ -29,7 +28,7 @@ pub(super) struct Mock {
 impl Mock {
     /// Starts a mock. `pem` holds its certificate and key.
     pub(super) async fn start(name: &str, pem: &Path) -> Self {
-        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let config = ServerConfig::builder_with_provider(Arc::new(testkit::tls::provider()));
         let (chain, key) = (CertificateDer::from_pem_file(pem).unwrap(), PrivateKeyDer::from_pem_file(pem).unwrap());
         let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
         let mut config = config.with_single_cert(vec![chain], key).unwrap();

@@ -9,7 +9,6 @@ use std::{
 use bytes::Bytes;
 use rustls::{
     HandshakeKind, ServerConfig,
-    crypto::ring,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
 use tokio::{
@@ -48,7 +47,7 @@ impl CountingShard {
     async fn start(certificates: &Certificates) -> Self {
         let certificate = CertificateDer::from_pem_file(certificates.path().join("meet/tls.crt")).unwrap();
         let key = PrivateKeyDer::from_pem_file(certificates.path().join("meet/tls.key")).unwrap();
-        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let config = ServerConfig::builder_with_provider(Arc::new(testkit::tls::provider()));
         let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
         let acceptor = TlsAcceptor::from(Arc::new(config.with_single_cert(vec![certificate], key).unwrap()));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

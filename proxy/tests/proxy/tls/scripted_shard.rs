@@ -4,7 +4,6 @@ use std::{fs, net::SocketAddr, path::Path, process::Command, sync::Arc, time::Du
 
 use rustls::{
     ServerConfig, SupportedProtocolVersion,
-    crypto::ring,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
     sign::{CertifiedKey, SingleCertAndKey},
 };
@@ -63,7 +62,7 @@ impl ScriptedShard {
         key: &str,
         version: &'static SupportedProtocolVersion,
     ) -> Self {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(testkit::tls::provider());
         let certificate = CertificateDer::from_pem_file(directory.join(format!("{name}.crt"))).unwrap();
         let key = PrivateKeyDer::from_pem_file(directory.join(format!("{key}.key"))).unwrap();
         let certified = CertifiedKey::new(vec![certificate], provider.key_provider.load_private_key(key).unwrap());

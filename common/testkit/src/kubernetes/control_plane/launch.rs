@@ -84,8 +84,8 @@ fn write_credentials(directory: &Path, port: u16) -> Result<Kubeconfig> {
     let mut authority = CertificateParams::default();
     authority.distinguished_name.push(DnType::CommonName, "test authority");
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?;
-    let key = KeyPair::generate()?;
+    let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?)?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let names = ["127.0.0.1", "10.0.0.1", "localhost", "kubernetes.default.svc"].map(String::from);
     let certificate = CertificateParams::new(names)?.signed_by(&key, &authority)?;
     let token = format!("{:032x}", rand::random::<u128>());

@@ -81,7 +81,7 @@ impl Internet {
 
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_slice(root.as_bytes()).unwrap()).unwrap();
-        let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let config = ClientConfig::builder_with_provider(Arc::new(testkit::tls::provider()));
         let mut config =
             config.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots).with_no_client_auth();
         // A resumed session would report the certificate of the earlier handshake.

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use rustls::{ClientConfig, ClientConnection, RootCertStore, crypto::ring};
+use rustls::{ClientConfig, ClientConnection, RootCertStore};
 use tokio::io::AsyncWriteExt;
 
 use super::{MockServer, read_proxy_header, transfer};
@@ -13,7 +13,7 @@ use crate::{
 
 /// Returns a `ClientHello` for this name, split into records of at most `record_size` bytes.
 fn client_hello(name: &'static str, record_size: usize) -> Vec<u8> {
-    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let config = ClientConfig::builder_with_provider(Arc::new(testkit::tls::provider()));
     let config = config.with_safe_default_protocol_versions().unwrap().with_root_certificates(RootCertStore::empty());
     let mut hello = Vec::new();
     let mut client = ClientConnection::new(Arc::new(config.with_no_client_auth()), name.try_into().unwrap()).unwrap();
