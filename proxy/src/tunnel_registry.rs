@@ -1,6 +1,7 @@
 //! Registry of this process's tunnels. It is used to find the tunnels of a room that is split across shards, and to
 //! iterate over all tunnels for idle timeouts and shutdown.
 
+pub(crate) mod arrivals;
 pub(crate) mod older;
 
 use std::{
@@ -20,7 +21,7 @@ use router_core::{
     shard::ShardId,
 };
 
-use self::older::OlderTunnels;
+use self::{arrivals::Arrivals, older::OlderTunnels};
 use crate::config::defaults;
 
 /// Idle timeout of a half-closed tunnel (HAProxy's `timeout client-fin`, which 8x8 sets to 50 s).
@@ -147,6 +148,7 @@ pub(crate) struct Tunnels {
     second: AtomicU32,
     /// Tunnels of old processes on this machine.
     pub(crate) old_processes: OlderTunnels,
+    pub(crate) arrivals: Arrivals,
     /// Set when the drain starts. A tunnel whose handshake was still in progress is then closed as soon as it
     /// registers.
     draining: AtomicBool,
@@ -163,6 +165,7 @@ impl Default for Tunnels {
             buffer_max: AtomicUsize::new(defaults::TUNNEL_BUFFER_MAX_BYTES),
             second: AtomicU32::new(0),
             old_processes: OlderTunnels::default(),
+            arrivals: Arrivals::default(),
             draining: AtomicBool::new(false),
             keep_names: AtomicBool::new(false),
         }

@@ -3,13 +3,16 @@
 //! Each room is unpinned, so that its next request places it by the usual rules. Those depend on the room's name, which
 //! the pin table does not have.
 
+mod backpressure;
+
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use rand::seq::SliceRandom;
 use router_core::shard::{ShardName, ShardState};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
+use self::backpressure::Backpressure;
 use crate::{
     events::{Category, Severity},
     replicas::ClusterHandle,
@@ -25,11 +28,6 @@ const MAX_BURST: Duration = Duration::from_millis(100);
 const SCAN_DELAY: Duration = Duration::from_secs(2);
 /// Time for the tunnels to close after the last room has moved.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
-/// Time for which a successful connection counts as evidence that the rooms have a destination.
-const EVIDENCE_TTL: Duration = Duration::from_millis(250);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Number of addresses that are tried to obtain that evidence.
-const MAX_ADDRESSES: usize = 8;
 
 /// The evacuations of this process.
 #[derive(Default)]
@@ -59,7 +57,7 @@ impl Evacuations {
                 tracing::info!(%shard, "{text}");
                 routing.events.record(Category::Order, severity, Some(&shard), text);
             };
-            report(Severity::Info, format!("evacuating {shard} at {rate} participants per second"));
+            report(Severity::Info, format!("evacuating {shard} at up to {rate} participants per second"));
             if let Err(why) = evacuate(&routing, &this.connector, &shard, rate).await {
                 this.states.lock().insert(shard.clone(), Err(why));
                 report(Severity::Warn, format!("the evacuation of {shard} has stopped: {why}"));
@@ -79,15 +77,6 @@ fn replicas_and_tunnels(routing: &Routing, shard: &ShardName) -> (usize, u32) {
     (view.members.iter().filter(|member| member.link.is_some()).count(), tunnels)
 }
 
-/// Fails unless another shard accepts a connection now. Health checks take seconds to notice a failure.
-async fn connect_to_destination(routing: &Routing, connector: &Connector) -> Result<(), &'static str> {
-    let shards = routing.router.shards();
-    let addresses = shards.iter().filter(|shard| shard.takes_rooms()).flat_map(|shard| shard.addresses.to_vec());
-    let addresses: Vec<_> = addresses.take(MAX_ADDRESSES).collect();
-    let reachable = timeout(CONNECT_TIMEOUT, connector.first_reachable(&addresses)).await;
-    reachable.ok().flatten().map(drop).ok_or("this proxy cannot connect to another shard")
-}
-
 /// Fails if the shard's rooms would have nowhere to go.
 pub(super) fn check_destination(routing: &Routing, shard: &ShardName) -> Result<(), &'static str> {
     let exists = routing.router.shards().iter().any(|other| other.name != *shard && other.takes_rooms());
@@ -95,8 +84,11 @@ pub(super) fn check_destination(routing: &Routing, shard: &ShardName) -> Result<
 }
 
 async fn evacuate(routing: &Routing, connector: &Connector, shard: &ShardName, rate: u32) -> Result<(), &'static str> {
-    let (mut next, mut mean_delay) = (Instant::now(), None);
-    let (replicas_at_start, mut evidence_expires) = (replicas_and_tunnels(routing, shard).0, next);
+    let replicas_at_start = replicas_and_tunnels(routing, shard).0;
+    let mut backpressure = Backpressure::new(routing, connector);
+    let mut next = Instant::now();
+    let mut mean_size = None;
+
     loop {
         tokio::time::sleep(SCAN_DELAY).await;
         let (replicas, participants) = replicas_and_tunnels(routing, shard);
@@ -115,18 +107,16 @@ async fn evacuate(routing: &Routing, connector: &Connector, shard: &ShardName, r
                 _ => continue,
             }
         }
+
         // A replica knows only its own tunnels of a room, so every room counts at least as an average one.
-        let delay = |participants: u32| Duration::from_secs(participants.into()) / rate;
-        let mean_delay =
-            *mean_delay.get_or_insert(delay(participants) / u32::try_from(rooms.len()).unwrap_or(u32::MAX));
+        let mean_size = *mean_size.get_or_insert(f64::from(participants) / rooms.len() as f64);
         rooms.shuffle(&mut rand::rng());
+
         for room in rooms {
             sleep_until(next).await;
             check_destination(routing, shard)?;
-            if Instant::now() >= evidence_expires {
-                connect_to_destination(routing, connector).await?;
-                evidence_expires = Instant::now() + EVIDENCE_TTL;
-            }
+            backpressure.ready().await?;
+
             let shards = routing.router.shards();
             let source = shards.by_name(shard.as_str()).ok_or("the shard was removed")?;
             if source.operator.is_none() && source.discovery == ShardState::Ready {
@@ -134,11 +124,15 @@ async fn evacuate(routing: &Routing, connector: &Connector, shard: &ShardName, r
             }
             let view = routing.router.lookup(room, routing.clock.now());
             let Some(view) = view.filter(|view| view.pin.shard == *shard) else { continue };
+            let size = f64::from(view.tunnels).max(mean_size);
+
+            backpressure.record(room, size);
             routing.unpin(room).await.map_err(|_| "another process has taken over")?;
             // A participant of another replica may already have placed the room again.
             let current = routing.router.get(room, routing.clock.now()).filter(|(pin, ..)| !pin.ended);
             routing.tunnels.close_room(room, current.map(|(_, id, _)| id));
-            next = next.max(Instant::now() - MAX_BURST) + delay(view.tunnels).max(mean_delay);
+
+            next = next.max(Instant::now() - MAX_BURST) + Duration::from_secs_f64(size) / rate;
         }
     }
 }

@@ -152,6 +152,8 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
     let time_limit = shared.settings.load().tunnels.handshake_timeout;
     let mut deadline = Instant::now() + UPGRADE_RETRY_TIMEOUT;
     let mut searched = Vec::new();
+    let arrival = upgrade.routed.key().and_then(|room| shared.tunnels.arrivals.begin(room));
+
     let mut outcome = loop {
         let outcome = attempt(shared, &mut client, &mut upgrade, time_limit).await;
         if upgrade.routed.pin == PinOutcome::SearchesBridge
@@ -174,6 +176,12 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
         // Time spent waiting for the shard to recover in its grace period does not count towards the deadline.
         deadline += routing_started.elapsed();
     };
+
+    let is_shard_fault = outcome.is_retryable() || matches!(outcome, AttemptOutcome::Failed(Refusal::ShardTimeout, _));
+    if let Some(arrival) = arrival.filter(|_| is_shard_fault) {
+        arrival.fail();
+    }
+
     if let AttemptOutcome::Responded(_, response) = &mut outcome {
         set_headers(&mut response.head, upgrade.routed.response_headers(&shared.settings.load().front));
     }

@@ -40,6 +40,7 @@ use super::connect::Connector;
 use crate::config::Probes;
 use crate::liveness::TASKS;
 
+pub(crate) use self::http::bosh_status;
 use diagnosis::{Observation, Symptom};
 pub(crate) use error::ProbeError;
 use pace::{FAST_INTERVAL_FRACTION, Pace};

@@ -4,7 +4,10 @@ use router_core::shard::ShardName;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::ProbeError;
-use crate::{config::HttpProbe, shards::connect::ShardStream};
+use crate::{
+    config::{HttpProbe, defaults::BOSH_PATH},
+    shards::connect::ShardStream,
+};
 
 /// Maximum size of a response head.
 const MAX_HEAD: usize = 16 * 1_024;
@@ -23,6 +26,11 @@ pub(super) async fn probe(stream: ShardStream, probe: &HttpProbe, shard: &ShardN
     let status = get(stream, &probe.path, probe.host.as_deref().unwrap_or(shard.as_str()), "").await?.status;
     let expected = probe.expect.iter().any(|&(from, to)| (from..=to).contains(&status));
     if expected { Ok(status) } else { Err(ProbeError::Status(status)) }
+}
+
+/// Returns the status of a path that a shard's web server forwards to Prosody. The caller must apply a timeout.
+pub(crate) async fn bosh_status(stream: ShardStream, shard: &ShardName) -> Result<u16, ProbeError> {
+    Ok(get(stream, BOSH_PATH, shard.as_str(), "").await?.status)
 }
 
 /// Sends a GET request with additional header lines, and reads the response head. The caller must apply a timeout.

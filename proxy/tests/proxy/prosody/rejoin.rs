@@ -1,5 +1,7 @@
 //! Clients that follow Jitsi Meet's rules rejoin a moved room without a reload, with real Prosody and two replicas.
 
+use std::time::Duration;
+
 use futures_util::{StreamExt, future::join_all, stream};
 use tokio::time::Instant;
 
@@ -8,9 +10,10 @@ use crate::{
     support::{
         Port, Prosody, TestProxy,
         cluster::TestCluster,
+        raise_file_limit,
         relay::{Relay, RelayState},
         shards::named,
-        stub,
+        stub, until,
     },
     upgrade::upgrades::{NO_HEALTH_CHECKS, UPGRADE_SOCKET, Upgrades},
 };
@@ -83,6 +86,7 @@ fn other_shard(clients: &[ResumableClient]) -> &'static str {
 }
 
 #[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn room_moves_back_and_forth_without_duplicates_even_after_an_upgrade() {
     let deployment = Deployment::start().await;
     let mut clients = deployment.meeting().await;
@@ -97,6 +101,7 @@ async fn room_moves_back_and_forth_without_duplicates_even_after_an_upgrade() {
 }
 
 #[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn clients_of_a_killed_shard_rejoin_when_they_try_to_resume() {
     let mut deployment = Deployment::start().await;
     let mut clients = deployment.meeting().await;
@@ -114,6 +119,7 @@ async fn clients_of_a_killed_shard_rejoin_when_they_try_to_resume() {
 }
 
 #[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn neither_host_nor_waiting_guest_follows_a_protected_room() {
     let mut deployment = Deployment::start().await;
 
@@ -144,6 +150,7 @@ async fn neither_host_nor_waiting_guest_follows_a_protected_room() {
 }
 
 #[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn client_that_was_offline_during_a_move_reloads_and_one_that_had_resumed_rejoins() {
     let deployment = Deployment::start().await;
     let mut clients = deployment.meeting().await;
@@ -159,6 +166,7 @@ async fn client_that_was_offline_during_a_move_reloads_and_one_that_had_resumed_
 }
 
 #[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn session_that_is_lost_without_a_move_does_not_rejoin() {
     let deployment = Deployment::start().await;
     let base = deployment.base(0);
@@ -169,6 +177,7 @@ async fn session_that_is_lost_without_a_move_does_not_rejoin() {
 }
 
 #[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn smaller_side_rejoins_when_a_partition_ends() {
     let deployment = Deployment::start().await;
     deployment.links.iter().for_each(|link| link.set(RelayState::Broken));
@@ -183,7 +192,9 @@ async fn smaller_side_rejoins_when_a_partition_ends() {
 
 /// The controller makes the same request at the drain deadline.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Prosody: make test-all"]
 async fn evacuation_moves_a_thousand_participants_at_a_bounded_rate() {
+    raise_file_limit(4_000);
     let deployment = Deployment::start().await;
     let proxy = deployment.cluster.proxy(0);
     let post = async |path: &str| proxy.admin_request("POST", &format!("/v1/shards/{path}")).await.status;
@@ -226,6 +237,55 @@ async fn evacuation_moves_no_room_to_a_shard_that_only_looks_healthy() {
     assert_eq!(proxy.admin_request("POST", "/v1/shards/a/evacuate").await.status, 200);
     proxy.until_shard("a", "the evacuation fails", |shard| shard["evacuation_error"].is_string()).await;
     assert_eq!(proxy.visit("standup").await, "a");
+}
+
+/// The participants use the second replica, so the first sees none of their handshakes.
+#[tokio::test]
+async fn evacuation_pauses_while_its_destination_is_stalled() {
+    let shards = [stub("a").await, stub("b").await];
+    let link = Relay::start(shards[1].addr).await;
+    let addresses = named(&[("a", shards[0].addr), ("b", link.address)]);
+    let mut cluster = TestCluster::with(Vec::new());
+    cluster.start_replicas(2, |_, config| (config.shards, config.probes) = (addresses.clone(), NO_HEALTH_CHECKS)).await;
+
+    let mut tunnels = Vec::new();
+    for room in (0..100).map(|n| format!("room{n}")) {
+        assert_eq!(cluster.proxy(1).put(&room, "a").await.status, 200);
+        tunnels.push(cluster.proxy(1).tunnel(&room).await);
+    }
+    let proxy = cluster.proxy(0);
+    proxy.until_shard("a", "all tunnels are counted", |shard| shard["tunnels_in_cluster"] == 100).await;
+
+    assert_eq!(proxy.admin_request("POST", "/v1/shards/a/evacuate?rate=1000").await.status, 200);
+    until("the first room moves", async || proxy.pins().await.len() < 100).await;
+    link.set(RelayState::Silent);
+    tokio::time::sleep(Duration::from_secs(6)).await;
+    assert!(!proxy.pins().await.is_empty(), "all calls were ended for a shard that does not respond");
+
+    link.set(RelayState::Up);
+    drop(tunnels);
+    proxy.until_logged(&["the evacuation of a is complete"]).await;
+}
+
+#[tokio::test]
+async fn evacuation_stops_when_a_moved_participant_is_turned_away() {
+    let shards = [stub("a").await, stub("b").await];
+    let proxy = TestProxy::for_shards(&[("a", shards[0].addr), ("b", shards[1].addr)], NO_HEALTH_CHECKS).await;
+    let mut tunnels = Vec::new();
+    for room in (0..30).map(|n| format!("room{n}")) {
+        assert_eq!(proxy.put(&room, "a").await.status, 200);
+        tunnels.push(proxy.tunnel(&room).await);
+    }
+
+    assert_eq!(proxy.admin_request("POST", "/v1/shards/a/evacuate?rate=1").await.status, 200);
+    until("the first room moves", async || proxy.pins().await.len() < 30).await;
+    shards[1].set_prosody(false);
+    let url = |n| format!("{}/xmpp-websocket?room=room{n}", proxy.base().replacen("http", "ws", 1));
+    let results = join_all((0..30).map(|n| tokio_tungstenite::connect_async(url(n)))).await;
+    assert!(results.iter().any(Result::is_err));
+
+    shards[1].set_prosody(true);
+    proxy.until_logged(&["has stopped: a participant could not connect"]).await;
 }
 
 #[tokio::test]

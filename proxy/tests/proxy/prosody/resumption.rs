@@ -15,6 +15,8 @@ use crate::support::{CONFERENCE, DOMAIN, Prosody, cluster::TestCluster, shards::
 const CLIENTS: usize = 20;
 /// Timeout for each step.
 const STEP_TIMEOUT: Duration = Duration::from_secs(15);
+/// Time that a client waits for its room to move. An evacuation takes as long as the destination needs.
+const MOVE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// An XMPP client with a resumable session.
 pub(super) struct ResumableClient {
@@ -90,7 +92,7 @@ impl ResumableClient {
     pub(super) async fn rejoin(&mut self, base: &str) -> anyhow::Result<usize> {
         let (jid, mut attempts) = (format!("{}@{CONFERENCE}", backend_safe(&self.room)), 0);
         loop {
-            match timeout(4 * STEP_TIMEOUT, self.session.receive()).await? {
+            match timeout(MOVE_TIMEOUT, self.session.receive()).await? {
                 Ok(element) if element.name == "r" && attempts > 0 => {
                     self.session.send("<a xmlns='urn:xmpp:sm:3' h='0'/>").await?;
                 }
@@ -163,6 +165,7 @@ pub(super) async fn write_to_all(shards: &[Prosody; 2], clients: &[ResumableClie
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Prosody: make test-all"]
 async fn sessions_resume_through_another_replica_after_shutdown() {
     let shards: [Prosody; 2] =
         tokio::join!(Prosody::with_accounts("shard-1"), Prosody::with_accounts("shard-2")).into();
