@@ -9,10 +9,14 @@ mod load;
 mod versus;
 
 use std::{
+    env,
     ffi::OsStr,
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Command, Output},
+    sync::LazyLock,
 };
+
+use serde_json::{Deserializer, Value};
 
 const LOADTEST: &str = env!("CARGO_BIN_EXE_roompin-loadtest");
 /// A substitute for the proxy binary that either routes at random or fails to start.
@@ -28,14 +32,39 @@ fn output_text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
-/// Returns the path of the proxy binary, building it first if only this crate has been built.
+/// Returns the path of the proxy binary, after bringing it up to date. Cargo does not do that for another package's tests.
 fn proxy() -> PathBuf {
-    let path = Path::new(LOADTEST).with_file_name("roompin-proxy");
-    if !path.exists() {
-        let built = Command::new(env!("CARGO")).args(["build", "--quiet", "--package", "proxy"]).status().unwrap();
-        assert!(built.success());
-    }
-    path
+    static PROXY: LazyLock<PathBuf> = LazyLock::new(|| {
+        // With a test target, the dependencies have the features of `cargo test --workspace`, whose build is reused.
+        let mut build = Command::new(env!("CARGO"));
+        build.args([
+            "build",
+            "--workspace",
+            "--bin",
+            "roompin-proxy",
+            "--test",
+            "simulation",
+            "--message-format",
+            "json",
+        ]);
+        build.args((!cfg!(debug_assertions)).then_some("--release"));
+
+        // Build scripts run again if they see the variables that Cargo has set for this test.
+        let is_from_cargo = |name: &String| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
+        for name in env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(is_from_cargo) {
+            build.env_remove(name);
+        }
+
+        let output = build.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/..")).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+
+        let mut messages = Deserializer::from_slice(&output.stdout).into_iter::<Value>().map(Result::unwrap);
+        let artifact =
+            messages.find(|message| message["target"]["name"] == "roompin-proxy" && message["executable"].is_string());
+        artifact.unwrap()["executable"].as_str().unwrap().into()
+    });
+
+    PROXY.clone()
 }
 
 #[test]

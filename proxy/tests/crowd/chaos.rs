@@ -33,6 +33,7 @@ fn invariants_hold_under_replica_and_shard_faults() {
         namespaces: true,
     };
     let run = chaos::run(&options, || Ok(std::future::pending())).unwrap();
+    assert_eq!(run.isolation, "namespaces", "a partition needs root or a user namespace: run `make test-all`");
     assert_eq!((&run.violations, &run.failures), (&vec![], &vec![]), "{:#?}\n{:?}", run.events, run.totals);
     assert!(run.passed());
     // Check that the faults had an effect; otherwise the test would pass trivially.
