@@ -1,4 +1,4 @@
-# Runs .ci/run: the linters, the tests and the end-to-end scenarios.
+# Runs .ci/run: the linters, the tests and the end-to-end scenarios. Also checks the dependencies for advisories.
 name: ci
 on:
   push:
@@ -13,6 +13,15 @@ concurrency:
   cancel-in-progress: ${{ github.ref != 'refs/heads/main' }}
 
 jobs:
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: make advisories
+
   ci:
     runs-on: ubuntu-24.04
     timeout-minutes: 90

@@ -39,7 +39,7 @@ pub use crate::process::cpu_time;
 use crate::{
     frame::EchoMessage,
     http::{ShardId, get, get_and_close, handshake, post},
-    process::{file_limit, kernel_bytes, memory_kib},
+    process::{kernel_bytes, memory_kib, raise_file_limit},
     result::{IdleRun, Mode, RequestRun, TunnelRun},
     runtime::{Usage, one_thread},
     stub::RESPONSE_SIZE_PARAM,
@@ -287,7 +287,7 @@ pub(crate) fn check_counts(counts: &[(&str, usize)]) -> Result<(), Usage> {
 }
 
 pub(crate) fn check_files(sockets: usize) -> Result<(), Usage> {
-    let limit = file_limit();
+    let limit = raise_file_limit();
     check(sockets <= limit.saturating_sub(SPARE_FILES), || {
         format!("{sockets} sockets are needed, but the open file limit is {limit} (ulimit -n)")
     })

@@ -3,7 +3,7 @@
 use std::{fs, io, time::Duration};
 
 use nix::{
-    sys::resource::{Resource, getrlimit},
+    sys::resource::{Resource, getrlimit, setrlimit},
     time::{ClockId, clock_getcpuclockid, clock_gettime},
     unistd::Pid,
 };
@@ -74,8 +74,11 @@ fn number_after(text: &str, prefix: &str, key: &str) -> u64 {
     words.nth(1).and_then(|number| number.parse().ok()).unwrap_or(0)
 }
 
-/// Returns this process's limit on open files.
-pub(crate) fn file_limit() -> usize {
+/// Raises this process's limit on open files as far as possible, and returns it.
+pub(crate) fn raise_file_limit() -> usize {
+    // A login shell's soft limit is only 1,024. If it cannot be raised, it still applies.
+    let _ = getrlimit(Resource::RLIMIT_NOFILE).and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard));
+
     getrlimit(Resource::RLIMIT_NOFILE).map_or(1_024, |(soft, _)| usize::try_from(soft).unwrap_or(usize::MAX))
 }
 
@@ -96,7 +99,7 @@ mod tests {
         let (before, own) = (thread_time(), std::process::id());
         let kib = memory_kib(own, "VmRSS").unwrap();
         assert!((100..100_000_000).contains(&kib) && memory_kib(own, "VmHWM").unwrap() >= kib, "{kib}");
-        assert!(file_limit() >= 64 && thread_time() > before);
+        assert!(raise_file_limit() >= 64 && thread_time() > before);
         assert!(cpu_time(own).is_ok() && cpu_time(u32::MAX).is_err() && memory_kib(u32::MAX, "VmRSS").is_err());
         assert!(precise_cpu_time(own).unwrap() > before && precise_cpu_time(u32::MAX).is_err());
         let stat = "7 (a) b (c) S 1 7 7 0 -1 4194560 1 2 3 4 250 50 6 8 20 0 9 0 123 456";

@@ -117,6 +117,7 @@ mod tests {
     };
 
     #[tokio::test]
+    #[ignore = "needs HAProxy and nginx: make test-all"]
     async fn other_proxies_set_same_headers_as_roompin() {
         let (stubs, shards) = stubs(2).await.unwrap();
         stubs.iter().for_each(|stub| stub.set_jitsi_header(false));

@@ -57,6 +57,7 @@ async fn web(listen: SocketAddr, [main, first, second]: [SocketAddr; 3]) -> Proc
 }
 
 #[tokio::test]
+#[ignore = "needs nginx: make test-all"]
 async fn visitors_reach_their_node_and_count_as_tunnels_of_the_room() {
     let servers = [prosody("main").await, prosody("first").await, prosody("second").await];
     let port = Port::reserve();

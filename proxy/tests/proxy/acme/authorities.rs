@@ -21,6 +21,7 @@ async fn authority(plain: &Port) -> (Pebble, Gateway) {
 }
 
 #[tokio::test]
+#[ignore = "needs pebble: make test-all"]
 async fn busy_authority_delays_one_of_three_replicas_by_seconds() {
     let (plain, mut cluster) = (Port::reserve(), TestCluster::new(1).await);
     let (pebble, gateway) = authority(&plain).await;
@@ -41,6 +42,7 @@ async fn busy_authority_delays_one_of_three_replicas_by_seconds() {
 }
 
 #[tokio::test]
+#[ignore = "needs pebble: make test-all"]
 async fn stop_during_a_validation_is_not_a_failed_validation() {
     let plain = Port::reserve();
     let (pebble, gateway) = authority(&plain).await;
@@ -56,6 +58,7 @@ async fn stop_during_a_validation_is_not_a_failed_validation() {
 }
 
 #[tokio::test]
+#[ignore = "needs pebble: make test-all"]
 async fn revoked_certificate_is_replaced_early() {
     let (plain, state, domains) = (Port::reserve(), tempfile::tempdir().unwrap(), ["meet.example", "pad.example"]);
     let (pebble, gateway) = authority(&plain).await;
@@ -94,6 +97,7 @@ async fn revoked_certificate_is_replaced_early() {
 }
 
 #[tokio::test]
+#[ignore = "needs pebble: make test-all"]
 async fn account_is_created_with_external_binding() {
     let [right, wrong] = ["right", "wrong"].map(|word| format!("{word}-_0").repeat(8));
     let (plain, shard, file) = (Port::reserve(), Port::reserve(), tempfile::NamedTempFile::new().unwrap());

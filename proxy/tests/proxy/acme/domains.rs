@@ -4,6 +4,7 @@ use super::fixture::*;
 use crate::support::{Port, TestProxy, pebble::Pebble, proxy::config_for_shards, stub};
 
 #[tokio::test]
+#[ignore = "needs pebble: make test-all"]
 async fn one_of_three_domains_fails_for_good_while_the_others_renew() {
     let (plain, stub, state) = (Port::reserve(), stub("s1").await, tempfile::tempdir().unwrap());
     let pebble = Pebble::start(plain.address().port(), NINETY_DAYS).await;

@@ -53,8 +53,12 @@ pub(super) fn store_shared_certificate(
     let mut issuer = CertificateParams::default();
     let key_id = b"\x69\x88\x5b\x6b\x87\x46\x40\x41\xe1\xb3\x7b\x84\x7b\xa0\xae\x2c\xde\x01\xc8\xd4";
     issuer.key_identifier_method = KeyIdMethod::PreSpecified(key_id.into());
-    let issuer = CertifiedIssuer::self_signed(issuer, KeyPair::generate().unwrap()).unwrap();
-    let (key, received) = (KeyPair::generate().unwrap(), jiff::Timestamp::now().as_second() - age * 86_400);
+    let issuer =
+        CertifiedIssuer::self_signed(issuer, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap()).unwrap();
+    let (key, received) = (
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        jiff::Timestamp::now().as_second() - age * 86_400,
+    );
     let mut params = CertificateParams::new(Vec::from_iter(domains.iter().map(ToString::to_string))).unwrap();
     params.not_before = rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(received.unsigned_abs());
     params.not_after = params.not_before + NINETY_DAYS;
@@ -72,7 +76,7 @@ pub(super) fn store_shared_certificate(
 /// Creates an account key, and returns the fields of `tls.acme` for a replica with one domain.
 pub(super) fn replica_fields(cluster: &TestCluster) -> String {
     let key = cluster.key("account");
-    fs::write(&key, KeyPair::generate().unwrap().serialize_pem()).unwrap();
+    fs::write(&key, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().serialize_pem()).unwrap();
     format!("{MEET}, account_key: \"{}\"", key.display())
 }
 

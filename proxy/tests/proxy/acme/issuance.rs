@@ -1,8 +1,8 @@
 //! Obtaining, keeping and renewing a certificate.
 
-use std::{fs, os::unix::fs::PermissionsExt, time::Duration};
+use std::{fs, os::unix::fs::PermissionsExt, path::Path, time::Duration};
 
-use rcgen::{CertificateParams, CertifiedIssuer, KeyPair};
+use rcgen::{Certificate, CertificateParams, CertifiedIssuer, KeyPair};
 use serde_json::json;
 use testkit::repository::{read, released};
 
@@ -21,6 +21,7 @@ use crate::{
 };
 
 #[tokio::test]
+#[ignore = "needs pebble: make test-all"]
 async fn certificate_is_ordered_once_and_survives_restarts_and_failures() {
     let (plain, stub) = (Port::reserve(), stub("s1").await);
     let pebble = Pebble::start(plain.address().port(), NINETY_DAYS).await;
@@ -84,12 +85,14 @@ async fn certificate_is_ordered_once_and_survives_restarts_and_failures() {
 }
 
 #[tokio::test]
+#[ignore = "needs pebble: make test-all"]
 async fn staging_certificate_never_replaces_a_file_and_is_replaced_in_production() {
     let (plain, stub) = (Port::reserve(), stub("s1").await);
     let pebble = Pebble::reusing_authorizations(plain.address().port(), NINETY_DAYS).await;
     pebble.resolve("meet.example", "127.0.0.1");
     pebble.resolve("www.example", "127.0.0.1");
-    let (file, key) = (tempfile::NamedTempFile::new().unwrap(), KeyPair::generate().unwrap());
+    let (file, key) =
+        (tempfile::NamedTempFile::new().unwrap(), KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
     let end = jiff::tz::TimeZone::UTC.to_datetime(jiff::Timestamp::now() + NINETY_DAYS / 3);
     let mut params = CertificateParams::new(["meet.example".to_owned()]).unwrap();
     params.not_after = rcgen::date_time_ymd(end.year().into(), end.month().unsigned_abs(), end.day().unsigned_abs());
@@ -118,6 +121,7 @@ async fn staging_certificate_never_replaces_a_file_and_is_replaced_in_production
 }
 
 #[tokio::test]
+#[ignore = "needs pebble: make test-all"]
 async fn renewal_after_an_upgrade_keeps_websockets_open() {
     let (plain, stub) = (Port::reserve(), stub("s1").await);
     let pebble = Pebble::start(plain.address().port(), Duration::from_secs(15)).await;
@@ -145,6 +149,7 @@ async fn renewal_after_an_upgrade_keeps_websockets_open() {
 }
 
 #[tokio::test]
+#[ignore = "needs pebble: make test-all"]
 async fn replica_responds_to_the_challenge_of_another() {
     let (plain, mesh) = ([Port::reserve(), Port::reserve()], [Port::reserve(), Port::reserve()]);
     // The authority only reaches the first replica.
@@ -164,31 +169,64 @@ async fn replica_responds_to_the_challenge_of_another() {
     assert_eq!(pebble.orders(), 2);
 }
 
+/// Stores a new certificate in `place` in the format of the releases, and returns it.
+fn store_released_certificate(
+    place: &Path,
+    directory: &str,
+    domains: &[&str],
+    issuer: &CertifiedIssuer<'_, KeyPair>,
+) -> Certificate {
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+    let names: Vec<_> = domains.iter().map(ToString::to_string).collect();
+    let leaf = CertificateParams::new(names).unwrap().signed_by(&key, issuer).unwrap();
+    let origin = json!({"ordered": {"directory": directory, "domains": domains}, "received": 1_798_346_812});
+    let stored = format!("{origin}\n{}{}{}", key.serialize_pem(), leaf.pem(), issuer.pem());
+
+    fs::create_dir_all(place).unwrap();
+    for name in ["certificate.pem", "certificate.backup.pem"] {
+        fs::write(place.join(name), &stored).unwrap();
+    }
+    leaf
+}
+
 #[tokio::test]
 async fn certificate_of_an_earlier_release_is_served_without_a_new_order() {
+    let domains = ["meet.example.org", "pad.example.org"];
+    let second_place = "domains/pad.example.org";
+
     for release in released("acme") {
-        let (state, plain, authority) = (tempfile::tempdir().unwrap(), Port::reserve(), Port::reserve());
-        let (directory, domains) =
-            (format!("https://{}/dir", authority.address()), ["meet.example.org", "pad.example.org"]);
-        let issuer = CertifiedIssuer::self_signed(CertificateParams::default(), KeyPair::generate().unwrap()).unwrap();
-        let key = KeyPair::generate().unwrap();
-        let leaf = CertificateParams::new(domains.map(String::from)).unwrap().signed_by(&key, &issuer).unwrap();
-        let origin = json!({"ordered": {"directory": directory, "domains": domains}, "received": 1_798_346_812});
-        let stored = format!("{origin}\n{}{}{}", key.serialize_pem(), leaf.pem(), issuer.pem());
+        let state = tempfile::tempdir().unwrap();
+        let plain = Port::reserve();
+        let authority = Port::reserve();
+        let directory = format!("https://{}/dir", authority.address());
+        let issuer = CertifiedIssuer::self_signed(
+            CertificateParams::default(),
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        )
+        .unwrap();
+
         for (name, content) in [
             ("history.json", read(release.join("history.json")).replace("https://127.0.0.1:31010/dir", &directory)),
-            ("account.key", KeyPair::generate().unwrap().serialize_pem()),
-            ("certificate.pem", stored.clone()),
-            ("certificate.backup.pem", stored),
+            ("account.key", KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().serialize_pem()),
             ("ca.pem", issuer.pem()),
         ] {
             fs::write(state.path().join(name), content).unwrap();
         }
+
+        let store = |place: &Path, names: &[&str]| store_released_certificate(place, &directory, names, &issuer);
+        let leaves = if read(release.join("layout.txt")).contains(second_place) {
+            [store(state.path(), &domains[..1]), store(&state.path().join(second_place), &domains[1..])]
+        } else {
+            let shared = store(state.path(), &domains);
+            [shared.clone(), shared]
+        };
+
         let fields = format!("domains: {domains:?}, state: '{}'", state.path().display());
         let (proxy, _stub) =
             TestProxy::with_stub(&sections(plain.address(), &directory, &state.path().join("ca.pem"), &fields)).await;
         until_next_order_is_after(&proxy, 30 * 86_400).await;
-        for domain in domains {
+
+        for (domain, leaf) in domains.into_iter().zip(leaves) {
             assert_eq!((&chain_for(&proxy, domain).await[0], proxy.metric(FAILED).await), (leaf.der(), 0.0));
         }
     }

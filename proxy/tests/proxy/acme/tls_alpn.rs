@@ -40,6 +40,7 @@ fn balance(public: TcpListener, proxies: Vec<SocketAddr>) -> JoinSet<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs pebble: make test-all"]
 async fn certificate_is_issued_with_port_80_closed() {
     let closed = Port::reserve();
     let (pebble, public) = authority(&closed).await;
@@ -61,6 +62,7 @@ async fn certificate_is_issued_with_port_80_closed() {
 }
 
 #[tokio::test]
+#[ignore = "needs pebble: make test-all"]
 async fn two_replicas_behind_one_address_order_at_the_same_time() {
     let (closed, mut cluster) = (Port::reserve(), TestCluster::new(1).await);
     let (pebble, public) = authority(&closed).await;

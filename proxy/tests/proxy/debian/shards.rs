@@ -93,6 +93,7 @@ async fn until_fine(proxy: &TestProxy) {
 }
 
 #[tokio::test]
+#[ignore = "needs nginx: make test-all"]
 async fn mismatches_are_reported_with_the_setting_that_corrects_them() {
     const TLS: &str = "tls: {verify: false}";
     const TLS_PROXY: &str = "tls: {verify: false}, send_proxy: v1";
@@ -142,6 +143,7 @@ async fn mismatches_are_reported_with_the_setting_that_corrects_them() {
 }
 
 #[tokio::test]
+#[ignore = "needs nginx: make test-all"]
 async fn shards_that_reject_only_the_health_check_stay_up() {
     let shard = Shard::start().await;
     let cases = [
@@ -174,6 +176,7 @@ async fn shards_that_reject_only_the_health_check_stay_up() {
 }
 
 #[tokio::test]
+#[ignore = "needs nginx: make test-all"]
 async fn proxy_header_names_the_client_of_each_request() {
     let shard = Shard::start().await;
     for (port, fields) in [("plain_proxy", "send_proxy: v1"), ("tls_proxy", "send_proxy: v2, tls: {verify: false}")] {
@@ -196,6 +199,7 @@ async fn proxy_header_names_the_client_of_each_request() {
 }
 
 #[tokio::test]
+#[ignore = "needs nginx: make test-all"]
 async fn packaged_example_works_with_ports_that_are_shared_with_turn() {
     let shard = Shard::start().await;
     let example = include_str!("../../../../deploy/debian/roompin.yaml")

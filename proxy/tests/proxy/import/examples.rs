@@ -16,6 +16,7 @@ fn example(name: &str) -> String {
 
 /// Covers the ACME exception of a redirect, a certificate directory, and SNI, ALPN and the PROXY protocol to shards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs HAProxy: make test-all"]
 async fn edge_configuration_needs_no_decision_and_behaves_like_haproxy() {
     let agreement = assert_agreement(&mut Site::new(), &example("edge")).await;
     assert!(agreement.is_exact && agreement.decisions == 0, "{agreement:?}");
@@ -25,6 +26,7 @@ async fn edge_configuration_needs_no_decision_and_behaves_like_haproxy() {
 
 /// Covers prefixes, headers, the timeout and the body limit. The limit is a decision because of chunked bodies.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs HAProxy: make test-all"]
 async fn route_settings_behave_like_haproxy() {
     let agreement = assert_agreement(&mut Site::new(), &example("sites")).await;
     assert!(agreement.is_exact && agreement.decisions == 1, "{agreement:?}");
@@ -33,6 +35,7 @@ async fn route_settings_behave_like_haproxy() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs HAProxy: make test-all"]
 async fn turn_detected_by_its_first_byte_needs_no_decision_and_behaves_like_haproxy() {
     let agreement = assert_agreement(&mut Site::new(), &example("multiplexed")).await;
     assert!(agreement.is_exact && agreement.decisions == 0, "{agreement:?}");
@@ -41,6 +44,7 @@ async fn turn_detected_by_its_first_byte_needs_no_decision_and_behaves_like_hapr
 
 /// Covers the choice of server by name, the PROXY header to it, and the client's address in rules.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs HAProxy: make test-all"]
 async fn port_shared_with_turn_needs_no_decision_and_behaves_like_haproxy() {
     let agreement = assert_agreement(&mut Site::new(), &example("turn")).await;
     assert!(agreement.is_exact && agreement.decisions == 0, "{agreement:?}");
@@ -48,6 +52,7 @@ async fn port_shared_with_turn_needs_no_decision_and_behaves_like_haproxy() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs HAProxy: make test-all"]
 async fn other_examples_behave_like_haproxy_except_for_their_decisions() {
     let files = fs::read_dir(EXAMPLES).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
     // HAProxy accepts no server of `unknown`, and `two` needs the second instance that another test starts.

@@ -139,6 +139,7 @@ impl Generator {
 
 /// `ROOMPIN_IMPORT_SEEDS` raises the number of configurations.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs HAProxy: make test-all"]
 async fn generated_configurations_behave_like_haproxy_except_for_their_decisions() {
     let seeds = 0..std::env::var("ROOMPIN_IMPORT_SEEDS").map_or(16, |count| count.parse().unwrap());
     let (mut site, mut without_decision, mut outcomes) = (Site::new(), 0, BTreeSet::new());

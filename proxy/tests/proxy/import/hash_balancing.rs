@@ -34,6 +34,7 @@ fn add_printed_lines(text: &str, report: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs HAProxy: make test-all"]
 async fn printed_steps_split_none_of_100_conferences() {
     let (mut site, stubs) = (Site::new(), [stub("a").await, stub("b").await, stub("c").await]);
     let front = site.reserve();

@@ -151,6 +151,7 @@ async fn static_shard_is_reloaded_while_dns_fails() {
 }
 
 #[tokio::test]
+#[ignore = "needs user namespaces: make test-all"]
 async fn static_shard_is_listed_without_any_dns_server() {
     let directory = tempfile::tempdir().unwrap();
     let wrapper = format!(

@@ -15,6 +15,7 @@ use crate::{
 };
 
 #[tokio::test]
+#[ignore = "needs user namespaces: make test-all"]
 async fn addresses_are_bound_before_the_machine_holds_them() {
     isolated(&[], async {
         let stub = stub("s1").await;

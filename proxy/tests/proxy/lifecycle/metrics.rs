@@ -20,6 +20,7 @@ async fn assert_well_formed(metrics: Metrics) {
 }
 
 #[tokio::test]
+#[ignore = "needs promtool: make test-all"]
 async fn metrics_reflect_every_kind_of_event() {
     let (a, b) = (stub("a").await, stub("b").await);
     let dns = DnsServer::start().await;

@@ -25,6 +25,7 @@ async fn start_behind_haproxy(send: &str, shard: std::net::SocketAddr) -> (TestP
 }
 
 #[tokio::test]
+#[ignore = "needs HAProxy: make test-all"]
 async fn haproxy_forwards_client_addresses_in_both_protocol_versions() {
     let shard = RawShard::mirror().await;
     for send in

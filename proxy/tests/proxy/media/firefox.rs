@@ -31,6 +31,7 @@ const BRIDGE_PORT: u16 = 10_001;
 const DTLS_HANDSHAKE: &str = "22";
 
 #[tokio::test]
+#[ignore = "needs Firefox and ice4j: make test-all"]
 async fn connects_despite_lost_packets() {
     let calls: [&[Stun]; 4] = [
         &[BridgeCheck],
@@ -42,6 +43,7 @@ async fn connects_despite_lost_packets() {
 }
 
 #[tokio::test]
+#[ignore = "needs Firefox and ice4j: make test-all"]
 async fn connects_when_the_bridge_gets_its_credentials_late() {
     run(&[&[]], Duration::from_secs(12)).await;
 }

@@ -85,6 +85,7 @@ async fn draining_router_stays_ready_until_its_last_flow_ends() {
 }
 
 #[tokio::test]
+#[ignore = "needs a Kubernetes API server: make test-all"]
 async fn bridge_pods_are_used_until_they_terminate_even_without_the_api_server() {
     let (mut router, cluster) = (Router::start("127.0.0.1", "").await, Cluster::start(0).await);
     let (api, namespace, public) = (cluster.api(), cluster.namespace(), router.port.address());

@@ -43,6 +43,7 @@ async fn media_is_dropped_until_the_client_responds_to_a_check() {
 }
 
 #[tokio::test]
+#[ignore = "needs Chromium: make test-all"]
 async fn forged_and_unknown_packets_are_dropped_and_reported() {
     let router = Router::start("127.0.0.1", "").await;
     let (call, attacker) = (router.call("127.0.0.1:0", "127.0.0.1", 0).await, Peer::bind("127.0.0.1:0").unwrap());
@@ -117,6 +118,7 @@ async fn batched_packets_arrive_unchanged_and_in_order() {
 }
 
 #[tokio::test]
+#[ignore = "needs user namespaces: make test-all"]
 async fn responses_come_from_a_public_address_that_is_only_a_local_route() {
     isolated(&["route add local 192.0.2.7 dev lo", "route add local 2001:db8::/96 dev lo"], async {
         let router = Router::start("[::]", "").await;

@@ -72,6 +72,7 @@ async fn run(page: &str, limit: Duration) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs user namespaces: make test-all"]
 async fn quick_start_commands_work_as_written() {
     let log = run("docs/quick-start.md", Duration::from_secs(90)).await;
     assert!(log.contains(r#""splits":0,"errors":0}"#), "{log}");
@@ -82,6 +83,7 @@ async fn quick_start_commands_work_as_written() {
 }
 
 #[tokio::test]
+#[ignore = "needs user namespaces: make test-all"]
 async fn drill_commands_work_as_written() {
     let log = run("docs/reference/drills.md", Duration::from_secs(90)).await;
     for what in ["keys changed", "nobody moved"] {

@@ -19,6 +19,7 @@ fn parse(text: &str) -> (BTreeMap<String, String>, Vec<String>) {
 }
 
 #[tokio::test]
+#[ignore = "needs HAProxy: make test-all"]
 async fn every_compatible_series_also_exists_in_haproxy() {
     let (a, b) = (stub("s0").await, stub("s1").await);
     let names = "metrics: {haproxy_names: {frontend: http_in, backend: jitsi-meet}}\n";

@@ -7,6 +7,7 @@ use testkit::{Prometheus, alerts, dashboards, repository::file};
 use crate::support::{Port, cluster::TestCluster, dns::DnsServer, fixed, proxy::rooms, require};
 
 #[tokio::test]
+#[ignore = "needs Prometheus: make test-all"]
 async fn panels_and_alerts_query_existing_series() {
     let dns = DnsServer::start().await;
     let mut cluster = TestCluster::new(2).await;
@@ -64,6 +65,7 @@ fn selectors_and_labels_are_extracted_from_queries() {
 }
 
 #[test]
+#[ignore = "needs promtool: make test-all"]
 fn alerts_fire_when_they_should() {
     let tests = fs::read_dir(file("deploy/prometheus/tests")).unwrap().map(|entry| entry.unwrap().path());
     let output = Command::new(require("promtool", "prometheus")).args(["test", "rules"]).args(tests).output().unwrap();
@@ -87,6 +89,7 @@ fn alerts_fire_when_they_should() {
 }
 
 #[test]
+#[ignore = "needs Python: make test-all"]
 fn generated_files_are_up_to_date() {
     for (program, arguments) in [("deploy/grafana/dashboards.py", "--check"), ("deploy/prometheus/rule.py", "--check")]
     {

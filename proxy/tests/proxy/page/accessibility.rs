@@ -13,7 +13,7 @@ use crate::tls::{certificates::pem, client::Tls};
 
 /// Writes a certificate and its key to one file. The certificate has four full days left.
 fn write_expiring_certificate(path: &Path) {
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut params = rcgen::CertificateParams::new(["meet.example".into(), "*.meet.example".into()]).unwrap();
     let now = Duration::from_secs(jiff::Timestamp::now().as_second().unsigned_abs());
     params.not_after = rcgen::date_time_ymd(1970, 1, 1) + now + Duration::from_secs((4 * 24 + 12) * 3600);
@@ -23,6 +23,7 @@ fn write_expiring_certificate(path: &Path) {
 }
 
 #[tokio::test]
+#[ignore = "needs Chromium: make test-all"]
 async fn page_shows_problems_and_is_accessible_at_every_screen_size() {
     let (mut stubs, mut tunnels) = (Vec::new(), Vec::new());
     for name in ["fra-1", "fra-2", "ams-1", "ams-2", "lon-1"] {

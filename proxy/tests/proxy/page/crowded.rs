@@ -11,6 +11,7 @@ use crate::support::{TestProxy, fixed, stub, write_pins};
 /// If `ROOMPIN_PAGE` holds the URL of another proxy's status page, the test only prints that page's timings.
 /// `roompin-loadtest page` uses this to measure a large cluster.
 #[tokio::test]
+#[ignore = "needs Chromium: make test-all"]
 async fn page_stays_cheap_with_100_000_rooms() {
     if let Ok(page) = std::env::var("ROOMPIN_PAGE") {
         let browser = Browser::open(&page).await;

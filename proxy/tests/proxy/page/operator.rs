@@ -13,6 +13,7 @@ use crate::support::{
 const TOKEN: &str = "correct-horse-battery";
 
 #[tokio::test]
+#[ignore = "needs Chromium: make test-all"]
 async fn operator_sees_shard_failure_finds_room_and_drains_shard() {
     let (a, b, c) = (stub("a").await, stub("b").await, stub("c").await);
     let mut proxy = TestProxy::launch(&format!("{WITH_TOKEN}{FAST_HEALTH_CHECKS}{}", fixed([&a, &b, &c])));

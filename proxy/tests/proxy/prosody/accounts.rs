@@ -9,6 +9,7 @@ use super::{
 use crate::support::Prosody;
 
 #[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn each_login_uses_the_current_secret() {
     let mut prosody = Prosody::start_with("shard-1", "roompin").await;
     let (secret, url) =

@@ -41,6 +41,7 @@ async fn received(session: &mut Session) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn participants_of_a_restarted_bridge_are_reinvited() {
     let rest = RawShard::responding_with("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}").await;
     let prosody = Prosody::with_jicofo("shard-1", "anybody", rest.addr).await;
@@ -71,6 +72,7 @@ async fn participants_of_a_restarted_bridge_are_reinvited() {
 }
 
 #[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn idle_recorder_leaves_the_brewery_with_its_connection() {
     let rest = RawShard::responding_with("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}").await;
     let prosody = Prosody::with_jicofo("shard-1", "anybody", rest.addr).await;

@@ -46,6 +46,7 @@ async fn rooms_on_both(base: &str) -> BTreeMap<String, Vec<Conference>> {
 /// Six clients use WebSocket and three use BOSH. The shards' occupant counts agree with the proxy's `X-Jitsi-Shard`
 /// header.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Prosody: make test-all"]
 async fn websocket_and_bosh_clients_share_a_shard_for_every_encoding() {
     let (shards, proxy) = start().await;
     let conference = Conference::with_participants(&proxy.base(), "nine", 6, 3).await;
@@ -97,6 +98,7 @@ async fn simultaneous_pairs(base: &str, rooms: usize) -> Vec<Conference> {
 /// control: its stick table splits some of the same pairs of requests (haproxy#3243), which proves that the requests do
 /// race.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Prosody: make test-all"]
 async fn simultaneous_first_requests_never_split() {
     let (shards, proxy) = start().await;
     let mut used = BTreeSet::new();
@@ -124,6 +126,7 @@ async fn simultaneous_first_requests_never_split() {
 /// Rooms on both shards are intact and isolated from each other. After one shard is killed with SIGKILL, its rooms are
 /// reunited on the other shard, whose own rooms are unaffected. The restarted shard receives new rooms again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Prosody: make test-all"]
 async fn rooms_of_a_killed_shard_reunite_on_the_other_shard() {
     let (mut shards, proxy) = start().await;
     let rooms = rooms_on_both(&proxy.base()).await;
@@ -169,6 +172,7 @@ async fn rooms_of_a_killed_shard_reunite_on_the_other_shard() {
 /// Proves that these tests can fail: the harness reports a split when a client omits `room=`. Such a request misses the
 /// room's shard about half of the time, so the chance that 24 rooms in a row stay intact is 2⁻²⁴.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Prosody: make test-all"]
 async fn harness_detects_a_split_room() {
     let (_shards, proxy) = start().await;
     for _ in 0..MAX_ROOMS {

@@ -49,6 +49,7 @@ impl Deployment {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Prosody: make test-all"]
 async fn nginx_restart_moves_no_room_and_every_client_resumes() {
     let mut deployment = Deployment::start("anybody").await;
     let mut clients = Vec::new();
@@ -86,6 +87,7 @@ async fn nginx_restart_moves_no_room_and_every_client_resumes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Prosody: make test-all"]
 async fn rooms_of_a_killed_shard_reunite_after_the_grace_period() {
     let mut deployment = Deployment::start("anonymous").await;
     let mut conferences = Vec::new();
@@ -119,6 +121,7 @@ async fn rooms_of_a_killed_shard_reunite_after_the_grace_period() {
 /// Resuming cannot succeed on another shard, so the stream error tells the client to start a new session (RFC 7395
 /// §3.5).
 #[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn client_of_a_moved_room_gets_a_stream_error() {
     let deployment = Deployment::start("anybody").await;
     let mut client = ResumableClient::log_in(&deployment.base(0), 0).await.unwrap();

@@ -9,6 +9,7 @@ use crate::support::Prosody;
 const ROOM: &str = "standup@subtitles.meet.test";
 
 #[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn new_room_is_marked_for_transcription_and_keeps_its_other_metadata() {
     let prosody = Prosody::start("shard-1").await;
     let url = service_url(&prosody.base(), "/xmpp-websocket", None);

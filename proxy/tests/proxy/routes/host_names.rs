@@ -17,6 +17,7 @@ fn mount(file: &Path, text: &str, target: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs user namespaces: make test-all"]
 async fn host_names_are_resolved_and_unknown_ones_are_skipped_and_retried() {
     isolated(&[], async {
         let directory = tempfile::tempdir().unwrap();

@@ -56,6 +56,7 @@ async fn replica_with_another_kind_of_key_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs HAProxy: make test-all"]
 async fn haproxy_learns_the_rooms_of_tenants_if_keys_have_no_tenant() {
     let (shard, ports) = (stub("a").await, [(); 3].map(|()| Port::reserve()));
     let [front, theirs, ours] = ports.each_ref().map(Port::address);

@@ -5,6 +5,7 @@ use tokio::process::Command;
 use crate::{support::Port, tls::secure::TlsProxy};
 
 #[tokio::test]
+#[ignore = "needs python-socketio: make test-all"]
 async fn socket_io_works_below_a_path_by_polling_and_by_websocket() {
     let port = Port::reserve();
     let routes = format!("routes: [{{path: /pad/, to: '{}', replace_prefix: /}}]\n", port.address());

@@ -30,7 +30,7 @@ impl Certificates {
     }
 
     pub(crate) fn issue_until(&self, name: &str, hosts: &[&str], year: i32) -> CertificateDer<'static> {
-        let key = rcgen::KeyPair::generate().unwrap();
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let mut params =
             rcgen::CertificateParams::new(hosts.iter().map(ToString::to_string).collect::<Vec<_>>()).unwrap();
         params.not_after = rcgen::date_time_ymd(year, 1, 1);

@@ -61,6 +61,7 @@ fn shards(all: &[&TlsShard], tls: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs nginx: make test-all"]
 async fn all_forwarding_paths_use_tls_to_the_shard() {
     let (a, b) = (TlsShard::start("s0").await, TlsShard::start("s1").await);
     let both = a.nginx.directory().join("both.pem");
@@ -91,6 +92,7 @@ async fn all_forwarding_paths_use_tls_to_the_shard() {
 }
 
 #[tokio::test]
+#[ignore = "needs nginx: make test-all"]
 async fn rejected_certificate_marks_the_shard_down_with_the_reason() {
     let (a, other) = (TlsShard::start("s0").await, TlsShard::start("s1").await);
     let with = |tls: &str| format!("{}probes: {{tcp: {{interval: 200ms, fall: 2, rise: 1}}}}\n", shards(&[&a], tls));

@@ -169,6 +169,7 @@ fn endpoints(pods: &[&str], ready: bool) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs a Kubernetes API server: make test-all"]
 async fn label_endpoint_and_service_changes_are_published() {
     let fixture = Fixture::start().await;
     fixture.add("x-0", "ready", &["10.9.0.1"]).await;
@@ -191,6 +192,7 @@ async fn label_endpoint_and_service_changes_are_published() {
 }
 
 #[tokio::test]
+#[ignore = "needs a Kubernetes API server: make test-all"]
 async fn flapping_readiness_keeps_the_addresses() {
     let fixture = Fixture::start().await;
     fixture.add("x-0", "ready", &["10.9.0.1", "10.9.0.2"]).await;
@@ -209,6 +211,7 @@ async fn flapping_readiness_keeps_the_addresses() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "needs a Kubernetes API server: make test-all"]
 async fn api_outage_keeps_shards_and_changes_arrive_afterwards() {
     let fixture = Fixture::start().await;
     fixture.add("x-0", "ready", &["10.9.0.1"]).await;
@@ -235,6 +238,7 @@ async fn api_outage_keeps_shards_and_changes_arrive_afterwards() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "needs a Kubernetes API server: make test-all"]
 async fn watches_recover_from_410_disconnects_and_hangs() {
     let fixture = Fixture::start().await;
     let faults = fixture.cluster.faults();
@@ -264,6 +268,7 @@ async fn watches_recover_from_410_disconnects_and_hangs() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "needs a Kubernetes API server: make test-all"]
 async fn missing_rbac_permission_is_reported() {
     let fixture = Fixture::with(&ROLE.replace("endpointslices", "others")).await;
     fixture.add("x-0", "ready", &["10.9.0.1"]).await;

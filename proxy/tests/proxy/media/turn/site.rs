@@ -48,7 +48,9 @@ impl Site {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name.push(DnType::CommonName, "Test authority");
-        let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+        let authority =
+            CertifiedIssuer::self_signed(params, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
+                .unwrap();
         fs::write(certificates.path().join("authority.pem"), authority.pem()).unwrap();
         issue(&authority, &certificates);
         shell(&format!(
@@ -123,7 +125,7 @@ impl Site {
 }
 
 fn issue(authority: &CertifiedIssuer<'static, KeyPair>, certificates: &Certificates) {
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let certificate = CertificateParams::new([DOMAIN.to_owned()]).unwrap().signed_by(&key, authority).unwrap();
     certificates.swap(DOMAIN, &certificate.pem(), &key.serialize_pem());
 }

@@ -23,6 +23,7 @@ fn set_local_ports(count: u16) {
 
 /// Another program, here the test, holds every local port for the shard's address.
 #[tokio::test]
+#[ignore = "needs user namespaces: make test-all"]
 async fn lack_of_local_ports_is_not_blamed_on_the_shard() {
     isolated(&[], async {
         let shard = RawShard::mirror().await;
@@ -54,6 +55,7 @@ async fn lack_of_local_ports_is_not_blamed_on_the_shard() {
 }
 
 #[tokio::test]
+#[ignore = "needs user namespaces: make test-all"]
 async fn behind_an_ingress_only_the_heaviest_client_waits_for_ports() {
     isolated(&[], async {
         set_local_ports(100);
@@ -132,6 +134,7 @@ async fn tunnels_that_do_not_read_are_closed_when_buffers_are_scarce() {
 
 /// Both requests start without buffers. Reading quickly at first would make the kernel grow the socket's buffer.
 #[tokio::test]
+#[ignore = "needs ss: make test-all"]
 async fn unexpected_large_response_does_not_grow_the_socket_buffer() {
     let shard = RawShard::start(|mut wire, head| async move {
         wire.send(if head.starts_with("POST") { "HTTP/1.1 200 OK\r\n\r\n" } else { SWITCHING_PROTOCOLS }).await;

@@ -32,6 +32,7 @@ async fn upload(client: &Client, protocol: &str, target: &str, size: u64) -> Str
 }
 
 #[tokio::test]
+#[ignore = "needs curl: make test-all"]
 async fn upload_of_1_gib_passes_in_constant_memory() {
     let server = RawShard::start(|wire, head| async move {
         let (mut tcp, early) = wire.into_parts();
@@ -57,6 +58,7 @@ async fn upload_of_1_gib_passes_in_constant_memory() {
 }
 
 #[tokio::test]
+#[ignore = "needs curl: make test-all"]
 async fn client_sees_a_413_that_precedes_the_end_of_its_upload() {
     let server = RawShard::start(|mut wire, head| async move {
         if head.contains("late") {

@@ -9,6 +9,7 @@ use crate::{
 const FILES: usize = 150;
 
 #[tokio::test]
+#[ignore = "needs Chromium: make test-all"]
 async fn page_with_150_files_loads_on_an_idle_proxy_and_beside_a_greedy_source() {
     let shard = RawShard::start(|mut wire, head| async move {
         let script = |number| format!("<script async src='/libs/{number}.js'></script>");
