@@ -141,3 +141,23 @@ fn send(mesh: &MeshHandle, to: ReplicaId, message: &Message) {
         let _ = mesh.send(to, Lane::Urgent, frame.into());
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use testkit::repository::{read, released};
+
+    use super::*;
+
+    #[test]
+    fn messages_are_identical_to_those_of_earlier_releases() {
+        let frames: String = released("mesh-challenges.txt").iter().map(read).collect();
+
+        for frame in frames.lines() {
+            let (frame_type, json) = frame.split_once(' ').unwrap();
+            let message: Message = serde_json::from_str(json).unwrap();
+
+            assert_eq!(frame_type.parse(), Ok(FRAME_TYPE));
+            assert_eq!(serde_json::to_string(&message).unwrap(), json);
+        }
+    }
+}

@@ -5,9 +5,12 @@ use controller::{
     status::holds,
 };
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{DeleteParams, ListParams};
+use kube::api::{DeleteParams, ListParams, PostParams};
 use serde_json::{Value, json};
-use testkit::MERGE;
+use testkit::{
+    MERGE,
+    repository::{read, released},
+};
 
 use crate::support::{MINUTE, TestController};
 
@@ -86,6 +89,30 @@ async fn last_valid_spec_stays_in_force() {
     kit.api().patch(JITSI, MERGE, &malformed).await.ok();
     wait_stalled(&kit, "failed to parse").await;
     kit.wait_for_phase("jitsi-sample-1", Phase::Paused).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn last_valid_spec_of_an_earlier_release_stays_in_force() {
+    let state = |secret: Secret| -> Value { serde_json::from_slice(&secret.data.unwrap()["state.json"].0).unwrap() };
+
+    for path in released("jitsi-state.json") {
+        let kit = TestController::start().await;
+        let secrets = kit.namespaced::<Secret>();
+        let stored: Secret = serde_json::from_str(&read(&path)).unwrap();
+        let before = state(secrets.create(&PostParams::default(), &stored).await.unwrap());
+        kit.create_password_secret("keys", "fresh").await;
+        kit.create_jitsi(json!({"existingSecret": "absent"})).await;
+
+        let kit = kit.with_leader().await;
+        wait_stalled(&kit, "no Secret 'absent'").await;
+        kit.wait_for_phase("jitsi-sample-0", Phase::Ready).await;
+        assert_eq!(bridge_password(&kit, "jitsi-sample-0").await, "fresh");
+
+        // Another checksum or revision would replace the shards of every user who updates.
+        let after = state(secrets.get("jitsi-sample-jitsi-state").await.unwrap());
+        assert_eq!(after["references"], before["references"], "{}", path.display());
+        assert_eq!(after["spec"], before["spec"], "{}", path.display());
+    }
 }
 
 /// Returns the password that a bridge gets when its container starts.
