@@ -293,7 +293,7 @@ release-test-tools: package-tools sbom-tool helm
 	@# The dry run has no network, and `cargo metadata` needs the dependencies of all platforms.
 	@$(CARGO) fetch --quiet --locked
 
-install-tools:
+install-tools: ## Install all programs that test-all needs
 	@.ci/stage 'installation of test tools' $(MAKE) --no-print-directory test-tools cloud-tools control-plane
 
 test-packages: ## Install the Debian packages for test-all, with their services disabled (needs root)
