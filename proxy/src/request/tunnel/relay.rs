@@ -128,6 +128,11 @@ impl<C, S> Relay<C, S> {
         self.first_end == Some(TunnelEnd::Shard) && !self.frames.closing()
     }
 
+    /// Returns whether the client or the shard has stopped sending.
+    pub(super) fn is_half_closed(&self) -> bool {
+        self.up_finished || self.down_finished
+    }
+
     /// Returns this tunnel's entry in the registry.
     pub(super) fn tunnel(&self) -> &Tunnel {
         self.registered.tunnel()

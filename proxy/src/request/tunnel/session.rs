@@ -144,15 +144,12 @@ impl<C, S> Session<C, S> {
 
     fn record_close(&mut self, end: TunnelEnd) {
         if let Some(bookkeeping) = self.bookkeeping.take() {
-            let Bookkeeping { counters, shared, opened, peer, pin, xmpp, .. } = *bookkeeping;
+            let Bookkeeping { counters, shared, opened, peer, pin, .. } = *bookkeeping;
             counters.tunnels_open.dec();
             counters.tunnels_closed.inc(end.reason());
             let tunnel = self.relay.tunnel();
             if self.relay.dropped_by_shard() {
                 shared.report_failure(tunnel.shard());
-            }
-            if let Some(xmpp) = xmpp {
-                xmpp.suspend(&shared, tunnel.shard());
             }
             if let Some(key) = tunnel.room() {
                 shared.routing.router.tunnel_closed(key, tunnel.shard(), shared.routing.clock.now());
@@ -186,6 +183,11 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
         let polled = this.relay.account(polled, &mut bookkeeping.permits.0.reservation);
         if let Some(xmpp) = &mut bookkeeping.xmpp {
             xmpp.account(&mut bookkeeping.permits.0.reservation);
+
+            // The client may resume long before the tunnel ends, because a frozen shard never completes the close.
+            if polled.is_ready() || xmpp.is_closing() || this.relay.is_half_closed() {
+                xmpp.suspend(&bookkeeping.shared, this.relay.tunnel().shard());
+            }
         }
         this.count_bytes(before);
         let is_busy = |counts: ByteCounts| counts.up + counts.down >= MIN_BUSY_BYTES;

@@ -110,20 +110,31 @@ impl XmppSession {
 
         match (&frame, verdict) {
             (Ok(_), Verdict::Rejoin(_)) => shared.metrics.rejoin_requests.inc(),
-            (Ok(_), _) => {}
-            (Err(reason), _) => log_reload(reason),
+            // A client that has given up on this tunnel gets its verdict when it tries to resume.
+            (Err(reason), _) if !self.is_closing() => log_reload(reason),
+            _ => {}
         }
 
-        LostSession { rejoin_frames: frame.unwrap_or_default(), client_at_boundary: self.client_frames.at_boundary() }
+        LostSession {
+            rejoin_frames: frame.unwrap_or_default(),
+            is_leaving: matches!(verdict, Verdict::Leave(_)),
+            client_at_boundary: self.client_frames.at_boundary(),
+        }
+    }
+
+    /// Returns whether the client has sent a Close frame.
+    pub(super) fn is_closing(&self) -> bool {
+        self.client_frames.closing()
     }
 
     /// Passes what is known about the session on to the tunnel through which the client will resume it.
-    pub(super) fn suspend(self, shared: &ProxyState, shard: ShardId) {
-        let Some(mut observer) = self.observer else { return };
+    pub(super) fn suspend(&mut self, shared: &ProxyState, shard: ShardId) {
+        let Some(mut observer) = self.observer.take() else { return };
 
         // A frozen shard does not disconnect. Its clients do so when their pings time out.
         let shards = shared.routing.router.shards();
-        observer.shard_failed |= shards.get(shard).is_some_and(|shard| shard.health == ShardState::Down);
+        observer.shard_failed |=
+            shards.get(shard).is_some_and(|shard| [shard.health, shard.state].contains(&ShardState::Down));
 
         if let Some((key, state)) = observer.suspend() {
             shared.sessions.publish(key, &state, shared.routing.cluster.as_ref());

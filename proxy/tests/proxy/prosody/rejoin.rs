@@ -60,10 +60,10 @@ impl Deployment {
     }
 
     /// Asserts that all clients rejoin on `shard`, in rooms of `size` occupants, after `attempts` attempts to resume.
-    /// They do not use the replica through which they first joined.
+    /// A client that resumes does so through the other replica.
     async fn assert_rejoin(&self, clients: &mut [ResumableClient], shard: &str, size: usize, attempts: usize) {
         let rejoins = clients.iter_mut().enumerate().map(async |(n, client)| {
-            assert_eq!(client.rejoin(&self.base(n + 1)).await.unwrap(), attempts);
+            assert_eq!(client.rejoin(&self.base(n + attempts)).await.unwrap(), attempts);
         });
         join_all(rejoins).await;
         for client in clients {
@@ -116,6 +116,40 @@ async fn clients_of_a_killed_shard_rejoin_when_they_try_to_resume() {
 
     // A session that the new shard knows still resumes.
     clients[0].resume(&deployment.base(1), 0).await.unwrap();
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn clients_that_give_up_on_a_frozen_shard_rejoin() {
+    let deployment = Deployment::start().await;
+    let mut clients = deployment.meeting().await;
+    let source = clients[0].shard();
+    let target = other_shard(&clients);
+
+    let checks = format!("roompin_probe_results_total{{probe=\"http\",result=\"ok\",shard=\"{source}\"}}");
+    join_all(deployment.cluster.replicas.iter().map(|replica| replica.proxy.metric_reaches(&checks, 3.0))).await;
+    deployment.shards[usize::from(target == "a")].process.signal("STOP");
+    for replica in &deployment.cluster.replicas {
+        replica.proxy.until_state(&source, "down").await;
+    }
+
+    join_all(clients.iter_mut().map(ResumableClient::disconnect)).await;
+    deployment.assert_rejoin(&mut clients, target, 3, 1).await;
+}
+
+/// The stream error would make the recorder reload into the new room.
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn recorder_has_time_to_hang_up_before_the_stream_error() {
+    let deployment = Deployment::start().await;
+    let mut clients = [deployment.join(0, ROOM).await];
+    clients[0].session.send("<presence xmlns='jabber:client'><stats-id>jibri</stats-id></presence>").await.unwrap();
+    clients[0].occupants().await.unwrap();
+
+    let started = Instant::now();
+    assert_eq!(deployment.cluster.proxy(0).put(ROOM, other_shard(&clients)).await.status, 200);
+    deployment.assert_reload(&mut clients).await;
+    assert!(started.elapsed() > Duration::from_secs(8), "{:?}", started.elapsed());
 }
 
 #[tokio::test]

@@ -20,7 +20,7 @@ const MOVE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// An XMPP client with a resumable session.
 pub(super) struct ResumableClient {
-    session: Session,
+    pub(super) session: Session,
     user: String,
     pub(super) room: String,
     jid: String,

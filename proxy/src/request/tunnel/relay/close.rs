@@ -26,11 +26,15 @@ pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Time that a client has to act on a request to rejoin, before it gets the stream error that reloads its page.
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// The same for a request to leave. The application waits 5 s for the room's confirmation before it disconnects.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An XMPP session that cannot be resumed.
 pub(in crate::request::tunnel) struct LostSession {
     /// The frames that ask the client to rejoin or to leave, if any.
     pub(in crate::request::tunnel) rejoin_frames: Vec<u8>,
+    /// Whether those frames ask the client to leave.
+    pub(in crate::request::tunnel) is_leaving: bool,
     /// Whether the client's data so far ends with a complete message.
     pub(in crate::request::tunnel) client_at_boundary: bool,
 }
@@ -174,8 +178,9 @@ impl<C: AsyncRead + AsyncWrite + Unpin, S: AsyncRead + AsyncWrite + Unpin> Relay
         if lost.rejoin_frames.is_empty() {
             self.queue_close(STREAM_ERROR);
         } else {
+            let time_limit = if lost.is_leaving { LEAVE_TIMEOUT } else { REJOIN_TIMEOUT };
             self.down.push_backlog(&lost.rejoin_frames);
-            self.closing = Some(Closing::at(Step::AwaitRejoin, REJOIN_TIMEOUT));
+            self.closing = Some(Closing::at(Step::AwaitRejoin, time_limit));
         }
     }
 

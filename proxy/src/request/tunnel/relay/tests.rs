@@ -38,7 +38,7 @@ impl SessionStatus for watch::Receiver<Xmpp> {
             Xmpp::Lost => Vec::new(),
             Xmpp::Rejoins => text_frame("rejoin"),
         };
-        Some(LostSession { rejoin_frames, client_at_boundary: true })
+        Some(LostSession { rejoin_frames, is_leaving: false, client_at_boundary: true })
     }
 }
 
