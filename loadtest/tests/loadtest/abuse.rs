@@ -1,14 +1,17 @@
 //! Runs the attempts of `abuse` to exhaust a resource against the proxy.
 
-use std::process::Command;
+use std::{fs, os::unix::fs::MetadataExt, process::Command};
 
 use super::{LOADTEST, output_text, proxy};
 
-/// The user namespace lets the test run without root.
+/// The user namespace lets the test run without root. Root does not use one, because it could then not enter another
+/// user's home directory, where the checkout may be.
 #[test]
 fn calls_continue_while_200_addresses_exhaust_memory_and_files() {
+    let is_root = fs::metadata("/proc/self").unwrap().uid() == 0;
     let output = Command::new("unshare")
-        .args(["--user", "--map-root-user", LOADTEST])
+        .args((!is_root).then_some("--map-root-user"))
+        .arg(LOADTEST)
         .args("abuse --exhaust downloads,files --addresses 200 --exhaust-duration 8s --proxy".split(' '))
         .arg(proxy())
         .output()

@@ -134,6 +134,9 @@ async fn shutdown_finishes_requests_in_flight_and_closes_listener() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connection_limit_is_enforced_and_slots_are_released() {
+    // This process holds both ends of each connection, and the files of the other tests.
+    testkit::raise_file_limit(4_000);
+
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let routes = Router::new().route("/", get(async || "here"));

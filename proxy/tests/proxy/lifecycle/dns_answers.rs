@@ -2,9 +2,12 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{
-    TestProxy,
-    dns::{DnsBehaviour, DnsServer},
+use crate::{
+    media::namespace::map_root_user,
+    support::{
+        TestProxy,
+        dns::{DnsBehaviour, DnsServer},
+    },
 };
 
 const SERVICE: &str = "_http._tcp.web.test";
@@ -157,8 +160,9 @@ async fn static_shard_is_listed_without_any_dns_server() {
     let wrapper = format!(
         "#!/bin/sh
         echo 127.0.0.7 web1 >hosts
-        exec unshare --map-root-user --mount sh -ec \\
+        exec unshare {} --mount sh -ec \\
             'mount --bind hosts /etc/hosts; mount --bind /dev/null /etc/resolv.conf; exec \"$@\"' - {} \"$@\"",
+        map_root_user().join(" "),
         env!("CARGO_BIN_EXE_roompin-proxy")
     );
     let (source, program) = (directory.path().join("source"), directory.path().join("proxy"));

@@ -6,6 +6,13 @@ use crate::support::require;
 
 const INSIDE: &str = "ROOMPIN_TEST_IN_NAMESPACE";
 
+/// Returns the options that make the child of `unshare` root.
+///
+/// Root needs none. In a user namespace, it could not enter another user's home directory, where the checkout may be.
+pub(crate) fn map_root_user() -> &'static [&'static str] {
+    if rustix::process::geteuid().is_root() { &[] } else { &["--map-root-user"] }
+}
+
 /// Starts the calling test again in new namespaces, where it runs the given `ip` commands and then `test`.
 ///
 /// A second process is needed because a multithreaded process cannot enter a user namespace. The PID namespace ensures
@@ -18,7 +25,7 @@ pub(crate) async fn isolated(ip_commands: &[&str], test: impl Future<Output = ()
         }
         return test.await;
     }
-    run_again(&["--user", "--map-root-user"], "unprivileged user namespaces must be allowed");
+    run_again(map_root_user(), "unprivileged user namespaces must be allowed");
 }
 
 /// Like [`isolated`], but without a user namespace, for tests that run programs as several users.

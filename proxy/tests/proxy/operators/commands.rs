@@ -5,7 +5,10 @@ use std::{env, fs, os::unix::fs::PermissionsExt, path::Path, process::Command, t
 
 use testkit::repository::file;
 
-use crate::support::{Process, require};
+use crate::{
+    media::namespace::map_root_user,
+    support::{Process, require},
+};
 
 /// Returns the name and text of each block that is marked to run.
 fn blocks(text: &str) -> Vec<(String, String)> {
@@ -62,7 +65,7 @@ async fn run(page: &str, limit: Duration) -> String {
     let path = format!("{}:{}:{path}", shims.display(), programs.display());
     let mut command = Command::new(&unshare);
     // Use new network and PID namespaces, so that all child processes terminate with the shell.
-    command.args("--map-root-user --net --pid --fork --kill-child --mount-proc bash commands.sh".split(' '));
+    command.args(map_root_user()).args("--net --pid --fork --kill-child --mount-proc bash commands.sh".split(' '));
     command.env_clear().env("PATH", &path).env("HOME", directory.path());
     let mut process = Process::start("the commands", directory, command);
     let status = process.wait(limit).await;
