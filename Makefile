@@ -73,8 +73,8 @@ demo: build-tools ## Run two proxies, two stub shards and a few conferences, and
 	@$(TARGET)/debug/roompin-loadtest demo $(ARGS)
 
 # `cargo clippy` and `cargo doc` would check all dependencies once more. Instead, Clippy reads the code while the tests are
-# compiled, and rustdoc while it looks for examples. LINT=1 does the same for any target.
-ifneq ($(LINT)$(filter check,$(MAKECMDGOALS)),)
+# compiled, and rustdoc while it looks for examples. WITH_CLIPPY=1 does the same for any target.
+ifneq ($(WITH_CLIPPY)$(filter check,$(MAKECMDGOALS)),)
 export RUSTC_WORKSPACE_WRAPPER = clippy-driver
 export CLIPPY_ARGS = -Dwarnings
 export RUSTDOC = $(CURDIR)/.ci/rustdoc
