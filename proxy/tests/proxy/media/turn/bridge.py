@@ -5,6 +5,7 @@ For each call, it prints an offer and reads the answer, each as a JSON string on
 
 import asyncio
 import json
+import secrets
 import sys
 from unittest.mock import patch
 
@@ -15,9 +16,12 @@ from aiortc import RTCConfiguration, RTCPeerConnection, RTCSessionDescription
 class BridgeAgent(Connection):
     """An ICE agent that, like a bridge, prefixes its ufrag and nominates the first path on which a check arrives."""
 
+    # Newer versions of aioice define this as a read-only property.
+    local_username = ""
+
     def __init__(self, **options) -> None:
         super().__init__(**options)
-        self.local_username = sys.argv[1] + self.local_username
+        self.local_username = sys.argv[1] + secrets.token_hex(2)
         self.first_address = None
 
     def check_incoming(self, message, address, protocol) -> None:
