@@ -110,6 +110,7 @@ pub(super) fn table(trials: &[Trial]) -> Table {
 
 /// Runs the trials. `network` must have namespaces.
 pub(super) async fn run(options: &ExhaustionOptions, roompin: Proxy, network: &Network) -> anyhow::Result<Vec<Trial>> {
+    process::raise_file_limit();
     netns::run("ip", &["route", "add", "local", CLIENT_NETWORK, "dev", "lo"])?;
     // The clients and shards share the kernel's memory with the proxy, so they get small socket buffers.
     for setting in ["tcp_rmem", "tcp_wmem"] {
