@@ -1,6 +1,7 @@
 //! Shares the state of interrupted XMPP sessions among the replicas, because a client may resume through any of them.
 //!
-//! The state is opaque here. If it is lost, the client reloads its page when its room moves.
+//! The state contains the room's name, which the mesh must not reveal. It is therefore encrypted, and only the replica to
+//! which the client presents its session ID can read it. If it is lost, the client reloads when its room moves.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -9,13 +10,14 @@ use std::{
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use router_core::cluster::Lane;
 
 use super::{ClusterHandle, mesh::MeshEvent};
 
 /// First protocol version with these messages.
 const VERSION: u16 = 6;
-/// The first byte of a frame, which is followed by the key and the state.
+/// The first byte of a frame, which is followed by the index and the encrypted state.
 const FRAME_TYPE: u8 = 129;
 /// Jitsi's Prosody keeps an interrupted session for the same time.
 const SESSION_TTL: Duration = Duration::from_secs(60);
@@ -24,14 +26,42 @@ const MAX_BYTES: usize = 16 << 20;
 /// Memory of an entry, apart from its state.
 const ENTRY_BYTES: usize = 200;
 
-/// A hash of the ID with which a session is resumed. The ID itself is a credential.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct SessionKey([u8; 16]);
+/// Identifies a session without revealing its key.
+type Index = [u8; 16];
+
+/// The key of a session's state. It is derived from the random ID with which the session is resumed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SessionKey([u8; 32]);
 
 impl SessionKey {
     pub(crate) fn new(id: &[u8]) -> Self {
-        let hash = blake3::hash(id);
-        Self(std::array::from_fn(|index| hash.as_bytes()[index]))
+        Self(blake3::derive_key("roompin suspended session", id))
+    }
+
+    fn index(self) -> Index {
+        let hash = blake3::hash(&self.0);
+        std::array::from_fn(|position| hash.as_bytes()[position])
+    }
+
+    fn cipher(self) -> Option<LessSafeKey> {
+        UnboundKey::new(&CHACHA20_POLY1305, &self.0).ok().map(LessSafeKey::new)
+    }
+
+    /// Returns a random nonce, followed by the ciphertext and its tag.
+    fn seal(self, state: &[u8]) -> Option<Vec<u8>> {
+        let nonce: [u8; 12] = rand::random();
+        let mut data = state.to_vec();
+        self.cipher()?.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut data).ok()?;
+
+        Some([nonce.as_slice(), &data].concat())
+    }
+
+    fn open(self, sealed: &[u8]) -> Option<Vec<u8>> {
+        let (nonce, data) = sealed.split_first_chunk()?;
+        let mut data = data.to_vec();
+        let state = self.cipher()?.open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), &mut data).ok()?;
+
+        Some(state.to_vec())
     }
 }
 
@@ -40,16 +70,18 @@ impl SessionKey {
 pub(crate) struct SuspendedSessions(Mutex<Table>);
 
 impl SuspendedSessions {
-    pub(crate) fn get(&self, key: SessionKey) -> Option<Bytes> {
-        self.0.lock().get(key, Instant::now())
+    pub(crate) fn get(&self, key: SessionKey) -> Option<Vec<u8>> {
+        let sealed = self.0.lock().get(key.index(), Instant::now())?;
+        key.open(&sealed)
     }
 
     /// Stores a session's state on this replica and all others.
     pub(crate) fn publish(&self, key: SessionKey, state: &[u8], cluster: Option<&ClusterHandle>) {
-        self.0.lock().insert(key, state, Instant::now());
+        let Some(sealed) = key.seal(state) else { return };
+        self.0.lock().insert(key.index(), &sealed, Instant::now());
 
         let Some(mesh) = cluster.and_then(ClusterHandle::mesh) else { return };
-        let frame = Bytes::from([&[FRAME_TYPE][..], &key.0, state].concat());
+        let frame = Bytes::from([&[FRAME_TYPE][..], &key.index(), &sealed].concat());
         for link in mesh.links().iter().filter(|link| link.version >= VERSION) {
             // The bulk lane is too small for all sessions of a failed shard.
             let _ = mesh.send(link.node.id, Lane::Urgent, frame.clone());
@@ -60,9 +92,9 @@ impl SuspendedSessions {
     pub(super) fn handle(&self, event: &MeshEvent) -> bool {
         let MeshEvent::Frame { bytes, .. } = event else { return false };
         let Some(body) = bytes.strip_prefix(&[FRAME_TYPE]) else { return false };
-        let Some((key, state)) = body.split_first_chunk() else { return false };
+        let Some((index, sealed)) = body.split_first_chunk() else { return false };
 
-        self.0.lock().insert(SessionKey(*key), state, Instant::now());
+        self.0.lock().insert(*index, sealed, Instant::now());
         true
     }
 }
@@ -70,18 +102,18 @@ impl SuspendedSessions {
 #[derive(Default)]
 struct Table {
     /// The latest state of each session, and its expiry.
-    states: HashMap<SessionKey, (Bytes, Instant)>,
+    states: HashMap<Index, (Bytes, Instant)>,
     /// The expiry, key and memory of each insertion, oldest first.
-    insertions: VecDeque<(Instant, SessionKey, usize)>,
+    insertions: VecDeque<(Instant, Index, usize)>,
     bytes: usize,
 }
 
 impl Table {
-    fn get(&self, key: SessionKey, now: Instant) -> Option<Bytes> {
+    fn get(&self, key: Index, now: Instant) -> Option<Bytes> {
         self.states.get(&key).filter(|(_, expiry)| now < *expiry).map(|(state, _)| state.clone())
     }
 
-    fn insert(&mut self, key: SessionKey, state: &[u8], now: Instant) {
+    fn insert(&mut self, key: Index, state: &[u8], now: Instant) {
         let expiry = now + SESSION_TTL;
         let bytes = state.len() + ENTRY_BYTES;
         self.states.insert(key, (Bytes::copy_from_slice(state), expiry));
@@ -104,8 +136,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_the_session_id_reveals_the_state() {
+        let key = SessionKey::new(b"id");
+        let sessions = SuspendedSessions::default();
+        sessions.publish(key, b"board@muc.test", None);
+        assert_eq!(sessions.get(key).unwrap(), b"board@muc.test");
+
+        let sealed = sessions.0.lock().get(key.index(), Instant::now()).unwrap();
+        assert!(!String::from_utf8_lossy(&sealed).contains("board"));
+        assert_eq!(SessionKey::new(b"other").open(&sealed), None);
+    }
+
+    #[test]
     fn latest_state_is_kept_until_it_expires_or_memory_runs_out() {
-        let key = |n: u8| SessionKey::new(&[n]);
+        let key = |n: u8| [n; 16];
         let start = Instant::now();
         let mut table = Table::default();
 
