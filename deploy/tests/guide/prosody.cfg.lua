@@ -1,6 +1,7 @@
 -- The parts of jitsi-meet-prosody's configuration that the tests need. Like that file, it sets no http_default_host, so
 -- Prosody responds with 404 to any other Host header.
 plugin_paths = { "/usr/share/jitsi-meet/prosody-plugins/" }
+muc_mapper_domain_base = "meet.test"
 consider_bosh_secure = true
 consider_websocket_secure = true
 https_ports = {}

@@ -95,7 +95,7 @@ def expect_refusal(origin, tag, state, *messages):
 
 
 def check_files(release):
-    expected = {f"roompin-{VERSION}.tgz", "install.yaml"}
+    expected = {f"roompin-{VERSION}.tgz", "install.yaml", f"roompin-shard_{DEBIAN_VERSION}_all.deb"}
     for platform, machine in PLATFORMS.items():
         suffix = f"{VERSION}-{machine}"
         expected |= {f"{name}_{DEBIAN_VERSION}_{platform.removeprefix('linux/')}.deb" for name in ("roompin", "roompin-machines")}

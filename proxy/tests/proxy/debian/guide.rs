@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use loadtest::stub::ice::request;
 use serde_json::{Value, json};
+use tokio::sync::OnceCell;
 
 use crate::{
     media::{
@@ -30,6 +31,16 @@ use text::{blocks, sections};
 const SHORT_LIFETIME: u64 = 30;
 const LONG_LIFETIME: u64 = 90 * 86_400;
 
+/// Runs a block in a directory that holds the shard package and the module's key, which the first machine creates.
+async fn install_module(machine: &Machine, block: &str) {
+    static KEY: OnceCell<String> = OnceCell::const_new();
+    let create_key = format!("cd /tmp\n{}cat shard.key", blocks("module key"));
+    let key = KEY.get_or_init(|| machine.run(&create_key)).await;
+
+    machine.write("/tmp/shard.key", key.trim()).await;
+    machine.run(&format!("cd /tmp; cp /packages/roompin-shard_*.deb .\n{}", blocks(block))).await;
+}
+
 /// Boots a machine with Jitsi, and prepares it as a shard.
 async fn shard(number: u8) -> Machine {
     let name = format!("shard-{number}");
@@ -37,6 +48,8 @@ async fn shard(number: u8) -> Machine {
     machine.run("/source/deploy/tests/guide/install-jitsi").await;
     machine.run(&blocks("shard").replace("shard-1", &name)).await;
     machine.run(&format!("grep {name}.example.org /etc/prosody/conf.d/*")).await;
+    install_module(&machine, "module on shard").await;
+
     let prosody = "curl --fail --insecure --header 'Host: meet.test' https://localhost/http-bind";
     until("Prosody", async || machine.try_run(prosody).await.is_ok()).await;
     machine
@@ -52,6 +65,7 @@ async fn proxy_machine(number: u8, internet: &Internet) -> Machine {
     machine.write("/usr/local/share/ca-certificates/pebble.crt", internet.trusted_certificates()).await;
     machine.run("cat /usr/local/share/ca-certificates/pebble.crt >>/etc/ssl/certs/ca-certificates.crt").await;
     machine.run(&format!("cd /packages\n{}", blocks("install"))).await;
+    install_module(&machine, "module on proxy").await;
     machine
 }
 
@@ -110,6 +124,8 @@ async fn proxy_obtains_and_renews_its_certificate_during_conferences() {
         configure(&proxy, &[]).await;
         proxy.run(&blocks("start")).await;
         verify(&proxy).await;
+        let shards = async || proxy.run("roompin-proxy ctl shards").await;
+        poll_until("the shard modules", shards, |table| table.matches("  connected").count() == 2).await;
         assert_renewal_disconnects_nobody(&internet, async {}).await;
 
         for (name, shard) in [("shard-1", &first), ("shard-2", &second)] {
