@@ -102,7 +102,7 @@ async fn evacuate(routing: &Routing, connector: &Connector, shard: &ShardName, r
         if rooms.is_empty() {
             match participants {
                 _ if replicas < replicas_at_start => return Err("a replica was lost, and may still hold calls"),
-                0 => return Ok(()),
+                0 => return backpressure.wait_for_handshakes().await,
                 _ if next.elapsed() > CLOSE_TIMEOUT => return Err("WebSockets to the shard are still open"),
                 _ => continue,
             }

@@ -94,7 +94,7 @@ impl<'a> Backpressure<'a> {
         unplaced.map(|room| room.participants).sum()
     }
 
-    async fn wait_for_handshakes(&self) -> Result<(), &'static str> {
+    pub(super) async fn wait_for_handshakes(&self) -> Result<(), &'static str> {
         for room in &self.moved {
             while room.watch.has_pending_handshake() && room.moved_at.elapsed() < WATCH_TTL {
                 sleep(POLL_INTERVAL).await;
@@ -123,6 +123,6 @@ impl<'a> Backpressure<'a> {
             return Err("this proxy cannot connect to another shard");
         }
 
-        Ok(!results.iter().any(|result| matches!(result, Err(_) | Ok(Some(Ok(502..=504))))))
+        Ok(!results.iter().any(|result| matches!(result, Err(_) | Ok(Some(Err(_) | Ok(502..=504))))))
     }
 }
