@@ -22,6 +22,7 @@ function details(row) {
   return [
     row.addresses.slice(0, 3).join(", ") + (row.addresses.length > 3 ? ` and ${row.addresses.length - 3} more` : ""),
     why,
+    row.module_problem,
     !why && check && `health check ${check.ok ? "OK," : "failed after"} ${check.took_ms}\u00a0ms`,
     row.operator_weight !== null && "weight set by an operator",
     row.queued > 0 && `${count(row.queued, "request", "requests")} queued`,

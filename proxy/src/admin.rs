@@ -49,6 +49,7 @@ use crate::{
     media::{MediaMetrics, View},
     metrics,
     routing::Routing,
+    shard_module::Modules,
     shards::{connect::Connector, updates::ShardUpdates},
     snapshot::OverrideStore,
 };
@@ -67,6 +68,7 @@ const MAX_SCANS: usize = 2;
 #[derive(Clone)]
 pub(crate) struct AdminState {
     routing: Arc<Routing>,
+    modules: Arc<Modules>,
     updates: ShardUpdates,
     readiness: Readiness,
     /// Bearer token for write requests. Replaced on reload.
@@ -95,6 +97,7 @@ pub(crate) struct AdminState {
 pub(crate) struct AdminParts {
     /// Routing state that the API reads and changes.
     pub(crate) routing: Arc<Routing>,
+    pub(crate) modules: Arc<Modules>,
     /// Publishes the shard changes caused by an operator override.
     pub(crate) updates: ShardUpdates,
     /// Readiness reported on `/readyz`.
@@ -105,9 +108,10 @@ pub(crate) struct AdminParts {
 }
 
 impl From<AdminParts> for AdminState {
-    fn from(AdminParts { routing, updates, readiness, token }: AdminParts) -> Self {
+    fn from(AdminParts { routing, modules, updates, readiness, token }: AdminParts) -> Self {
         Self {
             routing,
+            modules,
             updates,
             readiness,
             token: Arc::new(ArcSwapOption::from_pointee(token.as_deref().map(Token::new))),

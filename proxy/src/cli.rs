@@ -18,7 +18,7 @@ use self::ctl::{Connection, Ctl};
 pub use crate::app::Start;
 use crate::{
     app,
-    config::{Advertise, Checked, Config, ConfigErrors, Loaded, report_warnings},
+    config::{Advertise, Checked, Config, ConfigErrors, Loaded, ShardModule, report_warnings},
     log::StderrWriter,
     upgrade,
 };
@@ -123,14 +123,19 @@ enum Task {
 /// Runs the program with the arguments of the process.
 pub fn main() -> ExitCode {
     glibc_tunables::apply();
-    dispatch(std::env::args_os(), &mut io::stdout(), &mut StderrWriter::new(), run_server)
+    execute(std::env::args_os(), &mut io::stdout(), &mut StderrWriter::new(), run)
 }
 
 /// Runs the proxy until it is signalled to stop.
 #[doc(hidden)]
 #[must_use]
 pub fn run_server(start: Start) -> ExitCode {
-    if app::run(start) { ExitCode::SUCCESS } else { ExitCode::from(EXIT_UNAVAILABLE) }
+    let shard_module = Checked::load(&start.path).ok().and_then(|checked| checked.shard_module);
+    run(start, shard_module)
+}
+
+fn run(start: Start, shard_module: Option<ShardModule>) -> ExitCode {
+    if app::run(start, shard_module) { ExitCode::SUCCESS } else { ExitCode::from(EXIT_UNAVAILABLE) }
 }
 
 /// Testable form of [`main`], with its I/O as parameters. `serve` runs the server.
@@ -142,6 +147,15 @@ pub fn dispatch(
     out: &mut impl Write,
     err: &mut impl Write,
     serve: impl FnOnce(Start) -> ExitCode,
+) -> ExitCode {
+    execute(args, out, err, |start, _| serve(start))
+}
+
+fn execute(
+    args: impl IntoIterator<Item = OsString>,
+    out: &mut impl Write,
+    err: &mut impl Write,
+    serve: impl FnOnce(Start, Option<ShardModule>) -> ExitCode,
 ) -> ExitCode {
     let command = match Cli::try_parse_from(args) {
         Ok(cli) => cli.command,
@@ -177,7 +191,7 @@ pub fn dispatch(
             return ExitCode::SUCCESS;
         }
     };
-    let Checked { loaded: Loaded { config, warnings }, systemd_defaults } = match Checked::load(&file) {
+    let Checked { loaded: Loaded { config, warnings }, shard_module, systemd_defaults } = match Checked::load(&file) {
         Ok(checked) => checked,
         Err(errors) => {
             let _ = report_errors(&errors, err);
@@ -195,6 +209,10 @@ pub fn dispatch(
     match task {
         Task::Check => {
             let _ = write!(out, "{}: ok\n{}", file.display(), config.summary());
+            if let Some(module) = shard_module {
+                let _ =
+                    writeln!(out, "  module   followed on all shards, with the keys in {}", module.key_file.display());
+            }
             if !systemd_defaults.is_empty() {
                 let _ = writeln!(out, "  systemd  enables by default: {}", systemd_defaults.join(", "));
             }
@@ -214,7 +232,7 @@ pub fn dispatch(
                 ExitCode::from(EXIT_UNAVAILABLE)
             }
         },
-        Task::Run { advertise, upgrade } => serve(Start { path: file, config, advertise, upgrade }),
+        Task::Run { advertise, upgrade } => serve(Start { path: file, config, advertise, upgrade }, shard_module),
     }
 }
 

@@ -26,6 +26,7 @@ mod readiness;
 mod replicas;
 mod request;
 mod routing;
+mod shard_module;
 mod shards;
 pub mod snapshot;
 mod socket_options;

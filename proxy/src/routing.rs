@@ -405,7 +405,7 @@ impl Routing {
 
     /// Returns whether the room's next request would go to a different shard.
     pub(crate) fn has_left(&self, room: RoomKey, shard: ShardId) -> bool {
-        match self.router.route(room, self.clock.now()) {
+        match self.router.look(room, self.clock.now()) {
             Route::Pinned(at) => at != shard,
             Route::Lost(_) => self.router.any(0, None).is_some_and(|other| other != shard),
             Route::Unknown => {

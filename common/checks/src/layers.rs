@@ -14,6 +14,7 @@ const PROXY: &[&[&str]] = &[
     &["app"],
     &["acme", "upgrade"],
     &["admin", "request"],
+    &["shard_module"],
     &["routing"],
     &["haproxy", "media"],
     &["replicas"],

@@ -129,7 +129,6 @@ fn resource_fields_exist() {
 }
 
 /// Returns the metric names in a span. `a_{b,c}` expands to `a_b` and `a_c`, and trailing labels are ignored.
-/// `roompin_access` is a log target, not a metric.
 fn metrics(span: &str) -> Vec<String> {
     let other = |c: char| !c.is_ascii_lowercase() && !c.is_ascii_digit() && !matches!(c, '_' | '{' | '}' | ',');
     let name = span.split(other).next().unwrap_or_default();
@@ -141,7 +140,11 @@ fn metrics(span: &str) -> Vec<String> {
         }
         _ => vec![whole.to_owned()],
     };
-    let is_metric = |name: &String| name.starts_with("roompin_") && !name.ends_with('_') && *name != "roompin_access";
+
+    // These are a log target and the options of the Prosody module.
+    let others = ["roompin_access", "roompin_key_file", "roompin_seat_timeout"];
+    let is_metric =
+        |name: &String| name.starts_with("roompin_") && !name.ends_with('_') && !others.contains(&name.as_str());
     names.into_iter().filter(is_metric).collect()
 }
 

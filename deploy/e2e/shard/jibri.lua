@@ -1,5 +1,5 @@
--- Stands in for a single-use Jibri: its health API, its graceful shutdown, and the processes that it starts. In place of
--- Jicofo, a test requests /start/SESSION, /stop or /fail.
+-- Stands in for a single-use Jibri: its health API, its graceful shutdown, and the processes that it starts. In place
+-- of Jicofo, a test requests /start/SESSION, /stop or /fail.
 local socket = require "socket"
 local servers = { assert(socket.bind("0.0.0.0", 2222)), assert(socket.bind("127.0.0.1", 3333)) }
 local status, directory, exiting = "IDLE", nil, false

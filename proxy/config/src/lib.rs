@@ -33,6 +33,7 @@ mod rooms;
 mod routes;
 pub mod secret;
 mod section;
+mod shard_module;
 pub mod shard_tls;
 mod shards;
 mod static_hosts;
@@ -65,6 +66,7 @@ pub use self::{
     report::{At, ConfigErrors, Finding, report_warnings},
     rooms::{Rooms, Snapshot},
     routes::{Backend, FixedResponse, Forwarding, Redirect, Route, RouteAction},
+    shard_module::ShardModule,
     shards::{
         DnsRecord, DnsSource, KubernetesSource, MAX_SHARD_ADDRESSES, ProxyVersion, ServicePort, ShardTls, Shards,
         Upstream,

@@ -7,7 +7,7 @@ use std::{
 };
 
 use crate::{
-    Admin, Config, defaults, lookalikes,
+    Admin, Config, ShardModule, defaults, lookalikes,
     lookalikes::Lookalikes,
     node, read,
     report::{At, ConfigErrors, FILE_NOT_OPENED, Finding, Report},
@@ -26,10 +26,12 @@ pub struct Loaded {
     pub warnings: Vec<Finding>,
 }
 
-/// A valid configuration, with details that only `check` prints.
+/// A valid configuration, with the sections and details that the public [`Loaded`] has no fields for.
 pub struct Checked {
     /// The configuration and its warnings.
     pub loaded: Loaded,
+    /// The `shard_module` section; `None` disables it.
+    pub shard_module: Option<ShardModule>,
     /// Settings that are off in this process, but would have a default under systemd.
     pub systemd_defaults: Vec<&'static str>,
 }
@@ -71,8 +73,8 @@ impl Checked {
             let config = read_source(source, path, &report);
             let systemd_defaults = report.systemd_defaults.take();
             match (config, report.finish()) {
-                (Some(config), (errors, warnings)) if errors.is_empty() => {
-                    Ok(Self { loaded: Loaded { config, warnings }, systemd_defaults })
+                (Some((config, shard_module)), (errors, warnings)) if errors.is_empty() => {
+                    Ok(Self { loaded: Loaded { config, warnings }, shard_module, systemd_defaults })
                 }
                 (_, (errors, _)) => Err(errors),
             }
@@ -155,8 +157,8 @@ fn explaining_lookalikes<T>(
 }
 
 /// Reads as much of the configuration as possible. Returns `None` only after adding an error to `report`.
-pub(crate) fn read_source(source: &str, path: &Path, report: &Report) -> Option<Config> {
-    with_root(source, path, report, read::config)
+pub(crate) fn read_source(source: &str, path: &Path, report: &Report) -> Option<(Config, Option<ShardModule>)> {
+    with_root(source, path, report, |root| (read::config(root), ShardModule::read(root)))
 }
 
 /// Parses the YAML and passes its top-level section to `read`.

@@ -63,7 +63,7 @@ fn read_text(path: &Path) -> Result<Vec<u8>, SecretError> {
 }
 
 /// Reads a file without changing its content.
-fn read_raw(path: &Path) -> Result<Vec<u8>, SecretError> {
+pub(crate) fn read_raw(path: &Path) -> Result<Vec<u8>, SecretError> {
     // Check the type first, because opening a FIFO blocks until it has a writer.
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("not a file").into());

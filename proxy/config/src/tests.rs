@@ -25,7 +25,7 @@ fn fixture_dir() -> TempDir {
         let mode = if name == "loose.token" { 0o644 } else { 0o600 };
         fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
     };
-    for name in ["token", "admin.token", "loose.token", "room.key", "eab.key"] {
+    for name in ["token", "admin.token", "loose.token", "room.key", "eab.key", "shard.key"] {
         write(name, b"0123456789abcdef0123456789abcdef\n");
     }
     write("mesh.key", b"x2H4gNOuGPQJdXbtlpLzCcnnRZ3zuXNJKAIL8iQY0yM=\n");

@@ -77,7 +77,9 @@ mod tests {
     async fn exiting_process_serves_request_in_transit() {
         let routing = Arc::new(fixtures::routing(&[]));
         let updates = fixtures::updates(&routing);
-        let state = AdminState::from(AdminParts { routing, updates, readiness: Readiness::new([]), token: None });
+        let modules = crate::shard_module::Modules::new(&routing);
+        let state =
+            AdminState::from(AdminParts { routing, modules, updates, readiness: Readiness::new([]), token: None });
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let mut port = AdminPort::new(listener, state);

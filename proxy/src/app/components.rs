@@ -8,7 +8,7 @@ use tokio::{sync::mpsc, time::Instant};
 use super::{bind::Base, haproxy, housekeeping};
 use crate::{
     admin::{AdminParts, AdminState, CertificateRow},
-    config::{Config, secret, shard_tls::ClientTls},
+    config::{Config, ShardModule, secret, shard_tls::ClientTls},
     liveness::TASKS,
     readiness::Readiness,
     replicas::membership::Membership,
@@ -19,6 +19,7 @@ use crate::{
         workers::Worker,
     },
     routing::{Routing, decider::Decider},
+    shard_module::{Modules, follow_shards},
     shards::{
         connect::Connector,
         discovery,
@@ -81,16 +82,38 @@ pub(super) fn watch_shards(
     Ok((discovery, prober, connector))
 }
 
+/// Starts the task that follows the shards' modules. It is idle until the configuration has the section.
+pub(super) fn start_modules(
+    config: &Config,
+    section: Option<ShardModule>,
+    routing: &Arc<Routing>,
+    connector: &Connector,
+    updates: &ShardUpdates,
+) -> Arc<Modules> {
+    let modules = Modules::new(routing);
+    modules.configure(section, config);
+
+    let task = follow_shards(Arc::clone(&modules), connector.clone(), updates.watch());
+    tokio::spawn(TASKS.essential("shard modules", task));
+    modules
+}
+
 pub(super) fn admin_state(
     config: &Config,
     routing: &Arc<Routing>,
+    modules: &Arc<Modules>,
     updates: &ShardUpdates,
     readiness: &Readiness,
     tls: Option<Arc<Tls>>,
 ) -> anyhow::Result<AdminState> {
     let token = config.admin.token_file.as_deref().map(secret::read_token).transpose().context("admin.token_file")?;
-    let parts =
-        AdminParts { routing: Arc::clone(routing), updates: updates.clone(), readiness: readiness.clone(), token };
+    let parts = AdminParts {
+        routing: Arc::clone(routing),
+        modules: Arc::clone(modules),
+        updates: updates.clone(),
+        readiness: readiness.clone(),
+        token,
+    };
     let state =
         AdminState::from(parts).with_certificates(move || tls.as_deref().map(certificate_rows).unwrap_or_default());
     state.set_room_names(config.admin.room_names);

@@ -5,7 +5,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use crate::{
     acme::{self, Acme},
     admin::{AdminState, RefusedReload},
-    config::{Config, secret, shard_tls::ClientTls},
+    config::{Checked, Config, ShardModule, secret, shard_tls::ClientTls},
     events::{Category, Severity},
     liveness::TASKS,
     log::LogHandle,
@@ -38,6 +38,7 @@ pub(crate) struct Reloader {
 /// A validated configuration and the secrets that it refers to, all loaded before anything is changed.
 struct LoadedConfig {
     config: Config,
+    shard_module: Option<ShardModule>,
     token: Option<String>,
     keys: Option<Keys>,
     client_tls: Option<ClientTls>,
@@ -99,8 +100,8 @@ impl Reloader {
             ),
         };
         let path = self.path.clone();
-        let loaded = TASKS.file_io("configuration reload", move || Config::load(&path)).await;
-        let mut loaded =
+        let loaded = TASKS.file_io("configuration reload", move || Checked::load(&path)).await;
+        let Checked { mut loaded, shard_module, .. } =
             loaded.map_err(|error| fixable(error.to_string()))?.map_err(|errors| fixable(errors.to_string()))?;
         for warning in &loaded.warnings {
             tracing::warn!("{file}:{warning}");
@@ -132,11 +133,11 @@ impl Reloader {
         let settings = TASKS.file_io("configuration reload", move || Settings::of(&copy)).await;
         let settings = settings.map_err(|error| fixable(error.to_string()))?.map_err(fixable)?;
         let acme = acme::Settings::of(&config).map_err(fixable)?;
-        Ok(LoadedConfig { config, token, keys, client_tls, settings, acme, capacity })
+        Ok(LoadedConfig { config, shard_module, token, keys, client_tls, settings, acme, capacity })
     }
 
     async fn replace(&mut self, new: LoadedConfig) -> Result<(), RefusedReload> {
-        let LoadedConfig { config, token, keys, client_tls, settings, acme, capacity } = new;
+        let LoadedConfig { config, shard_module, token, keys, client_tls, settings, acme, capacity } = new;
         // This is the last step that can fail and the first that takes effect, which keeps the reload atomic.
         if let (Some(tls), Some(settings)) = (self.tls.clone(), config.tls.clone()) {
             let advice = "Correct this and reload again.".into();
@@ -152,6 +153,7 @@ impl Reloader {
         self.shared.connector.set(client_tls);
         self.shared.connector.set_send_proxy(config.shards.send_proxy);
         self.shared.settings.store(Arc::new(settings));
+        self.shared.modules.configure(shard_module, &config);
         if self.config.shards.tls != config.shards.tls || self.config.shards.send_proxy != config.shards.send_proxy {
             // Close pooled connections, because they were opened with the old settings.
             self.shared.pools.iter().for_each(|pool| pool.sweep(Duration::ZERO));

@@ -15,14 +15,15 @@ use super::{
     admin_port::AdminPort,
     bind::{Base, Bound},
     components::{
-        FIRST_SHARD, admin_state, initial_readiness, routing, spawn_maintenance, start_workers, watch_shards,
+        FIRST_SHARD, admin_state, initial_readiness, routing, spawn_maintenance, start_modules, start_workers,
+        watch_shards,
     },
     haproxy, notify,
 };
 use crate::{
     acme::{Acme, AcmeMetrics},
     admin::ReloadRequest,
-    config::Config,
+    config::{Config, ShardModule},
     events::{Category, Severity},
     haproxy::metrics::PeeringMetrics,
     liveness::TASKS,
@@ -82,6 +83,7 @@ pub(super) struct Components {
 impl Components {
     pub(super) async fn start(
         config: &Config,
+        shard_module: Option<ShardModule>,
         base: &Base,
         bound: Bound,
         mut snapshots: Option<Snapshots>,
@@ -133,8 +135,9 @@ impl Components {
         let media =
             media.map(|port| (port, MediaParts::new(metrics.registry(), *clock, &readiness, &discovery_events)));
         let (discovery, prober, connector) = watch_shards(config, base, &updates, discovery_events, &failure_reports)?;
+        let modules = start_modules(config, shard_module, &routing, &connector, &updates);
         let (reload_requests, reloads) = mpsc::channel(1);
-        let state = admin_state(config, &routing, &updates, &readiness, tls.clone())?
+        let state = admin_state(config, &routing, &modules, &updates, &readiness, tls.clone())?
             .with_media(media.as_ref().map(|(_, parts)| Arc::clone(&parts.metrics)))
             .with_reloads(reload_requests)
             .with_connector(connector.clone())
@@ -152,6 +155,7 @@ impl Components {
             metrics: Arc::clone(metrics),
             tunnels,
             sessions,
+            modules,
             limits: Limits::default(),
             budgets: Budgets::new(capacity, Arc::clone(metrics)),
             pools: std::array::from_fn(|_| Pool::new(workers.len())),

@@ -17,6 +17,7 @@ use crate::{
     readiness::Readiness,
     replicas::sessions::SuspendedSessions,
     routing::{NO_SHARD, PinOutcome, RequestTarget, Routed, Routing},
+    shard_module::Modules,
     shards::{connect::Connector, probe::FailureReports},
     tunnel_registry::Tunnels,
 };
@@ -27,6 +28,7 @@ pub(crate) struct ProxyState {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) tunnels: Arc<Tunnels>,
     pub(crate) sessions: Arc<SuspendedSessions>,
+    pub(crate) modules: Arc<Modules>,
     pub(crate) limits: Limits,
     pub(crate) budgets: Arc<Budgets>,
     /// Idle connections to shards, and to the servers of routes.

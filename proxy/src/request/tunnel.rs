@@ -8,6 +8,7 @@ mod handshake;
 mod messages;
 mod observer;
 pub(crate) mod opaque;
+mod ping;
 mod rejoin;
 mod relay;
 mod session;
@@ -309,7 +310,9 @@ async fn start(
         && client_bytes.is_empty()
         && xmpp.resumes_after_move(shared, &routed, request)
     {
-        result = Box::pin(xmpp.observe_resumption(&mut client, &mut shard, &mut response.rest, time_limit)).await;
+        let is_kept = |rules: &str| routed.key().is_some_and(|room| shared.modules.keeps_rules(room, rules));
+        let login = xmpp.observe_resumption(&mut client, &mut shard, &mut response.rest, time_limit, is_kept);
+        result = Box::pin(login).await;
     } else if let Some(xmpp) = &mut xmpp {
         xmpp.scan_shard(&response.rest);
     }

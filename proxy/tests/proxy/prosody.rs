@@ -6,6 +6,7 @@ mod bosh;
 mod brewery;
 pub(crate) mod conference;
 mod meeting;
+mod module;
 mod outage;
 mod participant;
 mod rejoin;

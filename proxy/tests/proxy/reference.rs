@@ -11,7 +11,7 @@ const METRIC_GROUPS: &[metrics::Group] = &[
         "",
         &["roompin_pins", "roompin_table_", "roompin_decision_", "roompin_preferences_", "roompin_snapshot_"],
     ),
-    ("Shards", "", &["roompin_shard_", "roompin_probe_", "roompin_discovery_"]),
+    ("Shards", "", &["roompin_shard_", "roompin_probe_", "roompin_discovery_", "roompin_module_"]),
     ("TLS and HTTP/2", "", &["roompin_tls_", "roompin_acme_", "roompin_http2_"]),
     (
         "TURN and passthrough",

@@ -1,6 +1,11 @@
 //! Runs a real Prosody as the signalling server of a shard.
 
-use std::{fs, net::SocketAddr, process::Command};
+use std::{
+    fs,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use super::{Port, Process, http_status, require};
 
@@ -16,6 +21,7 @@ pub(crate) struct Prosody {
     pub(crate) process: Process,
     name: String,
     port: Port,
+    key_file: PathBuf,
 }
 
 impl Prosody {
@@ -38,6 +44,29 @@ impl Prosody {
     /// Like [`Prosody::start_with`], and sets the Jicofo address that the controller's module on `internal.meet.test`
     /// calls.
     pub(crate) async fn with_jicofo(name: &str, authentication: &str, jicofo: SocketAddr) -> Self {
+        Self::launch(name, authentication, jicofo, |_| {}).await
+    }
+
+    /// Starts Prosody with stand-ins for Jitsi's parts, and with the shard module if it has a `key`.
+    pub(crate) async fn as_jitsi(name: &str, key: Option<&str>) -> Self {
+        let prepare = |directory: &Path| {
+            let sources = ["proxy/tests/support/prosody"].into_iter().chain(key.map(|_| "deploy/shard"));
+            for file in sources.flat_map(|path| fs::read_dir(testkit::repository::root().join(path)).unwrap()).flatten()
+            {
+                fs::copy(file.path(), directory.join("modules").join(file.file_name())).unwrap();
+            }
+            fs::write(directory.join("shard.key"), key.unwrap_or_default()).unwrap();
+
+            let path = directory.join("prosody.cfg.lua");
+            let main_muc = format!("Component \"{CONFERENCE}\" \"muc\"");
+            let configuration =
+                fs::read_to_string(&path).unwrap().replace(&main_muc, include_str!("prosody/jitsi.cfg.lua"));
+            fs::write(path, configuration).unwrap();
+        };
+        Self::launch(name, "anybody", Port::reserve().address(), prepare).await
+    }
+
+    async fn launch(name: &str, authentication: &str, jicofo: SocketAddr, prepare: impl FnOnce(&Path)) -> Self {
         let port = Port::reserve();
         let directory = tempfile::tempdir().expect("create a directory for Prosody");
         let root = directory.path().to_str().expect("the temporary path is valid UTF-8");
@@ -69,11 +98,14 @@ impl Prosody {
         ] {
             fs::write(directory.path().join(file), text).expect("write Prosody's files");
         }
+        prepare(directory.path());
+
+        let key_file = directory.path().join("shard.key");
         let mut command = Command::new(require("prosody", "prosody"));
         command.arg("-F").arg("--config").arg(directory.path().join("prosody.cfg.lua"));
         command.env("ROOMPIN_JICOFO_URL", format!("http://{jicofo}"));
         let process = Process::start(&format!("prosody {name}"), directory, command);
-        let mut prosody = Self { process, name: name.to_owned(), port };
+        let mut prosody = Self { process, name: name.to_owned(), port, key_file };
         prosody.ready().await;
         prosody
     }
@@ -82,6 +114,11 @@ impl Prosody {
     pub(crate) async fn ready(&mut self) {
         let url = format!("{}/http-bind", self.base());
         self.process.ready(async || http_status(&url).await == Some(200)).await;
+    }
+
+    /// The shard module's key file.
+    pub(crate) fn key_file(&self) -> &Path {
+        &self.key_file
     }
 
     /// The shard's name.

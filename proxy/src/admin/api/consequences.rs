@@ -2,7 +2,7 @@
 //!
 //! The text is generated here so that the status page and the command line show the same description.
 
-use std::sync::atomic::Ordering;
+mod protection;
 
 use axum::{
     Json,
@@ -15,20 +15,9 @@ use router_core::{
 };
 use serde::{Deserialize, Serialize};
 
+use self::protection::describe_move;
 use super::{ApiError, rooms::Room, shards};
 use crate::admin::AdminState;
-
-/// Describes what a move means for a meeting.
-fn describe_move(state: &AdminState) -> String {
-    let rejoin = match state.silent_rejoin.load(Ordering::Relaxed) {
-        true => {
-            "Browsers in open rooms rejoin by themselves within seconds. With a password, a lobby, moderation or \
-             end-to-end encryption, pages reload and participants have to join again."
-        }
-        false => "Their pages reload 10 to 30 seconds later, and they have to join again.",
-    };
-    format!("{rejoin} A room that moves loses its password, lobby and moderator roles, and its recording ends.")
-}
 
 /// An operator action that can be previewed.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
@@ -67,6 +56,9 @@ pub(in crate::admin) struct Consequences {
     /// Number of affected participants, measured as open tunnels. An action on a shard counts the tunnels of all
     /// replicas, and an action on a room counts only those of this replica.
     people: usize,
+    /// Whether the rooms that move keep their password, lobby, moderation and roles. It is absent if none would move.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    keeps_protection: Option<bool>,
     /// Human-readable description of the effect.
     text: String,
 }
@@ -87,11 +79,16 @@ pub(in crate::admin) async fn show(
             let (rooms, participants) =
                 (state.routing.router.rooms_on(shard.id), shards::participants_on(&state, shard));
             let others = set.iter().filter(|other| other.id != shard.id && other.takes_rooms()).count();
+
+            let effect = describe_move(&state, None, &name, None);
+            let moves_rooms = matches!(order, Action::Down | Action::Evacuate) && rooms > 0;
+            let keeps_protection = moves_rooms.then_some(effect.keeps_protection);
+
             let text = match order {
                 Action::Weight => describe_weight_change(shard, weight),
-                _ => describe_shard_override(order, shard, (rooms, participants), others, &describe_move(&state)),
+                _ => describe_shard_override(order, shard, (rooms, participants), others, &effect.text),
             };
-            Ok(Json(Consequences { rooms, people: participants, text }))
+            Ok(Json(Consequences { rooms, people: participants, keeps_protection, text }))
         }
         Action::Move | Action::Unpin => {
             let text = room.ok_or_else(|| missing("room=ROOM"))?;
@@ -107,8 +104,14 @@ pub(in crate::admin) async fn show(
             let tunnels = view.as_ref().map_or(0, |view| view.tunnels);
             let participants = usize::try_from(tunnels).unwrap_or(usize::MAX);
             let at = view.as_ref().map(|view| &view.pin.shard);
-            let text = describe_room_change(at, to.as_ref(), participants, &state, &set);
-            Ok(Json(Consequences { rooms: 1, people: participants, text }))
+
+            let from = at.filter(|_| at != to.as_ref());
+            let effect = from.map(|from| describe_move(&state, Some(room.key), from, to.as_ref()));
+            let keeps_protection = effect.as_ref().map(|effect| effect.keeps_protection);
+
+            let effect = effect.map(|effect| effect.text).unwrap_or_default();
+            let text = describe_room_change(at, to.as_ref(), participants, &effect, &state, &set);
+            Ok(Json(Consequences { rooms: 1, people: participants, keeps_protection, text }))
         }
     }
 }
@@ -193,10 +196,10 @@ fn describe_room_change(
     at: Option<&ShardName>,
     to: Option<&ShardName>,
     people: usize,
+    effect: &str,
     state: &AdminState,
     set: &ShardSet,
 ) -> String {
-    let effect = describe_move(state);
     let participants_text = match (people, state.routing.cluster.is_some()) {
         (0, false) => "It has no open WebSocket now.".into(),
         (_, false) => {

@@ -23,6 +23,7 @@ use crate::{
     admin::{AdminState, evacuation},
     events::{Category, Severity},
     metrics::{Direction, RecentStatus},
+    shard_module::Status,
 };
 
 /// API representation of a shard.
@@ -49,6 +50,9 @@ pub(in crate::admin) struct ShardView {
     region: Option<Label>,
     source: String,
     present: bool,
+    /// The state of the connection to the shard module, if it is configured.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    module: Option<Status>,
     /// Whether this replica is evacuating the shard.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     evacuating: bool,
@@ -125,6 +129,7 @@ impl ShardView {
             region: shard.labels.region.clone(),
             source: shard.source.as_ref().into(),
             present: shard.present,
+            module: state.modules.status(&shard.name),
             evacuating: evacuation == Some(Ok(())),
             evacuation_error: evacuation.and_then(Result::err),
             rooms: state.routing.router.rooms_on(shard.id),

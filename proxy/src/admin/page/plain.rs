@@ -24,13 +24,14 @@ pub(super) fn tables(view: &PageView) -> String {
     );
     for shard in &view.shards {
         let addresses: Vec<_> = shard.addresses.iter().map(ToString::to_string).collect();
+        let details: Vec<_> = [shard.why.as_str()].into_iter().chain(shard.module_problem.as_deref()).collect();
         let _ = write!(
             html,
             "<tr><th scope=\"row\">{}<span class=\"why\">{} · {}</span></th><td>{}</td><td class=\"n\">{}</td>\
              <td class=\"n\">{}</td></tr>",
             escape(shard.name.as_str()),
             addresses.join(", "),
-            escape(&shard.why),
+            escape(&details.join(" · ")),
             shard.state.as_str(),
             shard.rooms,
             shard.people,

@@ -13,6 +13,7 @@ use crate::{
     media::View,
     metrics::{Direction, Label as _, RecentStatus, RelayStatus, RequestOutcome, ShardMetrics},
     replicas::Member,
+    shard_module::Status,
 };
 
 /// Everything that the status page shows, except trends and events.
@@ -73,6 +74,9 @@ pub(super) struct ShardRow {
     pub(super) addresses: Vec<SocketAddr>,
     pub(super) state: ShardState,
     pub(super) why: String,
+    /// Says why rooms that move to or from this shard lose their protection, although `shard_module` is configured.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) module_problem: Option<String>,
     pub(super) operator: Option<ShardState>,
     /// Effective weight in hundredths.
     weight: u32,
@@ -125,11 +129,15 @@ impl PageView {
             let counters = state.routing.metrics.shard(shard.id);
             let here = u64::try_from(counters.tunnels_open.get()).unwrap_or(0);
             let cluster_tunnels = view.as_ref().map(|view| view.tunnels.get(&shard.name).copied().map_or(0, u64::from));
+            let module_problem = state.modules.status(&shard.name).filter(|status| *status != Status::Connected);
+            let module_problem = module_problem.filter(|_| shard.state != ShardState::Down);
+
             ShardRow {
                 name: shard.name.clone(),
                 addresses: shard.addresses.to_vec(),
                 state: shard.state,
                 why: shard.why.clone(),
+                module_problem: module_problem.map(|status| format!("the shard module {status}")),
                 operator: shard.operator,
                 weight: shard.weight,
                 operator_weight: shard.ordered_weight,

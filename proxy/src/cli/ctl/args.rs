@@ -51,7 +51,7 @@ pub(super) enum Command {
     Explain(Room),
     /// Pin or move a room to a shard. Its participants on other shards are disconnected and reconnect to that shard.
     ///
-    /// A room that moves loses its password, lobby and moderator roles, and its recording ends.
+    /// A move ends recordings. Without the shard module, a room also loses its password, lobby and roles.
     Pin {
         #[command(flatten)]
         room: Room,
@@ -60,17 +60,17 @@ pub(super) enum Command {
     },
     /// Remove a room's pin and close its tunnels. The next request places the room again.
     ///
-    /// A room that moves loses its password, lobby and moderator roles, and its recording ends.
+    /// A move ends recordings. Without the shard module, a room also loses its password, lobby and roles.
     Unpin(Room),
     /// Drain a shard: it keeps its rooms but receives no new rooms.
     Drain(Shard),
     /// Mark a shard as down, which moves all its rooms to other shards.
     ///
-    /// A room that moves loses its password, lobby and moderator roles, and its recording ends.
+    /// A move ends recordings. Without the shard module, a room also loses its password, lobby and roles.
     Down(Shard),
     /// Drain a shard, move its rooms gradually, and wait until it is empty. `ready` stops the evacuation.
     ///
-    /// A room that moves loses its password, lobby and moderator roles, and its recording ends.
+    /// A move ends recordings. Without the shard module, a room also loses its password, lobby and roles.
     Evacuate {
         /// Name of the shard.
         shard: String,

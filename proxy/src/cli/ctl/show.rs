@@ -87,8 +87,17 @@ pub(super) fn shards(response: &Value) -> String {
             cell(&shard["why"]),
         ]
     };
-    let rows: Vec<_> = list(response, "shards").map(row).collect();
-    table(&["SHARD", "STATE", "ROOMS", "TUNNELS", "WEIGHT", "ADDRESSES", "REASON"], &rows, true)
+    let mut header = vec!["SHARD", "STATE", "ROOMS", "TUNNELS", "WEIGHT", "ADDRESSES", "REASON"];
+    let mut rows: Vec<_> = list(response, "shards").map(row).collect();
+
+    if list(response, "shards").any(|shard| shard["module"].is_string()) {
+        let column = header.len() - 1;
+        header.insert(column, "MODULE");
+        for (row, shard) in rows.iter_mut().zip(list(response, "shards")) {
+            row.insert(column, cell(&shard["module"]));
+        }
+    }
+    table(&header, &rows, true)
 }
 
 pub(super) fn shard(response: &Value) -> String {

@@ -11,6 +11,8 @@ use std::{
 use http::{HeaderName, HeaderValue};
 use ipnet::IpNet;
 
+use crate::shard_module::is_feed_header;
+
 /// The forwarding headers that the proxy sets on upstream requests.
 pub(crate) const HEADERS: [HeaderName; 4] = [FOR, PROTO, HOST, REAL_IP];
 pub(crate) const FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
@@ -89,7 +91,7 @@ impl Origin {
     /// Returns whether a request header must be removed because the peer may not set it. No proxy writes underscores,
     /// so a trusted peer has only passed such a header on.
     pub(crate) fn forbids(&self, name: &str) -> bool {
-        is_proxy_header(name.as_bytes()) && (!self.trusted || name.contains('_'))
+        is_feed_header(name) || is_proxy_header(name.as_bytes()) && (!self.trusted || name.contains('_'))
     }
 
     /// Sets whether the proxy terminates TLS on this connection.

@@ -1,7 +1,7 @@
 //! Decides from a session's stanzas whether its client can rejoin a moved room without losing any protection.
 //!
-//! A room starts afresh on its new shard. A client may therefore follow it without a click only if it was inside, and
-//! the room itself has reported that it is open.
+//! A client may follow its room without a click if it was inside and the room itself has reported that it is open, or if
+//! the new shard will restore exactly the rules that the shard module has last announced to that client.
 
 use std::collections::BTreeSet;
 
@@ -11,6 +11,7 @@ use serde_json::Value;
 
 const MUC_USER: &str = "http://jabber.org/protocol/muc#user";
 const DISCO_INFO: &str = "http://jabber.org/protocol/disco#info";
+const SHARD_MODULE: &str = "urn:roompin:1";
 const E2EE_ENABLED: &str = "jitsi_participant_e2ee.enabled";
 /// Status code of a presence that refers to its recipient (XEP-0045).
 const SELF_PRESENCE: &str = "110";
@@ -18,7 +19,7 @@ const SELF_PRESENCE: &str = "110";
 const CONFIGURATION_CHANGED: &str = "104";
 
 /// Every stanza that matters to [`Evidence::received`] contains one of these strings. Others need not be parsed.
-pub(super) const MARKERS: [&str; 4] = ["<status ", "muc_", "av_moderation", E2EE_ENABLED];
+pub(super) const MARKERS: [&str; 5] = ["<status ", "muc_", "av_moderation", E2EE_ENABLED, SHARD_MODULE];
 
 /// What a client should do when its room has moved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +42,8 @@ pub(super) struct Evidence {
     open: bool,
     /// The media types that are moderated.
     moderated: BTreeSet<Box<str>>,
+    /// The latest announcement of the shard module.
+    rules: Option<Box<Rules>>,
     /// Whether any participant has used end-to-end encryption during this session.
     encrypted: bool,
     sharing: bool,
@@ -49,18 +52,29 @@ pub(super) struct Evidence {
     incomplete: bool,
 }
 
+/// The rules of a protected room in which the client has a seat, or in whose lobby it waits.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+struct Rules {
+    id: Box<str>,
+    room: Box<str>,
+}
+
 impl Evidence {
-    pub(super) fn verdict(&self) -> Verdict<'_> {
+    /// `is_kept` tells whether the room's new shard will have the rules with a given ID.
+    pub(super) fn verdict(&self, is_kept: impl FnOnce(&str) -> bool) -> Verdict<'_> {
+        let kept = self.rules.as_deref().filter(|rules| is_kept(&rules.id));
+
         match self.room.as_deref() {
             Some(room) if self.recorder => Verdict::Leave(room),
             _ if self.incomplete => Verdict::Reload("a part of the session was not observed"),
             None => Verdict::Reload("the client is not in the room"),
-            _ if !self.open => Verdict::Reload("the room may have a password or a lobby"),
-            _ if !self.moderated.is_empty() => Verdict::Reload("the room is moderated"),
+            _ if kept.is_none() && !self.open => Verdict::Reload("the room may lose a password or a lobby"),
+            _ if kept.is_none() && !self.moderated.is_empty() => Verdict::Reload("the room may lose its moderation"),
             _ if self.encrypted => Verdict::Reload("the meeting has used end-to-end encryption"),
             // After a rejoin, the application shows the share as ended, but still captures and sends its sound.
             _ if self.sharing => Verdict::Reload("the client is sharing its screen"),
-            Some(room) => Verdict::Rejoin(room),
+            Some(room) => Verdict::Rejoin(kept.map_or(room, |rules| &rules.room)),
         }
     }
 
@@ -99,7 +113,11 @@ impl Evidence {
             "iq" if is_from_room && stanza.attribute("type") == Some("result") => self.received_room_info(stanza),
             // The client responds by requesting the room's information again.
             "message" if is_from_room && has_status(stanza, CONFIGURATION_CHANGED) => self.open = false,
-            "message" if is_from_component => self.received_moderation(stanza),
+            // An error returns the client's own message.
+            "message" if is_from_component && stanza.attribute("type") != Some("error") => {
+                self.received_moderation(stanza);
+                self.received_rules(stanza);
+            }
             _ => {}
         }
     }
@@ -128,8 +146,7 @@ impl Evidence {
     fn received_moderation(&mut self, message: Node<'_, '_>) {
         let Some(json) = text_of(message, "json-message") else { return };
         let Ok(notice) = serde_json::from_str::<Value>(json) else { return self.mark_incomplete() };
-        // An error returns the client's own message.
-        if notice["type"] != "av_moderation" || message.attribute("type") == Some("error") {
+        if notice["type"] != "av_moderation" {
             return;
         }
 
@@ -141,7 +158,22 @@ impl Evidence {
         }
     }
 
+    fn received_rules(&mut self, message: Node<'_, '_>) {
+        let Some(rules) = message.children().find(|child| child.has_tag_name((SHARD_MODULE, "rules"))) else { return };
+        let Some((id, room)) = rules.attribute("id").zip(rules.attribute("room")) else {
+            return self.mark_incomplete();
+        };
+
+        // An admitted guest enters the room before it leaves the lobby.
+        if !rules.has_attribute("waiting") && self.room.as_deref() != Some(room) {
+            self.leave();
+            self.room = Some(room.into());
+        }
+        self.rules = Some(Box::new(Rules { id: id.into(), room: room.into() }));
+    }
+
     fn leave(&mut self) {
+        self.rules = None;
         self.room = None;
         self.open = false;
     }

@@ -50,7 +50,7 @@ fn observe(data: &[u8], step: usize) {
         observer
     });
 
-    assert_eq!(split.verdict(), whole.verdict());
+    assert_eq!(split.verdict(|_| true), whole.verdict(|_| true));
 }
 
 /// Returns the end of the frame that begins at `start` (RFC 6455 §5.2), or `None` if its header is incomplete.

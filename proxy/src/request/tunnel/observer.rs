@@ -56,8 +56,9 @@ impl Observer {
         Some((key, serde_json::to_vec(&suspended).ok()?))
     }
 
-    pub(super) fn verdict(&self) -> Verdict<'_> {
-        match self.evidence.verdict() {
+    /// See [`Evidence::verdict`].
+    pub(super) fn verdict(&self, is_kept: impl FnOnce(&str) -> bool) -> Verdict<'_> {
+        match self.evidence.verdict(is_kept) {
             Verdict::Rejoin(_) if self.awaits_ack || self.is_buffering() || self.previous.is_some() => {
                 Verdict::Reload("a message is still in transit")
             }

@@ -198,6 +198,9 @@ impl<C: AsyncRead + AsyncWrite + Unpin, S: AsyncRead + AsyncWrite + OverTcp + Un
         let Some(shard) = &mut self.shard else { return Poll::Ready(TunnelEnd::Failed) };
         if let Some(shard_health) = shard_health {
             upstream::set_keepalive_for_shard_health(shard.tcp(), shard_health, session_status.send_timeout());
+            if !self.up_finished {
+                self.up.push_backlog(session_status.probe(shard_health));
+            }
         }
         let before = (self.up.bytes_written, self.down.bytes_written);
         let max_len = self.registered.buffer_max().min(scratch.len());
@@ -219,6 +222,10 @@ impl<C: AsyncRead + AsyncWrite + Unpin, S: AsyncRead + AsyncWrite + OverTcp + Un
         if before != (self.up.bytes_written, self.down.bytes_written) {
             self.registered.touch();
         }
+
+        // While the client is slow, the shard's response may be unread.
+        let is_frozen = down.is_pending() && !self.down.is_blocked() && session_status.is_shard_frozen(cx);
+        let down = if is_frozen { Poll::Ready(Stop::SourceFailed) } else { down };
         if up.is_pending() && down.is_pending() {
             return Poll::Pending;
         }

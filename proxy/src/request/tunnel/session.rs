@@ -29,7 +29,7 @@ use crate::{
     routing::{PinOutcome, Routed},
     shards::connect::OverTcp,
     socket_options,
-    tunnel_registry::{CloseCause, Tunnel, TunnelGuard},
+    tunnel_registry::{CloseCause, HealthChange, Tunnel, TunnelGuard},
 };
 
 /// Traffic after which a tunnel's socket buffers are limited. They cannot be large earlier, so opening a tunnel does not
@@ -67,6 +67,14 @@ impl SessionStatus for Bookkeeping {
         }
     }
 
+    fn probe(&mut self, change: HealthChange) -> &'static [u8] {
+        self.xmpp.as_mut().map_or(&[], |xmpp| xmpp.probe(change))
+    }
+
+    fn is_shard_frozen(&mut self, cx: &mut Context<'_>) -> bool {
+        self.xmpp.as_mut().is_some_and(|xmpp| xmpp.ping.has_timed_out(cx))
+    }
+
     fn shard_disconnected(&mut self) {
         if let Some(xmpp) = &mut self.xmpp {
             xmpp.shard_disconnected();
@@ -83,7 +91,7 @@ impl SessionStatus for Bookkeeping {
             return None;
         }
 
-        Some(xmpp.end(&self.shared))
+        Some(xmpp.end(&self.shared, tunnel.room()?, tunnel.shard()))
     }
 
     fn send_timeout(&self) -> Duration {

@@ -7,7 +7,10 @@
 
 use std::{io, time::Duration};
 
-use router_core::shard::{ShardId, ShardState};
+use router_core::{
+    room::RoomKey,
+    shard::{ShardId, ShardState},
+};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite},
     time::{Instant, sleep_until, timeout},
@@ -18,6 +21,7 @@ use super::{
     frames::{FrameScanner, text_frame, text_of},
     handshake::send,
     observer::Observer,
+    ping::Ping,
     rejoin::{Participant, parameter},
     relay::LostSession,
 };
@@ -29,6 +33,7 @@ use crate::{
         limits::{Reservation, TRANSFER_BYTES},
     },
     routing::Routed,
+    tunnel_registry::HealthChange,
 };
 
 /// Time after a move in which a client that fails to resume is asked to rejoin. A laptop that wakes up later must not
@@ -52,6 +57,7 @@ pub(super) struct XmppSession {
     observer: Option<Box<Observer>>,
     /// Whether the shard has refused to resume the session.
     pub(super) was_refused: bool,
+    pub(super) ping: Ping,
 }
 
 impl XmppSession {
@@ -70,7 +76,13 @@ impl XmppSession {
         let can_rejoin = participant.can_rejoin(&shared.settings.load().tunnels.rejoin);
         let observer = can_rejoin.then(|| Box::new(resuming().unwrap_or_default()));
 
-        let mut session = Self { participant, client_frames: FrameScanner::default(), observer, was_refused: false };
+        let mut session = Self {
+            participant,
+            client_frames: FrameScanner::default(),
+            observer,
+            was_refused: false,
+            ping: Ping::default(),
+        };
         session.scan_client(from_client);
         Some(Box::new(session))
     }
@@ -83,9 +95,18 @@ impl XmppSession {
     }
 
     pub(super) fn scan_shard(&mut self, bytes: &[u8]) {
+        self.ping.cancel();
         if let Some(observer) = &mut self.observer {
             observer.scan_shard(bytes);
         }
+    }
+
+    /// Returns the frame with which to test a shard whose health has changed, if any.
+    pub(super) fn probe(&mut self, change: HealthChange) -> &'static [u8] {
+        self.ping.cancel();
+
+        let can_send = self.client_frames.at_boundary() && !self.is_closing();
+        if change == HealthChange::Down && can_send { self.ping.start() } else { &[] }
     }
 
     pub(super) fn shard_disconnected(&mut self) {
@@ -103,9 +124,17 @@ impl XmppSession {
     }
 
     /// Ends a session whose room has moved, and decides what its client is asked to do.
-    pub(super) fn end(&mut self, shared: &ProxyState) -> LostSession {
+    pub(super) fn end(&mut self, shared: &ProxyState, room: RoomKey, shard: ShardId) -> LostSession {
+        // After a refusal, this tunnel leads to the new shard.
+        if let Some(name) = shared.routing.router.shards().name(shard).filter(|_| !self.was_refused) {
+            shared.modules.freeze(room, name);
+        }
+
         let observer = self.observer.take();
-        let verdict = observer.as_deref().map_or(Verdict::Reload("the session was not observed"), Observer::verdict);
+        let verdict = match &observer {
+            Some(observer) => observer.verdict(|rules| shared.modules.keeps_rules(room, rules)),
+            None => Verdict::Reload("the session was not observed"),
+        };
         let frame = self.participant.frame(verdict, &shared.settings.load().tunnels.rejoin);
 
         match (&frame, verdict) {
@@ -159,6 +188,7 @@ impl XmppSession {
         shard: &mut (impl AsyncRead + AsyncWrite + Unpin),
         to_client: &mut Vec<u8>,
         time_limit: Duration,
+        is_kept: impl FnOnce(&str) -> bool,
     ) -> io::Result<()> {
         let deadline = Instant::now() + time_limit;
         let mut from_client = [0; 512];
@@ -169,7 +199,7 @@ impl XmppSession {
             while let Some(length) = FrameScanner::default().scan_message(to_client) {
                 let text = text_of(&to_client[..length]).filter(|text| text.contains("urn:xmpp:sm:3"));
                 if text.is_some_and(|text| text.starts_with("<failed ")) {
-                    return self.replace_refusal(client, to_client, time_limit).await;
+                    return self.replace_refusal(client, to_client, time_limit, is_kept).await;
                 } else if text.is_some_and(|text| text.starts_with("<resumed ")) {
                     return Ok(());
                 }
@@ -207,9 +237,10 @@ impl XmppSession {
         client: &mut (impl AsyncRead + AsyncWrite + Unpin),
         to_client: &mut Vec<u8>,
         time_limit: Duration,
+        is_kept: impl FnOnce(&str) -> bool,
     ) -> io::Result<()> {
         let Some(observer) = &mut self.observer else { return Ok(()) };
-        if let Verdict::Reload(reason) = observer.verdict() {
+        if let Verdict::Reload(reason) = observer.verdict(is_kept) {
             log_reload(reason);
             return Ok(());
         }

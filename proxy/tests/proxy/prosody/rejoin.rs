@@ -120,7 +120,7 @@ async fn clients_of_a_killed_shard_rejoin_when_they_try_to_resume() {
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
-async fn clients_that_give_up_on_a_frozen_shard_rejoin() {
+async fn clients_of_a_frozen_shard_rejoin_without_waiting_for_their_own_timeouts() {
     let deployment = Deployment::start().await;
     let mut clients = deployment.meeting().await;
     let source = clients[0].shard();
@@ -133,7 +133,11 @@ async fn clients_that_give_up_on_a_frozen_shard_rejoin() {
         replica.proxy.until_state(&source, "down").await;
     }
 
-    join_all(clients.iter_mut().map(ResumableClient::disconnect)).await;
+    // One client gives up by itself, and the proxy disconnects the others.
+    clients[0].disconnect().await;
+    for client in &mut clients[1..] {
+        client.wait_for_disconnect().await;
+    }
     deployment.assert_rejoin(&mut clients, target, 3, 1).await;
 }
 
@@ -333,4 +337,20 @@ async fn evacuation_fails_while_a_frozen_replica_holds_calls() {
     let ended = proxy.until_shard(&shard, "the evacuation ends", |shard| shard["evacuating"] != true).await;
     cluster.proxy(1).process.signal("CONT");
     assert!(ended["evacuation_error"].is_string(), "{ended}");
+}
+
+#[tokio::test]
+async fn evacuation_is_not_complete_if_its_last_room_is_turned_away() {
+    let shards = [stub("a").await, stub("b").await];
+    let proxy = TestProxy::for_shards(&[("a", shards[0].addr), ("b", shards[1].addr)], NO_HEALTH_CHECKS).await;
+    assert_eq!(proxy.put("last", "a").await.status, 200);
+    let _tunnel = proxy.tunnel("last").await;
+
+    assert_eq!(proxy.admin_request("POST", "/v1/shards/a/evacuate").await.status, 200);
+    until("the room moves", async || proxy.pins().await.is_empty()).await;
+    shards[1].set_prosody(false);
+
+    let url = format!("{}/xmpp-websocket?room=last", proxy.base().replacen("http", "ws", 1));
+    assert!(tokio_tungstenite::connect_async(url).await.is_err());
+    proxy.until_logged(&["has stopped: a participant could not connect"]).await;
 }

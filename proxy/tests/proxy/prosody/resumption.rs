@@ -90,6 +90,15 @@ impl ResumableClient {
     /// destroyed with its own JID as the reason. Fails where the application would reload. Returns the number of attempts
     /// to resume.
     pub(super) async fn rejoin(&mut self, base: &str) -> anyhow::Result<usize> {
+        let attempts = self.await_rejoin_request(base).await?;
+
+        *self = Self::log_in_as(base, self.user.clone(), self.room.clone()).await?;
+        self.join().await?;
+        Ok(attempts)
+    }
+
+    /// The first half of [`Self::rejoin`].
+    pub(super) async fn await_rejoin_request(&mut self, base: &str) -> anyhow::Result<usize> {
         let (jid, mut attempts) = (format!("{}@{CONFERENCE}", backend_safe(&self.room)), 0);
         loop {
             match timeout(MOVE_TIMEOUT, self.session.receive()).await? {
@@ -116,8 +125,6 @@ impl ResumableClient {
                 }
             }
         }
-        *self = Self::log_in_as(base, self.user.clone(), self.room.clone()).await?;
-        self.join().await?;
         Ok(attempts)
     }
 

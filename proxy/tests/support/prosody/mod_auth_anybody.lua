@@ -1,5 +1,5 @@
--- Accounts for everybody who asks, with any password: a session can be resumed only by whom it belongs to, and an anonymous
--- login is somebody else each time. (Jitsi's own module for anonymous logins remembers them by the session.)
+-- Accounts for everybody who asks, with any password: a session can be resumed only by whom it belongs to, and an
+-- anonymous login is somebody else each time. (Jitsi's own module for anonymous logins remembers them by the session.)
 local new = require "util.sasl".new;
 local provider = {};
 function provider.test_password() return true; end

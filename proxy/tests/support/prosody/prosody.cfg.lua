@@ -1,5 +1,5 @@
--- A shard's Prosody. Containers that run tests have only root, and Prosody refuses it unasked. `mod_websocket` wants `c2s` loaded,
--- so that stays, without ports. `http_default_host`: clients say the proxy's address as Host.
+-- A shard's Prosody. Containers that run tests have only root, and Prosody refuses it unasked. `mod_websocket` wants
+-- `c2s` loaded, so that stays, without ports. `http_default_host`: clients say the proxy's address as Host.
 run_as_root = true
 daemonize = false
 pidfile = "@ROOT@/prosody.pid"

@@ -78,7 +78,7 @@ fn occupant_of_an_open_room_rejoins() {
         vec![sent_presence(r#"<SourceInfo>{"me-v0":{"muted":false}}</SourceInfo>"#)],
         vec![Step::Shard(format!("<message from='{ROOM}/other'><body>{long}</body></message>"))],
     ] {
-        assert_eq!(play(in_open_room(), &steps).verdict(), Verdict::Rejoin(ROOM), "{steps:?}");
+        assert_eq!(play(in_open_room(), &steps).verdict(|_| true), Verdict::Rejoin(ROOM), "{steps:?}");
     }
 }
 
@@ -103,13 +103,13 @@ fn any_protection_or_doubt_causes_a_reload() {
         vec![other_presence(&"x".repeat(MAX_MESSAGE_BYTES))],
         vec![sent_presence(&"<a>".repeat(10_000))],
     ] {
-        assert!(matches!(play(in_open_room(), &steps).verdict(), Verdict::Reload(_)), "{steps:?}");
+        assert!(matches!(play(in_open_room(), &steps).verdict(|_| true), Verdict::Reload(_)), "{steps:?}");
     }
 
     for frames in [b"\xc1\x01x", b"\x81\x7e\x01"] {
         let mut observer = in_open_room();
         observer.scan_client(frames);
-        assert!(matches!(observer.verdict(), Verdict::Reload(_)), "{frames:?}");
+        assert!(matches!(observer.verdict(|_| true), Verdict::Reload(_)), "{frames:?}");
     }
 }
 
@@ -118,7 +118,7 @@ fn recorder_leaves_any_room() {
     for steps in
         [vec![sent_presence("<stats-id>jibri</stats-id>")], vec![sent_presence("<session_id>1</session_id>"), change()]]
     {
-        assert_eq!(play(in_open_room(), &steps).verdict(), Verdict::Leave(ROOM));
+        assert_eq!(play(in_open_room(), &steps).verdict(|_| true), Verdict::Leave(ROOM));
     }
 }
 
@@ -136,10 +136,40 @@ fn evidence_survives_a_resumption_only_without_a_gap() {
         let (key, state) = Observer { shard_failed, ..in_open_room() }.suspend().unwrap();
         let steps = [Step::Client(format!("<resume {request}/>")), Step::Shard(response.into())];
         let observer = play(Observer::resuming(key, &state), &steps);
-        assert_eq!(observer.verdict() == Verdict::Rejoin(ROOM), rejoins, "{steps:?}, {shard_failed}");
+        assert_eq!(observer.verdict(|_| true) == Verdict::Rejoin(ROOM), rejoins, "{steps:?}, {shard_failed}");
 
         // Later stanzas do not reveal whether moderation was enabled during a gap.
         let observer = play(observer, &[own_presence(ROOM, ""), open(ROOM)]);
-        assert_eq!(observer.verdict() == Verdict::Rejoin(ROOM), rejoins, "{steps:?}, {shard_failed}");
+        assert_eq!(observer.verdict(|_| true) == Verdict::Rejoin(ROOM), rejoins, "{steps:?}, {shard_failed}");
+    }
+}
+
+#[test]
+fn protected_room_is_rejoined_only_with_the_rules_that_the_module_announced_last() {
+    let rules = |from: &str, id: &str, more: &str| {
+        Step::Shard(format!(
+            "<message from='{from}'><rules xmlns='urn:roompin:1' id='{id}' room='{ROOM}' {more}/></message>"
+        ))
+    };
+    let inside = || own_presence(ROOM, "");
+    let seat = || rules("muc.test", "kept", "");
+    let waiting = || rules("muc.test", "kept", "waiting='true'");
+    let knocks = || own_presence("board@lobby.test", "");
+    let leaves = |room| own_presence(room, "type='unavailable'");
+
+    for (rejoins, steps) in [
+        (true, vec![inside(), seat(), moderation("moderation.test", "audio", true)]),
+        (true, vec![waiting(), knocks()]),
+        (true, vec![waiting(), knocks(), inside(), seat(), leaves("board@lobby.test")]),
+        (false, vec![waiting()]),
+        (false, vec![waiting(), knocks(), leaves("board@lobby.test")]),
+        (false, vec![inside(), seat(), leaves(ROOM), own_presence("1@breakout.test", "")]),
+        (false, vec![inside(), seat(), rules("muc.test", "newer", "")]),
+        (false, vec![inside(), seat(), other_presence(E2EE)]),
+        (false, vec![inside(), seat(), share(false)]),
+        (false, vec![inside(), rules("mallory@meet.test/x", "kept", "")]),
+    ] {
+        let observer = play(Observer::default(), &steps);
+        assert_eq!(observer.verdict(|id| id == "kept") == Verdict::Rejoin(ROOM), rejoins, "{steps:?}");
     }
 }

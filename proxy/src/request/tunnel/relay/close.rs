@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     request::tunnel::frames::{CLIENT_STREAM_END, STREAM_ERROR, close_frame},
-    tunnel_registry::{CloseCause, Tunnel},
+    tunnel_registry::{CloseCause, HealthChange, Tunnel},
 };
 
 /// Time allowed for a graceful close. After it, the sockets are dropped even if the client has not responded.
@@ -49,6 +49,16 @@ pub(in crate::request::tunnel) trait SessionStatus {
 
     /// Inspects the bytes that the shard sends.
     fn scan_shard(&mut self, _bytes: &[u8]) {}
+
+    /// Returns the bytes with which to test a shard whose health has changed.
+    fn probe(&mut self, _change: HealthChange) -> &'static [u8] {
+        &[]
+    }
+
+    /// Returns whether the shard has stayed silent after [`Self::probe`].
+    fn is_shard_frozen(&mut self, _cx: &mut Context<'_>) -> bool {
+        false
+    }
 
     /// Records that the shard has disconnected before the client.
     fn shard_disconnected(&mut self) {}

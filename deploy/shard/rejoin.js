@@ -1,0 +1,101 @@
+// Restores the microphone and camera after Roompin has moved the room. The mobile apps parse this as ES5.
+// It depends on the application's internals. If anything is unexpected, nobody is unmuted.
+if (typeof window === 'object' && window.document) (function () {
+  const page = /** @type {any} */ (window);
+  /** @typedef {{ jid: string, at: number, audio: boolean, video: boolean, protections: string[] }} Move */
+  /** @type {{ conference?: any, move?: Move, wasEncrypted?: boolean }} */
+  const last = {};
+
+  /** @param {string} title @returns {void} */
+  function warn(title) {
+    page.APP.store.dispatch({ type: 'SHOW_NOTIFICATION', uid: 'roompin', props: { appearance: 'warning', title: title } });
+  }
+
+  /** @param {any} conference @returns {string[]} */
+  function protections(conference) {
+    const room = conference.room, moderated = room.avModeration._moderationEnabledByType;
+    return [room.locked && 'password', room.membersOnlyEnabled && 'lobby', moderated.audio && 'audio moderation',
+      moderated.video && 'video moderation', conference.isE2EEEnabled() && 'end-to-end encryption'].filter(Boolean);
+  }
+
+  /** @param {any} conference @returns {void} */
+  function leave(conference) {
+    const store = page.APP.store, own = page.APP.conference, state = store.getState();
+    if (state['features/base/config'].iAmRecorder) window.location.replace('about:blank');
+
+    // The application ends the picture of a screen share, but not its sound.
+    const sound = state['features/screen-share'].desktopAudioTrack;
+    const audio = !own.isLocalAudioMuted(), video = !own.isLocalVideoMuted();
+    if (sound) {
+      sound.dispose();
+      store.dispatch({ type: 'SET_SCREENSHARE_TRACKS', desktopAudioTrack: null });
+      store.dispatch({ type: 'SET_SCREEN_AUDIO_SHARE_STATE', isSharingAudio: false });
+    }
+
+    // Waiting guests knock again with new IDs.
+    state['features/lobby'].knockingParticipants.forEach(function (/** @type {any} */ guest) {
+      store.dispatch({ type: 'KNOCKING_PARTICIPANT_LEFT', id: guest.id });
+    });
+    last.move = { jid: conference.room.roomjid, at: Date.now(), audio: audio, video: video,
+      protections: protections(conference) };
+  }
+
+  /** @param {any} conference @param {Move} move @param {number} joinedAt @returns {void} */
+  function restore(conference, move, joinedAt) {
+    if (conference !== last.conference || !conference.room) return;
+    const own = page.APP.conference, kept = protections(conference);
+    const lost = move.protections.filter(function (name) { return kept.indexOf(name) < 0; });
+    if (lost.length && Date.now() - joinedAt > 10000) return warn('The meeting has moved and lost its ' + lost.join(', '));
+
+    // Under moderation, Jicofo mutes a participant on the bridge when it starts the media session.
+    const awaitsBridge = /moderation/.test(kept.join()) && !conference.isModerator() && !conference.jvbJingleSession;
+    const isRecent = Date.now() - move.at < 30000;
+    if (lost.length || awaitsBridge && isRecent) return void setTimeout(restore, 50, conference, move, joinedAt);
+
+    // The application shows a restored approval as a moderator's new request to unmute.
+    page.APP.store.dispatch({ type: 'HIDE_NOTIFICATION', uid: 'asked-to-unmute' });
+
+    // A track exists only if the participant has used its button in the meantime.
+    const used = page.APP.store.getState()['features/base/tracks'].map(function (/** @type {any} */ track) {
+      return track.local && track.mediaType;
+    });
+    if (isRecent && move.audio && used.indexOf('audio') < 0) own.muteAudio(false);
+    if (isRecent && move.video && used.indexOf('video') < 0) own.muteVideo(false);
+  }
+
+  /** @returns {void} */
+  function update() {
+    const state = page.APP.store.getState(), conference = state['features/base/conference'].conference, move = last.move;
+    if (last.conference && state['features/base/connection'].error) {
+      // A recorder must neither reload nor rejoin, because the new shard would not announce its recording.
+      if (state['features/base/config'].iAmRecorder) window.location.replace('about:blank');
+      if (last.conference.isE2EEEnabled()) window.name = window.name.replace(/( roompin-e2ee)?$/, ' roompin-e2ee');
+    }
+    if (!conference || !conference.room || conference === last.conference) return;
+
+    const jid = conference.room.roomjid;
+    last.conference = conference;
+    last.move = undefined;
+    conference.room.eventEmitter.prependListener('xmpp.muc_destroyed', function (/** @type {string} */ reason) {
+      if (reason === jid) leave(conference);
+    });
+
+    if (move && move.jid === jid) setTimeout(restore, 0, conference, move, Date.now());
+    if (last.wasEncrypted) setTimeout(warn, 0, 'You were disconnected. Turn on end-to-end encryption before you unmute');
+    last.wasEncrypted = false;
+  }
+
+  // A page that reloads out of an encrypted meeting starts muted. The window's name survives even if storage is blocked.
+  last.wasEncrypted = / roompin-e2ee$/.test(window.name);
+  if (last.wasEncrypted) {
+    window.name = window.name.replace(/ roompin-e2ee$/, '');
+    window.history.replaceState(window.history.state, '', window.location.href.replace(/^[^#]*$/, '$&#')
+      + '&config.startWithAudioMuted=true&config.startWithVideoMuted=true');
+  }
+
+  setTimeout(function watch() {
+    if (!page.APP || !page.APP.store) return void setTimeout(watch, 100);
+    page.APP.store.subscribe(update);
+    update();
+  });
+})();

@@ -1,0 +1,280 @@
+-- The feed, which each proxy replica follows with a long poll. Responses carry the records of this shard's rooms and
+-- lookups of other rooms. Requests carry the answers. docs/reference/shard-module.md specifies the protocol.
+
+local cache = require "util.cache";
+local http_server = require "net.http.server";
+local id = require "util.id";
+local json = require "cjson.safe";
+local now = require "util.time".monotonic;
+local promise = require "util.promise";
+
+local crypto = module:require "roompin_crypto";
+local tasks = module:require "roompin_tasks";
+
+local VERSION = "1";
+-- Seconds for which a poll waits for news.
+local POLL_TIMEOUT = 5;
+-- Seconds after its last poll at which a replica counts as gone.
+local FOLLOWER_TIMEOUT = 15;
+-- Seconds for which a lookup waits for the other replicas after the first has answered.
+local STRAGGLER_TIMEOUT = 1;
+-- Seconds for which the end of a meeting stays in the feed. Replicas keep an unconfirmed record for less time.
+local TOMBSTONE_TTL = 360;
+local PAGE_BYTES = 512 * 1024;
+local PAGE_ITEMS = 500;
+
+---@class Record
+---@field generation number Increases whenever the meeting starts or is restored.
+---@field revision number Increases with each change within a generation.
+---@field rules string? A random ID that changes with the rules, and when somebody loses a right.
+---@field protections table<string, boolean>?
+---@field occupied boolean? Whether a participant is connected.
+---@field state string? The rules and seats as JSON. It is absent if the meeting has ended.
+
+---@class Answer
+---@field pinned boolean? Whether the room is pinned to this shard. It is absent if no replica has answered.
+---@field record Record?
+---@field serial number? The position of the feed at the time of the question.
+
+local key_file = module:get_option_path("roompin_key_file", "/etc/roompin/shard.key", "config");
+local key_problem;
+
+local boot = id.medium();
+local serial = 0;
+-- The latest record of each room, newest first.
+local log = cache.new(2 ^ 31);
+local lookups = {};
+-- The first entry stands for the replicas that have yet to reconnect after a restart.
+local followers = { starting = { seen = now() } };
+local is_flush_scheduled = false;
+
+local feed = {};
+
+--- Reads the keys for each request, so that they can be rotated without a reload.
+---@return string[]?
+local function read_keys()
+    local keys, problem = crypto.read_keys(key_file);
+    if problem and problem ~= key_problem then
+        module:log("error", "Rooms lose their protection when they move, because roompin_key_file is unusable: %s",
+            problem);
+    end
+
+    key_problem = problem;
+    return keys;
+end
+
+--- Returns the oldest changes after `cursor`. Lookups follow the last change, so that their answers are up to date.
+---@param follower_id string
+---@param cursor number
+---@return table
+local function next_page(follower_id, cursor)
+    local changes = {};
+    for _, entry in log:items() do
+        if entry.serial <= cursor then break; end
+        table.insert(changes, entry);
+    end
+
+    local page = { boot = boot, cursor = serial, records = {}, lookups = {} };
+    local bytes = 0;
+    for count = 1, #changes do
+        local entry = changes[#changes + 1 - count];
+        if bytes > PAGE_BYTES or count > PAGE_ITEMS then
+            page.cursor = entry.serial - 1;
+            return page;
+        end
+
+        page.records[entry.room] = entry.record;
+        bytes = bytes + #(entry.record.state or "");
+    end
+
+    local count = 0;
+    for room, lookup in pairs(lookups) do
+        if count < PAGE_ITEMS and not lookup.answered[follower_id] then
+            page.lookups[room] = lookup.id;
+            count = count + 1;
+        end
+    end
+    return page;
+end
+
+--- Responds to each poll that has news or has waited long enough.
+local function flush()
+    is_flush_scheduled = false;
+
+    for follower_id, follower in pairs(followers) do
+        local poll = follower.poll;
+        local page = poll and next_page(follower_id, poll.cursor);
+
+        if page and (next(page.records) or next(page.lookups) or now() >= poll.deadline) then
+            follower.poll = nil;
+            poll.respond(page);
+        end
+    end
+end
+
+local function schedule_flush()
+    if is_flush_scheduled then return; end
+
+    is_flush_scheduled = true;
+    module:add_timer(0, flush);
+end
+
+--- Completes each lookup that all replicas have answered.
+local function complete_lookups()
+    local completed = {};
+
+    for room, lookup in pairs(lookups) do
+        local is_overdue = lookup.deadline and now() >= lookup.deadline;
+        local is_complete = true;
+
+        for follower_id, follower in pairs(followers) do
+            if not lookup.answered[follower_id] then
+                -- A replica that has stopped delays only one lookup.
+                follower.is_late = follower.is_late or is_overdue;
+                is_complete = is_complete and follower.is_late and lookup.deadline ~= nil;
+            end
+        end
+
+        if is_complete then
+            lookups[room] = nil;
+            table.insert(completed, lookup);
+        end
+    end
+
+    -- The waiting sessions may start new lookups, which must not happen during the traversal.
+    for _, lookup in ipairs(completed) do lookup.resolve(lookup.answer); end
+end
+
+---@param a Record
+---@param b Record?
+---@return boolean
+local function is_newer(a, b)
+    return not b or a.generation > b.generation or a.generation == b.generation and a.revision > b.revision;
+end
+
+---@param follower_id string
+---@param answers table<string, Answer> The answers by the ID of their lookup.
+local function merge_answers(follower_id, answers)
+    for _, lookup in pairs(lookups) do
+        local answer = answers[lookup.id];
+        if answer then
+            local merged = lookup.answer;
+            merged.pinned = merged.pinned or answer.pinned;
+            if answer.record and is_newer(answer.record, merged.record) then merged.record = answer.record; end
+
+            lookup.answered[follower_id] = true;
+            lookup.deadline = lookup.deadline or now() + STRAGGLER_TIMEOUT;
+        end
+    end
+end
+
+---@param status number
+---@param body string
+---@return table
+local function response(status, body)
+    local headers = { roompin_feed = VERSION, content_type = "application/octet-stream", cache_control = "no-store" };
+    return { status_code = status, headers = headers, body = body };
+end
+
+---@param body string
+---@param supported fun(): table<string, boolean>
+---@return table
+local function handle_poll(body, supported)
+    local keys = read_keys();
+    if not keys then return response(503, "The key file is unusable."); end
+
+    local text, response_key = crypto.open_request(keys, body);
+    if not text or not response_key then return response(403, "The key is wrong."); end
+
+    local request = json.decode(text);
+    local is_following = request.boot == boot;
+    local page, respond = tasks.deferred();
+    local poll = {
+        cursor = is_following and request.cursor or 0,
+        deadline = is_following and now() + POLL_TIMEOUT or 0,
+        respond = respond,
+    };
+
+    followers[request.follower] = { seen = now(), poll = poll };
+    merge_answers(request.follower, request.answers);
+    complete_lookups();
+    schedule_flush();
+
+    return page:next(function(content)
+        content.supported = supported();
+        return response(200, crypto.seal_response(response_key, json.encode(content)));
+    end);
+end
+
+--- Publishes the record of a room.
+---@param room string
+---@param record Record
+function feed.publish(room, record)
+    serial = serial + 1;
+    log:set(room, { room = room, serial = serial, record = record });
+    schedule_flush();
+
+    if record.state then return; end
+    module:add_timer(TOMBSTONE_TTL, function()
+        local latest = log:get(room);
+        if latest and latest.record == record then log:set(room, nil); end
+    end);
+end
+
+--- Asks all replicas about a room, and returns a promise of their merged Answer.
+---@param room string
+---@return table
+function feed.look_up(room)
+    if not next(followers) then return promise.resolve({}); end
+    if lookups[room] then return lookups[room].promise; end
+
+    local lookup = { id = id.medium(), answered = {}, answer = { serial = serial } };
+    lookup.promise, lookup.resolve = tasks.deferred();
+    lookups[room] = lookup;
+    schedule_flush();
+
+    return lookup.promise;
+end
+
+--- Returns the record of an answer, unless its meeting has ended here since the question.
+---@param room string
+---@param answer Answer
+---@return Record?
+function feed.valid_record(room, answer)
+    local record = answer.record;
+    local latest = log:get(room);
+    if not record or not latest or latest.serial <= answer.serial then return record; end
+
+    local has_ended = not latest.record.state and is_newer(latest.record, record);
+    return not has_ended and record or nil;
+end
+
+--- Serves the feed on a path that every shard's web server forwards to Prosody.
+---@param supported fun(): table<string, boolean> Returns the protections that this shard can restore.
+function feed.serve(supported)
+    read_keys();
+
+    module:hook_object_event(http_server, "GET /http-bind", function(event)
+        if event.request.headers.roompin_feed then return response(200, ""); end
+    end, 100);
+    module:hook_object_event(http_server, "POST /http-bind", function(event)
+        local request = event.request;
+        if request.headers.roompin_feed == VERSION then return handle_poll(request.body or "", supported); end
+    end, 100);
+
+    tasks.every(0.25, function()
+        flush();
+        for follower_id, follower in pairs(followers) do
+            if now() - follower.seen > FOLLOWER_TIMEOUT then followers[follower_id] = nil; end
+        end
+        complete_lookups();
+    end);
+end
+
+--- Releases the sessions that wait for a lookup.
+function feed.stop()
+    followers = {};
+    for _, lookup in pairs(lookups) do lookup.resolve({}); end
+end
+
+return feed;

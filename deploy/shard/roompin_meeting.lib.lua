@@ -1,0 +1,250 @@
+-- A meeting: the rules of a room and the seats of its participants.
+--
+-- A seat lets a participant return with the rights that it had. A meeting outlives its room while seats are reserved,
+-- because Jicofo abandons an empty room after 15 seconds.
+
+local id = require "util.id";
+local json = require "cjson.safe";
+local st = require "util.stanza";
+local time = require "util.time";
+
+local rooms = module:require "roompin_room";
+
+local MAX_SEATS = 2000;
+local seat_timeout = module:get_option_number("roompin_seat_timeout", 120);
+
+---@alias Seats table<string, Rights[]> The tabs of one browser have the same seat ID.
+
+---@class Meeting
+---@field jid string
+---@field generation number
+---@field revision number
+---@field rules Rules
+---@field rules_id string
+---@field reserved Seats The seats of participants who have yet to return.
+---@field reserved_until number?
+---@field has_room boolean? Whether a room with these rules exists.
+---@field rights table<string, Rights> The rights at the last update, by real JID.
+---@field away table<string, string> The occupant JIDs of participants in breakout rooms, by real JID.
+---@field waiting table<string, boolean> The real JIDs of guests in the lobby.
+---@field told table<string, string> The rules ID that each client has received.
+---@field published table? The content of the last record.
+---@field quiet_until number? The time until which only changes of the rules are published.
+---@field departures_due number? The time at which recent departures are published.
+---@field elected string? The bare JID of the participant whom Jicofo believes to be a moderator.
+local Meeting = {};
+Meeting.__index = Meeting;
+
+---@param a any
+---@param b any
+---@return boolean
+local function equals(a, b)
+    if type(a) ~= "table" or type(b) ~= "table" then return a == b; end
+
+    for key, value in pairs(a) do
+        if not equals(value, b[key]) then return false; end
+    end
+    for key in pairs(b) do
+        if a[key] == nil then return false; end
+    end
+    return true;
+end
+
+---@param room_jid string
+---@param previous Record? The record that this meeting supersedes.
+---@return Meeting
+function Meeting.new(room_jid, previous)
+    return setmetatable({
+        jid = room_jid,
+        generation = math.max(math.floor(time.now() * 1000), previous and previous.generation + 1 or 0),
+        revision = 0,
+        rules = {},
+        rules_id = id.medium(),
+        reserved = {},
+        rights = {},
+        away = {},
+        waiting = {},
+        told = {},
+    }, Meeting);
+end
+
+--- Continues the meeting that a record describes, without the protections that this shard lacks.
+---@param room_jid string
+---@param record Record
+---@return Meeting
+function Meeting.restore(room_jid, record)
+    local state = json.decode(record.state);
+    local meeting = Meeting.new(room_jid, record);
+    meeting.rules = state.rules;
+    meeting.rules_id = record.rules;
+    meeting:reserve(state.seats);
+
+    local supported = rooms.supported();
+    for protection, rule in pairs({ lobby = "lobby", moderation = "moderated" }) do
+        if meeting.rules[rule] and not supported[protection] then
+            module:log("warn", "%s loses its %s, which is not enabled on this shard", room_jid, protection);
+            meeting.rules[rule] = nil;
+            meeting.rules_id = id.medium();
+        end
+    end
+    return meeting;
+end
+
+---@param seats Seats
+function Meeting:reserve(seats)
+    self.reserved = seats;
+    self.reserved_until = time.monotonic() + seat_timeout;
+end
+
+--- Returns the rights that are reserved for a client.
+---@param session table
+---@return Rights?
+function Meeting:reservation(session)
+    local tabs = self.reserved[rooms.seat_id(self.jid, session)];
+    return tabs and tabs[1];
+end
+
+--- Removes a client's reservation, which is valid only once.
+---@param session table
+---@return Rights?
+function Meeting:take_seat(session)
+    local seat_id = rooms.seat_id(self.jid, session);
+    local tabs = self.reserved[seat_id];
+    if not seat_id or not tabs then return nil; end
+
+    if #tabs == 1 then self.reserved[seat_id] = nil; end
+    return table.remove(tabs, 1);
+end
+
+--- Makes all earlier records outdated, because they have a seat for a participant who has been kicked.
+---@param session table?
+function Meeting:revoke(session)
+    self.reserved[rooms.seat_id(self.jid, session) or ""] = nil;
+    self.rules_id = id.medium();
+end
+
+--- Returns whether a moderator is present or expected.
+---@param room table
+---@return boolean
+function Meeting:has_moderator(room)
+    for _, tabs in pairs(self.reserved) do
+        if tabs[1].moderator then return true; end
+    end
+    for _, occupant in ipairs(rooms.participants(room)) do
+        if occupant.role == "moderator" and not rooms.is_admin(occupant.bare_jid) then return true; end
+    end
+    return false;
+end
+
+--- Reads the current rules and rights from the room.
+---@param room table
+function Meeting:observe(room)
+    local nicks = {};
+    for address, nick in pairs(self.away) do
+        self.away[address] = prosody.full_sessions[address] and nick;
+        nicks[address] = self.away[address];
+    end
+    for _, occupant in ipairs(rooms.participants(room)) do nicks[occupant.jid] = occupant.nick; end
+
+    local rules = rooms.read_rules(room);
+    local rights = rooms.read_rights(room, nicks);
+
+    local is_outdated = not equals(rules, self.rules);
+    for address, current in pairs(rights) do
+        for right in pairs(self.rights[address] or current) do is_outdated = is_outdated or not current[right]; end
+    end
+    if is_outdated then self.rules_id = id.medium(); end
+
+    self.rules = rules;
+    self.rights = rights;
+end
+
+--- Returns the taken and the reserved seats.
+---@return Seats
+function Meeting:seats()
+    local seats = {};
+    local count = 0;
+
+    local function add(seat_id, rights)
+        if not seat_id or count >= MAX_SEATS then return; end
+
+        local tabs = seats[seat_id] or {};
+        table.insert(tabs, rights.moderator and 1 or #tabs + 1, rights);
+        seats[seat_id] = tabs;
+        count = count + 1;
+    end
+
+    for seat_id, tabs in pairs(self.reserved) do
+        for _, rights in ipairs(tabs) do add(seat_id, rights); end
+    end
+    for address, rights in pairs(self.rights) do
+        add(rooms.seat_id(self.jid, prosody.full_sessions[address]), rights);
+    end
+    return seats;
+end
+
+--- Returns whether nobody is present or expected.
+---@return boolean
+function Meeting:is_empty()
+    return not next(self.rights) and not next(self.reserved);
+end
+
+--- Returns the meeting's record, if it has changed since the last call.
+---@param room table?
+---@return Record?
+function Meeting:next_record(room)
+    local content = not self:is_empty()
+        and { rules_id = self.rules_id, seats = self:seats(), occupied = rooms.is_occupied(room) } or nil;
+    if equals(content, self.published) then return nil; end
+
+    self.published = content;
+    self.revision = self.revision + 1;
+    if not content then return { generation = self.generation, revision = self.revision }; end
+
+    local rules = self.rules;
+    return {
+        generation = self.generation,
+        revision = self.revision,
+        rules = self.rules_id,
+        protections = {
+            password = rules.password and true,
+            lobby = rules.lobby,
+            moderation = rules.moderated and true,
+        },
+        occupied = content.occupied,
+        state = json.encode({ rules = rules, seats = content.seats }),
+    };
+end
+
+--- Sends the rules ID to the clients, which ignore it. Their proxy compares it with its record before a rejoin.
+function Meeting:announce()
+    local told = {};
+
+    local function tell(address, is_waiting)
+        told[address] = self.rules_id;
+        if self.told[address] == self.rules_id then return; end
+
+        -- A waiting guest must not rejoin if it would take the seat of another tab.
+        local seat_id = rooms.seat_id(self.jid, prosody.full_sessions[address]);
+        local has_seat = self.published ~= nil and self.published.seats[seat_id] ~= nil;
+        local is_protected = self.rules.password or self.rules.lobby or self.rules.moderated;
+        if not seat_id or has_seat == is_waiting or not is_protected then return; end
+
+        module:send(st.message({ from = module.host, to = address, type = "headline" }):tag("rules", {
+            xmlns = "urn:roompin:1",
+            id = self.rules_id,
+            room = rooms.public_jid(self.jid),
+            waiting = is_waiting and "true" or nil,
+        }));
+    end
+
+    for address in pairs(self.rights) do
+        if not self.away[address] then tell(address, false); end
+    end
+    for address in pairs(self.waiting) do
+        if prosody.full_sessions[address] then tell(address, true); else self.waiting[address] = nil; end
+    end
+    self.told = told;
+end
+
+return Meeting;

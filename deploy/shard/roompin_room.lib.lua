@@ -1,0 +1,286 @@
+-- Reads and sets a room's rules and its occupants' rights. All knowledge of Jitsi's Prosody modules is in this file.
+
+local array = require "util.array";
+local base64 = require "util.encodings".base64;
+local hashes = require "util.hashes";
+local jid = require "util.jid";
+local json = require "cjson.safe";
+local st = require "util.stanza";
+
+local MEDIA_TYPES = { "audio", "video", "desktop" };
+local RESTRICTIONS = { "groupChatRestricted", "pollCreationRestricted" };
+local MAX_TEXT_BYTES = 1024;
+-- A shorter machine ID could be guessed. Jitsi's clients use 32 random hexadecimal digits.
+local MIN_MACHINE_ID_BYTES = 16;
+
+---@class Rules
+---@field password string?
+---@field lobby boolean?
+---@field subject string?
+---@field moderated table<string, boolean>?
+---@field start_muted table<string, boolean>?
+---@field start_muted_before table<string, boolean>? The value of `start_muted` for when moderation ends.
+---@field restrictions table<string, boolean>?
+
+---@class Rights
+---@field moderator boolean?
+---@field audio boolean? Whether the participant may unmute under moderation.
+---@field video boolean?
+---@field desktop boolean?
+---@field features table? The permissions that a moderator has inherited from another's token.
+
+local admins = module:get_option_inherited_set("admins", {}) / jid.prep;
+
+local rooms = {};
+
+--- Returns the name of the host on which a module serves this component.
+---@param module_name string
+---@param option string The module's option that names the component.
+---@return string?
+local function find_host(module_name, option)
+    for name, host in pairs(prosody.hosts) do
+        local found = host.modules[module_name];
+        if found and found.module:get_option_string(option) == module.host then return name; end
+    end
+    return nil;
+end
+
+---@return string?
+function rooms.moderation_host()
+    return find_host("av_moderation_component", "muc_component");
+end
+
+--- Returns the protections that this shard can restore.
+---@return table<string, boolean>
+function rooms.supported()
+    return {
+        password = true,
+        lobby = find_host("muc_lobby_rooms", "main_muc") and true,
+        moderation = rooms.moderation_host() and true,
+    };
+end
+
+--- Converts `[tenant]room@conference.example.org` to `room@conference.tenant.example.org`, which clients use.
+---@param address string
+---@return string
+function rooms.public_jid(address)
+    return (address:gsub("^%[([^%]@]+)%]([^@]+)@([^.]+)", "%2@%3.%1"));
+end
+
+--- Returns the JID under which this component knows a room, or nothing if the room is not one of its own.
+---@param address string?
+---@return string?
+function rooms.internal_jid(address)
+    local node, host = jid.prepped_split(address);
+    if not node then return nil; end
+    if host == module.host then return node .. "@" .. host; end
+
+    local prefix, tenant, domain = host:match("^([^.]+)%.([^.]+)(%..+)$");
+    return prefix and prefix .. domain == module.host and ("[%s]%s@%s"):format(tenant, node, module.host) or nil;
+end
+
+---@param address string
+---@return boolean
+function rooms.is_admin(address)
+    return admins:contains(jid.bare(address));
+end
+
+--- Returns Jicofo's occupant.
+---@param room table?
+---@return table?
+function rooms.focus(room)
+    local occupant = room and room:get_occupant_by_nick(room.jid .. "/focus");
+    return occupant and rooms.is_admin(occupant.bare_jid) and occupant or nil;
+end
+
+--- Returns the occupants other than Jicofo.
+---@param room table?
+---@return table[]
+function rooms.participants(room)
+    local participants = {};
+    if not room then return participants; end
+
+    local focus = rooms.focus(room);
+    for _, occupant in room:each_occupant() do
+        if occupant.nick ~= (focus and focus.nick) then table.insert(participants, occupant); end
+    end
+    return participants;
+end
+
+--- Returns whether a participant is connected. Sessions outlive their connections by about a minute.
+---@param room table?
+---@return boolean
+function rooms.is_occupied(room)
+    for _, occupant in ipairs(rooms.participants(room)) do
+        local session = prosody.full_sessions[occupant.jid];
+        local has_stopped_polling = session and session.requests and #session.requests == 0;
+        if session and not session.hibernating and not has_stopped_polling then return true; end
+    end
+    return false;
+end
+
+--- Returns the ID by which a participant is recognised on another shard. Only its own browser knows the machine ID.
+---@param room_jid string
+---@param session table?
+---@return string?
+function rooms.seat_id(room_jid, session)
+    local machine_id = session and session.roompin_machine_id;
+    if not session or not machine_id or #machine_id < MIN_MACHINE_ID_BYTES then return nil; end
+
+    local user = session.jitsi_meet_context_user;
+    local identity = session.auth_token and "token " .. tostring(type(user) == "table" and user.id) or "";
+    return base64.encode(hashes.sha256(room_jid .. "\0" .. machine_id .. "\0" .. identity):sub(1, 15));
+end
+
+--- Returns the set of the `names` that are set in `values`. A moderator can store any value in a room's metadata.
+---@param values any
+---@param names string[]
+---@return table<string, boolean>?
+local function pick(values, names)
+    if type(values) ~= "table" then return nil; end
+
+    local picked = {};
+    for _, name in ipairs(names) do picked[name] = values[name] and true or nil; end
+    return next(picked) and picked;
+end
+
+---@param room table
+---@return Rules
+function rooms.read_rules(room)
+    local metadata = room.jitsiMetadata or {};
+    local _, subject = room:get_subject();
+
+    -- The hash keeps the room locked.
+    local password = room:get_password();
+    if password and #password > MAX_TEXT_BYTES then password = hashes.sha256(password, true); end
+
+    return {
+        password = password,
+        lobby = room:get_members_only() or nil,
+        subject = subject and #subject <= MAX_TEXT_BYTES and subject or nil,
+        moderated = pick(room.av_moderation, MEDIA_TYPES),
+        start_muted = pick(metadata.startMuted, MEDIA_TYPES),
+        start_muted_before = pick(room.av_moderation_startMuted_restore, MEDIA_TYPES),
+        restrictions = pick(metadata.permissions, RESTRICTIONS),
+    };
+end
+
+---@param room table
+---@param to string
+---@param notice table
+local function send_moderation(room, to, notice)
+    local from = rooms.moderation_host();
+    notice.type = "av_moderation";
+    notice.room = rooms.public_jid(room.jid);
+
+    local message = st.message({ from = from, to = to })
+        :text_tag("json-message", json.encode(notice), { xmlns = "http://jitsi.org/jitmeet" });
+    module:context(from):send(message);
+end
+
+--- Applies rules to a room in which only Jicofo is present.
+---@param room table
+---@param focus table
+---@param rules Rules
+function rooms.apply_rules(room, focus, rules)
+    -- Otherwise, muc_wait_for_host would remove the lobby when the first host returns.
+    room.has_host = true;
+
+    if rules.password then room:set_password(rules.password); end
+    if rules.subject then room:set_subject(room.jid, rules.subject); end
+    if rules.lobby then prosody.events.fire_event("create-lobby-room", { room = room }); end
+
+    if rules.moderated then
+        room.av_moderation = {};
+        room.av_moderation_actors = {};
+        room.av_moderation_startMuted_restore = pick(rules.start_muted_before, MEDIA_TYPES);
+    end
+    for media_type in pairs(rules.moderated or {}) do
+        room.av_moderation[media_type] = array();
+        room.av_moderation_actors[media_type] = focus.nick;
+
+        local notice = { enabled = true, mediaType = media_type, actor = rooms.public_jid(focus.nick) };
+        send_moderation(room, focus.jid, notice);
+    end
+
+    if rules.lobby or rules.start_muted or rules.restrictions then
+        room.jitsiMetadata = room.jitsiMetadata or {};
+        room.jitsiMetadata.startMuted = pick(rules.start_muted, MEDIA_TYPES);
+        room.jitsiMetadata.permissions = pick(rules.restrictions, RESTRICTIONS);
+        module:fire_event("room-metadata-changed", { room = room });
+    end
+end
+
+--- Returns the rights of participants by their real JIDs.
+---@param room table
+---@param nicks table<string, string> Their occupant JIDs by their real JIDs.
+---@return table<string, Rights>
+function rooms.read_rights(room, nicks)
+    local rights = {};
+    local by_nick = {};
+
+    for address, nick in pairs(nicks) do
+        local session = prosody.full_sessions[address] or {};
+        local has_inherited = session.granted_jitsi_meet_context_user_id or session.granted_jitsi_meet_context_group_id
+            or session.roompin_has_inherited;
+
+        rights[address] = {
+            moderator = room:get_affiliation(address) == "owner" or nil,
+            features = has_inherited and session.jitsi_meet_context_features or nil,
+        };
+        if room.av_moderation then by_nick[rooms.public_jid(nick)] = rights[address]; end
+    end
+
+    for media_type, approved in pairs(room.av_moderation or {}) do
+        for _, nick in ipairs(approved) do
+            if by_nick[nick] then by_nick[nick][media_type] = true; end
+        end
+    end
+    return rights;
+end
+
+--- Returns its role to a participant who is about to join.
+---@param event table The muc-occupant-pre-join event.
+---@param rights Rights
+function rooms.grant_role(event, rights)
+    local room = event.room;
+    local occupant = event.occupant;
+
+    if rights.features then
+        event.origin.jitsi_meet_context_features = rights.features;
+        event.origin.roompin_has_inherited = true;
+    end
+
+    if rights.moderator then
+        room:set_affiliation(true, occupant.bare_jid, "owner");
+    elseif room:get_members_only() and not room:get_affiliation(occupant.bare_jid) then
+        room:set_affiliation(true, occupant.bare_jid, "member");
+    end
+    occupant.role = room:get_default_role(room:get_affiliation(occupant.bare_jid));
+
+    -- muc_rate_limit would admit only three participants per second.
+    event.stanza.delayed_join_skip = true;
+end
+
+--- Lets a participant who has just joined use the moderated media that it could use before.
+---@param room table
+---@param occupant table
+---@param rights Rights
+function rooms.grant_media(room, occupant, rights)
+    for media_type, approved in pairs(room.av_moderation or {}) do
+        if rights[media_type] or rights.moderator then
+            approved:push(rooms.public_jid(occupant.nick));
+
+            local whitelists = { [media_type] = approved };
+            for _, other in room:each_occupant() do
+                if other.role == "moderator" then
+                    send_moderation(room, other.jid, { mediaType = media_type, whitelists = whitelists });
+                elseif other.nick == occupant.nick then
+                    send_moderation(room, other.jid, { mediaType = media_type, approved = true });
+                end
+            end
+        end
+    end
+end
+
+return rooms;

@@ -1,0 +1,220 @@
+-- Keeps a Meeting for each room that is pinned to this shard: restores it, publishes its changes, and ends it.
+
+local async = require "util.async";
+local now = require "util.time".monotonic;
+
+local Meeting = module:require "roompin_meeting";
+local feed = module:require "roompin_feed";
+local rooms = module:require "roompin_room";
+local tasks = module:require "roompin_tasks";
+
+-- Seconds between checks of all rooms, because other modules can change a room without an event.
+local SWEEP_INTERVAL = 5;
+-- Seconds by which a departure is delayed. It may be the effect of a move of which some replicas do not know yet.
+local DEPARTURE_DELAY = 2;
+-- Seconds per participant between two records of a room, which limits the cost of a large room.
+local DELAY_PER_PARTICIPANT = 0.002;
+
+local muc = module:depends "muc";
+
+---@type table<string, Meeting>
+local meetings = {};
+local scheduled = {};
+local is_stopping = false;
+
+local tracker = { meetings = meetings };
+
+---@param room_jid string
+---@return table?
+function tracker.room(room_jid)
+    local room = muc.get_room_from_jid(room_jid);
+    return room and not room._data.destroyed and not room.destroying and room or nil;
+end
+
+--- Cancels the reservations of participants who have not returned in time.
+---@param meeting Meeting
+---@param room table?
+local function expire_seats(meeting, room)
+    if not meeting.reserved_until or now() < meeting.reserved_until then return; end
+
+    meeting.reserved = {};
+    meeting.reserved_until = nil;
+    if room and meeting:is_empty() then room:destroy(nil, "The meeting has been terminated"); end
+end
+
+--- Carries out Jicofo's choice of a moderator once it is needed, because Jicofo does not choose again.
+---@param meeting Meeting
+---@param room table
+local function promote_elected(meeting, room)
+    local elected = meeting.elected;
+    if not elected or meeting:has_moderator(room) then return; end
+
+    meeting.elected = nil;
+    for _, occupant in ipairs(rooms.participants(room)) do
+        if occupant.bare_jid == elected then room:set_affiliation(true, elected, "owner"); end
+    end
+end
+
+--- Publishes the changes of a meeting.
+---@param meeting Meeting
+---@param room table?
+local function publish_changes(meeting, room)
+    if is_stopping or meetings[meeting.jid] ~= meeting then return; end
+
+    if room then meeting:observe(room); end
+    expire_seats(meeting, room);
+    if room then promote_elected(meeting, room); end
+
+    local has_ended = meeting:is_empty() and not meeting.has_room;
+    local is_urgent = has_ended or not meeting.published or meeting.published.rules_id ~= meeting.rules_id;
+    if not is_urgent and now() < (meeting.quiet_until or 0) then return tracker.schedule(meeting.jid); end
+
+    local record = meeting:next_record(room);
+    if record then
+        feed.publish(meeting.jid, record);
+        local delay = #rooms.participants(room) * DELAY_PER_PARTICIPANT;
+        meeting.quiet_until = math.max(meeting.quiet_until or 0, now() + delay);
+    end
+
+    meeting:announce();
+    if has_ended then meetings[meeting.jid] = nil; end
+end
+
+local update = tasks.guarded(publish_changes);
+
+--- Updates a meeting after the current stanza if `is_urgent`, and otherwise after its quiet period.
+---@param room_jid string?
+---@param is_urgent boolean?
+function tracker.schedule(room_jid, is_urgent)
+    local meeting = meetings[room_jid];
+    if not meeting then return; end
+
+    local due = math.max(now(), not is_urgent and meeting.quiet_until or 0);
+    if scheduled[meeting] and scheduled[meeting] <= due then return; end
+
+    scheduled[meeting] = due;
+    module:add_timer(math.max(due - now(), 0), function()
+        if scheduled[meeting] ~= due then return; end
+
+        scheduled[meeting] = nil;
+        update(meeting, meeting.has_room and tracker.room(meeting.jid) or nil);
+    end);
+end
+
+--- Acts on what the replicas know about a room.
+---@param room_jid string
+---@param answer Answer
+---@return boolean is_refused Whether the room is protected, and belongs on another shard.
+local function apply_answer(room_jid, answer)
+    local meeting = meetings[room_jid];
+    local room = tracker.room(room_jid);
+    local record = feed.valid_record(room_jid, answer);
+    local is_protected = record ~= nil and next(record.protections) ~= nil;
+
+    if not answer.pinned then
+        if room and not meeting and answer.pinned == false then room._data.roompin_misrouted = true; end
+        return is_protected and not meeting;
+    end
+
+    -- A call in progress keeps its rules, unless its clients came here by naming another room to the proxy.
+    local is_squatted = is_protected and not meeting and room and room._data.roompin_misrouted;
+    local is_available = is_squatted or not rooms.is_occupied(room);
+
+    if record and is_available and (not meeting or record.generation > meeting.generation) then
+        meetings[room_jid] = nil;
+        if room and room._data.roompin_used then room:destroy(nil, "The meeting has been terminated"); end
+
+        meetings[room_jid] = Meeting.restore(room_jid, record);
+        module:log("info", "Restoring the rules and seats of %s", room_jid);
+    elseif room and not meeting then
+        meetings[room_jid] = Meeting.new(room_jid, record);
+        meetings[room_jid].has_room = true;
+    end
+
+    tracker.schedule(room_jid, true);
+    return false;
+end
+
+---@param room_jid string
+---@return table
+local function look_up(room_jid)
+    return feed.look_up(room_jid):next(function(answer) return apply_answer(room_jid, answer); end)
+        :catch(function(problem) module:log("error", "Failed to restore %s: %s", room_jid, problem); end);
+end
+
+--- Suspends the current session until it is known whether a room continues a meeting from elsewhere.
+---@param room_jid string
+---@return boolean is_refused Whether the room is protected, and belongs on another shard.
+function tracker.resolve(room_jid)
+    local is_running = meetings[room_jid] and rooms.is_occupied(tracker.room(room_jid));
+    if is_running or not async.ready() then return false; end
+
+    return async.wait_for(look_up(room_jid)) == true;
+end
+
+local function sweep()
+    -- Fetching a room by its JID would reorder Prosody's cache, and load the rooms that it has swapped out.
+    local live = {};
+    for room in muc.live_rooms() do live[room.jid] = room; end
+
+    for room_jid, meeting in pairs(meetings) do
+        if live[room_jid] or not meeting.has_room then update(meeting, meeting.has_room and live[room_jid] or nil); end
+    end
+    for room_jid, room in pairs(live) do
+        if not meetings[room_jid] and rooms.is_occupied(room) then look_up(room_jid); end
+    end
+end
+
+module:hook("muc-occupant-left", function(event)
+    local room = event.room;
+    local meeting = meetings[room.jid];
+    if not meeting or not meeting.has_room then return; end
+
+    local is_focus = event.nick == room.jid .. "/focus" and rooms.is_admin(event.occupant.bare_jid);
+    if room.destroying then
+        -- A moderator has ended the meeting for everybody.
+        meeting.reserved = {};
+    elseif is_focus and rooms.is_occupied(room) then
+        -- Jicofo has stopped, as in a shutdown of the whole shard, and all clients are about to reload.
+        meeting:observe(room);
+        meeting:reserve(meeting:seats());
+    elseif event.stanza and event.stanza:get_child_text("status") == "switch_room" then
+        meeting.away[event.stanza.attr.from] = event.nick;
+    end
+
+    -- Later departures do not extend the delay, so that a busy room still publishes its arrivals.
+    if now() >= (meeting.departures_due or 0) then
+        meeting.departures_due = now() + DEPARTURE_DELAY;
+        meeting.quiet_until = meeting.departures_due;
+    end
+    tracker.schedule(room.jid, meeting.elected ~= nil);
+end, 10);
+
+module:hook("muc-room-destroyed", function(event)
+    local meeting = meetings[event.room.jid];
+    if not meeting then return; end
+
+    meeting.has_room = false;
+    meeting.rights = {};
+    meeting.away = {};
+    meeting.elected = nil;
+    update(meeting);
+end, 10);
+
+for _, name in ipairs({
+    "muc-config-submitted", "muc-subject-change", "jitsi-metadata-updated", "room-metadata-changed",
+}) do
+    module:hook(name, function(event) tracker.schedule(event.room.jid, true); end, 100);
+end
+module:hook("muc-set-affiliation", function(event)
+    tracker.schedule(event.room.jid, event.previous_affiliation == "owner");
+end, 100);
+
+-- Sessions that a shutdown closes keep their seats.
+module:hook_global("server-stopping", function() is_stopping = true; end, 1000);
+
+tasks.every(SWEEP_INTERVAL, sweep);
+feed.serve(rooms.supported);
+module.unload = feed.stop;
+
+return tracker;

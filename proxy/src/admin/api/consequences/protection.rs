@@ -1,0 +1,99 @@
+//! Describes what a move means for meetings: whether they keep their protection, and how their participants return.
+
+use std::sync::atomic::Ordering;
+
+use router_core::{room::RoomKey, shard::ShardName};
+
+use crate::{
+    admin::AdminState,
+    shard_module::{Loss, Status},
+};
+
+const RULES: &str = "password, lobby, moderation and moderator roles";
+
+/// The predicted effect of a move.
+pub(super) struct Effect {
+    pub(super) keeps_protection: bool,
+    pub(super) text: String,
+}
+
+/// Describes the move of one room, or of all rooms of `from`. Without `to`, any other shard may receive them.
+pub(super) fn describe_move(
+    state: &AdminState,
+    room: Option<RoomKey>,
+    from: &ShardName,
+    to: Option<&ShardName>,
+) -> Effect {
+    let shards = state.routing.router.shards();
+    let others = shards.iter().filter(|shard| shard.takes_rooms() && shard.name != *from);
+    let destinations = to.map_or_else(|| others.map(|shard| shard.name.clone()).collect(), |to| vec![to.clone()]);
+
+    let prediction = predict(state, room, from, &destinations);
+    let keeps_protection = prediction.is_ok();
+    let protection = prediction.unwrap_or_else(|reason| format!("A room that moves loses its {RULES}: {reason}."));
+
+    let rejoin = match (state.silent_rejoin.load(Ordering::Relaxed), keeps_protection) {
+        (true, true) => {
+            "Browsers rejoin by themselves within seconds, unless they share a screen or use end-to-end encryption."
+        }
+        (true, false) => {
+            "Browsers in open rooms rejoin by themselves within seconds. With a password, a lobby, moderation or \
+             end-to-end encryption, pages reload and participants have to join again."
+        }
+        (false, _) => "Their pages reload 10 to 30 seconds later, and they have to join again.",
+    };
+    let login = match keeps_protection {
+        true => {
+            "Participants must log in again if their token has expired, or if everybody needs a password to log in."
+        }
+        false => "Participants must log in again if their token has expired, or if they logged in with a password.",
+    };
+
+    let text = format!("{protection} {rejoin} Chat, screen shares, recordings and end-to-end encryption end. {login}");
+    Effect { keeps_protection, text }
+}
+
+/// Returns a sentence about what is kept, or the reason why the protection is lost.
+fn predict(state: &AdminState, room: Option<RoomKey>, from: &ShardName, to: &[ShardName]) -> Result<String, String> {
+    let modules = &state.modules;
+    if !modules.is_enabled() {
+        return Err("shard_module is not configured".into());
+    }
+    if to.is_empty() {
+        return Err("no other shard can take it".into());
+    }
+
+    let status = |shard| modules.status(shard).unwrap_or(Status::Unreachable);
+    let module_problem = |shard| format!("the shard module on {shard} {}", status(shard));
+    let outlooks = match room {
+        Some(room) => modules.outlook(room, to).into_iter().collect(),
+        None => modules.outlooks(from, to),
+    };
+
+    // The records of a shard that has just failed are still valid.
+    let has_failed = status(from) == Status::Unreachable && !outlooks.is_empty();
+    let mut needed = (!has_failed).then_some(from).into_iter().chain(to);
+    if let Some(shard) = needed.find(|shard| status(shard) != Status::Connected) {
+        return Err(module_problem(shard));
+    }
+
+    match outlooks.iter().find_map(|outlook| outlook.loss.as_ref()) {
+        Some((shard, Loss::NoModule)) => return Err(module_problem(shard)),
+        Some((shard, Loss::Unsupported(name))) => return Err(format!("Jitsi's {name} is not enabled on {shard}")),
+        Some((shard, Loss::Occupied)) => return Err(format!("{shard} hosts another meeting of the same name")),
+        None => {}
+    }
+
+    let protected = outlooks.iter().filter(|outlook| !outlook.protections.is_empty()).count();
+    match (room, outlooks.first()) {
+        (_, None) => Err(format!("the shard module on {from} has reported no meeting in it")),
+        (Some(_), Some(_)) if protected == 0 => Ok("The room is open, and keeps its moderators and subject.".into()),
+        (Some(_), Some(outlook)) => {
+            Ok(format!("The room keeps its {}, moderators and subject.", outlook.protections.join(", ")))
+        }
+        (None, Some(_)) => Ok(format!(
+            "Meetings keep their {RULES} ({} reported by the shard module, {protected} of them protected).",
+            outlooks.len()
+        )),
+    }
+}

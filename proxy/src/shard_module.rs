@@ -1,0 +1,165 @@
+//! The proxy's side of the Prosody module, with which a room keeps its protection when it moves.
+//!
+//! Every replica follows the feed of every shard, and keeps the latest record of each meeting. Before anybody enters an
+//! empty room, the module asks all replicas for that record. Client requests and the mesh are not involved.
+//! `docs/reference/shard-module.md` specifies the protocol.
+
+mod connection;
+mod follow;
+mod metrics;
+mod protocol;
+mod store;
+
+use std::{collections::HashMap, sync::Arc, time::Instant};
+
+use arc_swap::ArcSwapOption;
+use parking_lot::Mutex;
+use router_core::{room::RoomKey, router::Route, shard::ShardName};
+
+use self::{
+    connection::Settings,
+    metrics::ModuleMetrics,
+    protocol::{Answer, MeetingId, Page},
+    store::Store,
+};
+pub(crate) use self::{
+    connection::{Status, is_feed_header},
+    follow::follow_shards,
+    store::{Loss, Outlook},
+};
+use crate::{
+    config::{Config, ShardModule},
+    events::{Category, Severity},
+    routing::Routing,
+};
+
+/// What this process knows from the modules of all shards.
+pub(crate) struct Modules {
+    routing: Arc<Routing>,
+    /// `None` if the configuration has no `shard_module` section.
+    settings: ArcSwapOption<Settings>,
+    store: Mutex<Store>,
+    statuses: Mutex<HashMap<ShardName, Status>>,
+    metrics: ModuleMetrics,
+}
+
+impl Modules {
+    pub(crate) fn new(routing: &Arc<Routing>) -> Arc<Self> {
+        Arc::new(Self {
+            routing: Arc::clone(routing),
+            settings: ArcSwapOption::empty(),
+            store: Mutex::default(),
+            statuses: Mutex::default(),
+            metrics: ModuleMetrics::new(routing.metrics.registry()),
+        })
+    }
+
+    pub(crate) fn configure(&self, section: Option<ShardModule>, config: &Config) {
+        self.store.lock().max_bytes = section.as_ref().map_or(0, |section| section.memory);
+        self.settings.store(section.map(|section| Arc::new(Settings::new(section.key_file, config))));
+    }
+
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.settings.load().is_some()
+    }
+
+    /// Returns `None` if the module is not configured, or until the first attempt to reach it has ended.
+    pub(crate) fn status(&self, shard: &ShardName) -> Option<Status> {
+        self.statuses.lock().get(shard).copied()
+    }
+
+    /// Predicts what a room would keep if it moved to any of `destinations`.
+    pub(crate) fn outlook(&self, room: RoomKey, destinations: &[ShardName]) -> Option<Outlook> {
+        self.store.lock().outlook(room, None, destinations)
+    }
+
+    /// Like [`Self::outlook`], for each meeting on a shard.
+    pub(crate) fn outlooks(&self, shard: &ShardName, destinations: &[ShardName]) -> Vec<Outlook> {
+        self.store.lock().outlooks(shard, destinations)
+    }
+
+    /// Returns whether a room that has left its shard will have exactly the rules with this ID, wherever it is placed.
+    pub(crate) fn keeps_rules(&self, room: RoomKey, rules: &str) -> bool {
+        let shards = self.routing.router.shards();
+        let destinations: Vec<_> = match self.routing.router.look(room, self.routing.clock.now()) {
+            Route::Pinned(shard) if self.routing.decider.is_local() => {
+                shards.name(shard).cloned().into_iter().collect()
+            }
+            _ => shards.iter().filter(|shard| shard.takes_rooms()).map(|shard| shard.name.clone()).collect(),
+        };
+
+        let outlook = self.store.lock().outlook(room, Some(rules), &destinations);
+        !destinations.is_empty() && outlook.is_some_and(|outlook| outlook.loss.is_none())
+    }
+
+    /// Preserves a room's record before the proxy ends a session on `shard`, which will report that as a departure.
+    pub(crate) fn freeze(&self, room: RoomKey, shard: &ShardName) {
+        self.store.lock().freeze(room, shard, Instant::now());
+    }
+
+    /// Returns whether a shard's reports about a room count. After a hand-over, this process's pins are out of date.
+    fn is_home(&self, room: RoomKey, shard: &ShardName) -> bool {
+        let shards = self.routing.router.shards();
+        let is_there = shards.by_name(shard.as_str()).is_some_and(|shard| !self.routing.has_left(room, shard.id));
+
+        is_there || !self.routing.decider.is_local()
+    }
+
+    /// Stores the records of a page, and returns the answers to its lookups.
+    fn exchange(&self, shard: &ShardName, page: Page) -> impl Iterator<Item = (String, Answer)> {
+        let Routing { router, hasher, clock, .. } = &*self.routing;
+        let now = Instant::now();
+        let is_home = |room, shard: &ShardName| self.is_home(room, shard);
+
+        self.store.lock().connect(shard, page.supported);
+        for (jid, record) in page.records {
+            let meeting = MeetingId::new(&jid, hasher);
+            if !self.store.lock().report(meeting, shard, record, now, is_home) {
+                self.metrics.refused.inc();
+            }
+        }
+
+        let answer = move |(jid, id): (String, String)| {
+            let meeting = MeetingId::new(&jid, hasher);
+            let pinned = router.lookup(meeting.room, clock.now()).is_some_and(|view| view.pin.shard == *shard);
+            (id, Answer { pinned, record: self.store.lock().record(meeting) })
+        };
+        page.lookups.into_iter().map(answer)
+    }
+
+    /// Records the state of a shard's feed, and reports a change.
+    fn set_status(&self, shard: &ShardName, status: Status, detail: &str) {
+        let previous = self.statuses.lock().insert(shard.clone(), status);
+        if previous == Some(status) {
+            return;
+        }
+
+        self.metrics.connected.with_label_values(&[shard.as_str()]).set((status == Status::Connected).into());
+        if status == Status::Connected {
+            tracing::info!(%shard, "connected to the shard module");
+        } else {
+            self.store.lock().disconnect(shard);
+            tracing::warn!(%shard, detail, "the shard module {status}");
+        }
+
+        // The health checks report a shard that is unreachable.
+        if !matches!(status, Status::Connected | Status::Unreachable) {
+            let text = format!("the shard module on {shard} {status}, so rooms that move lose their protection");
+            self.routing.events.record(Category::Proxy, Severity::Bad, Some(shard), text);
+        }
+    }
+
+    fn forget(&self, shard: &ShardName) {
+        self.store.lock().disconnect(shard);
+        self.statuses.lock().remove(shard);
+        let _ = self.metrics.connected.remove_label_values(&[shard.as_str()]);
+    }
+
+    fn sweep(&self) {
+        let mut store = self.store.lock();
+        store.sweep(Instant::now(), |room, shard| self.is_home(room, shard));
+
+        self.metrics.records.set(store.count().try_into().unwrap_or(i64::MAX));
+        self.metrics.bytes.set(store.bytes().try_into().unwrap_or(i64::MAX));
+    }
+}

@@ -1,0 +1,157 @@
+//! An HTTP connection to a shard's module.
+
+use std::{fmt, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures_util::future::select_ok;
+use http::{Method, Request, StatusCode, header};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper_util::rt::TokioIo;
+use router_core::shard_set::Shard;
+use serde::Serialize;
+use tokio::time::timeout;
+
+use super::protocol::{Page, Poll};
+use crate::{
+    config::{Config, defaults::BOSH_PATH},
+    shards::connect::Connector,
+};
+
+/// In a request, this header names the protocol's version. In a response, it lists the supported versions.
+const FEED_HEADER: &str = "roompin-feed";
+const VERSION: &str = "1";
+/// The module responds to a poll within 5 s.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The module ends a page after 512 KiB of records, to which escaping and lookups add.
+const MAX_RESPONSE_BYTES: usize = 4 << 20;
+
+/// Returns whether a request header would reach the module's feed. Prosody reads `_` in a name as `-`.
+pub(crate) fn is_feed_header(name: &str) -> bool {
+    name.eq_ignore_ascii_case(FEED_HEADER) || name.eq_ignore_ascii_case("roompin_feed")
+}
+
+/// The state of the connection to a shard's module.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Status {
+    Connected,
+    Unreachable,
+    Missing,
+    NoKey,
+    WrongKey,
+    Incompatible,
+}
+
+impl fmt::Display for Status {
+    /// Completes the sentence "The module …".
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Connected => "is connected",
+            Self::Unreachable => "cannot be reached",
+            Self::Missing => "is not installed",
+            Self::NoKey => "cannot read its key file",
+            Self::WrongKey => "has no key in common with this proxy",
+            Self::Incompatible => "has an incompatible version",
+        })
+    }
+}
+
+/// A failed request, with details for the log.
+pub(super) struct Failure(pub(super) Status, pub(super) String);
+
+impl<E: fmt::Display> From<E> for Failure {
+    fn from(error: E) -> Self {
+        Self(Status::Unreachable, error.to_string())
+    }
+}
+
+pub(super) struct Settings {
+    pub(super) key_file: PathBuf,
+    path: String,
+    host: Option<String>,
+    connect_timeout: Duration,
+}
+
+impl Settings {
+    /// The feed is reached like the HTTP health check.
+    pub(super) fn new(key_file: PathBuf, config: &Config) -> Self {
+        let probe = config.probes.http.as_ref();
+        let path = probe.map(|probe| probe.path.as_str()).filter(|path| path.ends_with(BOSH_PATH));
+
+        Self {
+            key_file,
+            path: path.unwrap_or(BOSH_PATH).into(),
+            host: probe.and_then(|probe| probe.host.clone()),
+            connect_timeout: config.upstream.connect_timeout,
+        }
+    }
+}
+
+pub(super) struct Connection {
+    sender: SendRequest<Full<Bytes>>,
+    settings: Arc<Settings>,
+    addresses: Vec<SocketAddr>,
+    host: String,
+}
+
+impl Connection {
+    /// Connects to the first of the shard's addresses that accepts.
+    pub(super) async fn open(connector: &Connector, shard: &Shard, settings: Arc<Settings>) -> Result<Self, Failure> {
+        if shard.addresses.is_empty() {
+            return Err("the shard has no address".into());
+        }
+
+        let attempts = select_ok(shard.addresses.iter().map(|address| Box::pin(connector.connect(*address))));
+        let (stream, _) = timeout(settings.connect_timeout, attempts).await??;
+
+        // The task ends when the sender is dropped.
+        let (sender, driver) = handshake(TokioIo::new(stream)).await?;
+        tokio::spawn(driver);
+
+        let host = settings.host.clone().unwrap_or_else(|| shard.name.to_string());
+        Ok(Self { sender, settings, addresses: shard.addresses.to_vec(), host })
+    }
+
+    pub(super) async fn is_reusable(&mut self, shard: &Shard, settings: &Arc<Settings>) -> bool {
+        let is_unchanged = Arc::ptr_eq(&self.settings, settings) && self.addresses[..] == shard.addresses[..];
+        is_unchanged && self.sender.ready().await.is_ok()
+    }
+
+    /// Checks that the module exists. Without it, Prosody would log each poll as an invalid BOSH request.
+    pub(super) async fn detect_module(&mut self) -> Result<(), Failure> {
+        timeout(RESPONSE_TIMEOUT, self.request(Method::GET, Vec::new())).await?.map(drop)
+    }
+
+    pub(super) async fn poll(&mut self, poll: &Poll, key: &[u8]) -> Result<Page, Failure> {
+        let (body, response_key) = poll.seal(key).ok_or("failed to encrypt the request")?;
+        let mut response = timeout(RESPONSE_TIMEOUT, self.request(Method::POST, body)).await??;
+
+        response_key.open(&mut response).ok_or_else(|| Failure(Status::Incompatible, "invalid response".into()))
+    }
+
+    async fn request(&mut self, method: Method, body: Vec<u8>) -> Result<Vec<u8>, Failure> {
+        let request = Request::builder()
+            .method(method)
+            .uri(&self.settings.path)
+            .header(header::HOST, &self.host)
+            .header(header::USER_AGENT, "roompin-feed")
+            .header(FEED_HEADER, VERSION)
+            .body(Full::from(body))?;
+
+        let (head, body) = self.sender.send_request(request).await?.into_parts();
+        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await?.to_bytes();
+
+        let versions = head.headers.get(FEED_HEADER).and_then(|value| value.to_str().ok());
+        let is_compatible = versions.map(|list| list.split(',').any(|version| version.trim() == VERSION));
+        let status = match (is_compatible, head.status) {
+            (Some(true), StatusCode::OK) => return Ok(body.into()),
+            (Some(true), StatusCode::FORBIDDEN) => Status::WrongKey,
+            (Some(true), StatusCode::SERVICE_UNAVAILABLE) => Status::NoKey,
+            (Some(_), _) => Status::Incompatible,
+            (None, StatusCode::OK | StatusCode::NOT_FOUND) => Status::Missing,
+            (None, _) => Status::Unreachable,
+        };
+        Err(Failure(status, format!("{} with Host {} returned {}", self.settings.path, self.host, head.status)))
+    }
+}

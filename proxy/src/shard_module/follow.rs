@@ -1,0 +1,172 @@
+//! The tasks that follow the shards' feeds.
+
+use std::{collections::HashSet, sync::Arc, time::Duration};
+
+use arc_swap::ArcSwap;
+use router_core::{shard::ShardName, shard_set::ShardSet};
+use tokio::{
+    sync::watch,
+    task::JoinSet,
+    time::{MissedTickBehavior, interval, sleep},
+};
+
+use super::{
+    Modules,
+    connection::{Connection, Failure, Status},
+    protocol::{Page, Poll},
+};
+use crate::{config::ShardModule, liveness::TASKS, shards::connect::Connector};
+
+/// Interval at which the key file is read, and the records are checked against the pins.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// After a restart, the module waits one second for the other replicas once the first has answered.
+const RECONNECT_DELAY: Duration = Duration::from_millis(500);
+/// Delay before another attempt, if the shard responds but its module is unusable.
+const RETRY_DELAY: Duration = Duration::from_secs(2);
+
+type Keys = Arc<ArcSwap<Vec<Vec<u8>>>>;
+
+/// Follows the feeds of all shards, for the lifetime of the process.
+pub(crate) async fn follow_shards(
+    modules: Arc<Modules>,
+    connector: Connector,
+    mut shards: watch::Receiver<Arc<ShardSet>>,
+) {
+    let keys = Keys::default();
+    let mut key_problem = None;
+    let mut followed = HashSet::new();
+    let mut tasks = JoinSet::new();
+
+    let mut ticks = interval(SWEEP_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
+    loop {
+        tokio::select! {
+            _ = ticks.tick() => {
+                reload_keys(&modules, &keys, &mut key_problem).await;
+                modules.sweep();
+            }
+            Some(Ok(shard)) = tasks.join_next() => {
+                modules.forget(&shard);
+                followed.remove(&shard);
+            }
+            Ok(()) = shards.changed() => {}
+        }
+        if !modules.is_enabled() || keys.load().is_empty() {
+            continue;
+        }
+
+        for shard in modules.routing.router.shards().iter().filter(|shard| followed.insert(shard.name.clone())) {
+            let feed = Feed {
+                modules: Arc::clone(&modules),
+                connector: connector.clone(),
+                keys: Arc::clone(&keys),
+                shard: shard.name.clone(),
+            };
+            tasks.spawn(async move {
+                let shard = feed.shard.clone();
+                TASKS.restarting(&format!("module feed {shard}"), move || feed.clone().follow()).await;
+                shard
+            });
+        }
+    }
+}
+
+/// Reads the key file. If it has become invalid, the previous keys stay in use.
+async fn reload_keys(modules: &Modules, keys: &Keys, last_problem: &mut Option<String>) {
+    let Some(settings) = modules.settings.load_full() else { return };
+    let read = move || ShardModule::read_keys(&settings.key_file).map_err(|error| error.to_string());
+    let result = TASKS.file_io("shard module keys", read).await.unwrap_or_else(|error| Err(error.to_string()));
+
+    let problem = result.map(|new| keys.store(Arc::new(new))).err();
+    if let Some(text) = problem.as_ref().filter(|_| problem != *last_problem) {
+        tracing::error!("shard_module.key_file {text}; the previous keys stay in use");
+    }
+    *last_problem = problem;
+}
+
+/// The feed of one shard.
+#[derive(Clone)]
+struct Feed {
+    modules: Arc<Modules>,
+    connector: Connector,
+    keys: Keys,
+    shard: ShardName,
+}
+
+/// The state that lasts from one poll to the next.
+#[derive(Default)]
+struct Session {
+    connection: Option<Connection>,
+    /// Index of the key that the module has accepted last.
+    key: usize,
+}
+
+impl Feed {
+    /// Runs until the shard or the `shard_module` section is removed.
+    async fn follow(self) {
+        let follower = format!("{:016x}", rand::random::<u64>());
+
+        while self.modules.is_enabled() && self.modules.routing.router.shards().by_name(self.shard.as_str()).is_some() {
+            let poll = Poll { follower: follower.clone(), ..Poll::default() };
+            let Err(Failure(status, detail)) = self.read(poll).await;
+
+            self.modules.set_status(&self.shard, status, &detail);
+            sleep(if status == Status::Unreachable { RECONNECT_DELAY } else { RETRY_DELAY }).await;
+        }
+    }
+
+    /// Reads the feed from its start.
+    async fn read(&self, mut poll: Poll) -> Result<std::convert::Infallible, Failure> {
+        let mut session = Session::default();
+        self.connect(&mut session).await?.detect_module().await?;
+
+        loop {
+            let page = match self.poll(&mut session, &poll).await {
+                // A web server closes its connections when it reloads.
+                Err(Failure(Status::Unreachable, _)) => {
+                    session.connection = None;
+                    self.poll(&mut session, &poll).await?
+                }
+                result => result?,
+            };
+
+            if page.boot != poll.boot {
+                self.modules.store.lock().disconnect(&self.shard);
+            }
+            poll.boot.clone_from(&page.boot);
+            poll.cursor = page.cursor;
+
+            poll.set_answers(self.modules.exchange(&self.shard, page));
+            self.modules.set_status(&self.shard, Status::Connected, "");
+        }
+    }
+
+    /// Sends a poll with each key in turn, until the module accepts one.
+    async fn poll(&self, session: &mut Session, poll: &Poll) -> Result<Page, Failure> {
+        let keys = self.keys.load_full();
+
+        for (index, key) in keys.iter().enumerate().cycle().skip(session.key).take(keys.len()) {
+            session.key = index;
+            match self.connect(session).await?.poll(poll, key).await {
+                Err(Failure(Status::WrongKey, _)) => {}
+                result => return result,
+            }
+        }
+        Err(Failure(Status::WrongKey, "compare shard_module.key_file with the shard's key file".into()))
+    }
+
+    /// Returns the session's connection, or a new one if it is closed or the settings have changed.
+    async fn connect<'a>(&self, session: &'a mut Session) -> Result<&'a mut Connection, Failure> {
+        let settings = self.modules.settings.load_full().ok_or("shard_module was removed")?;
+        let shards = self.modules.routing.router.shards();
+        let shard = shards.by_name(self.shard.as_str()).ok_or("the shard was removed")?;
+
+        if let Some(mut connection) = session.connection.take()
+            && connection.is_reusable(shard, &settings).await
+        {
+            return Ok(session.connection.insert(connection));
+        }
+        Ok(session.connection.insert(Connection::open(&self.connector, shard, settings).await?))
+    }
+}

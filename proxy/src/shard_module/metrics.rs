@@ -1,0 +1,31 @@
+//! The `roompin_module_*` metrics.
+
+use common::metrics as reg;
+use prometheus::{IntCounter, IntGauge, IntGaugeVec, Registry};
+
+pub(super) struct ModuleMetrics {
+    pub(super) connected: IntGaugeVec,
+    pub(super) records: IntGauge,
+    pub(super) bytes: IntGauge,
+    pub(super) refused: IntCounter,
+}
+
+impl ModuleMetrics {
+    pub(super) fn new(to: &Registry) -> Self {
+        Self {
+            connected: reg::gauges(
+                to,
+                "roompin_module_connected",
+                "1 if this replica follows the shard's module, otherwise 0. Absent without shard_module.",
+                &["shard"],
+            ),
+            records: reg::gauge(to, "roompin_module_records", "Meetings whose rules this replica can restore."),
+            bytes: reg::gauge(to, "roompin_module_record_bytes", "Memory used by the records of meetings."),
+            refused: reg::counter(
+                to,
+                "roompin_module_records_refused_total",
+                "Records that were not stored, because they exceed shard_module.memory or the size limit.",
+            ),
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! The messages of the module's feed, and their encryption.
+
+use std::collections::BTreeMap;
+
+use ring::{
+    aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
+    hmac,
+};
+use router_core::room::{KeyHasher, RoomKey, RoomName};
+use serde::{Deserialize, Serialize};
+
+/// Size of the answers after which the rest wait for the next request. nginx accepts 1 MiB by default.
+const MAX_ANSWER_BYTES: usize = 256 * 1024;
+/// Memory of a stored record, apart from its texts.
+const RECORD_OVERHEAD: usize = 768;
+
+/// A set of names such as `password`. Lua has no empty list, so it is a map whose values are all true.
+pub(super) type Protections = BTreeMap<String, bool>;
+
+/// Identifies a meeting without its name. Several JIDs can have the same room key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct MeetingId {
+    pub(super) room: RoomKey,
+    pub(super) jid: [u8; 32],
+}
+
+impl MeetingId {
+    /// `jid` has the form `room@domain` or `[tenant]room@domain`.
+    pub(super) fn new(jid: &str, hasher: &KeyHasher) -> Self {
+        let node = jid.split_once('@').map_or(jid, |(node, _)| node);
+        let (tenant, room) = node.strip_prefix('[').and_then(|rest| rest.split_once(']')).unwrap_or(("", node));
+
+        Self { room: hasher.key(&RoomName::new(tenant, room)), jid: blake3::hash(jid.as_bytes()).into() }
+    }
+}
+
+/// A shard's report about a meeting. It has no `Debug` implementation, because it contains the room's password.
+#[derive(Clone, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub(super) struct Record {
+    /// Increases whenever the meeting starts or is restored.
+    pub(super) generation: u64,
+    /// Increases with each change within a generation.
+    pub(super) revision: u64,
+    /// A random ID that changes with the rules. The module also sends it to the clients.
+    pub(super) rules: String,
+    pub(super) protections: Protections,
+    /// Whether a participant is connected.
+    pub(super) occupied: bool,
+    /// The rules and seats, which only the module interprets. It is empty if the meeting has ended.
+    pub(super) state: String,
+}
+
+impl Record {
+    pub(super) fn bytes(&self) -> usize {
+        let protections: usize = self.protections.keys().map(|name| name.len() + size_of::<String>()).sum();
+        RECORD_OVERHEAD + self.rules.len() + protections + self.state.len()
+    }
+}
+
+/// The response to a poll.
+#[derive(Deserialize)]
+pub(super) struct Page {
+    /// Identifies the run of the module in which `cursor` is valid.
+    pub(super) boot: String,
+    pub(super) cursor: u64,
+    /// The protections that the shard can restore.
+    pub(super) supported: Protections,
+    /// The changed records, by JID.
+    pub(super) records: BTreeMap<String, Record>,
+    /// The IDs of the lookups that this replica has not answered, by JID.
+    pub(super) lookups: BTreeMap<String, String>,
+}
+
+/// What a replica knows about a room that somebody wants to enter.
+#[derive(Serialize)]
+pub(super) struct Answer {
+    /// Whether the room is pinned to the shard that asks.
+    pub(super) pinned: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) record: Option<Record>,
+}
+
+/// A poll.
+#[derive(Default, Serialize)]
+pub(super) struct Poll {
+    /// Identifies this process.
+    pub(super) follower: String,
+    pub(super) boot: String,
+    pub(super) cursor: u64,
+    /// The answers by the ID of their lookup.
+    pub(super) answers: BTreeMap<String, Answer>,
+}
+
+impl Poll {
+    /// Sets as many answers as fit. The module repeats the other lookups.
+    pub(super) fn set_answers(&mut self, answers: impl Iterator<Item = (String, Answer)>) {
+        let mut bytes = 0;
+        let fits = |(_, answer): &(String, Answer)| {
+            let has_space = bytes < MAX_ANSWER_BYTES;
+            bytes += answer.record.as_ref().map_or(0, Record::bytes);
+            has_space
+        };
+
+        self.answers = answers.take_while(fits).collect();
+    }
+
+    /// Returns the encrypted request, and the key that opens only the response to it.
+    pub(super) fn seal(&self, key: &[u8]) -> Option<(Vec<u8>, ResponseKey)> {
+        let nonce: [u8; 12] = rand::random();
+        let request_key = derive(key, b"roompin request")?;
+        let response_key = derive(key, &[&b"roompin response"[..], &nonce].concat())?;
+
+        let mut data = serde_json::to_vec(self).ok()?;
+        request_key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut data).ok()?;
+
+        Some(([nonce.as_slice(), &data].concat(), ResponseKey(response_key)))
+    }
+}
+
+pub(super) struct ResponseKey(LessSafeKey);
+
+impl ResponseKey {
+    /// Returns `None` if the response is not authentic or not a page.
+    pub(super) fn open(&self, response: &mut [u8]) -> Option<Page> {
+        let (nonce, data) = response.split_first_chunk_mut()?;
+        let text = self.0.open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), data).ok()?;
+
+        // Lua does not check its strings, and one room's text must not invalidate the whole page.
+        serde_json::from_str(&String::from_utf8_lossy(text)).ok()
+    }
+}
+
+fn derive(key: &[u8], purpose: &[u8]) -> Option<LessSafeKey> {
+    let derived = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), purpose);
+    UnboundKey::new(&AES_256_GCM, derived.as_ref()).ok().map(LessSafeKey::new)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn response_is_valid_only_unchanged_and_for_its_own_request() {
+        let (_, first) = Poll::default().seal(b"key").unwrap();
+        let (_, second) = Poll::default().seal(b"key").unwrap();
+
+        let mut page = br#"{"boot":"b","cursor":1,"supported":{},"records":{},"lookups":{}}"#.to_vec();
+        first.0.seal_in_place_append_tag(Nonce::assume_unique_for_key([0; 12]), Aad::empty(), &mut page).unwrap();
+        let response = [&[0; 12][..], &page].concat();
+
+        assert!(first.open(&mut response.clone()).is_some());
+        assert!(second.open(&mut response.clone()).is_none());
+        for position in 0..response.len() {
+            let mut changed = response.clone();
+            assert!(first.open(&mut changed.clone()[..position]).is_none());
+
+            changed[position] ^= 1;
+            assert!(first.open(&mut changed).is_none());
+        }
+    }
+}

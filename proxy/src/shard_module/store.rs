@@ -1,0 +1,239 @@
+//! Decides which record of a meeting is current. This module performs no I/O.
+//!
+//! The current record is the last one that the room's shard reported while the room was still there. After a move, the
+//! old shard sees everybody leave, which must neither remove a seat nor end the meeting.
+
+#[cfg(test)]
+mod tests;
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    ops::RangeInclusive,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use router_core::{room::RoomKey, shard::ShardName};
+
+use super::protocol::{MeetingId, Protections, Record};
+
+/// Time for which a record waits for its meeting to continue. It covers a reboot, a reload and a click.
+const RECORD_TTL: Duration = Duration::from_secs(300);
+/// Time that a move may take. During it, a shard that the room has left cannot replace the record, even if the room
+/// returns there.
+const MOVE_TIME: Duration = Duration::from_secs(30);
+/// Enough for the module's limit of 2,000 seats.
+const MAX_RECORD_BYTES: usize = 256 * 1024;
+
+/// What a move means for a meeting.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Outlook {
+    /// The meeting's protections, such as `password`.
+    pub(crate) protections: Vec<String>,
+    /// The first destination that would not restore the meeting's rules, and the reason.
+    pub(crate) loss: Option<(ShardName, Loss)>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Loss {
+    NoModule,
+    /// The shard lacks Jitsi's module for this protection.
+    Unsupported(String),
+    /// The shard hosts another meeting in a room of the same name.
+    Occupied,
+}
+
+#[derive(Default)]
+pub(super) struct Store {
+    meetings: BTreeMap<MeetingId, Meeting>,
+    /// The protections that each connected shard can restore.
+    shards: HashMap<ShardName, Protections>,
+    bytes: usize,
+    pub(super) max_bytes: usize,
+}
+
+#[derive(Default)]
+struct Meeting {
+    /// The latest record from each connected shard on which the meeting has not ended.
+    reports: Vec<(ShardName, Arc<Record>)>,
+    current: Option<Current>,
+}
+
+struct Current {
+    shard: ShardName,
+    record: Arc<Record>,
+    /// The last time at which the room's shard was known to have this record.
+    confirmed: Instant,
+    is_frozen: bool,
+}
+
+impl Store {
+    pub(super) fn count(&self) -> usize {
+        self.meetings.values().filter(|meeting| meeting.current.is_some()).count()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn connect(&mut self, shard: &ShardName, supported: Protections) {
+        self.shards.insert(shard.clone(), supported);
+    }
+
+    /// Discards a shard's reports. The current records stay until they expire.
+    pub(super) fn disconnect(&mut self, shard: &ShardName) {
+        if self.shards.remove(shard).is_some() {
+            self.update_all(|_, meeting| meeting.reports.retain(|(from, _)| from != shard));
+        }
+    }
+
+    /// Applies a shard's record. `is_home` tells whether a room is on a shard. Returns `false` if it does not fit.
+    pub(super) fn report(
+        &mut self,
+        id: MeetingId,
+        shard: &ShardName,
+        record: Record,
+        now: Instant,
+        is_home: impl Fn(RoomKey, &ShardName) -> bool,
+    ) -> bool {
+        let has_ended = record.state.is_empty();
+        let is_known = self.meetings.contains_key(&id);
+
+        // The last quarter is reserved for known meetings, so that they can grow and move.
+        let limit = if is_known { self.max_bytes } else { self.max_bytes / 4 * 3 };
+        if !has_ended && (record.bytes() > MAX_RECORD_BYTES || self.bytes + record.bytes() > limit) {
+            return false;
+        }
+
+        let mut meeting = self.meetings.remove(&id).unwrap_or_default();
+        self.bytes -= meeting.bytes();
+        meeting.reports.retain(|(from, _)| from != shard);
+
+        if has_ended {
+            meeting.current.take_if(|current| is_home(id.room, shard) && current.yields_to(&record, now));
+        } else {
+            meeting.reports.push((shard.clone(), Arc::new(record)));
+            // A replica that starts during a move has only the old shard's record.
+            meeting.select(now, |shard| !is_known || is_home(id.room, shard));
+        }
+
+        self.bytes += meeting.bytes();
+        if !meeting.is_empty() {
+            self.meetings.insert(id, meeting);
+        }
+        true
+    }
+
+    /// Follows changes of the pins, and removes expired records.
+    pub(super) fn sweep(&mut self, now: Instant, is_home: impl Fn(RoomKey, &ShardName) -> bool) {
+        self.update_all(|id, meeting| {
+            meeting.select(now, |shard| is_home(id.room, shard));
+            meeting.current.take_if(|current| now.duration_since(current.confirmed) > RECORD_TTL);
+        });
+    }
+
+    /// Ignores what `shard` reports about the room's meetings for a while, unless it restores them.
+    pub(super) fn freeze(&mut self, room: RoomKey, shard: &ShardName, now: Instant) {
+        let records = self.meetings.range_mut(meetings_of(room)).filter_map(|(_, meeting)| meeting.current.as_mut());
+
+        for current in records.filter(|current| current.shard == *shard) {
+            current.is_frozen = true;
+            current.confirmed = now;
+        }
+    }
+
+    pub(super) fn record(&self, id: MeetingId) -> Option<Record> {
+        Some(Record::clone(&self.meetings.get(&id)?.current.as_ref()?.record))
+    }
+
+    /// Returns the outlook of the room's meeting with these `rules`, or else of its best protected meeting.
+    pub(super) fn outlook(&self, room: RoomKey, rules: Option<&str>, destinations: &[ShardName]) -> Option<Outlook> {
+        let outlook = |meeting: &Meeting| {
+            let current =
+                meeting.current.as_ref().filter(|current| rules.is_none_or(|id| current.record.rules == id))?;
+            Some(self.predict(meeting, &current.record, destinations))
+        };
+
+        let outlooks = self.meetings.range(meetings_of(room)).filter_map(|(_, meeting)| outlook(meeting));
+        outlooks.max_by_key(|outlook| outlook.protections.len())
+    }
+
+    pub(super) fn outlooks(&self, shard: &ShardName, destinations: &[ShardName]) -> Vec<Outlook> {
+        let outlook = |meeting: &Meeting| {
+            let current = meeting.current.as_ref().filter(|current| current.shard == *shard)?;
+            Some(self.predict(meeting, &current.record, destinations))
+        };
+        self.meetings.values().filter_map(outlook).collect()
+    }
+
+    fn predict(&self, meeting: &Meeting, record: &Record, destinations: &[ShardName]) -> Outlook {
+        let loss_on = |shard: &ShardName| {
+            let Some(supported) = self.shards.get(shard) else { return Some(Loss::NoModule) };
+            if let Some(name) = record.protections.keys().find(|name| !supported.contains_key(*name)) {
+                return Some(Loss::Unsupported(name.clone()));
+            }
+
+            // The module keeps a meeting that is in progress, or newer than the record.
+            let (_, other) = meeting.reports.iter().find(|(from, _)| from == shard)?;
+            let prevails = other.occupied || other.generation >= record.generation;
+            (prevails && other.rules != record.rules).then_some(Loss::Occupied)
+        };
+
+        Outlook {
+            protections: record.protections.keys().cloned().collect(),
+            loss: destinations.iter().find_map(|shard| Some((shard.clone(), loss_on(shard)?))),
+        }
+    }
+
+    fn update_all(&mut self, update: impl Fn(MeetingId, &mut Meeting)) {
+        self.bytes = 0;
+        self.meetings.retain(|id, meeting| {
+            update(*id, meeting);
+            self.bytes += meeting.bytes();
+            !meeting.is_empty()
+        });
+    }
+}
+
+impl Meeting {
+    fn is_empty(&self) -> bool {
+        self.reports.is_empty() && self.current.is_none()
+    }
+
+    fn bytes(&self) -> usize {
+        let reported = || self.reports.iter().map(|(_, record)| record);
+        let current = self.current.as_ref().map(|current| &current.record);
+        let unshared = current.filter(|current| !reported().any(|record| Arc::ptr_eq(record, current)));
+
+        reported().chain(unshared).map(|record| record.bytes()).sum()
+    }
+
+    /// Makes the report of the room's shard the current record.
+    fn select(&mut self, now: Instant, is_home: impl Fn(&ShardName) -> bool) {
+        let reports = self.reports.iter().filter(|(shard, _)| is_home(shard));
+        let Some((shard, record)) = reports.max_by_key(|(_, record)| record.generation) else { return };
+
+        if self.current.as_ref().is_none_or(|current| current.yields_to(record, now)) {
+            let record = Arc::clone(record);
+            self.current = Some(Current { shard: shard.clone(), record, confirmed: now, is_frozen: false });
+        }
+    }
+}
+
+impl Current {
+    /// Returns whether a record from the room's shard replaces this one.
+    fn yields_to(&self, other: &Record, now: Instant) -> bool {
+        let is_settled = now.duration_since(self.confirmed) > MOVE_TIME;
+
+        match other.generation.cmp(&self.record.generation) {
+            std::cmp::Ordering::Greater => true,
+            std::cmp::Ordering::Equal => !self.is_frozen || is_settled,
+            // The room was split by a partition, and its older part has continued.
+            std::cmp::Ordering::Less => other.occupied && is_settled,
+        }
+    }
+}
+
+fn meetings_of(room: RoomKey) -> RangeInclusive<MeetingId> {
+    MeetingId { room, jid: [0; 32] }..=MeetingId { room, jid: [u8::MAX; 32] }
+}

@@ -1,0 +1,165 @@
+use super::*;
+
+const ID: MeetingId = MeetingId { room: RoomKey(1), jid: [1; 32] };
+
+/// A store with the shards `a` and `b`, in which `a` has reported a meeting with a lobby.
+struct World {
+    store: Store,
+    now: Instant,
+    home: &'static str,
+}
+
+fn shard(name: &str) -> ShardName {
+    name.parse().unwrap()
+}
+
+fn lobby() -> Protections {
+    [("lobby".into(), true)].into()
+}
+
+impl World {
+    fn new() -> Self {
+        let mut world = Self { store: Store { max_bytes: 8_000, ..Store::default() }, now: Instant::now(), home: "a" };
+        world.store.connect(&shard("a"), lobby());
+        world.store.connect(&shard("b"), lobby());
+        world.report("a", 1, "locked");
+        world
+    }
+
+    /// An empty `state` ends the meeting.
+    fn report(&mut self, from: &str, generation: u64, state: &str) {
+        assert!(self.report_for(ID, from, generation, state));
+    }
+
+    fn report_for(&mut self, id: MeetingId, from: &str, generation: u64, state: &str) -> bool {
+        let record = Record {
+            generation,
+            rules: state.into(),
+            protections: lobby(),
+            occupied: !state.is_empty(),
+            state: state.into(),
+            ..Record::default()
+        };
+        self.store.report(id, &shard(from), record, self.now, |_, shard| shard.as_str() == self.home)
+    }
+
+    fn state_after(&mut self, seconds: u64) -> String {
+        self.now += Duration::from_secs(seconds);
+        self.store.sweep(self.now, |_, shard| shard.as_str() == self.home);
+        self.store.record(ID).map(|record| record.state).unwrap_or_default()
+    }
+
+    fn loss_on_b(&self) -> Option<Loss> {
+        self.store.outlook(ID.room, Some("locked"), &[shard("b")]).unwrap().loss.map(|(_, loss)| loss)
+    }
+}
+
+#[test]
+fn record_lasts_as_long_as_its_meeting() {
+    let mut world = World::new();
+    assert_eq!(world.state_after(86_400), "locked");
+
+    world.report("a", 1, "");
+    assert_eq!(world.state_after(0), "");
+    assert_eq!(world.store.bytes(), 0);
+}
+
+#[test]
+fn record_of_a_lost_shard_expires() {
+    let mut world = World::new();
+    world.store.disconnect(&shard("a"));
+
+    assert_eq!(world.state_after(299), "locked");
+    assert_eq!(world.state_after(2), "");
+    assert_eq!(world.store.bytes(), 0);
+}
+
+#[test]
+fn old_shard_can_neither_change_nor_end_a_moved_meeting() {
+    for is_frozen in [false, true] {
+        let mut world = World::new();
+        match is_frozen {
+            true => world.store.freeze(ID.room, &shard("a"), world.now),
+            false => world.home = "b",
+        }
+
+        world.report("a", 1, "half empty");
+        assert_eq!(world.state_after(1), "locked");
+
+        world.report("a", 1, "");
+        world.home = "a";
+        assert_eq!(world.state_after(60), "locked");
+
+        world.report("a", 2, "restored");
+        assert_eq!(world.state_after(0), "restored");
+    }
+}
+
+#[test]
+fn old_shard_cannot_revive_a_meeting_that_has_ended_elsewhere() {
+    let mut world = World::new();
+    world.home = "b";
+    world.report("b", 2, "restored");
+    world.report("b", 2, "");
+
+    world.report("a", 1, "half empty");
+    assert_eq!(world.state_after(60), "");
+}
+
+#[test]
+fn record_that_arrives_before_the_pin_counts_once_the_pin_has_changed() {
+    let mut world = World::new();
+    world.report("b", 2, "restored");
+    assert_eq!(world.state_after(1), "locked");
+
+    world.home = "b";
+    assert_eq!(world.state_after(1), "restored");
+}
+
+#[test]
+fn older_part_of_a_split_room_prevails_only_if_it_continues() {
+    let mut world = World::new();
+    world.home = "b";
+    world.report("b", 2, "restored");
+
+    world.home = "a";
+    assert_eq!(world.state_after(10), "restored");
+    assert_eq!(world.state_after(30), "locked");
+}
+
+#[test]
+fn other_spelling_of_a_room_cannot_replace_its_record() {
+    let mut world = World::new();
+    assert!(world.report_for(MeetingId { jid: [2; 32], ..ID }, "a", 9, "open"));
+
+    assert_eq!(world.state_after(0), "locked");
+}
+
+#[test]
+fn rules_are_kept_only_if_the_destination_will_restore_them() {
+    let mut world = World::new();
+    assert_eq!(world.loss_on_b(), None);
+    assert_eq!(world.store.outlook(ID.room, Some("newer"), &[shard("b")]), None);
+
+    world.report("b", 0, "another meeting");
+    assert_eq!(world.loss_on_b(), Some(Loss::Occupied));
+
+    world.store.connect(&shard("b"), Protections::new());
+    assert_eq!(world.loss_on_b(), Some(Loss::Unsupported("lobby".into())));
+
+    world.store.disconnect(&shard("b"));
+    assert_eq!(world.loss_on_b(), Some(Loss::NoModule));
+}
+
+#[test]
+fn full_store_refuses_new_meetings_and_keeps_updating_known_ones() {
+    let mut world = World::new();
+    let stored = (2..100).filter(|&key| world.report_for(MeetingId { room: RoomKey(key), ..ID }, "a", 1, "x")).count();
+    assert!((1..10).contains(&stored), "{stored}");
+
+    world.report("a", 1, "changed");
+    assert_eq!(world.state_after(0), "changed");
+
+    assert!(!world.report_for(ID, "a", 1, &"x".repeat(8_000)));
+    assert!(world.store.bytes() <= 8_000);
+}

@@ -1,0 +1,293 @@
+//! With the shard module, a meeting keeps its rules and roles. The tests use real Prosody and two replicas.
+
+mod feed;
+mod site;
+
+use std::{fs, time::Duration};
+
+use futures_util::{StreamExt, future::join_all, stream};
+
+use self::site::{Event, IN_LOBBY, KEY, MODERATOR, NEEDS_HOST, NEEDS_PASSWORD, OTHER_KEY, PARTICIPANT, Person, Site};
+use crate::{
+    support::{raise_file_limit, until},
+    upgrade::upgrades::Upgrades,
+};
+
+/// Two rooms, and the result for those who may not enter them.
+const ROOMS: [(&str, &str); 2] = [("lobby", IN_LOBBY), ("locked", NEEDS_PASSWORD)];
+const SUBJECT: &str = "Caffè \"会議\"";
+
+/// A protected meeting on shard `a`.
+struct Meeting {
+    room: &'static str,
+    refusal: &'static str,
+    host: Person,
+    member: Person,
+    guest: Person,
+    kicked: Person,
+}
+
+impl Meeting {
+    async fn start(site: &Site, (room, refusal): (&'static str, &'static str)) -> Self {
+        let mut host = site.host(room).await;
+        let mut member = site.person(1, "member", room).await;
+        let mut kicked = site.person(0, "kicked", room).await;
+        for (person, name) in [(&mut member, "member"), (&mut kicked, "kicked")] {
+            assert_eq!(person.enter("").await, PARTICIPANT);
+            assert!(host.administer(&format!("jid='{name}@meet.test' affiliation='member'")).await);
+        }
+
+        host.send("message", &format!("to='{}' type='groupchat'", host.room), &format!("<subject>{SUBJECT}</subject>"))
+            .await;
+        host.client.configure(if refusal == IN_LOBBY { "membersonly" } else { "roomsecret" }, "1").await;
+
+        let mut guest = site.person(1, "guest", room).await;
+        assert_eq!(guest.enter("").await, refusal);
+        assert!(host.administer("nick='kicked' role='none'").await);
+
+        Self { room, refusal, host, member, guest, kicked }
+    }
+
+    /// Returns whether the host, the member, the guest and the kicked participant are asked to rejoin.
+    async fn rejoin_requests(&mut self) -> Vec<bool> {
+        join_all([&mut self.host, &mut self.member, &mut self.guest, &mut self.kicked].map(Person::is_asked_to_rejoin))
+            .await
+    }
+
+    /// Those who must stay out come first, and the host comes last.
+    async fn assert_restored(&mut self, site: &Site) {
+        let mut stranger = site.person(1, "stranger", self.room).await;
+        assert_eq!(stranger.join(&self.host.room, "").await, "not-allowed", "only Jicofo creates the room");
+        assert_eq!(stranger.enter("").await, self.refusal);
+        assert_eq!(self.guest.come_back().await, self.refusal);
+        assert_eq!(self.kicked.come_back().await, self.refusal);
+
+        assert_eq!(self.member.come_back().await, PARTICIPANT);
+        self.member.until("the subject", |stanza| stanza.child("subject").is_some_and(|it| it.text == SUBJECT)).await;
+        assert_eq!(self.host.come_back().await, MODERATOR);
+        assert!(!self.member.administer("jid='guest@meet.test' affiliation='member'").await);
+
+        let mut copy = site.person(0, "host", self.room).await;
+        assert_eq!(copy.enter("").await, self.refusal, "a seat is valid once");
+        if self.refusal == NEEDS_PASSWORD {
+            assert_eq!(stranger.enter("1").await, PARTICIPANT);
+        }
+    }
+}
+
+/// Starts a meeting in which only the moderator knows the password, and waits for its record.
+async fn locked(site: &Site, room: &str) -> [Person; 2] {
+    let mut host = site.host(room).await;
+    let mut member = site.person(1, "member", room).await;
+    assert_eq!(member.enter("").await, PARTICIPANT);
+
+    host.client.configure("roomsecret", "secret").await;
+    member.until_announced().await;
+    site.sync("a").await;
+    [host, member]
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn outsiders_stay_out_and_the_moderator_keeps_the_role() {
+    let run = async |event| {
+        let mut site = Site::start().await;
+        let mut meetings = join_all(ROOMS.map(|room| Meeting::start(&site, room))).await;
+        site.sync("a").await;
+        assert!(site.preview(1, "lobby").await["text"].to_string().contains("The room keeps its lobby"));
+
+        site.interrupt(event, &ROOMS.map(|(room, _)| room)).await;
+        let is_silent = matches!(event, Event::Move | Event::Kill);
+        let checks = meetings.iter_mut().map(async |meeting| {
+            let expected = [is_silent, is_silent, is_silent && meeting.refusal == IN_LOBBY, false];
+            assert_eq!(meeting.rejoin_requests().await, expected, "{event:?}, {}", meeting.room);
+            meeting.assert_restored(&site).await;
+        });
+        join_all(checks).await;
+    };
+
+    join_all([Event::Move, Event::Kill, Event::Restart("KILL"), Event::Restart("TERM")].map(run)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn nobody_enters_without_a_click_if_a_module_is_missing_or_has_the_wrong_key() {
+    let run = async |keys: [Option<&str>; 2], event| {
+        let mut site = Site::with_keys(keys).await;
+        let mut meeting = Meeting::start(&site, ROOMS[0]).await;
+
+        let preview = site.preview(0, meeting.room).await;
+        let reason = if keys.contains(&None) { "is not installed" } else { "has no key in common" };
+        assert!(preview["keeps_protection"] == false && preview["text"].to_string().contains(reason), "{preview}");
+
+        site.interrupt(event, &[meeting.room]).await;
+        assert_eq!(meeting.rejoin_requests().await, [false; 4], "{keys:?}, {event:?}");
+
+        meeting.host.come_back().await;
+        meeting.host.until_moderator().await;
+    };
+
+    for broken in [None, Some(OTHER_KEY)] {
+        let events = [Event::Move, Event::Kill, Event::Restart("KILL")];
+        let runs = events.map(|event| [run([broken, Some(KEY)], event), run([Some(KEY), broken], event)]);
+        join_all(runs.into_iter().flatten()).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn hosted_meeting_keeps_its_moderation_through_an_upgrade_and_repeated_moves() {
+    let site = Site::start().await;
+    let mut host = site.host("hosted").await;
+    let mut speaker = site.person(1, "speaker", "hosted").await;
+    let mut listener = site.person(0, "listener", "hosted").await;
+    tokio::join!(speaker.enter(""), listener.enter(""));
+
+    let command = format!("<moderate room='{0}' speaker='{0}/speaker'/>", host.room);
+    host.send("message", "to='moderation.meet.test'", &command).await;
+    host.request = "session-id='old'";
+
+    let mut upgrades = Upgrades::default();
+    upgrades.upgrade(site.cluster.proxy(0)).await;
+    site.cluster.wait_for_full_mesh().await;
+
+    for (from, to) in [("a", "b"), ("b", "a"), ("a", "b")] {
+        site.sync(from).await;
+        site.pin("hosted", to).await;
+        assert_eq!(site.person(1, "stranger", "hosted").await.enter("").await, NEEDS_HOST);
+
+        for (person, role) in [(&mut listener, PARTICIPANT), (&mut speaker, PARTICIPANT), (&mut host, MODERATOR)] {
+            assert!(person.is_asked_to_rejoin().await);
+            assert_eq!(person.come_back().await, role);
+            person.until_announced().await;
+        }
+        assert!(speaker.has_seen("approved") && !listener.has_seen("approved"));
+    }
+
+    host.leave("").await;
+    listener.until_moderator().await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn ended_meeting_leaves_no_lock() {
+    let mut site = Site::start().await;
+    let path = site.shards[1].key_file().with_file_name("prosody.cfg.lua");
+    fs::write(&path, "roompin_seat_timeout = 10\n".to_owned() + &fs::read_to_string(&path).unwrap()).unwrap();
+    site.shards[1].process.kill();
+    site.until_module("b", "unreachable").await;
+    site.shards[1].process.restart();
+    site.until_module("b", "connected").await;
+    site.cluster.proxy(0).until_state("b", "ready").await;
+
+    let finished = async |room, shard| {
+        for mut person in locked(&site, room).await {
+            person.leave("").await;
+        }
+        site.sync("a").await;
+        site.pin(room, shard).await;
+        assert_eq!(site.person(1, "next", room).await.enter("").await, PARTICIPANT);
+    };
+
+    let terminated = async {
+        let [mut host, _absent] = locked(&site, "terminated").await;
+        site.pin("terminated", "b").await;
+        assert_eq!(host.come_back().await, MODERATOR);
+
+        let destroy = "<query xmlns='http://jabber.org/protocol/muc#owner'><destroy/></query>";
+        host.client.session.send_iq("set", &host.room, destroy).await.unwrap();
+        assert_eq!(site.person(1, "next", "terminated").await.enter("").await, PARTICIPANT);
+    };
+
+    let abandoned = async {
+        let _absent = locked(&site, "abandoned").await;
+        site.pin("abandoned", "b").await;
+
+        let enter = async || site.person(1, "next", "abandoned").await.enter("").await;
+        assert_eq!(enter().await, NEEDS_PASSWORD);
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        until("the seats expire", async || [PARTICIPANT, MODERATOR].contains(&enter().await.as_str())).await;
+    };
+
+    tokio::join!(finished("same", "a"), finished("other", "b"), terminated, abandoned);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn seat_survives_a_breakout_room_and_a_stop_of_jicofo() {
+    let site = Site::start().await;
+    let [mut host, mut member] = locked(&site, "board").await;
+    member.leave("switch_room").await;
+
+    let stop = format!("<stop xmlns='test' room='{}'/>", host.room);
+    host.client.session.send_iq("set", "focus.meet.test", &stop).await.unwrap();
+    host.leave("").await;
+
+    assert_eq!(site.person(1, "stranger", "board").await.enter("").await, NEEDS_PASSWORD);
+    assert_eq!(member.come_back().await, PARTICIPANT);
+    assert_eq!(host.come_back().await, MODERATOR);
+
+    member.leave("switch_room").await;
+    assert_eq!(member.enter("").await, PARTICIPANT);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn client_that_waits_on_the_other_shard_under_another_room_parameter_is_removed() {
+    let site = Site::start().await;
+    site.pin("decoy", "b").await;
+    let mut squatter = site.person(0, "squatter", "decoy").await;
+    squatter.room = squatter.room.replace("decoy", "board");
+    squatter.enter("").await;
+    squatter.until_moderator().await;
+
+    let [mut host, _member] = locked(&site, "board").await;
+    site.pin("board", "b").await;
+    assert!(host.is_asked_to_rejoin().await);
+    assert_eq!(host.come_back().await, MODERATOR);
+
+    assert_eq!(host.client.occupants().await.unwrap(), 2, "the host and Jicofo");
+    assert_eq!(squatter.enter("").await, NEEDS_PASSWORD);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn replica_that_starts_after_the_shard_has_died_restores_the_lock_too() {
+    let mut site = Site::start().await;
+    let [mut host, _member] = locked(&site, "board").await;
+    site.interrupt(Event::Kill, &[]).await;
+
+    site.cluster.replicas[0].proxy.restart().await;
+    site.cluster.proxy(0).until_state("a", "down").await;
+
+    assert_eq!(site.person(0, "stranger", "board").await.enter("").await, NEEDS_PASSWORD);
+    assert_eq!(host.come_back().await, MODERATOR);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Prosody: make test-all"]
+async fn room_of_five_hundred_keeps_every_seat() {
+    raise_file_limit(4_000);
+    let site = Site::start().await;
+    let mut host = site.host("crowd").await;
+    host.client.configure("roomsecret", "secret").await;
+
+    let joins = stream::iter(1..500).map(async |n| {
+        let mut person = site.person(n % 2, &format!("p{n}"), "crowd").await;
+        assert_eq!(person.enter("secret").await, PARTICIPANT);
+        person
+    });
+    let mut people: Vec<_> = joins.buffered(8).collect().await;
+    join_all(people.iter_mut().map(Person::until_announced)).await;
+    site.sync("a").await;
+
+    site.pin("crowd", "b").await;
+    let returns = stream::iter(&mut people).map(async |person| {
+        assert!(person.is_asked_to_rejoin().await);
+        assert_eq!(person.come_back().await, PARTICIPANT);
+    });
+    returns.buffered(8).collect::<()>().await;
+
+    assert_eq!(host.come_back().await, MODERATOR);
+    assert_eq!(host.client.occupants().await.unwrap(), 501);
+}

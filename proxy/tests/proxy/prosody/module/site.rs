@@ -1,0 +1,275 @@
+//! Two shards and two replicas with the shard module, and clients that join as Jitsi Meet does.
+
+use std::{fs, time::Duration};
+
+use serde_json::Value;
+use tokio::time::timeout;
+
+use crate::{
+    prosody::{rejoin::REJOIN, resumption::ResumableClient, xml::Element},
+    support::{CONFERENCE, Prosody, cluster::TestCluster, poll_until, shards::named, until},
+    upgrade::upgrades::UPGRADE_SOCKET,
+};
+
+pub(super) const KEY: &str = "0123456789abcdef0123456789abcdef";
+pub(super) const OTHER_KEY: &str = "fedcba9876543210fedcba9876543210";
+/// The results of [`Person::enter`].
+pub(super) const MODERATOR: &str = "moderator";
+pub(super) const PARTICIPANT: &str = "participant";
+pub(super) const IN_LOBBY: &str = "registration-required";
+pub(super) const NEEDS_PASSWORD: &str = "not-authorized";
+pub(super) const NEEDS_HOST: &str = "waiting for a host";
+
+const MUC: &str = "http://jabber.org/protocol/muc";
+const STEP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The reason why the participants of a room on shard `a` lose their sessions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Event {
+    Move,
+    Kill,
+    /// Prosody is restarted with this signal.
+    Restart(&'static str),
+}
+
+pub(super) struct Site {
+    pub(super) cluster: TestCluster,
+    pub(super) shards: [Prosody; 2],
+}
+
+impl Site {
+    pub(super) async fn start() -> Self {
+        Self::with_keys([Some(KEY); 2]).await
+    }
+
+    /// A shard without a key has no module.
+    pub(super) async fn with_keys(keys: [Option<&str>; 2]) -> Self {
+        let shards: [Prosody; 2] =
+            tokio::join!(Prosody::as_jitsi("a", keys[0]), Prosody::as_jitsi("b", keys[1])).into();
+        let mut cluster = TestCluster::with(Vec::new());
+        let key_file = cluster.key("shard");
+        fs::write(&key_file, KEY).unwrap();
+
+        let addresses = named(&shards.each_ref().map(|shard| (shard.name(), shard.address())));
+        let sections =
+            format!("{addresses}{REJOIN}{UPGRADE_SOCKET}shard_module: {{key_file: {}}}\n", key_file.display());
+        cluster.start_replicas(2, |_, config| config.shards.clone_from(&sections)).await;
+
+        let site = Self { cluster, shards };
+        for (shard, key) in ["a", "b"].into_iter().zip(keys) {
+            site.until_module(shard, key.map_or("missing", |key| if key == KEY { "connected" } else { "wrong_key" }))
+                .await;
+        }
+        site
+    }
+
+    pub(super) async fn until_module(&self, shard: &str, status: &str) {
+        for replica in &self.cluster.replicas {
+            replica.proxy.until_shard(shard, status, |shard| shard["module"] == status).await;
+        }
+    }
+
+    pub(super) async fn pin(&self, room: &str, shard: &str) {
+        assert_eq!(self.cluster.proxy(0).put(room, shard).await.status, 200);
+        until("the other replica has the pin", async || {
+            self.cluster
+                .proxy(1)
+                .admin_request("GET", &format!("/v1/rooms/{room}"))
+                .await
+                .body
+                .contains(&format!(":\"{shard}\""))
+        })
+        .await;
+    }
+
+    /// Returns what `ctl` would say before it moves the room.
+    pub(super) async fn preview(&self, replica: usize, room: &str) -> Value {
+        self.cluster.proxy(replica).json(&format!("/v1/consequences?order=unpin&room={room}")).await
+    }
+
+    /// Waits until both replicas know everything that has happened on a shard, apart from recent arrivals and departures.
+    /// The feed is ordered, so it is enough to see a later meeting.
+    pub(super) async fn sync(&self, shard: &str) {
+        let room = format!("sync{}", rand::random::<u32>());
+        self.pin(&room, shard).await;
+
+        let mut person = self.person(0, "sync", &room).await;
+        person.enter("").await;
+        for replica in 0..2 {
+            let preview = async || self.preview(replica, &room).await;
+            poll_until("the record arrives", preview, |preview| preview["keeps_protection"] == true).await;
+        }
+    }
+
+    pub(super) async fn person(&self, replica: usize, name: &str, room: &str) -> Person {
+        let base = self.cluster.proxy(replica).base();
+        let client = ResumableClient::log_in_as(&base, name.into(), room.into()).await.unwrap();
+
+        Person { client, base, name: name.into(), room: format!("{room}@{CONFERENCE}"), request: "", seen: Vec::new() }
+    }
+
+    /// Starts a meeting on shard `a`, and returns its moderator.
+    pub(super) async fn host(&self, room: &str) -> Person {
+        self.pin(room, "a").await;
+
+        let mut host = self.person(0, "host", room).await;
+        host.request = "login='true'";
+        host.enter("").await;
+        host.until_moderator().await;
+        host
+    }
+
+    pub(super) async fn interrupt(&mut self, event: Event, rooms: &[&str]) {
+        match event {
+            Event::Move => {
+                for room in rooms {
+                    self.pin(room, "b").await;
+                }
+            }
+            Event::Kill => {
+                self.shards[0].process.kill();
+                for replica in &self.cluster.replicas {
+                    replica.proxy.until_state("a", "down").await;
+                }
+            }
+            Event::Restart(signal) => {
+                // The rooms must stay, however long the restart takes.
+                assert_eq!(self.cluster.proxy(0).admin_request("POST", "/v1/shards/b/down").await.status, 200);
+                self.shards[0].process.signal(signal);
+                self.shards[0].process.wait(STEP_TIMEOUT).await;
+                self.shards[0].process.restart();
+                self.shards[0].ready().await;
+                for replica in &self.cluster.replicas {
+                    replica.proxy.until_state("a", "ready").await;
+                }
+            }
+        }
+    }
+}
+
+impl Drop for Site {
+    /// The module survives its own errors, so only the log shows them.
+    fn drop(&mut self) {
+        for shard in self.shards.iter().filter(|_| !std::thread::panicking()) {
+            let log = shard.process.log();
+            assert!(
+                !["traceback", "Failed to restore", "has not responded"].iter().any(|text| log.contains(text)),
+                "{log}"
+            );
+        }
+    }
+}
+
+/// A browser, whose machine ID is derived from its name.
+pub(super) struct Person {
+    pub(super) client: ResumableClient,
+    pub(super) base: String,
+    name: String,
+    /// The JID of the room to enter.
+    pub(super) room: String,
+    /// Additional attributes of the request to Jicofo.
+    pub(super) request: &'static str,
+    /// The stanzas that were read since the last attempt to enter.
+    seen: Vec<Element>,
+}
+
+impl Person {
+    /// Asks Jicofo for the room and joins it. Returns the role, or the reason for the refusal.
+    pub(super) async fn enter(&mut self, password: &str) -> String {
+        let Self { room, name, request, .. } = self;
+        let conference = format!(
+            "<conference xmlns='http://jitsi.org/protocol/focus' room='{room}' machine-uid='{name:_<32}' {request}/>"
+        );
+        let response = self.client.session.send_iq("set", "focus.meet.test", &conference).await.unwrap();
+        if response.attribute("type") == Some("error") {
+            return NEEDS_HOST.into();
+        }
+
+        self.seen.clear();
+        let result = self.join(&self.room.clone(), password).await;
+        if result == IN_LOBBY {
+            self.join(&self.room.replace("conference", "lobby"), "").await;
+        }
+        result
+    }
+
+    /// Joins a room without asking Jicofo.
+    pub(super) async fn join(&mut self, room: &str, password: &str) -> String {
+        let nick = format!("{room}/{}", self.name);
+        self.send(
+            "presence",
+            &format!("to='{nick}'"),
+            &format!("<x xmlns='{MUC}'><password>{password}</password></x>"),
+        )
+        .await;
+
+        let is_response = |stanza: &Element| stanza.name == "presence" && stanza.attribute("from") == Some(&nick);
+        let presence = self.until("the room's response", is_response).await;
+        match presence.child("error") {
+            Some(error) => error.children[0].name.clone(),
+            None => role(&presence).unwrap().into(),
+        }
+    }
+
+    /// Returns whether the proxy asks for a rejoin, as opposed to a reload.
+    pub(super) async fn is_asked_to_rejoin(&mut self) -> bool {
+        self.client.await_rejoin_request(&self.base).await.is_ok()
+    }
+
+    /// Starts a new session with a new JID, as after a rejoin or a reload, and enters without a password.
+    pub(super) async fn come_back(&mut self) -> String {
+        let user = format!("anonymous{}", rand::random::<u64>());
+        self.client = ResumableClient::log_in_as(&self.base, user, self.client.room.clone()).await.unwrap();
+        self.enter("").await
+    }
+
+    pub(super) async fn leave(&mut self, status: &str) {
+        let attributes = format!("to='{}/{}' type='unavailable'", self.room, self.name);
+        self.send("presence", &attributes, &format!("<status>{status}</status>")).await;
+        self.client.occupants().await.unwrap();
+    }
+
+    /// Changes a role or an affiliation, and returns whether that was allowed.
+    pub(super) async fn administer(&mut self, item: &str) -> bool {
+        let query = format!("<query xmlns='{MUC}#admin'><item {item}/></query>");
+        self.client.session.send_iq("set", &self.room, &query).await.unwrap().attribute("type") == Some("result")
+    }
+
+    pub(super) async fn send(&mut self, name: &str, attributes: &str, content: &str) {
+        self.client
+            .session
+            .send(&format!("<{name} xmlns='jabber:client' {attributes}>{content}</{name}>"))
+            .await
+            .unwrap();
+    }
+
+    pub(super) async fn until_moderator(&mut self) {
+        let nick = format!("{}/{}", self.room, self.name);
+        self.until("the role", |stanza| stanza.attribute("from") == Some(&nick) && role(stanza) == Some(MODERATOR))
+            .await;
+    }
+
+    /// Waits until the module has published this client's seat in a protected room, or knows that it waits.
+    pub(super) async fn until_announced(&mut self) {
+        self.until("the rules", |stanza| stanza.child("rules").is_some()).await;
+    }
+
+    pub(super) fn has_seen(&self, text: &str) -> bool {
+        format!("{:?}", self.seen).contains(text)
+    }
+
+    pub(super) async fn until(&mut self, what: &str, matches: impl Fn(&Element) -> bool) -> Element {
+        loop {
+            if let Some(stanza) = self.seen.iter().find(|stanza| matches(stanza)) {
+                return stanza.clone();
+            }
+
+            let stanza = timeout(STEP_TIMEOUT, self.client.session.receive()).await;
+            self.seen.push(stanza.unwrap_or_else(|_| panic!("{} waits for {what}", self.name)).unwrap());
+        }
+    }
+}
+
+fn role(presence: &Element) -> Option<&str> {
+    presence.children.iter().find_map(|x| x.child("item")?.attribute("role"))
+}

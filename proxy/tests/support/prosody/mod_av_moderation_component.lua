@@ -1,0 +1,11 @@
+-- Stands in for Jitsi's moderation. `<moderate room='…' speaker='…'/>` moderates audio, and approves one occupant.
+local array = require "util.array";
+
+module:hook("message/host", function(event)
+    local command = event.stanza:get_child("moderate");
+    if not command then return true; end
+
+    local muc = prosody.hosts[module:get_option_string("muc_component")].modules.muc;
+    muc.get_room_from_jid(command.attr.room).av_moderation = { audio = array { command.attr.speaker } };
+    return true;
+end);

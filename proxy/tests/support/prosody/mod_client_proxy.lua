@@ -1,0 +1,74 @@
+-- Stands in for Jicofo and the component in front of it. Jicofo opens a room on request, makes the first participant a
+-- moderator, chooses another when that one leaves, and leaves after the last.
+local jid = require "util.jid";
+local st = require "util.stanza";
+
+local MUC = "http://jabber.org/protocol/muc";
+local JICOFO = "jicofo@" .. module.host .. "/focus";
+
+local function find_room(room_jid)
+    return prosody.hosts[jid.host(room_jid)].modules.muc.get_room_from_jid(room_jid);
+end
+
+local function leave(room_jid)
+    module:send(st.presence({ from = JICOFO, to = room_jid .. "/focus", type = "unavailable" }));
+end
+
+local function elect(room_jid)
+    local room = find_room(room_jid);
+    if not room or not room:get_occupant_by_real_jid(JICOFO) then return; end
+    if room.chosen and room:get_occupant_by_nick(room.chosen) then return; end
+
+    local candidate;
+    for _, occupant in room:each_occupant() do
+        if occupant.jid ~= JICOFO and (not candidate or occupant.role == "moderator") then candidate = occupant; end
+    end
+    if not candidate then return leave(room_jid); end
+
+    room.chosen = candidate.nick;
+    if candidate.role == "moderator" then return; end
+    module:send(st.iq({ type = "set", id = "elect", from = JICOFO, to = room_jid })
+        :query(MUC .. "#admin"):tag("item", { affiliation = "owner", jid = candidate.bare_jid }));
+end
+
+module:hook("presence/full", function(event)
+    local from = event.stanza.attr.from;
+    if jid.resource(from) ~= "focus" then module:add_timer(0, function() elect(jid.bare(from)); end); end
+    return true;
+end);
+
+module:hook("iq/host", function(event)
+    local stanza = event.stanza;
+    if stanza.attr.type ~= "set" then return true; end
+
+    local request = stanza.tags[1];
+    local room_jid = request.attr.room;
+    local room = find_room(room_jid);
+
+    -- The room "hosted" needs a login. No login session is valid, because it would come from another shard.
+    local is_host = stanza.attr.from == "meet.test" or request.attr.login;
+    local is_refused = request.attr["session-id"] or jid.node(room_jid) == "hosted" and not room and not is_host;
+
+    if request.name == "stop" then
+        leave(room_jid);
+    elseif not is_refused and not (room and room:get_occupant_by_real_jid(JICOFO)) then
+        module:send(st.presence({ from = JICOFO, to = room_jid .. "/focus" }):tag("x", { xmlns = MUC }));
+    elseif room and room.chosen and jid.node(room_jid) == "crowd" then
+        -- The participants' presence would take most of the test's time.
+        room:set_presence_broadcast({ moderator = true });
+    end
+
+    local to = module.host .. "/" .. stanza.attr.from;
+    module:send(st.iq({ type = is_refused and "error" or "result", id = stanza.attr.id, from = JICOFO, to = to }));
+    return true;
+end);
+
+module:hook("iq/host", function(event)
+    local attr = event.stanza.attr;
+    if attr.from ~= JICOFO then return; end
+
+    module:send(st.iq({ type = attr.type, id = attr.id, from = module.host, to = jid.resource(attr.to) }));
+    return true;
+end, 1);
+
+module:hook("message/full", function() return true; end);
