@@ -107,11 +107,11 @@ impl ShardObjects {
     }
 }
 
-/// The objects that exist once per Jitsi. If the proxies are disabled, this contains only the objects that expose the
-/// bridges.
+/// The objects that exist once per Jitsi. If the proxies are disabled, this contains only the shard key and the
+/// objects that expose the bridges.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct JitsiObjects {
-    /// Secrets with the mesh key and the admin token.
+    /// Secrets with the generated keys and the admin token.
     pub secrets: Vec<Object>,
     /// ServiceAccount, Role and RoleBinding of the proxies.
     pub access: Vec<Object>,

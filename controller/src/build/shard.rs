@@ -68,7 +68,8 @@ pub fn shared_env(model: &ShardModel) -> Variables {
 /// Returns a checksum of everything that cannot change without ending the shard's conferences: the pod templates of the
 /// signalling components and the shared environment.
 ///
-/// The shard's name is excluded, so that shards with the same spec have the same revision.
+/// The shard's name is excluded, so that shards with the same spec have the same revision. If the shard has the
+/// shard module, a hyphen and a second checksum follow.
 pub fn signalling_revision(model: &ShardModel) -> String {
     let mut neutral = ShardModel { name: "shard".to_owned(), jitsi: None, ..model.clone() };
     if model.secret_is_ours {
@@ -82,5 +83,16 @@ pub fn signalling_revision(model: &ShardModel) -> String {
     // Convert the templates to `Value`s first. Serialising them directly would order their keys differently and change
     // the checksum.
     let templates: Vec<_> = templates.map(|template| serde_json::to_value(template).unwrap_or_default()).collect();
-    checksum(&(templates, &shard.shared_env))
+    let revision = checksum(&(templates, &shard.shared_env));
+
+    neutral.jitsi = model.jitsi.as_ref().map(|_| "jitsi".to_owned());
+    match components::prosody::with_shard_module(&components::wire(&neutral)) {
+        Ok(Some(template)) => format!("{revision}-{}", checksum(&template)),
+        Ok(None) | Err(_) => revision,
+    }
+}
+
+/// Returns the part of a signalling revision that does not depend on the shard module.
+pub(crate) fn without_module(revision: &str) -> &str {
+    revision.split_once('-').map_or(revision, |(first, _)| first)
 }

@@ -6,6 +6,7 @@ mod brewery;
 mod ldap;
 pub(crate) mod login;
 pub(super) mod objects;
+pub(super) mod shard_module;
 mod validate;
 
 use k8s_openapi::api::core::v1::PodTemplateSpec;
@@ -14,15 +15,23 @@ use super::definition::Definition;
 use crate::{
     api::{SIGNALLING_REVISION, ShardTemplate},
     checks::{dependency::Dependency, input::SpecInput, problems::Problems},
-    model::{Component, ShardModel},
+    model::{Component, Problem, ShardModel},
     resources::{
-        input::ShardContext,
+        input::{JitsiInput, ShardContext},
         labels::name,
         object::Object,
         shard::WiredShard,
         wiring::{Budget, Client, Descriptor, Listener, OwnVariables, Wiring},
     },
 };
+
+/// Returns Prosody's signalling template with the shard module, or `None` for a standalone shard.
+///
+/// # Errors
+/// Returns a warning about the custom setting that prevents the module's installation.
+pub(crate) fn with_shard_module(shard: &WiredShard<'_>) -> Result<Option<PodTemplateSpec>, Problem> {
+    shard_module::install(shard.model, &objects::template(shard, false))
+}
 
 pub(super) struct Prosody;
 
@@ -68,8 +77,13 @@ impl Definition for Prosody {
             objects::stateful_set(context.shard, with_brewery_module).annotated(SIGNALLING_REVISION, context.revision);
         accounts::config_map(model)
             .into_iter()
+            .chain(shard_module::config_maps(model))
             .chain([brewery::config_map(model), objects::service(model), stateful_set])
             .collect()
+    }
+
+    fn jitsi_objects(&self, input: &JitsiInput<'_>) -> Vec<Object> {
+        vec![shard_module::secret(input)]
     }
 
     fn signalling_template(&self, shard: &WiredShard<'_>) -> Option<PodTemplateSpec> {

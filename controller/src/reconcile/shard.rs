@@ -32,7 +32,7 @@ use crate::{
     api::{JitsiShard, Phase, ShardStatus},
     apply::ownership,
     build,
-    build::{Component, name, signalling_revision},
+    build::{Component, name, signalling_revision, without_module},
     kube_client::pass,
     observe,
     observe::OwnerState,
@@ -223,12 +223,17 @@ impl ShardReconciler<'_> {
         let Some(model) = &self.model else { return Signalling::Apply };
         let wanted = signalling_revision(model);
         let running = self.running_revision();
+
+        // `disableGracefulUpgrade` lets the user's changes interrupt conferences, but not a new module from an update of
+        // the controller. The Jitsi does not replace such a shard, so it waits until it is empty, like a standalone one.
+        let has_same_spec = running.as_deref().map(without_module) == Some(without_module(&wanted));
+
         shard::signalling(&Change {
             // If no workload is ready, no revision is running, whatever was applied earlier.
             running: running.as_deref().filter(|_| !self.observation.health.none()),
             wanted: &wanted,
-            at_once: !model.graceful_upgrade,
-            owned: matches!(self.owner, OwnerState::Alive(_)),
+            at_once: !model.graceful_upgrade && !has_same_spec,
+            owned: model.graceful_upgrade && matches!(self.owner, OwnerState::Alive(_)),
             announced,
             conferences: self.observation.reports.as_ref().map(|reports| &reports.conferences),
         })

@@ -22,7 +22,7 @@ pub(crate) struct ShardContext<'a> {
 pub struct JitsiInput<'a> {
     /// The desired state.
     pub model: &'a JitsiModel,
-    /// The generated mesh key, admin token and TURN secret.
+    /// The generated mesh key, admin token, shard key and TURN secret.
     pub secrets: &'a JitsiSecrets,
     /// The optional resource kinds that the cluster supports.
     pub kinds: Kinds,

@@ -14,6 +14,7 @@ use crate::model::Component;
 /// Volumes that are read at each use, so that a change needs no restart.
 pub(crate) const ACCOUNTS_VOLUME: &str = "accounts";
 pub(crate) const BUCKET_KEYS_VOLUME: &str = "roompin-bucket-keys";
+pub(crate) const SHARD_KEY_VOLUME: &str = "roompin-shard-key";
 
 /// A Secret or ConfigMap, or one of its keys.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,8 +41,8 @@ pub(crate) fn of(component: Component, template: &PodTemplateSpec) -> BTreeSet<R
         let mut mounts = containers().flat_map(|container| container.volume_mounts.iter().flatten());
         let is_updated_by_kubelet = !mounts.any(|mount| mount.name == volume.name && mount.sub_path.is_some());
         // Media routers read their certificate again, and restarting them can interrupt calls.
-        let is_read_again =
-            component == Component::Media || [ACCOUNTS_VOLUME, BUCKET_KEYS_VOLUME].contains(&volume.name.as_str());
+        let is_read_again = component == Component::Media
+            || [ACCOUNTS_VOLUME, BUCKET_KEYS_VOLUME, SHARD_KEY_VOLUME].contains(&volume.name.as_str());
         if !(is_updated_by_kubelet && is_read_again) {
             collect(&json!(volume), &mut found);
         }

@@ -11,16 +11,25 @@ pub const MESH_KEY_KEY: &str = "mesh.key";
 /// Name of the Secret entry that holds the admin token.
 pub const ADMIN_TOKEN_KEY: &str = "token";
 
+/// Name of the Secret entry that holds the keys of the shard module, one on each line.
+pub(crate) const SHARD_KEY_KEY: &str = "shard.key";
+
+/// Returns the name of the Secret with the key that the proxies share with the shard module.
+pub(crate) fn shard_key_name(jitsi: &str) -> String {
+    format!("{jitsi}-shard-key")
+}
+
 /// Returns the name of the Secret with the token of the proxies' admin API.
 pub(crate) fn admin_secret_name(jitsi: &str) -> String {
     format!("{jitsi}-proxy-admin")
 }
 
-/// Mesh key, admin token and TURN secret of one Jitsi.
+/// Mesh key, admin token, shard key and TURN secret of one Jitsi.
 #[derive(Clone, PartialEq, Eq)]
 pub struct JitsiSecrets {
     mesh_key: String,
     admin_token: String,
+    shard_key: String,
     turn_credentials: String,
 }
 
@@ -39,19 +48,25 @@ impl JitsiSecrets {
     /// Keeps the values in the Secrets `NAME-proxy-mesh-key` and `NAME-proxy-admin`, and generates the missing ones.
     pub fn keep_or_generate(mesh_key: Option<&Secret>, admin: Option<&Secret>, rng: &mut impl Rng) -> Self {
         let mesh_key = keep_or_else(mesh_key, MESH_KEY_KEY, || hex(rng));
-        // The TURN secret is derived from the mesh key, so that its Secret is restored with the same value if it is
-        // deleted. Running pods keep the value that they read at startup.
-        let derived = blake3::derive_key("roompin TURN secret", mesh_key.as_bytes());
+        // A value that is derived from the mesh key is restored if its Secret is deleted, so running pods still agree.
+        let derive = |purpose| blake3::Hash::from(blake3::derive_key(purpose, mesh_key.as_bytes())).to_string();
+
         Self {
-            mesh_key,
             admin_token: keep_or_else(admin, ADMIN_TOKEN_KEY, || password(rng)),
-            turn_credentials: blake3::Hash::from(derived).to_hex().to_string(),
+            shard_key: derive("roompin shard key"),
+            turn_credentials: derive("roompin TURN secret"),
+            mesh_key,
         }
     }
 
     /// Keeps the TURN secret that `existing` holds in its entry `key`, if there is one.
     pub(crate) fn keep_turn_credentials(self, existing: Option<&Secret>, key: &str) -> Self {
         Self { turn_credentials: keep_or_else(existing, key, || self.turn_credentials), ..self }
+    }
+
+    /// Keeps the shard key that `existing` holds, if there is one.
+    pub(crate) fn keep_shard_key(self, existing: Option<&Secret>) -> Self {
+        Self { shard_key: keep_or_else(existing, SHARD_KEY_KEY, || self.shard_key), ..self }
     }
 
     /// Returns the bearer token for the proxies' admin API.
@@ -63,13 +78,22 @@ impl JitsiSecrets {
         &self.mesh_key
     }
 
+    pub(crate) fn shard_key(&self) -> &str {
+        &self.shard_key
+    }
+
     pub(crate) fn turn_credentials(&self) -> &str {
         &self.turn_credentials
     }
 
     /// Returns empty values, for objects that are only inspected and never applied.
     pub(crate) fn empty() -> Self {
-        Self { mesh_key: String::new(), admin_token: String::new(), turn_credentials: String::new() }
+        Self {
+            mesh_key: String::new(),
+            admin_token: String::new(),
+            shard_key: String::new(),
+            turn_credentials: String::new(),
+        }
     }
 }
 

@@ -174,6 +174,7 @@ pub(super) fn template(input: &SpecInput<'_>, identity: ShardIdentity, problems:
         component.validate_shard(input, &mut model, problems);
     }
     components::prosody::login::check(input, &model, problems);
+    problems.warnings.extend(components::prosody::with_shard_module(&components::wire(&model)).err());
     build::check_shard_pods(&model, problems);
     model
 }

@@ -4,6 +4,7 @@ mod access;
 mod api_faults;
 mod cordon;
 mod load;
+mod module;
 mod ownership;
 mod platform;
 mod repair;

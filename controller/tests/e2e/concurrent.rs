@@ -44,6 +44,7 @@ async fn restart_proxies() {
     site.wait_until_ready(2).await;
 
     restart(&site, "statefulset/meet-proxy").await;
+    site.wait_for_shard_modules().await;
     join_all(calls.iter().map(Call::verify)).await;
     assert!(calls.iter().flat_map(Call::resumptions).all(|count| count > 0), "the restart missed a participant");
     join_all(calls.into_iter().map(Call::end)).await;
@@ -197,24 +198,18 @@ async fn update_from_released() {
     };
     site.wait_until("the release's pods to be replaced", async || !site.pods("").await.iter().any(outdated)).await;
     site.kubectl("rollout status statefulset/meet-proxy").await;
-    if bridge["spec"]["containers"][0]["lifecycle"]["preStop"].is_object() {
-        site.observe().await;
-        call.verify().await;
-        let later = Call::start(&site).await;
-        assert_eq!(later.invite.bridge, call.invite.bridge, "the update replaced the bridge");
-        later.verify().await;
-        tokio::join!(call.end(), later.end());
-        return;
-    }
-    // Bridges without a preStop hook are replaced.
-    wait_for_other_bridge(&site, &bridge).await;
+
+    // The shard is replaced, because it lacks the current shard module.
+    site.wait_until_draining(&call.invite.shard).await;
     site.observe().await;
     call.verify().await;
-    let later = Call::start_avoiding(&site, &call.invite.bridge).await;
+    let later = Call::start(&site).await;
+    assert_ne!(later.invite.shard, call.invite.shard, "a draining shard got a new room");
 
     call.end().await;
     site.wait_until_deleted(&bridge).await;
     site.wait_until_ready(1).await;
+    site.wait_for_shard_modules().await;
     later.verify().await;
     later.end().await;
 }

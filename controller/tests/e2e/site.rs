@@ -200,6 +200,21 @@ impl Site {
         .await;
     }
 
+    /// Waits until every proxy reports that it is connected to the module of every shard.
+    pub(crate) async fn wait_for_shard_modules(&self) {
+        for proxy in self.pods("app.kubernetes.io/component=proxy").await {
+            let ctl = "roompin-proxy ctl --config /etc/roompin/config/roompin.yaml --json shards";
+            let command = format!("exec {} -- {ctl}", name(&proxy));
+
+            self.wait_until("the shard modules to be connected", async || {
+                let response: Value = serde_json::from_str(&self.kubectl(&command).await).unwrap();
+                let shards = response["shards"].as_array().unwrap();
+                !shards.is_empty() && shards.iter().all(|shard| shard["module"] == "connected")
+            })
+            .await;
+        }
+    }
+
     /// Waits until a shard is draining and its status reports that a conference is still running.
     pub(crate) async fn wait_until_draining(&self, shard: &str) {
         self.wait_until(&format!("{shard} to wait for its conference"), async || {

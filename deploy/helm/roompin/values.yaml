@@ -115,6 +115,9 @@ proxy:
   # Name of an existing Secret whose `token` key contains the admin API token. If empty, `helm install` generates a
   # token, which is preserved across upgrades. Required if the chart is rendered without access to the cluster.
   existingAdminTokenSecret: ""
+  # Name of an existing Secret that contains the keys of the shard module in `shard.key`, one on each line. If set, the
+  # chart also sets `shard_module.key_file`. See docs/moving-rooms.md.
+  existingShardKeySecret: ""
   # Compute resources for the container.
   resources:
     # Resource requests.

@@ -341,6 +341,7 @@
       listen: "[::]:7946"
       peers: ["jitsi-sample-proxy-mesh.default.svc.cluster.local:7946"]
       key_file: /etc/roompin/mesh/mesh.key
+    shard_module: {key_file: /etc/roompin/shard/shard.key}
   proxy:
     container:
       args: [run, --config, /etc/roompin/config/roompin.yaml]
@@ -348,6 +349,7 @@
       - {name: settings, mountPath: /etc/roompin/config}
       - {name: mesh-key, mountPath: /etc/roompin/mesh}
       - {name: admin-token, mountPath: /etc/roompin/admin}
+      - {name: roompin-shard-key, mountPath: /etc/roompin/shard}
       - {name: data, mountPath: /var/lib/roompin}
     pod:
       # 5 seconds for load balancers to notice, 20 for clients to reconnect elsewhere, and 15 for the process to exit.

@@ -1,4 +1,4 @@
-//! Compatibility with released versions: updating the controller must not replace shards.
+//! Compatibility with released versions: updating the controller replaces shards only for a new shard module.
 
 use super::*;
 
@@ -11,6 +11,8 @@ fn signalling_revision_is_unchanged_for_a_pinned_image_tag() {
     {
         let image = jitsi.spec.template.image.get_or_insert_default();
         image.tag.get_or_insert_with(|| "stable-11146-1".to_owned());
-        assert_eq!(signalling_revision(&shard_model(&jitsi)), released, "{}", jitsi.metadata.name.unwrap_or_default());
+
+        let revision = signalling_revision(&shard_model(&jitsi));
+        assert_eq!(without_module(&revision), released, "{}", jitsi.metadata.name.unwrap_or_default());
     }
 }

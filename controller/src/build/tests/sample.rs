@@ -22,7 +22,7 @@ fn sample_builds_a_shard_and_proxies() {
         names("jitsi-sample-0-", shard.all()),
         "
 Secret: secrets
-ConfigMap: jibri env web brewery
+ConfigMap: jibri env web module brewery
 Service: prosody jicofo web
 NetworkPolicy: prosody jicofo web jvb jibri
 PodDisruptionBudget: prosody jicofo web protected
@@ -33,7 +33,7 @@ Deployment: jicofo web"
     assert_eq!(
         names("jitsi-sample-", edge.all()),
         "
-Secret: proxy-mesh-key proxy-admin
+Secret: proxy-mesh-key proxy-admin shard-key
 ServiceAccount: proxy
 Role: proxy
 RoleBinding: proxy
@@ -44,7 +44,7 @@ PodDisruptionBudget: proxy
 StatefulSet: proxy"
     );
     let none = from_spec(&json!({"domain": "m.org", "proxy": {"enabled": false}}));
-    assert!(build_jitsi(&jitsi_model(&none)).all().is_empty());
+    assert_eq!(names("meet-", build_jitsi(&jitsi_model(&none)).all()), "\nSecret: shard-key");
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn passwords_are_generated_once() {
     let jitsi = jitsi_model(&sample());
     let generated = JitsiSecrets::generate(&mut rng);
     let built = super::jitsi(JitsiInput { model: &jitsi, secrets: &generated, kinds: ALL_KINDS }).secrets;
-    let [Object::Secret(key), Object::Secret(token)] = built.as_slice() else { panic!() };
+    let [Object::Secret(key), Object::Secret(token), _] = built.as_slice() else { panic!() };
     assert_eq!(JitsiSecrets::keep_or_generate(Some(key), Some(token), &mut rng), generated);
     let hex = &key.data.as_ref().unwrap()["mesh.key"].0;
     assert!(hex.len() == 64 && hex.iter().all(u8::is_ascii_hexdigit), "the proxy expects 32 bytes in hex");
@@ -135,7 +135,7 @@ fn signalling_revision_changes_only_with_disruptive_settings() {
         signalling_revision(&shard_model(&from_spec(&spec)))
     };
     let base = revision(&|_| ());
-    assert_eq!(base.len(), 16);
+    assert_eq!(base.split('-').map(str::len).collect::<Vec<_>>(), [16, 16]);
     type Change = (&'static str, fn(&mut Value));
     let compatible: &[Change] = &[
         ("web's image", |spec| spec["web"] = json!({ "image": "x/web:2" })),
@@ -169,6 +169,6 @@ fn signalling_revision_changes_only_with_disruptive_settings() {
     let [a, b] = [0, 7].map(|n| named_shard(&parent.shard_name(n), parent.shard_spec(None), Some(&parent)));
     let standalone = named_shard("alone", parent.shard_spec(None), None);
     assert_eq!(signalling_revision(&a), signalling_revision(&b));
-    assert_eq!(signalling_revision(&a), signalling_revision(&standalone));
+    assert_eq!(without_module(&signalling_revision(&a)), signalling_revision(&standalone));
     assert_eq!(signalling_revision(&a), signalling_revision(&parent.sample));
 }

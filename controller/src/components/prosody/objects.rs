@@ -5,7 +5,7 @@ use k8s_openapi::api::{
     core::v1::{EnvVar, PodTemplateSpec, ServicePort, Volume, VolumeMount},
 };
 
-use super::{accounts, brewery, ldap};
+use super::{accounts, brewery, ldap, shard_module};
 use crate::{
     components::outside,
     model::{Component, ShardModel},
@@ -119,10 +119,14 @@ pub(crate) fn template(shard: &WiredShard<'_>, with_brewery_module: bool) -> Pod
 }
 
 pub(super) fn stateful_set(shard: &WiredShard<'_>, with_brewery_module: bool) -> Object {
+    let template = template(shard, with_brewery_module);
+    // Validation has reported any error as a warning.
+    let with_shard_module = shard_module::install(shard.model, &template).ok().flatten();
+
     let spec = StatefulSetSpec {
         replicas: Some(1),
         service_name: Some(name(&shard.model.name, PROSODY)),
-        template: template(shard, with_brewery_module),
+        template: with_shard_module.unwrap_or(template),
         ..Default::default()
     };
     workload::stateful_set(Target::in_shard(shard.model, PROSODY), spec)

@@ -11,7 +11,7 @@ use crate::{
     resources::{
         env,
         labels::name,
-        secrets::{ADMIN_TOKEN_KEY, MESH_KEY_KEY},
+        secrets::{ADMIN_TOKEN_KEY, MESH_KEY_KEY, SHARD_KEY_KEY},
     },
 };
 
@@ -61,6 +61,9 @@ pub(super) fn config(model: &JitsiModel, proxy: &ProxyModel) -> Value {
     }
     if let Some(domain) = rejoin_domain(model).filter(|_| !proxy.has_custom_image) {
         generated["tunnels"] = json!({ "rejoin": { "muc_domains": [domain] } });
+    }
+    if !proxy.has_custom_image {
+        generated["shard_module"] = json!({ "key_file": format!("/etc/roompin/shard/{SHARD_KEY_KEY}") });
     }
     if let Some(generated) = generated.as_object_mut() {
         merge_into(generated, &proxy.config);

@@ -16,7 +16,8 @@ use crate::{
         labels::{Target, jitsi_meta, jitsi_pods, name},
         object::Object,
         pod,
-        secrets::{ADMIN_TOKEN_KEY, JitsiSecrets, MESH_KEY_KEY, admin_secret_name, opaque},
+        references::SHARD_KEY_VOLUME,
+        secrets::{ADMIN_TOKEN_KEY, JitsiSecrets, MESH_KEY_KEY, admin_secret_name, opaque, shard_key_name},
         service::service_port,
         workload,
     },
@@ -71,6 +72,10 @@ pub(super) fn stateful_set(model: &JitsiModel, proxy: &ProxyModel) -> Object {
         (
             secret_volume("admin-token", admin_secret_name(&model.name)),
             vec![pod::mount("admin-token", "/etc/roompin/admin")],
+        ),
+        (
+            secret_volume(SHARD_KEY_VOLUME, shard_key_name(&model.name)),
+            vec![pod::mount(SHARD_KEY_VOLUME, "/etc/roompin/shard")],
         ),
     ];
     let mut parts = parts(model, PROXY, &config(model, proxy), secrets);

@@ -3,6 +3,7 @@
 use k8s_openapi::api::core::v1::{ConfigMap, EnvFromSource, SecretEnvSource};
 
 use crate::{
+    components::prosody::shard_module::MODULE_DIRECTORIES,
     model::{Component, ShardModel, SubtitlesServerModel},
     resources::{
         env,
@@ -15,8 +16,6 @@ use crate::{
 
 pub(super) const MODULE: &str = "roompin_subtitles";
 const MODULE_FILE: &str = "mod_roompin_subtitles.lua";
-/// The directories in which the Prosody image looks for modules.
-const MODULE_DIRECTORIES: [&str; 3] = ["/prosody-plugins", "/prosody-plugins-contrib", "/prosody-plugins-custom"];
 
 pub(super) fn module_config_map(model: &ShardModel) -> Object {
     let data = Some([(MODULE_FILE.to_owned(), include_str!("mod_roompin_subtitles.lua").to_owned())].into());

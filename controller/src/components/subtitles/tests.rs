@@ -56,7 +56,7 @@ fn custom_options_and_modules_are_kept() {
         let shard = build_shard(&shard_model(&with(&json!({"url": URL}), spec)), None);
         let expected = format!("\"-Djicofo.transcription.url-template={URL}\" {options}");
         assert_eq!(variables(&shard.jicofo)["JDK_JAVA_OPTIONS"], expected);
-        assert_eq!(variables(&shard.prosody)["XMPP_MUC_MODULES"], format!("roompin_subtitles,{modules}"));
+        assert_eq!(variables(&shard.prosody)["XMPP_MUC_MODULES"], format!("roompin,roompin_subtitles,{modules}"));
     }
 }
 

@@ -22,7 +22,7 @@ pub(super) const HTTP_PORT: i32 = 8000;
 const FILES_CHECKSUM: &str = "apps.jit.si/files-checksum";
 
 /// Lines for `config.js` that restore the microphone and camera after a room has moved.
-const REJOIN_SCRIPT: &str = include_str!("rejoin.js");
+const REJOIN_SCRIPT: &str = include_str!("../../../../deploy/shard/rejoin.js");
 
 pub(super) fn deployment(shard: &WiredShard<'_>) -> Object {
     let model = shard.model;

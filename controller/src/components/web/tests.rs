@@ -75,9 +75,8 @@ fn custom_mounts_replace_generated_nginx_files() {
 }
 
 #[test]
-fn config_js_has_the_manuals_rejoin_script_and_names_no_shard() {
-    let manual = std::fs::read_to_string("../docs/moving-rooms.md").unwrap();
-    let script = manual.split_once("```js\n").unwrap().1.split_once("```").unwrap().0;
+fn config_js_has_the_rejoin_script_and_names_no_shard() {
+    let script = std::fs::read_to_string("../deploy/shard/rejoin.js").unwrap();
     for (custom, suffix) in [(json!({}), ""), (json!({"WEB_CONFIG_PREFIX": "// Ours"}), "// Ours")] {
         let variables = variables(&web(&json!({"domain": "m.org", "variables": custom})).1);
         assert_eq!(variables["WEB_CONFIG_PREFIX"], format!("{script}{suffix}"));

@@ -14,17 +14,20 @@ use crate::{
         disruption,
         groups::balancer::{delete_if_unused, ingress_hosts},
     },
+    resources::secrets::shard_key_name,
 };
 
 impl JitsiReconciler<'_> {
     pub(super) fn shared_objects(&self) -> JitsiObjects {
         let secret = |suffix: &str| self.live.typed("Secret", &format!("{}-proxy-{suffix}", self.model.name));
         let turn_secret = self.live.typed("Secret", &build::turn_secret_name(&self.model.name));
+        let shard_key = self.live.typed("Secret", &shard_key_name(&self.model.name));
         let secrets = JitsiSecrets::keep_or_generate(
             secret("mesh-key").as_ref(),
             secret("admin").as_ref(),
             &mut crate::random::generator(),
         )
+        .keep_shard_key(shard_key.as_ref())
         .keep_turn_credentials(turn_secret.as_ref(), build::TURN_CREDENTIALS_KEY);
         build::jitsi(JitsiInput { model: &self.model, secrets: &secrets, kinds: self.kinds })
     }

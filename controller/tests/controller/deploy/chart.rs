@@ -45,6 +45,7 @@ proxy:
   enabled: true
   existingMeshKeySecret: NUMBER
   existingAdminTokenSecret: NUMBER
+  existingShardKeySecret: NUMBER
   service: {annotations: *map}
   ingress: {enabled: true, className: NUMBER, tlsSecretName: NUMBER, host: '*.example.org', annotations: *map}
 monitoring: {podMonitor: true, labels: *map}
@@ -73,6 +74,19 @@ async fn unquoted_text_is_rendered_like_quoted_text() {
     assert_eq!(container(&set, "Deployment")["image"], "ghcr.io/roompin/roompin:20261226");
     assert!(container(&set, "Deployment")["args"].as_array().unwrap().contains(&json!("--log-level=off")));
     assert_eq!(of_kind(&set, "RoleBinding")[0]["subjects"][0]["namespace"], "2026");
+}
+
+#[test]
+fn proxy_reads_the_existing_shard_key() {
+    let values =
+        "proxy: {enabled: true, existingMeshKeySecret: a, existingAdminTokenSecret: b, existingShardKeySecret: c}";
+    let objects = template(values, &[]).unwrap();
+
+    let config = of_kind(&objects, "ConfigMap")[0]["data"]["roompin.yaml"].as_str().unwrap();
+    assert!(config.contains("shard_module:\n  key_file: /etc/roompin/secrets/shard.key"), "{config}");
+
+    let volumes = &of_kind(&objects, "StatefulSet")[0]["spec"]["template"]["spec"]["volumes"];
+    assert_eq!(volumes[1]["projected"]["sources"][2]["secret"]["name"], "c");
 }
 
 #[test]

@@ -216,7 +216,9 @@ async fn changed_fields_and_deleted_objects_are_restored() {
 async fn secret_keeps_passwords_after_losing_labels() {
     let kit = TestController::sample().await;
     let (api, mut before) = (kit.api(), BTreeMap::new());
-    for name in ["jitsi-sample-0-secrets", "jitsi-sample-proxy-mesh-key", "jitsi-sample-proxy-admin"] {
+    for name in
+        ["jitsi-sample-0-secrets", "jitsi-sample-proxy-mesh-key", "jitsi-sample-proxy-admin", "jitsi-sample-shard-key"]
+    {
         let path = format!("v1/secrets/{name}");
         before.insert(path.clone(), api.get(&path).await.ok()["data"].clone());
         api.patch(&path, JSON_PATCH, &json!([{"op": "remove", "path": "/metadata/labels"}])).await.ok();

@@ -9,6 +9,9 @@
       "cluster" (dict "listen" "[::]:7946" "key_file" "/etc/roompin/secrets/mesh.key"
                       "peers" (list (printf "%s-mesh.%s.svc:7946" $name .Release.Namespace)))
       "snapshot" (dict "path" "/var/lib/roompin/pins.snapshot") }}
+{{- if $p.existingShardKeySecret }}
+{{- $_ := set $forced "shard_module" (dict "key_file" "/etc/roompin/secrets/shard.key") }}
+{{- end }}
 {{- $default := dict "log" (dict "format" "json") }}
 {{- /* This default is not in values.yaml, because Helm would merge it with the sources that the user sets. */}}
 {{- $shards := $p.config.shards | default dict }}
@@ -143,6 +146,9 @@ spec:
             sources:
               - secret: {name: {{ $p.existingMeshKeySecret | default (printf "%s-mesh-key" $name) | quote }}}
               - secret: {name: {{ $p.existingAdminTokenSecret | default (printf "%s-admin" $name) | quote }}}
+              {{- with $p.existingShardKeySecret }}
+              - secret: {name: {{ . | quote }}, items: [{key: shard.key, path: shard.key}]}
+              {{- end }}
         # Keeps the snapshot across container restarts. A new pod receives the pins from the other replicas.
         - name: data
           emptyDir: {sizeLimit: 1Gi}
