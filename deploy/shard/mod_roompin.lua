@@ -51,11 +51,11 @@ module:hook("presence/full", function(event)
     session.roompin_machine_id = session.roompin_machine_id or join:get_child_text("billingid");
 
     local room_jid = jid.bare(stanza.attr.to);
-    local is_refused = tracker.resolve(room_jid);
+    local is_refused = tracker.resolve(room_jid, session);
     if session.destroyed then return true; end
 
     local meeting = meetings[room_jid];
-    local awaits_jicofo = meeting and not meeting.has_room and not rooms.focus(tracker.room(room_jid));
+    local awaits_jicofo = meeting and not meeting.has_room;
     if is_refused or awaits_jicofo then return refuse(event); end
 end, -1);
 
@@ -68,35 +68,43 @@ module:hook("muc-occupant-pre-join", function(event)
     room._data.roompin_used = true;
     local meeting = meetings[room.jid];
     if not meeting then return; end
+    if not meeting.has_room then return refuse(event); end
 
-    if not meeting.has_room then
-        local focus = rooms.focus(room);
-        if not focus then return refuse(event); end
-
-        rooms.apply_rules(room, focus, meeting.rules);
-        meeting.has_room = true;
+    local focus = meeting.has_new_focus and rooms.focus(room);
+    if focus then
+        rooms.announce_moderation(room, focus);
+        meeting.has_new_focus = false;
     end
 
-    local rights = meeting:reservation(session);
+    -- muc_rate_limit would admit only three participants per second.
+    if meeting:reservation(session) then event.stanza.delayed_join_skip = true; end
+end, 9.5);
+
+-- This runs after token_affiliation, which would overwrite the role, and just before the lobby.
+module:hook("muc-occupant-pre-join", function(event)
+    local room = event.room;
+    local session = event.origin;
+    local address = event.stanza.attr.from;
+    local meeting = meetings[room.jid];
+    if not meeting or not meeting.has_room then return; end
+
+    local rights = meeting:take_seat(session);
     if rights then
         rooms.grant_role(event, rights);
-        session.roompin_pass = { meeting = meeting, password = room:get_password() };
+        session.roompin_pass = { meeting = meeting, rights = rights, password = room:get_password() };
     elseif room:get_members_only() then
-        meeting.waiting[event.stanza.attr.from] = true;
+        meeting.waiting[address] = true;
         tracker.schedule(room.jid);
     end
 
     -- The client has forgotten the password, and needs it again when it comes back from a breakout room.
     local pass = session.roompin_pass;
-    local is_returning = rights or meeting.away[event.stanza.attr.from];
+    local is_returning = rights or meeting.away[address];
     event.roompin_pass = is_returning and pass and pass.meeting == meeting and pass or nil;
-end, 9.5);
 
--- The lobby, which has priority -4, would turn away a returning participant who has no display name.
-module:hook("muc-occupant-pre-join", function(event)
-    local data = event.room._data;
-    if event.roompin_pass and event.room:get_affiliation(event.occupant.bare_jid) then
-        data.lobby_skip_display_name_check = data.lobby_skip_display_name_check or module.name;
+    -- The lobby would turn away a returning participant who has no display name. The next hook undoes this.
+    if event.roompin_pass and room:get_affiliation(address) then
+        room._data.lobby_skip_display_name_check = room._data.lobby_skip_display_name_check or module.name;
     end
 end, -3.9);
 
@@ -125,22 +133,32 @@ module:hook("muc-occupant-joined", function(event)
     meeting.away[address] = nil;
     meeting.told[address] = nil;
 
-    local rights = meeting:take_seat(event.origin);
-    if rights then rooms.grant_media(room, event.occupant, rights); end
+    local pass = event.origin.roompin_pass;
+    if pass and pass.meeting == meeting and pass.rights then
+        rooms.grant_media(room, event.occupant, pass.rights);
+        pass.rights = nil;
+    end
     tracker.schedule(room.jid);
 end, -3);
 
-module:hook("muc-broadcast-presence", function(event)
-    local meeting = not event.occupant.role and meetings[event.room.jid];
-    if not meeting then return; end
+--- Revokes the seat of a participant who is kicked from a meeting or from one of its breakout rooms.
+---@param event table The muc-broadcast-presence event.
+local function handle_kick(event)
+    local address = event.occupant.jid;
+    local session = not event.occupant.role and prosody.full_sessions[address];
+    if not session then return; end
+
+    local meeting = meetings[event.room.jid] or meetings[session.roompin_room];
+    if not meeting or meeting.jid ~= event.room.jid and not meeting.away[address] then return; end
 
     for status in event.x:childtags("status") do
         if REMOVED[status.attr.code] then
-            meeting:revoke(prosody.full_sessions[event.occupant.jid]);
+            meeting.away[address] = nil;
+            meeting:revoke(session);
             tracker.schedule(meeting.jid, true);
         end
     end
-end, 100);
+end
 
 -- Jicofo makes the first participant a moderator. That is put off while a real one is present or expected.
 module:hook("iq-set/bare/http://jabber.org/protocol/muc#admin:query", function(event)
@@ -189,7 +207,7 @@ local function handle_conference_request(event)
     if not conference or not room_jid then return nil; end
 
     session.roompin_machine_id = session.roompin_machine_id or conference.attr["machine-uid"];
-    tracker.resolve(room_jid);
+    tracker.resolve(room_jid, session);
 
     local meeting = meetings[room_jid];
     if not session.destroyed and meeting and meeting:reservation(session) then
@@ -229,7 +247,15 @@ local function hook_host(name)
     local events = prosody.hosts[name].events;
     local component = module:context(name):get_option_string("component_module");
 
-    if component == "client_proxy" then
+    for _, event_name in ipairs({ "smacks-hibernation-start", "smacks-hibernation-end" }) do
+        module:hook_object_event(events, event_name, function(event)
+            tracker.schedule((event.resumed or event.origin).roompin_room);
+        end);
+    end
+
+    if component == "muc" then
+        module:hook_object_event(events, "muc-broadcast-presence", handle_kick, 100);
+    elseif component == "client_proxy" then
         module:hook_object_event(events, "iq/host", handle_conference_request, 5);
         module:hook_object_event(events, "iq/host", handle_conference_response, 6);
     elseif component == "av_moderation_component" then

@@ -221,11 +221,16 @@ function feed.publish(room, record)
     end);
 end
 
+---@return boolean
+function feed.has_followers()
+    return next(followers) ~= nil;
+end
+
 --- Asks all replicas about a room, and returns a promise of their merged Answer.
 ---@param room string
 ---@return table
 function feed.look_up(room)
-    if not next(followers) then return promise.resolve({}); end
+    if not feed.has_followers() then return promise.resolve({}); end
     if lookups[room] then return lookups[room].promise; end
 
     local lookup = { id = id.medium(), answered = {}, answer = { serial = serial } };

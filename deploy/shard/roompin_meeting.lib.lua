@@ -11,6 +11,10 @@ local time = require "util.time";
 local rooms = module:require "roompin_room";
 
 local MAX_SEATS = 2000;
+-- Seconds that a participant may take to switch rooms.
+local SWITCH_TIMEOUT = 10;
+-- Seconds within which failed calls count as one outage.
+local OUTAGE_WINDOW = 60;
 local seat_timeout = module:get_option_number("roompin_seat_timeout", 120);
 
 ---@alias Seats table<string, Rights[]> The tabs of one browser have the same seat ID.
@@ -25,11 +29,14 @@ local seat_timeout = module:get_option_number("roompin_seat_timeout", 120);
 ---@field reserved_until number?
 ---@field has_room boolean? Whether a room with these rules exists.
 ---@field rights table<string, Rights> The rights at the last update, by real JID.
----@field away table<string, string> The occupant JIDs of participants in breakout rooms, by real JID.
+---@field away table<string, { nick: string, deadline: number? }> The participants in breakout rooms, by real JID.
+---@field outage { seats: Seats, rights: table, ends: number, rules_id: string, is_reserved: boolean? }?
+---@field has_new_focus boolean? Whether Jicofo has yet to learn which media are moderated.
 ---@field waiting table<string, boolean> The real JIDs of guests in the lobby.
 ---@field told table<string, string> The rules ID that each client has received.
 ---@field published table? The content of the last record.
 ---@field quiet_until number? The time until which only changes of the rules are published.
+---@field check_at number? The time of the next update if no event causes one.
 ---@field departures_due number? The time at which recent departures are published.
 ---@field elected string? The bare JID of the participant whom Jicofo believes to be a moderator.
 local Meeting = {};
@@ -96,6 +103,35 @@ function Meeting:reserve(seats)
     self.reserved_until = time.monotonic() + seat_timeout;
 end
 
+--- Notes the seats when the first call fails, and reserves them if the whole meeting is interrupted.
+---@param is_interrupted boolean
+function Meeting:record_failure(is_interrupted)
+    local now = time.monotonic();
+    local outage = self.outage;
+    if not outage or now > outage.ends or outage.rules_id ~= self.rules_id then
+        outage = { seats = self:seats(), rights = self.rights, ends = now + OUTAGE_WINDOW, rules_id = self.rules_id };
+        self.outage = outage;
+    end
+
+    if is_interrupted and not outage.is_reserved then
+        outage.is_reserved = true;
+        self:reserve(outage.seats);
+    end
+end
+
+--- Reserves the seats of a record with the same rules. Somebody has stayed here while the meeting was elsewhere.
+---@param record Record
+function Meeting:reunite(record)
+    self.generation = record.generation + 1;
+    self.published = nil;
+    self:reserve(json.decode(record.state).seats);
+end
+
+---@return boolean
+function Meeting:is_protected()
+    return (self.rules.password or self.rules.lobby or self.rules.moderated) ~= nil;
+end
+
 --- Returns the rights that are reserved for a client.
 ---@param session table
 ---@return Rights?
@@ -112,6 +148,7 @@ function Meeting:take_seat(session)
     local tabs = self.reserved[seat_id];
     if not seat_id or not tabs then return nil; end
 
+    self.outage = nil;
     if #tabs == 1 then self.reserved[seat_id] = nil; end
     return table.remove(tabs, 1);
 end
@@ -140,9 +177,13 @@ end
 ---@param room table
 function Meeting:observe(room)
     local nicks = {};
-    for address, nick in pairs(self.away) do
-        self.away[address] = prosody.full_sessions[address] and nick;
-        nicks[address] = self.away[address];
+    for address, away in pairs(self.away) do
+        local now = time.monotonic();
+        local is_switching = not rooms.is_in_breakout_room(room, address);
+        away.deadline = is_switching and (away.deadline or now + SWITCH_TIMEOUT) or nil;
+
+        local has_left = not prosody.full_sessions[address] or is_switching and now > away.deadline;
+        if has_left then self.away[address] = nil; else nicks[address] = away.nick; end
     end
     for _, occupant in ipairs(rooms.participants(room)) do nicks[occupant.jid] = occupant.nick; end
 
@@ -154,6 +195,11 @@ function Meeting:observe(room)
         for right in pairs(self.rights[address] or current) do is_outdated = is_outdated or not current[right]; end
     end
     if is_outdated then self.rules_id = id.medium(); end
+
+    -- A new lock also applies to absent participants, whom a moderator cannot kick.
+    if rules.password and rules.password ~= self.rules.password or rules.lobby and not self.rules.lobby then
+        for seat_id, tabs in pairs(self.reserved) do self.reserved[seat_id] = tabs[1].moderator and tabs or nil; end
+    end
 
     self.rules = rules;
     self.rights = rights;
@@ -177,8 +223,11 @@ function Meeting:seats()
     for seat_id, tabs in pairs(self.reserved) do
         for _, rights in ipairs(tabs) do add(seat_id, rights); end
     end
+
+    local already_reserved = self.outage and self.outage.is_reserved and self.outage.rights or {};
     for address, rights in pairs(self.rights) do
-        add(rooms.seat_id(self.jid, prosody.full_sessions[address]), rights);
+        local seat_id = rooms.seat_id(self.jid, prosody.full_sessions[address]);
+        if not (already_reserved[address] and self.reserved[seat_id]) then add(seat_id, rights); end
     end
     return seats;
 end
@@ -227,8 +276,7 @@ function Meeting:announce()
         -- A waiting guest must not rejoin if it would take the seat of another tab.
         local seat_id = rooms.seat_id(self.jid, prosody.full_sessions[address]);
         local has_seat = self.published ~= nil and self.published.seats[seat_id] ~= nil;
-        local is_protected = self.rules.password or self.rules.lobby or self.rules.moderated;
-        if not seat_id or has_seat == is_waiting or not is_protected then return; end
+        if not seat_id or has_seat == is_waiting or not self:is_protected() then return; end
 
         module:send(st.message({ from = module.host, to = address, type = "headline" }):tag("rules", {
             xmlns = "urn:roompin:1",

@@ -93,16 +93,17 @@ function rooms.focus(room)
     return occupant and rooms.is_admin(occupant.bare_jid) and occupant or nil;
 end
 
---- Returns the occupants other than Jicofo.
+--- Returns the occupants other than Jicofo. They must not be modified.
 ---@param room table?
 ---@return table[]
 function rooms.participants(room)
     local participants = {};
     if not room then return participants; end
 
-    local focus = rooms.focus(room);
-    for _, occupant in room:each_occupant() do
-        if occupant.nick ~= (focus and focus.nick) then table.insert(participants, occupant); end
+    -- `each_occupant` would copy each occupant.
+    local focus = room.jid .. "/focus";
+    for nick, occupant in pairs(room._occupants) do
+        if nick ~= focus or not rooms.is_admin(occupant.bare_jid) then table.insert(participants, occupant); end
     end
     return participants;
 end
@@ -127,9 +128,15 @@ function rooms.seat_id(room_jid, session)
     local machine_id = session and session.roompin_machine_id;
     if not session or not machine_id or #machine_id < MIN_MACHINE_ID_BYTES then return nil; end
 
+    local cached = session.roompin_seat;
+    if cached and cached.room == room_jid and cached.token == session.auth_token then return cached.id; end
+
     local user = session.jitsi_meet_context_user;
     local identity = session.auth_token and "token " .. tostring(type(user) == "table" and user.id) or "";
-    return base64.encode(hashes.sha256(room_jid .. "\0" .. machine_id .. "\0" .. identity):sub(1, 15));
+    local id = base64.encode(hashes.sha256(room_jid .. "\0" .. machine_id .. "\0" .. identity):sub(1, 15));
+
+    session.roompin_seat = { room = room_jid, token = session.auth_token, id = id };
+    return id;
 end
 
 --- Returns the set of the `names` that are set in `values`. A moderator can store any value in a room's metadata.
@@ -158,7 +165,8 @@ function rooms.read_rules(room)
         password = password,
         lobby = room:get_members_only() or nil,
         subject = subject and #subject <= MAX_TEXT_BYTES and subject or nil,
-        moderated = pick(room.av_moderation, MEDIA_TYPES),
+        -- `av_moderation` also has entries for media that are not moderated.
+        moderated = pick(room.av_moderation_actors, MEDIA_TYPES),
         start_muted = pick(metadata.startMuted, MEDIA_TYPES),
         start_muted_before = pick(room.av_moderation_startMuted_restore, MEDIA_TYPES),
         restrictions = pick(metadata.permissions, RESTRICTIONS),
@@ -198,9 +206,6 @@ function rooms.apply_rules(room, focus, rules)
     for media_type in pairs(rules.moderated or {}) do
         room.av_moderation[media_type] = array();
         room.av_moderation_actors[media_type] = focus.nick;
-
-        local notice = { enabled = true, mediaType = media_type, actor = rooms.public_jid(focus.nick) };
-        send_moderation(room, focus.jid, notice);
     end
 
     if rules.lobby or rules.start_muted or rules.restrictions then
@@ -209,6 +214,34 @@ function rooms.apply_rules(room, focus, rules)
         room.jitsiMetadata.permissions = pick(rules.restrictions, RESTRICTIONS);
         module:fire_event("room-metadata-changed", { room = room });
     end
+
+    -- Both events send the password and the lobby to the visitor nodes.
+    for _, host in pairs(prosody.hosts) do
+        if host.modules.visitors then
+            host.events.fire_event(rules.lobby and "jitsi-lobby-enabled" or "jitsi-lobby-disabled", { room = room });
+        end
+    end
+end
+
+--- Tells Jicofo which media are moderated. Jitsi does so only at the moment when moderation starts.
+---@param room table
+---@param focus table
+function rooms.announce_moderation(room, focus)
+    for media_type in pairs(room.av_moderation_actors or {}) do
+        local notice = { enabled = true, mediaType = media_type, actor = rooms.public_jid(focus.nick) };
+        send_moderation(room, focus.jid, notice);
+    end
+end
+
+---@param room table
+---@param address string
+---@return boolean
+function rooms.is_in_breakout_room(room, address)
+    for room_jid in pairs(room._data.breakout_rooms or {}) do
+        local breakout = prosody.hosts[jid.host(room_jid)].modules.muc.get_room_from_jid(room_jid);
+        if breakout and breakout:get_occupant_jid(address) then return true; end
+    end
+    return false;
 end
 
 --- Returns the rights of participants by their real JIDs.
@@ -257,9 +290,6 @@ function rooms.grant_role(event, rights)
         room:set_affiliation(true, occupant.bare_jid, "member");
     end
     occupant.role = room:get_default_role(room:get_affiliation(occupant.bare_jid));
-
-    -- muc_rate_limit would admit only three participants per second.
-    event.stanza.delayed_join_skip = true;
 end
 
 --- Lets a participant who has just joined use the moderated media that it could use before.

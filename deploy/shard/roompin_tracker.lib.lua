@@ -8,8 +8,9 @@ local feed = module:require "roompin_feed";
 local rooms = module:require "roompin_room";
 local tasks = module:require "roompin_tasks";
 
--- Seconds between checks of all rooms, because other modules can change a room without an event.
-local SWEEP_INTERVAL = 5;
+local SWEEP_INTERVAL = 2;
+-- Mean seconds between checks of a quiet meeting, because other modules can change a room without an event.
+local CHECK_INTERVAL = 30;
 -- Seconds by which a departure is delayed. It may be the effect of a move of which some replicas do not know yet.
 local DEPARTURE_DELAY = 2;
 -- Seconds per participant between two records of a room, which limits the cost of a large room.
@@ -61,6 +62,7 @@ end
 local function publish_changes(meeting, room)
     if is_stopping or meetings[meeting.jid] ~= meeting then return; end
 
+    meeting.check_at = now() + CHECK_INTERVAL * (0.5 + math.random());
     if room then meeting:observe(room); end
     expire_seats(meeting, room);
     if room then promote_elected(meeting, room); end
@@ -101,6 +103,19 @@ function tracker.schedule(room_jid, is_urgent)
     end);
 end
 
+--- Applies a restored meeting's rules as soon as Jicofo is in its room, because visitors are admitted elsewhere.
+---@param room table?
+local function attach(room)
+    local meeting = room and meetings[room.jid];
+    local focus = rooms.focus(room);
+    if not room or not meeting or meeting.has_room or not focus then return; end
+
+    rooms.apply_rules(room, focus, meeting.rules);
+    room._data.roompin_used = true;
+    meeting.has_room = true;
+    meeting.has_new_focus = true;
+end
+
 --- Acts on what the replicas know about a room.
 ---@param room_jid string
 ---@param answer Answer
@@ -119,19 +134,24 @@ local function apply_answer(room_jid, answer)
     -- A call in progress keeps its rules, unless its clients came here by naming another room to the proxy.
     local is_squatted = is_protected and not meeting and room and room._data.roompin_misrouted;
     local is_available = is_squatted or not rooms.is_occupied(room);
+    local has_started = meeting and (meeting.revision > 0 or not meeting:is_empty());
+    local is_newer = record and (not has_started or record.generation > meeting.generation);
 
-    if record and is_available and (not meeting or record.generation > meeting.generation) then
+    if record and is_newer and is_available then
         meetings[room_jid] = nil;
         if room and room._data.roompin_used then room:destroy(nil, "The meeting has been terminated"); end
 
         meetings[room_jid] = Meeting.restore(room_jid, record);
         module:log("info", "Restoring the rules and seats of %s", room_jid);
+    elseif record and is_newer and meeting and record.rules == meeting.rules_id then
+        meeting:reunite(record);
     elseif room and not meeting then
         meetings[room_jid] = Meeting.new(room_jid, record);
         meetings[room_jid].has_room = true;
     end
 
-    tracker.schedule(room_jid, true);
+    attach(tracker.room(room_jid));
+    tracker.schedule(room_jid);
     return false;
 end
 
@@ -144,11 +164,16 @@ end
 
 --- Suspends the current session until it is known whether a room continues a meeting from elsewhere.
 ---@param room_jid string
+---@param session table
 ---@return boolean is_refused Whether the room is protected, and belongs on another shard.
-function tracker.resolve(room_jid)
-    local is_running = meetings[room_jid] and rooms.is_occupied(tracker.room(room_jid));
-    if is_running or not async.ready() then return false; end
+function tracker.resolve(room_jid, session)
+    local meeting = meetings[room_jid];
+    local is_running = meeting and rooms.is_occupied(tracker.room(room_jid));
+    local may_need_seat = is_running and meeting:is_protected() and not meeting:reservation(session)
+        and session.roompin_resolved ~= room_jid;
+    if is_running and not may_need_seat or not async.ready() then return false; end
 
+    session.roompin_resolved = room_jid;
     return async.wait_for(look_up(room_jid)) == true;
 end
 
@@ -157,13 +182,25 @@ local function sweep()
     local live = {};
     for room in muc.live_rooms() do live[room.jid] = room; end
 
+    local started = now();
     for room_jid, meeting in pairs(meetings) do
-        if live[room_jid] or not meeting.has_room then update(meeting, meeting.has_room and live[room_jid] or nil); end
+        local room = meeting.has_room and live[room_jid] or nil;
+        local is_due = started >= math.min(meeting.check_at or 0, meeting.reserved_until or math.huge);
+        if is_due and (room or not meeting.has_room) then update(meeting, room); end
     end
     for room_jid, room in pairs(live) do
-        if not meetings[room_jid] and rooms.is_occupied(room) then look_up(room_jid); end
+        if not meetings[room_jid] and feed.has_followers() and started >= (room.roompin_check_at or 0) then
+            room.roompin_check_at = started + (room._data.roompin_misrouted and CHECK_INTERVAL or 0);
+            if rooms.is_occupied(room) then look_up(room_jid); end
+        end
     end
 end
+
+-- This runs after Jitsi's modules have set up the room. If a client has asked Jicofo over HTTP, nothing is known yet.
+module:hook("muc-room-created", tasks.guarded(function(event)
+    attach(event.room);
+    if not meetings[event.room.jid] then look_up(event.room.jid); end
+end), -100);
 
 module:hook("muc-occupant-left", function(event)
     local room = event.room;
@@ -171,15 +208,21 @@ module:hook("muc-occupant-left", function(event)
     if not meeting or not meeting.has_room then return; end
 
     local is_focus = event.nick == room.jid .. "/focus" and rooms.is_admin(event.occupant.bare_jid);
+    local status = event.stanza and event.stanza:get_child_text("status");
+    meeting.has_new_focus = meeting.has_new_focus or is_focus;
+
     if room.destroying then
         -- A moderator has ended the meeting for everybody.
         meeting.reserved = {};
-    elseif is_focus and rooms.is_occupied(room) then
+    elseif is_focus and (rooms.is_occupied(room) or next(meeting.away)) then
         -- Jicofo has stopped, as in a shutdown of the whole shard, and all clients are about to reload.
         meeting:observe(room);
-        meeting:reserve(meeting:seats());
-    elseif event.stanza and event.stanza:get_child_text("status") == "switch_room" then
-        meeting.away[event.stanza.attr.from] = event.nick;
+        meeting:record_failure(true);
+    elseif status == "unrecoverable_error" then
+        -- All clients leave like this, and reload, if the shard loses its bridges.
+        meeting:record_failure(not rooms.is_occupied(room));
+    elseif status == "switch_room" and room._data.breakout_rooms then
+        meeting.away[event.stanza.attr.from] = { nick = event.nick };
     end
 
     -- Later departures do not extend the delay, so that a busy room still publishes its arrivals.
@@ -206,6 +249,10 @@ for _, name in ipairs({
 }) do
     module:hook(name, function(event) tracker.schedule(event.room.jid, true); end, 100);
 end
+module:hook("muc-broadcast-message", function(event)
+    -- The room itself announces the changes that other modules make to its configuration.
+    if event.stanza.attr.from == event.room.jid then tracker.schedule(event.room.jid, true); end
+end, 100);
 module:hook("muc-set-affiliation", function(event)
     tracker.schedule(event.room.jid, event.previous_affiliation == "owner");
 end, 100);

@@ -1,7 +1,7 @@
 //! The proxy's side of the Prosody module, with which a room keeps its protection when it moves.
 //!
 //! Every replica follows the feed of every shard, and keeps the latest record of each meeting. Before anybody enters an
-//! empty room, the module asks all replicas for that record. Client requests and the mesh are not involved.
+//! empty or protected room, the module asks all replicas for that record. Client requests and the mesh are not involved.
 //! `docs/reference/shard-module.md` specifies the protocol.
 
 mod connection;

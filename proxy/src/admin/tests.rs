@@ -64,7 +64,7 @@ async fn start() -> Admin {
         decider: Arc::clone(decider),
         handed_over,
     };
-    let modules = crate::shard_module::Modules::new(&routing);
+    let modules = Modules::new(&routing);
     let state = AdminState::from(AdminParts { routing, modules, updates, readiness: Readiness::new([]), token: None });
     let hand_over = async move { _ = handed_over_rx.wait_for(|&handed_over| handed_over).await };
     tokio::spawn(serve(listener, state, hand_over, std::future::pending()));

@@ -37,6 +37,8 @@ pub(crate) struct Outlook {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Loss {
     NoModule,
+    /// The latest record did not fit into the store.
+    Outdated,
     /// The shard lacks Jitsi's module for this protection.
     Unsupported(String),
     /// The shard hosts another meeting in a room of the same name.
@@ -57,6 +59,8 @@ struct Meeting {
     /// The latest record from each connected shard on which the meeting has not ended.
     reports: Vec<(ShardName, Arc<Record>)>,
     current: Option<Current>,
+    /// Whether a later record did not fit.
+    is_outdated: bool,
 }
 
 struct Current {
@@ -101,13 +105,17 @@ impl Store {
 
         // The last quarter is reserved for known meetings, so that they can grow and move.
         let limit = if is_known { self.max_bytes } else { self.max_bytes / 4 * 3 };
-        if !has_ended && (record.bytes() > MAX_RECORD_BYTES || self.bytes + record.bytes() > limit) {
+        let replaced = self.meetings.get(&id).filter(|_| is_home(id.room, shard)).map_or(0, |it| it.replaced_by(shard));
+        if !has_ended && (record.bytes() > MAX_RECORD_BYTES || self.bytes - replaced + record.bytes() > limit) {
+            // The old lock is better than none.
+            self.meetings.entry(id).and_modify(|meeting| meeting.is_outdated = true);
             return false;
         }
 
         let mut meeting = self.meetings.remove(&id).unwrap_or_default();
         self.bytes -= meeting.bytes();
         meeting.reports.retain(|(from, _)| from != shard);
+        meeting.is_outdated &= !is_home(id.room, shard);
 
         if has_ended {
             meeting.current.take_if(|current| is_home(id.room, shard) && current.yields_to(&record, now));
@@ -169,6 +177,9 @@ impl Store {
     fn predict(&self, meeting: &Meeting, record: &Record, destinations: &[ShardName]) -> Outlook {
         let loss_on = |shard: &ShardName| {
             let Some(supported) = self.shards.get(shard) else { return Some(Loss::NoModule) };
+            if meeting.is_outdated {
+                return Some(Loss::Outdated);
+            }
             if let Some(name) = record.protections.keys().find(|name| !supported.contains_key(*name)) {
                 return Some(Loss::Unsupported(name.clone()));
             }
@@ -206,6 +217,12 @@ impl Meeting {
         let unshared = current.filter(|current| !reported().any(|record| Arc::ptr_eq(record, current)));
 
         reported().chain(unshared).map(|record| record.bytes()).sum()
+    }
+
+    /// Returns the memory that a new record from the room's shard frees.
+    fn replaced_by(&self, shard: &ShardName) -> usize {
+        let current = self.current.as_ref().filter(|current| current.shard == *shard && !current.is_frozen);
+        current.map_or(0, |current| current.record.bytes())
     }
 
     /// Makes the report of the room's shard the current record.

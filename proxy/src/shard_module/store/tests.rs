@@ -10,7 +10,7 @@ struct World {
 }
 
 fn shard(name: &str) -> ShardName {
-    name.parse().unwrap()
+    ShardName::new(name).unwrap()
 }
 
 fn lobby() -> Protections {
@@ -157,9 +157,12 @@ fn full_store_refuses_new_meetings_and_keeps_updating_known_ones() {
     let stored = (2..100).filter(|&key| world.report_for(MeetingId { room: RoomKey(key), ..ID }, "a", 1, "x")).count();
     assert!((1..10).contains(&stored), "{stored}");
 
-    world.report("a", 1, "changed");
-    assert_eq!(world.state_after(0), "changed");
+    world.store.max_bytes = world.store.bytes();
+    for state in ["opened", "locked"] {
+        world.report("a", 1, state);
+        assert_eq!(world.state_after(0), state);
+    }
 
     assert!(!world.report_for(ID, "a", 1, &"x".repeat(8_000)));
-    assert!(world.store.bytes() <= 8_000);
+    assert_eq!(world.loss_on_b(), Some(Loss::Outdated));
 }

@@ -15,6 +15,7 @@ use crate::{
 
 /// Two rooms, and the result for those who may not enter them.
 const ROOMS: [(&str, &str); 2] = [("lobby", IN_LOBBY), ("locked", NEEDS_PASSWORD)];
+const BREAKOUT: &str = "breakout@lobby.meet.test";
 const SUBJECT: &str = "Caffè \"会議\"";
 
 /// A protected meeting on shard `a`.
@@ -48,10 +49,13 @@ impl Meeting {
         Self { room, refusal, host, member, guest, kicked }
     }
 
+    fn people(&mut self) -> [&mut Person; 4] {
+        [&mut self.host, &mut self.member, &mut self.guest, &mut self.kicked]
+    }
+
     /// Returns whether the host, the member, the guest and the kicked participant are asked to rejoin.
     async fn rejoin_requests(&mut self) -> Vec<bool> {
-        join_all([&mut self.host, &mut self.member, &mut self.guest, &mut self.kicked].map(Person::is_asked_to_rejoin))
-            .await
+        join_all(self.people().map(Person::is_asked_to_rejoin)).await
     }
 
     /// Those who must stay out come first, and the host comes last.
@@ -84,6 +88,7 @@ async fn locked(site: &Site, room: &str) -> [Person; 2] {
     host.client.configure("roomsecret", "secret").await;
     member.until_announced().await;
     site.sync("a").await;
+    host.catch_up().await;
     [host, member]
 }
 
@@ -94,6 +99,7 @@ async fn outsiders_stay_out_and_the_moderator_keeps_the_role() {
         let mut site = Site::start().await;
         let mut meetings = join_all(ROOMS.map(|room| Meeting::start(&site, room))).await;
         site.sync("a").await;
+        join_all(meetings.iter_mut().flat_map(Meeting::people).map(Person::catch_up)).await;
         assert!(site.preview(1, "lobby").await["text"].to_string().contains("The room keeps its lobby"));
 
         site.interrupt(event, &ROOMS.map(|(room, _)| room)).await;
@@ -145,6 +151,7 @@ async fn hosted_meeting_keeps_its_moderation_through_an_upgrade_and_repeated_mov
 
     let command = format!("<moderate room='{0}' speaker='{0}/speaker'/>", host.room);
     host.send("message", "to='moderation.meet.test'", &command).await;
+    tokio::join!(speaker.until_announced(), listener.until_announced());
     host.request = "session-id='old'";
 
     let mut upgrades = Upgrades::default();
@@ -153,6 +160,7 @@ async fn hosted_meeting_keeps_its_moderation_through_an_upgrade_and_repeated_mov
 
     for (from, to) in [("a", "b"), ("b", "a"), ("a", "b")] {
         site.sync(from).await;
+        tokio::join!(host.catch_up(), speaker.catch_up(), listener.catch_up());
         site.pin("hosted", to).await;
         assert_eq!(site.person(1, "stranger", "hosted").await.enter("").await, NEEDS_HOST);
 
@@ -161,7 +169,7 @@ async fn hosted_meeting_keeps_its_moderation_through_an_upgrade_and_repeated_mov
             assert_eq!(person.come_back().await, role);
             person.until_announced().await;
         }
-        assert!(speaker.has_seen("approved") && !listener.has_seen("approved"));
+        assert!(speaker.has_seen("approved") && !listener.has_seen("approved") && !speaker.has_seen("video"));
     }
 
     host.leave("").await;
@@ -218,12 +226,21 @@ async fn seat_survives_a_breakout_room_and_a_stop_of_jicofo() {
     let site = Site::start().await;
     let [mut host, mut member] = locked(&site, "board").await;
     member.leave("switch_room").await;
+    member.join(BREAKOUT, "").await;
+
+    let mut kicked = site.person(0, "kicked", "board").await;
+    assert_eq!(kicked.enter("secret").await, PARTICIPANT);
+    kicked.leave("switch_room").await;
+    kicked.join(BREAKOUT, "").await;
+    let kick = "<query xmlns='http://jabber.org/protocol/muc#admin'><item nick='kicked' role='none'/></query>";
+    member.client.session.send_iq("set", BREAKOUT, kick).await.unwrap();
 
     let stop = format!("<stop xmlns='test' room='{}'/>", host.room);
     host.client.session.send_iq("set", "focus.meet.test", &stop).await.unwrap();
     host.leave("").await;
 
     assert_eq!(site.person(1, "stranger", "board").await.enter("").await, NEEDS_PASSWORD);
+    assert_eq!(kicked.come_back().await, NEEDS_PASSWORD);
     assert_eq!(member.come_back().await, PARTICIPANT);
     assert_eq!(host.come_back().await, MODERATOR);
 
@@ -262,6 +279,50 @@ async fn replica_that_starts_after_the_shard_has_died_restores_the_lock_too() {
 
     assert_eq!(site.person(0, "stranger", "board").await.enter("").await, NEEDS_PASSWORD);
     assert_eq!(host.come_back().await, MODERATOR);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn rules_survive_the_loss_of_the_bridges_and_apply_before_anybody_joins() {
+    let site = Site::start().await;
+    let [mut host, mut member] = locked(&site, "board").await;
+    host.leave("unrecoverable_error").await;
+    member.until_moderator().await;
+    member.leave("unrecoverable_error").await;
+    site.sync("a").await;
+    site.pin("board", "b").await;
+
+    // A visitor only asks Jicofo, and then joins another server, which copies the room's password.
+    let mut visitor = site.person(1, "visitor", "board").await;
+    assert!(visitor.ask_jicofo().await);
+    let query = "<query xmlns='http://jabber.org/protocol/disco#info'/>";
+    let info = visitor.client.session.send_iq("get", &host.room, query).await.unwrap();
+    assert!(format!("{info:?}").contains("muc_passwordprotected"), "{info:?}");
+
+    assert_eq!(member.come_back().await, PARTICIPANT);
+    assert_eq!(host.come_back().await, MODERATOR);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn seats_return_to_a_room_that_a_gateway_never_left_until_the_password_changes() {
+    let site = Site::start().await;
+    let [mut host, mut absent] = locked(&site, "board").await;
+    let mut gateway = site.person(0, "gateway", "board").await;
+    gateway.base = site.shards[0].base();
+    gateway.come_back().await;
+    assert_eq!(gateway.enter("secret").await, PARTICIPANT);
+
+    for shard in ["b", "a"] {
+        site.pin("board", shard).await;
+        assert!(host.is_asked_to_rejoin().await);
+        assert_eq!(host.come_back().await, MODERATOR);
+        host.until_announced().await;
+        site.sync(shard).await;
+    }
+
+    host.client.configure("roomsecret", "new").await;
+    assert_eq!(absent.come_back().await, NEEDS_PASSWORD);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -6,6 +6,9 @@ module:hook("message/host", function(event)
     if not command then return true; end
 
     local muc = prosody.hosts[module:get_option_string("muc_component")].modules.muc;
-    muc.get_room_from_jid(command.attr.room).av_moderation = { audio = array { command.attr.speaker } };
+    local room = muc.get_room_from_jid(command.attr.room);
+    room.av_moderation_actors = { audio = event.stanza.attr.from };
+    -- A request to unmute creates a list even for a medium that is not moderated.
+    room.av_moderation = { audio = array { command.attr.speaker }, video = array { command.attr.speaker } };
     return true;
 end);

@@ -81,6 +81,7 @@ fn predict(state: &AdminState, room: Option<RoomKey>, from: &ShardName, to: &[Sh
         Some((shard, Loss::NoModule)) => return Err(module_problem(shard)),
         Some((shard, Loss::Unsupported(name))) => return Err(format!("Jitsi's {name} is not enabled on {shard}")),
         Some((shard, Loss::Occupied)) => return Err(format!("{shard} hosts another meeting of the same name")),
+        Some((_, Loss::Outdated)) => return Err("its latest rules exceed shard_module.memory".into()),
         None => {}
     }
 

@@ -174,14 +174,19 @@ pub(super) struct Person {
 }
 
 impl Person {
-    /// Asks Jicofo for the room and joins it. Returns the role, or the reason for the refusal.
-    pub(super) async fn enter(&mut self, password: &str) -> String {
+    /// Returns whether Jicofo has opened the room.
+    pub(super) async fn ask_jicofo(&mut self) -> bool {
         let Self { room, name, request, .. } = self;
         let conference = format!(
             "<conference xmlns='http://jitsi.org/protocol/focus' room='{room}' machine-uid='{name:_<32}' {request}/>"
         );
         let response = self.client.session.send_iq("set", "focus.meet.test", &conference).await.unwrap();
-        if response.attribute("type") == Some("error") {
+        response.attribute("type") == Some("result")
+    }
+
+    /// Asks Jicofo for the room and joins it. Returns the role, or the reason for the refusal.
+    pub(super) async fn enter(&mut self, password: &str) -> String {
+        if !self.ask_jicofo().await {
             return NEEDS_HOST.into();
         }
 
@@ -226,6 +231,11 @@ impl Person {
     pub(super) async fn leave(&mut self, status: &str) {
         let attributes = format!("to='{}/{}' type='unavailable'", self.room, self.name);
         self.send("presence", &attributes, &format!("<status>{status}</status>")).await;
+        self.catch_up().await;
+    }
+
+    /// Reads everything that the shard has sent so far. Nagle's algorithm can delay it beyond the feed.
+    pub(super) async fn catch_up(&mut self) {
         self.client.occupants().await.unwrap();
     }
 
