@@ -22,6 +22,8 @@ local FOCUS = "http://jitsi.org/protocol/focus";
 local REMOVED = { ["301"] = true, ["307"] = true, ["321"] = true, ["322"] = true };
 -- Seconds for which returning participants wait for Jicofo to open their room.
 local JICOFO_TIMEOUT = 5;
+-- Participants who return at once. Each join is sent to all occupants, so more would stall the shard's other meetings.
+local MAX_UNLIMITED_JOINS = 100;
 
 local domain = module:get_option_string("muc_mapper_domain_base", module.host:match("%.(.+)"));
 local meetings = tracker.meetings;
@@ -77,7 +79,8 @@ module:hook("muc-occupant-pre-join", function(event)
     end
 
     -- muc_rate_limit would admit only three participants per second.
-    if meeting:reservation(session) then event.stanza.delayed_join_skip = true; end
+    local rights = meeting:reservation(session);
+    if rights and #rooms.participants(room) < MAX_UNLIMITED_JOINS then event.stanza.delayed_join_skip = true; end
 end, 9.5);
 
 -- This runs after token_affiliation, which would overwrite the role, and just before the lobby.
