@@ -196,6 +196,7 @@ local function open_room(room_jid, request)
 
     local conference = st.clone(request:get_child("conference", FOCUS));
     conference.attr["machine-uid"] = id.long();
+    conference.attr["session-id"] = nil;
     module:context(domain):send(st.iq({ type = "set", id = opening.id, from = domain, to = request.attr.to })
         :add_child(conference));
 end
@@ -213,13 +214,14 @@ local function handle_conference_request(event)
     tracker.resolve(room_jid, session);
 
     local meeting = meetings[room_jid];
-    if not session.destroyed and meeting and meeting:reservation(session) then
-        -- Only the previous shard's Jicofo knows the host's login session.
-        conference.attr["session-id"] = nil;
+    local has_seat = meeting and meeting:reservation(session);
+    -- Only the previous shard's Jicofo knows the host's login session.
+    if has_seat then conference.attr["session-id"] = nil; end
 
-        local is_open = openings[room_jid] or rooms.focus(tracker.room(room_jid));
-        if not is_open then open_room(room_jid, event.stanza); end
-    end
+    -- A guest who returns first belongs in the lobby, and would otherwise be told that the meeting has not started.
+    local may_open = has_seat or meeting and meeting.rules.lobby and meeting:expects_anybody();
+    local is_open = openings[room_jid] or rooms.focus(tracker.room(room_jid));
+    if may_open and not is_open and not session.destroyed then open_room(room_jid, event.stanza); end
 
     -- Jicofo would tell the client to try again in a second or two.
     if openings[room_jid] and async.ready() then async.wait_for(openings[room_jid].done); end

@@ -3,7 +3,7 @@
 if (typeof window === 'object' && window.document) (function () {
   const page = /** @type {any} */ (window);
   /** @typedef {{ jid: string, at: number, audio: boolean, video: boolean, protections: string[] }} Move */
-  /** @type {{ conference?: any, move?: Move, wasEncrypted?: boolean }} */
+  /** @type {{ conference?: any, move?: Move, wasEncrypted?: boolean, awaitsEncryption?: boolean }} */
   const last = {};
 
   /** @param {string} title @returns {void} */
@@ -71,6 +71,10 @@ if (typeof window === 'object' && window.document) (function () {
       if (state['features/base/config'].iAmRecorder) window.location.replace('about:blank');
       if (last.conference.isE2EEEnabled()) window.name = window.name.replace(/( roompin-e2ee)?$/, ' roompin-e2ee');
     }
+    if (last.awaitsEncryption && state['features/e2ee'].enabled) {
+      last.awaitsEncryption = false;
+      setTimeout(page.APP.store.dispatch, 0, { type: 'HIDE_NOTIFICATION', uid: 'roompin' });
+    }
     if (!conference || !conference.room || conference === last.conference) return;
 
     const jid = conference.room.roomjid;
@@ -80,8 +84,14 @@ if (typeof window === 'object' && window.document) (function () {
       if (reason === jid) leave(conference);
     });
 
+    // Without a login page, the application stops reconnecting and does not say so.
+    conference.connection.addEventListener('connection.token_expired', function () {
+      if (!state['features/base/config'].tokenAuthUrl) warn('You were disconnected and your link has expired. Join with a new link');
+    });
+
     if (move && move.jid === jid) setTimeout(restore, 0, conference, move, Date.now());
-    if (last.wasEncrypted) setTimeout(warn, 0, 'You were disconnected. Turn on end-to-end encryption before you unmute');
+    if (last.wasEncrypted) setTimeout(warn, 0, 'End-to-end encryption is off until a moderator turns it on again');
+    last.awaitsEncryption = last.wasEncrypted;
     last.wasEncrypted = false;
   }
 

@@ -26,7 +26,7 @@ local seat_timeout = module:get_option_number("roompin_seat_timeout", 120);
 ---@field rules Rules
 ---@field rules_id string
 ---@field reserved Seats The seats of participants who have yet to return.
----@field reserved_until number?
+---@field reserved_until number? The time until which the meeting waits for them.
 ---@field has_room boolean? Whether a room with these rules exists.
 ---@field rights table<string, Rights> The rights at the last update, by real JID.
 ---@field away table<string, { nick: string, deadline: number? }> The participants in breakout rooms, by real JID.
@@ -84,7 +84,8 @@ function Meeting.restore(room_jid, record)
     local meeting = Meeting.new(room_jid, record);
     meeting.rules = state.rules;
     meeting.rules_id = record.rules;
-    meeting:reserve(state.seats);
+    -- A seat that nobody can take keeps the rules if no client had a machine ID.
+    meeting:reserve(next(state.seats) and state.seats or { nobody = { {} } });
 
     local supported = rooms.supported();
     for protection, rule in pairs({ lobby = "lobby", moderation = "moderated" }) do
@@ -149,14 +150,24 @@ function Meeting:take_seat(session)
     if not seat_id or not tabs then return nil; end
 
     -- A large meeting returns through muc_rate_limit, which can take longer than the timeout.
-    self.reserved_until = math.max(self.reserved_until, time.monotonic() + seat_timeout / 4);
+    self.reserved_until = self.reserved_until and math.max(self.reserved_until, time.monotonic() + seat_timeout / 4);
     self.outage = nil;
 
     if #tabs == 1 then self.reserved[seat_id] = nil; end
     return table.remove(tabs, 1);
 end
 
---- Makes all earlier records outdated, because they have a seat for a participant who has been kicked.
+--- Cancels the reservations of everybody else.
+function Meeting:keep_only_moderators()
+    for seat_id, tabs in pairs(self.reserved) do self.reserved[seat_id] = tabs[1].moderator and tabs or nil; end
+end
+
+---@return boolean
+function Meeting:expects_anybody()
+    return self.reserved_until ~= nil and next(self.reserved) ~= nil;
+end
+
+--- Makes all earlier records outdated, and cancels the reservation of a participant who has been kicked.
 ---@param session table?
 function Meeting:revoke(session)
     self.reserved[rooms.seat_id(self.jid, session) or ""] = nil;
@@ -167,7 +178,7 @@ end
 ---@param room table
 ---@return boolean
 function Meeting:has_moderator(room)
-    for _, tabs in pairs(self.reserved) do
+    for _, tabs in pairs(self.reserved_until and self.reserved or {}) do
         if tabs[1].moderator then return true; end
     end
     for _, occupant in ipairs(rooms.participants(room)) do
@@ -201,7 +212,7 @@ function Meeting:observe(room)
 
     -- A new lock also applies to absent participants, whom a moderator cannot kick.
     if rules.password and rules.password ~= self.rules.password or rules.lobby and not self.rules.lobby then
-        for seat_id, tabs in pairs(self.reserved) do self.reserved[seat_id] = tabs[1].moderator and tabs or nil; end
+        self:keep_only_moderators();
     end
 
     self.rules = rules;
@@ -238,7 +249,7 @@ end
 --- Returns whether nobody is present or expected.
 ---@return boolean
 function Meeting:is_empty()
-    return not next(self.rights) and not next(self.reserved);
+    return not next(self.rights) and not self:expects_anybody();
 end
 
 --- Returns the meeting's record, if it has changed since the last call.

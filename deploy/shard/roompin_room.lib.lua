@@ -108,7 +108,17 @@ function rooms.participants(room)
     return participants;
 end
 
---- Returns whether a participant is connected. Sessions outlive their connections by about a minute.
+---@param room table?
+---@return table[]
+local function breakout_rooms(room)
+    local found = {};
+    for room_jid in pairs(room and room._data.breakout_rooms or {}) do
+        found[#found + 1] = prosody.hosts[jid.host(room_jid)].modules.muc.get_room_from_jid(room_jid) or nil;
+    end
+    return found;
+end
+
+--- Returns whether a participant is connected, perhaps in a breakout room. Sessions outlive their connections.
 ---@param room table?
 ---@return boolean
 function rooms.is_occupied(room)
@@ -116,6 +126,10 @@ function rooms.is_occupied(room)
         local session = prosody.full_sessions[occupant.jid];
         local has_stopped_polling = session and session.requests and #session.requests == 0;
         if session and not session.hibernating and not has_stopped_polling then return true; end
+    end
+
+    for _, breakout in ipairs(breakout_rooms(room)) do
+        if rooms.is_occupied(breakout) then return true; end
     end
     return false;
 end
@@ -237,9 +251,8 @@ end
 ---@param address string
 ---@return boolean
 function rooms.is_in_breakout_room(room, address)
-    for room_jid in pairs(room._data.breakout_rooms or {}) do
-        local breakout = prosody.hosts[jid.host(room_jid)].modules.muc.get_room_from_jid(room_jid);
-        if breakout and breakout:get_occupant_jid(address) then return true; end
+    for _, breakout in ipairs(breakout_rooms(room)) do
+        if breakout:get_occupant_jid(address) then return true; end
     end
     return false;
 end

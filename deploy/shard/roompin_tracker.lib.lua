@@ -32,15 +32,19 @@ function tracker.room(room_jid)
     return room and not room._data.destroyed and not room.destroying and room or nil;
 end
 
---- Cancels the reservations of participants who have not returned in time.
+--- Cancels the reservations of participants who have not returned in time. Moderators keep theirs while the meeting has
+--- no other, because nobody could admit them.
 ---@param meeting Meeting
 ---@param room table?
 local function expire_seats(meeting, room)
-    if not meeting.reserved_until or now() < meeting.reserved_until then return; end
+    if meeting.reserved_until and now() >= meeting.reserved_until then
+        meeting:keep_only_moderators();
+        meeting.reserved_until = nil;
+        if room and meeting:is_empty() then room:destroy(nil, "The meeting has been terminated"); end
+    end
 
-    meeting.reserved = {};
-    meeting.reserved_until = nil;
-    if room and meeting:is_empty() then room:destroy(nil, "The meeting has been terminated"); end
+    local has_late_moderator = not meeting.reserved_until and next(meeting.reserved);
+    if has_late_moderator and room and meeting:has_moderator(room) then meeting.reserved = {}; end
 end
 
 --- Carries out Jicofo's choice of a moderator once it is needed, because Jicofo does not choose again.
@@ -145,7 +149,7 @@ local function apply_answer(room_jid, answer)
         module:log("info", "Restoring the rules and seats of %s", room_jid);
     elseif record and is_newer and meeting and record.rules == meeting.rules_id then
         meeting:reunite(record);
-    elseif room and not meeting then
+    elseif not meeting and rooms.focus(room) then
         meetings[room_jid] = Meeting.new(room_jid, record);
         meetings[room_jid].has_room = true;
     end
@@ -191,7 +195,7 @@ local function sweep()
     for room_jid, room in pairs(live) do
         if not meetings[room_jid] and feed.has_followers() and started >= (room.roompin_check_at or 0) then
             room.roompin_check_at = started + (room._data.roompin_misrouted and CHECK_INTERVAL or 0);
-            if rooms.is_occupied(room) then look_up(room_jid); end
+            if rooms.focus(room) and rooms.is_occupied(room) then look_up(room_jid); end
         end
     end
 end
@@ -214,7 +218,7 @@ module:hook("muc-occupant-left", function(event)
     if room.destroying then
         -- A moderator has ended the meeting for everybody.
         meeting.reserved = {};
-    elseif is_focus and (rooms.is_occupied(room) or next(meeting.away)) then
+    elseif is_focus and rooms.is_occupied(room) then
         -- Jicofo has stopped, as in a shutdown of the whole shard, and all clients are about to reload.
         meeting:observe(room);
         meeting:record_failure(true);
@@ -232,6 +236,14 @@ module:hook("muc-occupant-left", function(event)
     end
     tracker.schedule(room.jid, meeting.elected ~= nil);
 end, 10);
+
+-- Prosody's next handler destroys an empty room, which would dismiss the guests who wait for its moderator to return.
+module:hook("muc-occupant-left", function(event)
+    local room = event.room;
+    local meeting = meetings[room.jid];
+    local has_guests = meeting and meeting.has_room and next(meeting.waiting);
+    if has_guests and meeting:expects_anybody() and not room:has_occupant() then return true; end
+end, -0.9);
 
 module:hook("muc-room-destroyed", function(event)
     local meeting = meetings[event.room.jid];
@@ -262,6 +274,14 @@ module:hook_global("server-stopping", function() is_stopping = true; end, 1000);
 
 tasks.every(SWEEP_INTERVAL, sweep);
 feed.serve(rooms.supported);
-module.unload = feed.stop;
+
+-- Later changes go unnoticed, so no client may rejoin with the last record.
+function module.unload()
+    feed.stop();
+    for _, meeting in pairs(is_stopping and {} or meetings) do
+        meeting:revoke();
+        meeting:announce();
+    end
+end
 
 return tracker;

@@ -143,7 +143,7 @@ impl Modules {
         }
 
         // The health checks report a shard that is unreachable.
-        if !matches!(status, Status::Connected | Status::Unreachable) {
+        if status.is_unusable() {
             let text = format!("the shard module on {shard} {status}, so rooms that move lose their protection");
             self.routing.events.record(Category::Proxy, Severity::Bad, Some(shard), text);
         }
@@ -156,8 +156,15 @@ impl Modules {
     }
 
     fn sweep(&self) {
+        let Routing { router, clock, decider, .. } = &*self.routing;
+        let is_unreported = |room| {
+            let Route::Pinned(shard) = router.look(room, clock.now()) else { return false };
+            let status = router.shards().name(shard).and_then(|name| self.status(name));
+            decider.is_local() && status.is_some_and(Status::is_unusable)
+        };
+
         let mut store = self.store.lock();
-        store.sweep(Instant::now(), |room, shard| self.is_home(room, shard));
+        store.sweep(Instant::now(), |room, shard| self.is_home(room, shard), is_unreported);
 
         self.metrics.records.set(store.count().try_into().unwrap_or(i64::MAX));
         self.metrics.bytes.set(store.bytes().try_into().unwrap_or(i64::MAX));

@@ -43,6 +43,13 @@ pub(crate) enum Status {
     Incompatible,
 }
 
+impl Status {
+    /// Returns whether the shard responds, but does not report its meetings.
+    pub(crate) fn is_unusable(self) -> bool {
+        !matches!(self, Self::Connected | Self::Unreachable)
+    }
+}
+
 impl fmt::Display for Status {
     /// Completes the sentence "The module …".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -149,8 +156,8 @@ impl Connection {
             (Some(true), StatusCode::FORBIDDEN) => Status::WrongKey,
             (Some(true), StatusCode::SERVICE_UNAVAILABLE) => Status::NoKey,
             (Some(_), _) => Status::Incompatible,
-            (None, StatusCode::OK | StatusCode::NOT_FOUND) => Status::Missing,
-            (None, _) => Status::Unreachable,
+            (None, code) if code.is_server_error() || code == StatusCode::TOO_MANY_REQUESTS => Status::Unreachable,
+            (None, _) => Status::Missing,
         };
         Err(Failure(status, format!("{} with Host {} returned {}", self.settings.path, self.host, head.status)))
     }

@@ -19,6 +19,8 @@ use super::protocol::{MeetingId, Protections, Record};
 
 /// Time for which a record waits for its meeting to continue. It covers a reboot, a reload and a click.
 const RECORD_TTL: Duration = Duration::from_secs(300);
+/// The same, on a shard that works without reporting. The meeting continues there, perhaps under other rules.
+const UNREPORTED_TTL: Duration = Duration::from_secs(3);
 /// Time that a move may take. During it, a shard that the room has left cannot replace the record, even if the room
 /// returns there.
 const MOVE_TIME: Duration = Duration::from_secs(30);
@@ -132,11 +134,20 @@ impl Store {
         true
     }
 
-    /// Follows changes of the pins, and removes expired records.
-    pub(super) fn sweep(&mut self, now: Instant, is_home: impl Fn(RoomKey, &ShardName) -> bool) {
+    /// Follows changes of the pins, and removes expired records. `is_unreported` tells whether a room is on a shard that
+    /// responds without a usable module.
+    pub(super) fn sweep(
+        &mut self,
+        now: Instant,
+        is_home: impl Fn(RoomKey, &ShardName) -> bool,
+        is_unreported: impl Fn(RoomKey) -> bool,
+    ) {
         self.update_all(|id, meeting| {
             meeting.select(now, |shard| is_home(id.room, shard));
-            meeting.current.take_if(|current| now.duration_since(current.confirmed) > RECORD_TTL);
+            meeting.current.take_if(|current| {
+                let age = now.duration_since(current.confirmed);
+                age > RECORD_TTL || age > UNREPORTED_TTL && is_unreported(id.room)
+            });
         });
     }
 

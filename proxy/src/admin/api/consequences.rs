@@ -206,10 +206,7 @@ fn describe_room_change(
             let participants = pluralize(people, "participant is", "participants are");
             format!("{participants} disconnected. {effect}")
         }
-        (_, true) => format!(
-            "{} on this replica and all participants on other replicas are disconnected. {effect}",
-            pluralize(people, "participant", "participants")
-        ),
+        (_, true) => format!("Its participants are disconnected, on all replicas. {effect}"),
     };
     let target = to.and_then(|to| set.by_name(to.as_str()));
     match (at, to) {

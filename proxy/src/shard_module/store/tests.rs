@@ -45,7 +45,7 @@ impl World {
 
     fn state_after(&mut self, seconds: u64) -> String {
         self.now += Duration::from_secs(seconds);
-        self.store.sweep(self.now, |_, shard| shard.as_str() == self.home);
+        self.store.sweep(self.now, |_, shard| shard.as_str() == self.home, |_| false);
         self.store.record(ID).map(|record| record.state).unwrap_or_default()
     }
 

@@ -92,6 +92,20 @@ async fn locked(site: &Site, room: &str) -> [Person; 2] {
     [host, member]
 }
 
+/// Seats on shard `b` expire after 10 s.
+async fn site_with_short_seat_timeout() -> Site {
+    let mut site = Site::start().await;
+    let path = site.shards[1].key_file().with_file_name("prosody.cfg.lua");
+    fs::write(&path, "roompin_seat_timeout = 10\n".to_owned() + &fs::read_to_string(&path).unwrap()).unwrap();
+
+    site.shards[1].process.kill();
+    site.until_module("b", "unreachable").await;
+    site.shards[1].process.restart();
+    site.until_module("b", "connected").await;
+    site.cluster.proxy(0).until_state("b", "ready").await;
+    site
+}
+
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
 async fn outsiders_stay_out_and_the_moderator_keeps_the_role() {
@@ -179,14 +193,7 @@ async fn hosted_meeting_keeps_its_moderation_through_an_upgrade_and_repeated_mov
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
 async fn ended_meeting_leaves_no_lock() {
-    let mut site = Site::start().await;
-    let path = site.shards[1].key_file().with_file_name("prosody.cfg.lua");
-    fs::write(&path, "roompin_seat_timeout = 10\n".to_owned() + &fs::read_to_string(&path).unwrap()).unwrap();
-    site.shards[1].process.kill();
-    site.until_module("b", "unreachable").await;
-    site.shards[1].process.restart();
-    site.until_module("b", "connected").await;
-    site.cluster.proxy(0).until_state("b", "ready").await;
+    let site = site_with_short_seat_timeout().await;
 
     let finished = async |room, shard| {
         for mut person in locked(&site, room).await {
@@ -222,6 +229,53 @@ async fn ended_meeting_leaves_no_lock() {
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
+async fn lobby_waits_for_a_host_who_is_late() {
+    let site = site_with_short_seat_timeout().await;
+    let Meeting { mut host, mut member, mut guest, .. } = Meeting::start(&site, ("hosted", IN_LOBBY)).await;
+    site.sync("a").await;
+    site.pin("hosted", "b").await;
+    assert_eq!(guest.come_back().await, IN_LOBBY);
+
+    guest.tell_jicofo("stop").await;
+    let mut second = site.person(0, "second", "hosted").await;
+    assert_eq!(second.join(&host.room, "").await, IN_LOBBY, "the room still exists");
+
+    guest.tell_jicofo("promote-nobody").await;
+    assert_eq!(member.come_back().await, PARTICIPANT);
+    tokio::time::sleep(Duration::from_secs(15)).await;
+    assert_eq!(host.come_back().await, MODERATOR);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn old_rules_do_not_return_from_a_shard_that_did_not_report_the_new_ones() {
+    let run = async |key| {
+        let site = Site::with_keys([Some(KEY), key]).await;
+        let mut host = site.host("hosted").await;
+        let mut member = site.person(1, "member", "hosted").await;
+        member.enter("").await;
+        host.client.configure("roomsecret", "old").await;
+        member.until_announced().await;
+
+        for replica in &site.cluster.replicas {
+            replica.proxy.metric_reaches("roompin_module_records", 1.0).await;
+        }
+
+        site.pin("hosted", "b").await;
+        host.come_back().await;
+        for replica in &site.cluster.replicas {
+            replica.proxy.until_metrics("the record expires", |it| it.get("roompin_module_records") == Some(0.0)).await;
+        }
+
+        site.pin("hosted", "a").await;
+        assert_eq!(member.come_back().await, NEEDS_HOST);
+    };
+
+    join_all([None, Some(OTHER_KEY)].map(run)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn seat_survives_a_breakout_room_and_a_stop_of_jicofo() {
     let site = Site::start().await;
     let [mut host, mut member] = locked(&site, "board").await;
@@ -235,8 +289,7 @@ async fn seat_survives_a_breakout_room_and_a_stop_of_jicofo() {
     let kick = "<query xmlns='http://jabber.org/protocol/muc#admin'><item nick='kicked' role='none'/></query>";
     member.client.session.send_iq("set", BREAKOUT, kick).await.unwrap();
 
-    let stop = format!("<stop xmlns='test' room='{}'/>", host.room);
-    host.client.session.send_iq("set", "focus.meet.test", &stop).await.unwrap();
+    host.tell_jicofo("stop").await;
     host.leave("").await;
 
     assert_eq!(site.person(1, "stranger", "board").await.enter("").await, NEEDS_PASSWORD);
@@ -323,6 +376,25 @@ async fn seats_return_to_a_room_that_a_gateway_never_left_until_the_password_cha
 
     host.client.configure("roomsecret", "new").await;
     assert_eq!(absent.come_back().await, NEEDS_PASSWORD);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn clients_without_a_machine_id_return_with_the_password() {
+    let site = Site::start().await;
+    site.pin("board", "a").await;
+    assert!(site.person(0, "opener", "board").await.ask_jicofo().await);
+
+    let mut host = site.person(0, "host", "board").await;
+    host.join(&host.room.clone(), "").await;
+    host.until_moderator().await;
+    host.client.configure("roomsecret", "secret").await;
+    site.sync("a").await;
+
+    site.pin("board", "b").await;
+    assert!(!host.is_asked_to_rejoin().await);
+    assert_eq!(host.come_back().await, NEEDS_PASSWORD);
+    assert_eq!(host.enter("secret").await, PARTICIPANT);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

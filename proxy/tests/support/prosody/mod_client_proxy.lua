@@ -26,7 +26,7 @@ local function elect(room_jid)
     if not candidate then return leave(room_jid); end
 
     room.chosen = candidate.nick;
-    if candidate.role == "moderator" then return; end
+    if candidate.role == "moderator" or room.promotes_nobody then return; end
     module:send(st.iq({ type = "set", id = "elect", from = JICOFO, to = room_jid })
         :query(MUC .. "#admin"):tag("item", { affiliation = "owner", jid = candidate.bare_jid }));
 end
@@ -51,6 +51,8 @@ module:hook("iq/host", function(event)
 
     if request.name == "stop" then
         leave(room_jid);
+    elseif request.name == "promote-nobody" then
+        room.promotes_nobody = true;
     elseif not is_refused and not (room and room:get_occupant_by_real_jid(JICOFO)) then
         module:send(st.presence({ from = JICOFO, to = room_jid .. "/focus" }):tag("x", { xmlns = MUC }));
     elseif room and room.chosen and jid.node(room_jid) == "crowd" then

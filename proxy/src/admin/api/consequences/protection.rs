@@ -34,7 +34,8 @@ pub(super) fn describe_move(
 
     let rejoin = match (state.silent_rejoin.load(Ordering::Relaxed), keeps_protection) {
         (true, true) => {
-            "Browsers rejoin by themselves within seconds, unless they share a screen or use end-to-end encryption."
+            "Browsers rejoin by themselves within seconds, but reload if they share a screen, are in a breakout room, \
+             or use BOSH or end-to-end encryption."
         }
         (true, false) => {
             "Browsers in open rooms rejoin by themselves within seconds. With a password, a lobby, moderation or \
@@ -43,9 +44,7 @@ pub(super) fn describe_move(
         (false, _) => "Their pages reload 10 to 30 seconds later, and they have to join again.",
     };
     let login = match keeps_protection {
-        true => {
-            "Participants must log in again if their token has expired, or if everybody needs a password to log in."
-        }
+        true => "Participants must log in again if their token has expired, or if the site has accounts and no guests.",
         false => "Participants must log in again if their token has expired, or if they logged in with a password.",
     };
 

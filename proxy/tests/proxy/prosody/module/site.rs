@@ -184,6 +184,12 @@ impl Person {
         response.attribute("type") == Some("result")
     }
 
+    /// Controls the stand-in for Jicofo.
+    pub(super) async fn tell_jicofo(&mut self, command: &str) {
+        let request = format!("<{command} xmlns='test' room='{}'/>", self.room);
+        self.client.session.send_iq("set", "focus.meet.test", &request).await.unwrap();
+    }
+
     /// Asks Jicofo for the room and joins it. Returns the role, or the reason for the refusal.
     pub(super) async fn enter(&mut self, password: &str) -> String {
         if !self.ask_jicofo().await {
