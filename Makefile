@@ -60,7 +60,7 @@ PACKAGING_PACKAGES = objcopy:binutils jq python3
 RELEASE_PACKAGES = docker-registry git unshare:util-linux ip:iproute2
 TEST_PACKAGES = $(BUILD_PACKAGES) $(BENCH_PACKAGES) $(CLOUD_PACKAGES) $(PACKAGING_PACKAGES) $(RELEASE_PACKAGES) \
 	prosody prometheus promtool:prometheus kubectl:kubernetes-client chromium chromedriver:chromium-driver firefox-esr \
-	javac:default-jdk-headless mvn:maven npm pebble certbot keepalived nft:nftables certutil:libnss3-tools pgrep:procps \
+	javac:default-jdk-headless mvn:maven npm faketime pebble certbot keepalived nft:nftables certutil:libnss3-tools pgrep:procps \
 	debootstrap systemd-nspawn:systemd-container /var/lib/dpkg/info/python3-venv.list:python3-venv \
 	/usr/share/lua/5.4/cjson:lua-cjson /usr/share/lua/5.4/openssl.lua:lua-luaossl \
 	$(call PYTHON_MODULES,aiohttp aiortc socketio)

@@ -1,5 +1,6 @@
 // The controller's status page: pictures as they come, shown.
 import { $, Log, Rows, count, link, listen, make, number, span, state, text, theme, trend } from "./common.js";
+import { showVerdict } from "./health.js";
 
 const log = new Log($("log"), $("aloud"));
 let picture = null;
@@ -145,6 +146,11 @@ function showMachines(machines, groups) {
   text($("f-conferences-note"), "sum over all bridges");
   $("problems").hidden = machines.problems.length === 0;
   text($("problems"), machines.problems.join(" · "));
+
+  const problems = machines.problems.length;
+  const short = groups.filter((group) => group.ready < group.desired).length;
+  const causes = [problems && count(problems, "problem", "problems"), short && `${count(short, "group", "groups")} below the desired count`];
+  showVerdict({ severity: problems ? "critical" : short ? "warning" : null, summary: causes.filter(Boolean).join(", ") || "No problem found", findings: [] });
 }
 
 theme($("theme"));

@@ -1,7 +1,7 @@
-// Derives the problems that the header of the proxy's status page lists.
+// Shows the findings, and the validity of certificates, on a status page.
 
 /**
- * @typedef {object} Finding
+ * @typedef {object} Validity
  * @property {"good" | "warn" | "bad"} severity
  * @property {string} text
  */
@@ -14,16 +14,15 @@
  */
 
 /**
- * @typedef {object} ProxyState
- * @property {number} at The proxy's time in Unix milliseconds.
- * @property {{not_ready: string | null, rooms: number, max_rooms: number, expects_shards: boolean}} own
- * @property {Map<string, {state: string}>} shards
- * @property {{own: boolean, link: object | null}[]} members
- * @property {Certificate[]} certificates
- * @property {{name: string, error: string | null}[]} relays
- * @property {object | null} refused_reload
+ * @typedef {object} Verdict The response of `GET /v1/status`.
+ * @property {string | null} severity
+ * @property {string} summary
+ * @property {{severity: string, pending: boolean, subjects: string[], cause: string, cure: string}[]} findings
  */
 
+/** @type {Record<string, string>} */
+const STYLES = { critical: "bad", warning: "warn", info: "info" };
+const MAX_SUBJECTS = 5;
 const DAY_MS = 86_400_000;
 
 /**
@@ -39,7 +38,7 @@ function plural(n, noun) {
  * Describes the remaining validity of a certificate, for example "in 4 days".
  * @param {Certificate} certificate
  * @param {number} nowMs
- * @returns {Finding}
+ * @returns {Validity}
  */
 export function expiry({ expires_ms: expiresMs, expiring_ms: expiringMs }, nowMs) {
   if (expiresMs === null) return { severity: "bad", text: "not available" };
@@ -49,34 +48,40 @@ export function expiry({ expires_ms: expiresMs, expiring_ms: expiringMs }, nowMs
 }
 
 /**
- * Lists the proxy's problems, the most severe first, or a single "Healthy" entry. Draining is deliberate, so it counts
- * as a problem only if no shard is left for new rooms.
- * @param {ProxyState} proxy
- * @returns {Finding[]}
+ * @param {string} tag
+ * @param {string} className
+ * @param {...(string | Node)} children
+ * @returns {HTMLElement}
  */
-export function findings({ at, own, shards, members, certificates, relays, refused_reload: refusedReload }) {
-  const states = [...shards.values()].map((shard) => shard.state);
-  const down = states.filter((state) => state === "down").length;
-  const failing = relays.filter((relay) => relay.error !== null).map((relay) => relay.name);
-  const unreachable = members.filter((member) => !member.own && !member.link).length;
-  const expiries = certificates.flatMap((one) => one.expires_ms ?? []);
-  const expiring = certificates.filter((one) => one.expires_ms !== null && expiry(one, at).severity !== "good");
-  expiring.sort((a, b) => Number(a.expires_ms) - Number(b.expires_ms));
-  const first = expiring.length > 0 ? expiry(expiring[0], at) : null;
-  /** @type {[boolean, Finding["severity"], string][]} */
-  const checks = [
-    [own.expects_shards && !states.includes("ready"), "bad", "No shard accepts new rooms"],
-    [down > 0, "bad", `${plural(down, "shard")} down`],
-    [failing.length > 0, "bad", `Cannot relay to ${failing.join(", ")}`],
-    [own.rooms >= own.max_rooms, "bad", "Room limit reached"],
-    [first?.severity === "bad", "bad", "Certificate expired"],
-    [expiries.length < certificates.length, "bad", "Certificate not available"],
-    [refusedReload !== null, "bad", "Reload refused"],
-    [own.not_ready !== null, "warn", `Not ready (${own.not_ready})`],
-    [unreachable > 0, "warn", `${plural(unreachable, "replica")} unreachable`],
-    [first?.severity === "warn", "warn", `Certificate expires ${first?.text}`],
-    [certificates.some((one) => one.error !== null), "warn", "Certificate error"],
-  ];
-  const problems = checks.filter(([applies]) => applies).map(([, severity, text]) => ({ severity, text }));
-  return problems.length > 0 ? problems : [{ severity: "good", text: "Healthy" }];
+function element(tag, className, ...children) {
+  const node = Object.assign(document.createElement(tag), { className });
+  node.append(...children);
+  return node;
+}
+
+/**
+ * Shows the summary in the page's header and title, and lists the findings.
+ * @param {Verdict} verdict
+ * @returns {void}
+ */
+export function showVerdict({ severity, summary, findings }) {
+  const style = summary === "Healthy" ? "good" : STYLES[severity ?? "info"];
+  const name = document.querySelector("h1")?.textContent ?? "";
+  document.title = style === "bad" || style === "warn" ? `${summary} · ${name}` : name;
+  document.querySelector(".top")?.setAttribute("data-severity", style);
+
+  // A screen reader announces every change of the header.
+  const header = document.getElementById("health");
+  if (header?.textContent !== summary) header?.replaceChildren(element("span", `state ${style}`, summary));
+
+  const items = findings.map(({ severity, pending, subjects, cause, cure }) => {
+    const more = subjects.length > MAX_SUBJECTS ? ` and ${subjects.length - MAX_SUBJECTS} more` : "";
+    const about = subjects.length > 0 ? `${subjects.slice(0, MAX_SUBJECTS).join(", ")}${more}: ` : "";
+    const label = element("span", `state ${STYLES[severity]}`, pending ? "pending" : severity);
+    return element("li", "", label, element("div", "", element("b", "", about), cause, element("div", "soft", cure)));
+  });
+
+  const list = document.getElementById("findings");
+  list?.toggleAttribute("hidden", items.length === 0);
+  if (list?.textContent !== items.map((item) => item.textContent).join("")) list?.replaceChildren(...items);
 }

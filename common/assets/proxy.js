@@ -1,6 +1,6 @@
 // The proxy's status page: a stream of what changed, kept as a picture, and shown.
 import { $, Log, Rows, clock, count, link, listen, make, number, span, state, text, theme, trend } from "./common.js";
-import { expiry, findings } from "./health.js";
+import { expiry, showVerdict } from "./health.js";
 import { Orders } from "./orders.js";
 import { Rooms } from "./rooms.js";
 
@@ -22,7 +22,6 @@ function details(row) {
   return [
     row.addresses.slice(0, 3).join(", ") + (row.addresses.length > 3 ? ` and ${row.addresses.length - 3} more` : ""),
     why,
-    row.module_problem,
     !why && check && `health check ${check.ok ? "OK," : "failed after"} ${check.took_ms}\u00a0ms`,
     row.operator_weight !== null && "weight set by an operator",
     row.queued > 0 && `${count(row.queued, "request", "requests")} queued`,
@@ -109,11 +108,6 @@ function showCertificates() {
 }
 
 function showHealth() {
-  const found = findings(picture);
-  const marks = found.map((finding) => make("span", { class: `state ${finding.severity}` }, finding.text));
-  if ($("health").textContent !== found.map((finding) => finding.text).join("")) $("health").replaceChildren(...marks);
-  document.querySelector(".top").dataset.severity = found[0].severity;
-  document.title = found[0].severity === "good" ? "Roompin proxy" : `${found[0].text} · Roompin proxy`;
   const refused = picture.refused_reload;
   $("reload").hidden = !refused;
   if (!refused) return;
@@ -211,6 +205,7 @@ function take(message) {
   if (message.relays) picture.relays = message.relays;
   if (message.certificates) picture.certificates = message.certificates;
   if ("refused_reload" in message) picture.refused_reload = message.refused_reload;
+  if (message.verdict) showVerdict(message.verdict);
   if (message.own) picture.own = message.own;
   log.add(message.events ?? [], message.full);
   show();
@@ -252,9 +247,9 @@ function show() {
   const errors = sum(shards, "errors");
   text($("f-rate-note"), errors ? `${errors.toFixed(1)} errors per second` : "no errors");
   const ready = picture.members.filter((member) => member.state === "ready").length;
-  text($("f-members"), picture.members.length ? `${ready} of ${picture.members.length}` : "1");
+  text($("f-members"), picture.members.length ? `${ready} of ${picture.members.length + picture.own.missing_replicas}` : "1");
   const lag = Math.max(0, ...picture.members.map((member) => member.link?.lag_ms ?? 0));
-  const lost = picture.members.filter((member) => !member.own && !member.link).length;
+  const lost = picture.members.filter((member) => !member.own && !member.link).length + picture.own.missing_replicas;
   text($("f-members-note"), !picture.members.length ? "standalone" : lost ? `${number(lost)} unreachable` : lag ? `lag up to ${number(lag)} ms` : "no lag");
   text($("members-count"), picture.members.length ? count(picture.members.length, "replica", "replicas") : "");
   $("alone").hidden = picture.members.length > 0;

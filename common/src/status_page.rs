@@ -21,6 +21,7 @@ pub use self::{
 const JAVASCRIPT_TYPE: &str = "text/javascript; charset=utf-8";
 const STYLE_CSS: File = File("style.css", "text/css; charset=utf-8", include_str!("../assets/style.css"));
 const COMMON_JS: File = File("common.js", JAVASCRIPT_TYPE, include_str!("../assets/common.js"));
+const HEALTH_JS: File = File("health.js", JAVASCRIPT_TYPE, include_str!("../assets/health.js"));
 const ICON_SVG: File = File("icon.svg", "image/svg+xml", include_str!("../assets/icon.svg"));
 
 /// The proxy's status page.
@@ -29,7 +30,7 @@ pub const PROXY: Page = Page {
     files: &[
         STYLE_CSS,
         COMMON_JS,
-        File("health.js", JAVASCRIPT_TYPE, include_str!("../assets/health.js")),
+        HEALTH_JS,
         File("orders.js", JAVASCRIPT_TYPE, include_str!("../assets/orders.js")),
         File("proxy.js", JAVASCRIPT_TYPE, include_str!("../assets/proxy.js")),
         File("rooms.js", JAVASCRIPT_TYPE, include_str!("../assets/rooms.js")),
@@ -43,6 +44,7 @@ pub const CONTROLLER: Page = Page {
     files: &[
         STYLE_CSS,
         COMMON_JS,
+        HEALTH_JS,
         File("controller.js", JAVASCRIPT_TYPE, include_str!("../assets/controller.js")),
         ICON_SVG,
     ],

@@ -25,6 +25,5 @@ shards:
   # Remove this line if the shards serve plain HTTP.
   tls: { verify: false, sni: meet.example.org, alpn: [http/1.1] }
 
-# Checks Prosody through nginx. Replace meet.example.org with Jitsi's domain, here and above.
-probes:
-  http: { host: meet.example.org, path: /http-bind, expect: 200 }
+# Checks that meetings can start. Replace meet.example.org with Jitsi's domain, here and above.
+jitsi: { domain: meet.example.org }

@@ -9,6 +9,7 @@ local now = require "util.time".monotonic;
 local promise = require "util.promise";
 
 local crypto = module:require "roompin_crypto";
+local health = module:require "roompin_health";
 local tasks = module:require "roompin_tasks";
 
 local VERSION = "1";
@@ -47,6 +48,8 @@ local lookups = {};
 -- The first entry stands for the replicas that have yet to reconnect after a restart.
 local followers = { starting = { seen = now() } };
 local is_flush_scheduled = false;
+-- The result of the latest health check, while a replica wants it.
+local shard_health;
 
 local feed = {};
 
@@ -104,9 +107,12 @@ local function flush()
     for follower_id, follower in pairs(followers) do
         local poll = follower.poll;
         local page = poll and next_page(follower_id, poll.cursor);
+        local has_news = page and (next(page.records) or next(page.lookups) or follower.health ~= shard_health);
 
-        if page and (next(page.records) or next(page.lookups) or now() >= poll.deadline) then
+        if has_news or page and now() >= poll.deadline then
             follower.poll = nil;
+            follower.health = shard_health;
+            page.health = shard_health;
             poll.respond(page);
         end
     end
@@ -168,6 +174,25 @@ local function merge_answers(follower_id, answers)
     end
 end
 
+--- Counts the replicas that are polling, and have set a flag.
+---@param flag string
+---@return number
+local function count_followers(flag)
+    local count = 0;
+    for _, follower in pairs(followers) do
+        if follower[flag] and now() - follower.seen < POLL_TIMEOUT + 1 then count = count + 1; end
+    end
+    return count;
+end
+
+local check_health = tasks.guarded(function()
+    local latest = count_followers("wants_health") > 0 and health.check() or nil;
+    if tasks.equals(latest, shard_health) then return; end
+
+    shard_health = latest;
+    schedule_flush();
+end);
+
 ---@param status number
 ---@param body string
 ---@return table
@@ -195,13 +220,22 @@ local function handle_poll(body, supported)
         respond = respond,
     };
 
-    followers[request.follower] = { seen = now(), poll = poll };
+    followers[request.follower] = {
+        seen = now(),
+        poll = poll,
+        is_active = request.active,
+        wants_health = request.health,
+        health = (followers[request.follower] or {}).health,
+    };
+    if request.health and not shard_health then check_health(); end
+
     merge_answers(request.follower, request.answers);
     complete_lookups();
     schedule_flush();
 
     return page:next(function(content)
         content.supported = supported();
+        content.proxies = count_followers("is_active");
         return response(200, crypto.seal_response(response_key, json.encode(content)));
     end);
 end
@@ -267,6 +301,7 @@ function feed.serve(supported)
         if request.headers.roompin_feed == VERSION then return handle_poll(request.body or "", supported); end
     end, 100);
 
+    tasks.every(1, check_health);
     tasks.every(0.25, function()
         flush();
         for follower_id, follower in pairs(followers) do

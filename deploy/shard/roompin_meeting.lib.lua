@@ -8,6 +8,7 @@ local json = require "cjson.safe";
 local st = require "util.stanza";
 local time = require "util.time";
 
+local equals = module:require "roompin_tasks".equals;
 local rooms = module:require "roompin_room";
 
 local MAX_SEATS = 2000;
@@ -41,21 +42,6 @@ local seat_timeout = module:get_option_number("roompin_seat_timeout", 120);
 ---@field elected string? The bare JID of the participant whom Jicofo believes to be a moderator.
 local Meeting = {};
 Meeting.__index = Meeting;
-
----@param a any
----@param b any
----@return boolean
-local function equals(a, b)
-    if type(a) ~= "table" or type(b) ~= "table" then return a == b; end
-
-    for key, value in pairs(a) do
-        if not equals(value, b[key]) then return false; end
-    end
-    for key in pairs(b) do
-        if a[key] == nil then return false; end
-    end
-    return true;
-end
 
 ---@param room_jid string
 ---@param previous Record? The record that this meeting supersedes.

@@ -85,6 +85,13 @@ function rooms.is_admin(address)
     return admins:contains(jid.bare(address));
 end
 
+--- Returns whether an account is on the same domain as Jicofo's, to which participants cannot log in.
+---@param address string
+---@return boolean
+function rooms.is_service(address)
+    return (admins / jid.host):contains(jid.host(address));
+end
+
 --- Returns Jicofo's occupant.
 ---@param room table?
 ---@return table?

@@ -1,4 +1,4 @@
--- Helpers for asynchronous work.
+-- Helpers for asynchronous and periodic work.
 
 local promise = require "util.promise";
 
@@ -40,6 +40,22 @@ function tasks.every(seconds, work)
         run();
         return seconds;
     end);
+end
+
+--- Compares two results by their content.
+---@param a any
+---@param b any
+---@return boolean
+function tasks.equals(a, b)
+    if type(a) ~= "table" or type(b) ~= "table" then return a == b; end
+
+    for key, value in pairs(a) do
+        if not tasks.equals(value, b[key]) then return false; end
+    end
+    for key in pairs(b) do
+        if a[key] == nil then return false; end
+    end
+    return true;
 end
 
 return tasks;

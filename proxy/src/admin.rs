@@ -8,6 +8,7 @@ mod evacuation;
 mod health;
 mod page;
 mod server;
+mod status;
 #[cfg(test)]
 mod tests;
 
@@ -20,7 +21,7 @@ use std::{
     time::Duration,
 };
 
-use arc_swap::ArcSwapOption;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use axum::{
     Router as Routes,
     extract::{DefaultBodyLimit, Request, State},
@@ -29,24 +30,25 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{get, post, put},
 };
+use parking_lot::Mutex;
 use tokio::{
     net::TcpListener,
     sync::{Semaphore, mpsc},
 };
 
+pub(crate) use self::api::reload::{RefusedReload, ReloadRequest};
 use self::{
     api::ApiError,
     auth::Token,
     page::{Live, ReloadNotice},
 };
-pub(crate) use self::{
-    api::reload::{RefusedReload, ReloadRequest},
-    page::CertificateRow,
-};
 pub use crate::readiness::Readiness;
 use crate::{
+    config::{Config, Extensions},
+    findings::{self, CertificateRow},
     liveness::TASKS,
     media::{MediaMetrics, View},
+    meeting_check::MeetingCheck,
     metrics,
     routing::Routing,
     shard_module::Modules,
@@ -91,6 +93,9 @@ pub(crate) struct AdminState {
     /// Whether `tunnels.rejoin` is enabled.
     silent_rejoin: Arc<AtomicBool>,
     evacuations: Arc<evacuation::Evacuations>,
+    pub(crate) meeting_check: Arc<MeetingCheck>,
+    settings: Arc<ArcSwap<findings::Settings>>,
+    monitor: Arc<Mutex<status::Monitor>>,
 }
 
 /// Inputs for building an [`AdminState`].
@@ -126,6 +131,9 @@ impl From<AdminParts> for AdminState {
             room_names: Arc::default(),
             silent_rejoin: Arc::default(),
             evacuations: Arc::default(),
+            meeting_check: Arc::default(),
+            settings: Arc::default(),
+            monitor: Arc::default(),
             expects_shards: Arc::new(AtomicBool::new(true)),
         }
     }
@@ -157,20 +165,18 @@ impl AdminState {
         Self { certificates: Arc::new(list), ..self }
     }
 
-    /// Sets whether `tunnels.rejoin` is enabled, which changes the consequences of a move.
-    pub(crate) fn set_silent_rejoin(&self, enabled: bool) {
-        self.silent_rejoin.store(enabled, Ordering::Relaxed);
+    /// Sets the meeting check whose results the API reports.
+    pub(crate) fn with_meeting_check(self, meeting_check: Arc<MeetingCheck>) -> Self {
+        Self { meeting_check, ..self }
     }
 
-    /// Applies `admin.room_names`.
-    pub(crate) fn set_room_names(&self, enabled: bool) {
-        self.routing.tunnels.set_names(enabled);
-        self.room_names.store(enabled, Ordering::Relaxed);
-    }
-
-    /// Sets whether the configuration has a source of shards. If not, the status page omits shards and rooms.
-    pub(crate) fn set_expects_shards(&self, expects_shards: bool) {
-        self.expects_shards.store(expects_shards, Ordering::Relaxed);
+    /// Applies the settings that change what the API reports.
+    pub(crate) fn configure(&self, config: &Config, extensions: &Extensions) {
+        self.routing.tunnels.set_names(config.admin.room_names);
+        self.room_names.store(config.admin.room_names, Ordering::Relaxed);
+        self.silent_rejoin.store(!config.tunnels.rejoin.muc_domains.is_empty(), Ordering::Relaxed);
+        self.expects_shards.store(!config.shards.is_empty(), Ordering::Relaxed);
+        self.settings.store(Arc::new(findings::Settings::new(config, extensions)));
     }
 
     /// Sets the refused reload that the status page shows, or clears it after a successful reload.
@@ -220,6 +226,7 @@ fn routes(state: AdminState) -> Routes {
         .route("/v1/haproxy", get(api::haproxy::show))
         .route("/v1/relays", get(api::relays::list))
         .route("/v1/reload", post(api::reload::reload))
+        .route("/v1/status", get(status::show))
         .route("/v1/shards", get(api::shards::list))
         .route("/v1/shards/{name}/{order}", post(api::shards::order))
         .route("/v1/shards/{name}/evacuate", post(api::shards::evacuate))

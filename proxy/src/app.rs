@@ -31,7 +31,7 @@ use self::{
     start::{Components, Serving},
 };
 use crate::{
-    config::{Advertise, Config, ShardModule},
+    config::{Advertise, Config, Extensions},
     liveness::TASKS,
     log::{self, LogHandle},
     upgrade::hand_over::HandOver,
@@ -51,7 +51,7 @@ pub struct Start {
 }
 
 /// Runs the proxy until it is signalled to stop. Returns false on failure, after logging the error.
-pub(crate) fn run(start: Start, shard_module: Option<ShardModule>) -> bool {
+pub(crate) fn run(start: Start, extensions: Extensions) -> bool {
     let (log, _log_guard) = match log::start(&start.config.log) {
         Ok(log) => log,
         Err(error) => {
@@ -59,10 +59,10 @@ pub(crate) fn run(start: Start, shard_module: Option<ShardModule>) -> bool {
             return false;
         }
     };
-    run_until_stopped(start, shard_module, log).inspect_err(|error| tracing::error!("{error:#}")).is_ok()
+    run_until_stopped(start, extensions, log).inspect_err(|error| tracing::error!("{error:#}")).is_ok()
 }
 
-fn run_until_stopped(start: Start, shard_module: Option<ShardModule>, log: LogHandle) -> anyhow::Result<()> {
+fn run_until_stopped(start: Start, extensions: Extensions, log: LogHandle) -> anyhow::Result<()> {
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     if start.config.threads > 0 {
         runtime.worker_threads(start.config.threads);
@@ -70,13 +70,13 @@ fn run_until_stopped(start: Start, shard_module: Option<ShardModule>, log: LogHa
     let runtime = runtime.enable_all().thread_name("roompin").build().context("failed to start the async runtime")?;
     TASKS.start_watchdog(notify::liveness_failed).context("failed to start the watchdog thread")?;
     runtime.spawn(async { TASKS.monitor("main runtime").heartbeat().await });
-    let result = runtime.block_on(TASKS.run("main loop", Box::pin(serve(start, shard_module, log))));
+    let result = runtime.block_on(TASKS.run("main loop", Box::pin(serve(start, extensions, log))));
     // Do not wait for the remaining tasks, because the drain period is over.
     runtime.shutdown_background();
     result.context("the main loop panicked")?
 }
 
-async fn serve(mut start: Start, shard_module: Option<ShardModule>, log: LogHandle) -> anyhow::Result<()> {
+async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyhow::Result<()> {
     let mut signals = Signals::listen()?;
     capacity::raise_file_limit();
     let capacity = capacity::fit(&mut start.config);
@@ -84,7 +84,7 @@ async fn serve(mut start: Start, shard_module: Option<ShardModule>, log: LogHand
     let mut bound = Bound::bind(&start, &base).await?;
     let Start { path, config, .. } = start;
     let snapshots = bound.load_table(&config, &base).await?;
-    let mut parts = Components::start(&config, shard_module, &base, bound, snapshots, capacity).await?;
+    let mut parts = Components::start(&config, extensions, &base, bound, snapshots, capacity).await?;
     tokio::select! {
         () = parts.find_shards(&config, &base) => {}
         _ = signals.stop_signal() => {

@@ -18,7 +18,7 @@ use self::ctl::{Connection, Ctl};
 pub use crate::app::Start;
 use crate::{
     app,
-    config::{Advertise, Checked, Config, ConfigErrors, Loaded, ShardModule, report_warnings},
+    config::{Advertise, Checked, Config, ConfigErrors, Extensions, Loaded, Login, report_warnings},
     log::StderrWriter,
     upgrade,
 };
@@ -48,7 +48,13 @@ enum Command {
     Run(Run),
     /// Make the running proxy reload its configuration, and print the errors if it rejects the file.
     #[command(after_help = help::RELOAD)]
-    Reload(Connection),
+    Reload {
+        /// Configuration file, as an alternative to --config.
+        #[arg(value_name = "FILE", conflicts_with = "config")]
+        file: Option<PathBuf>,
+        #[command(flatten)]
+        connection: Connection,
+    },
     /// Replace the running process with a new one, and wait for the handover (docs/operations.md).
     #[command(after_help = help::MAIN)]
     Upgrade {
@@ -130,12 +136,12 @@ pub fn main() -> ExitCode {
 #[doc(hidden)]
 #[must_use]
 pub fn run_server(start: Start) -> ExitCode {
-    let shard_module = Checked::load(&start.path).ok().and_then(|checked| checked.shard_module);
-    run(start, shard_module)
+    let extensions = Checked::load(&start.path).map(|checked| checked.extensions).unwrap_or_default();
+    run(start, extensions)
 }
 
-fn run(start: Start, shard_module: Option<ShardModule>) -> ExitCode {
-    if app::run(start, shard_module) { ExitCode::SUCCESS } else { ExitCode::from(EXIT_UNAVAILABLE) }
+fn run(start: Start, extensions: Extensions) -> ExitCode {
+    if app::run(start, extensions) { ExitCode::SUCCESS } else { ExitCode::from(EXIT_UNAVAILABLE) }
 }
 
 /// Testable form of [`main`], with its I/O as parameters. `serve` runs the server.
@@ -155,7 +161,7 @@ fn execute(
     args: impl IntoIterator<Item = OsString>,
     out: &mut impl Write,
     err: &mut impl Write,
-    serve: impl FnOnce(Start, Option<ShardModule>) -> ExitCode,
+    serve: impl FnOnce(Start, Extensions) -> ExitCode,
 ) -> ExitCode {
     let command = match Cli::try_parse_from(args) {
         Ok(cli) => cli.command,
@@ -176,7 +182,7 @@ fn execute(
             });
         }
         Command::Ctl(args) => return ctl::run(args, out, err),
-        Command::Reload(connection) => return ctl::reload(&connection, out, err),
+        Command::Reload { file, connection } => return ctl::reload(&connection.with_file(file), out, err),
         Command::Man { directory } => {
             return match clap_mangen::generate_to(Cli::command(), directory) {
                 Ok(()) => ExitCode::SUCCESS,
@@ -191,7 +197,7 @@ fn execute(
             return ExitCode::SUCCESS;
         }
     };
-    let Checked { loaded: Loaded { config, warnings }, shard_module, systemd_defaults } = match Checked::load(&file) {
+    let Checked { loaded: Loaded { config, warnings }, extensions, systemd_defaults } = match Checked::load(&file) {
         Ok(checked) => checked,
         Err(errors) => {
             let _ = report_errors(&errors, err);
@@ -209,7 +215,11 @@ fn execute(
     match task {
         Task::Check => {
             let _ = write!(out, "{}: ok\n{}", file.display(), config.summary());
-            if let Some(module) = shard_module {
+            if let Some(jitsi) = extensions.jitsi {
+                let login = jitsi.login.map_or("not stated", Login::as_str);
+                let _ = writeln!(out, "  jitsi    meetings on {} are checked; login: {login}", jitsi.domain);
+            }
+            if let Some(module) = extensions.shard_module {
                 let _ =
                     writeln!(out, "  module   followed on all shards, with the keys in {}", module.key_file.display());
             }
@@ -232,7 +242,7 @@ fn execute(
                 ExitCode::from(EXIT_UNAVAILABLE)
             }
         },
-        Task::Run { advertise, upgrade } => serve(Start { path: file, config, advertise, upgrade }, shard_module),
+        Task::Run { advertise, upgrade } => serve(Start { path: file, config, advertise, upgrade }, extensions),
     }
 }
 

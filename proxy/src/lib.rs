@@ -12,6 +12,7 @@ mod compat;
 pub mod config;
 #[doc(hidden)]
 pub mod events;
+mod findings;
 #[cfg(test)]
 mod fixtures;
 #[cfg(any(fuzzing, test))]
@@ -21,6 +22,7 @@ mod liveness;
 mod local_error;
 mod log;
 mod media;
+mod meeting_check;
 pub mod metrics;
 mod readiness;
 mod replicas;

@@ -18,12 +18,12 @@ mod tests;
 mod tls;
 mod upgrade;
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::Duration};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use common::metrics as reg;
 use parking_lot::Mutex;
-use prometheus::{Encoder, Histogram, IntCounter, IntCounterVec, IntGauge, Registry, TextEncoder};
+use prometheus::{Encoder, Histogram, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry, TextEncoder};
 use router_core::{
     registry::{ByKind, ProbeKind},
     router::{Decision, Outcome, Router},
@@ -35,7 +35,7 @@ use router_core::{
 pub(crate) use self::{
     budgets::Budget,
     guard::GaugeGuard,
-    labels::label,
+    labels::{JoinOutcome, label},
     relays::{RelayCounters, RelayDirection, RelayEnd, RelayStatus},
     shard::RecentStatus,
 };
@@ -97,6 +97,11 @@ pub struct Metrics {
     /// Requests that are waiting for their room's shard to recover.
     pub(crate) requests_waiting: IntGauge,
     pub(crate) rejoin_requests: IntCounter,
+    /// Redirects to HTTPS of requests that an untrusted peer has forwarded as HTTPS, and the last such peer.
+    pub(crate) redirect_loops: Mutex<(u64, Option<IpAddr>)>,
+    /// The error of each discovery source whose latest lookup has failed.
+    pub(crate) discovery_problems: Mutex<BTreeMap<Arc<str>, String>>,
+    pub(crate) findings: IntGaugeVec,
     config_reloads: Counters<Success>,
     config_last_reload: IntGauge,
     discovery_answers: IntCounterVec,
@@ -220,6 +225,14 @@ impl Metrics {
                 "Log lines dropped because the log was not read fast enough.",
             ),
             task_panics: reg::counter(to, "roompin_task_panics_total", "Panics in long-running tasks and threads."),
+            redirect_loops: Mutex::default(),
+            discovery_problems: Mutex::default(),
+            findings: reg::gauges(
+                to,
+                "roompin_findings",
+                "Current findings, as listed by 'ctl status'.",
+                &["severity", "kind"],
+            ),
             rejoin_requests: reg::counter(
                 to,
                 "roompin_rejoin_requests_total",

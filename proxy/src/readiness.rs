@@ -14,6 +14,7 @@ struct Reasons {
     joining: bool,
     refused: Option<String>,
     media: Option<String>,
+    isolated: bool,
     draining: bool,
 }
 
@@ -51,6 +52,11 @@ impl Readiness {
         self.with(|reasons| reasons.media = why);
     }
 
+    /// Sets whether this replica reaches no shard while another does. Returns the previous value.
+    pub(crate) fn set_isolated(&self, isolated: bool) -> bool {
+        self.with(|reasons| std::mem::replace(&mut reasons.isolated, isolated))
+    }
+
     /// Marks the process as shutting down. This cannot be undone.
     pub(crate) fn set_draining(&self) {
         self.with(|reasons| reasons.draining = true);
@@ -78,6 +84,7 @@ impl Readiness {
                 return match &reasons.refused {
                     Some(why) => Err(format!("joining: {why}")),
                     None if reasons.joining => Err("joining: receiving pins from the other replicas".into()),
+                    None if reasons.isolated => Err("isolated: this replica reaches no shard, but another does".into()),
                     None => Ok(()),
                 };
             }

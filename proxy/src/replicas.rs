@@ -6,11 +6,13 @@ pub(crate) mod challenges;
 pub(crate) mod membership;
 pub mod mesh;
 pub(crate) mod metrics;
+pub(crate) mod reports;
 pub(crate) mod sessions;
 mod task;
 
 use std::{
     collections::BTreeMap,
+    net::SocketAddr,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -32,7 +34,10 @@ use router_core::{
 use serde::Serialize;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::replicas::mesh::MeshHandle;
+use crate::replicas::{
+    mesh::{MeshHandle, Outcome},
+    reports::Reports,
+};
 
 pub(crate) use self::task::{ClusterParts, start};
 
@@ -97,6 +102,8 @@ pub(crate) struct LaneBytes {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct View {
     pub(crate) members: Vec<Member>,
+    /// The members and discovered peers that have no link, with the reason.
+    pub(crate) unreachable: BTreeMap<SocketAddr, Outcome>,
     /// Number of tunnels per shard, summed over all replicas.
     pub(crate) tunnels: BTreeMap<ShardName, u32>,
 }
@@ -115,13 +122,20 @@ struct TaskChannels {
     /// Whether all discovered replicas are linked.
     linked: Arc<AtomicBool>,
     mesh: Option<Arc<MeshHandle>>,
+    reports: Arc<Reports>,
 }
 
 impl Default for TaskChannels {
     /// Returns channels that are not connected to a task.
     fn default() -> Self {
         let (inbox, _) = mpsc::channel(1);
-        Self { inbox, view: watch::channel(Arc::default()).1, linked: Arc::default(), mesh: None }
+        Self {
+            inbox,
+            view: watch::channel(Arc::default()).1,
+            linked: Arc::default(),
+            mesh: None,
+            reports: Arc::default(),
+        }
     }
 }
 
@@ -139,6 +153,10 @@ impl ClusterHandle {
     /// Returns the mesh of connections to the other replicas.
     pub(crate) fn mesh(&self) -> Option<Arc<MeshHandle>> {
         self.channels.load().mesh.clone()
+    }
+
+    pub(crate) fn reports(&self) -> Arc<Reports> {
+        Arc::clone(&self.channels.load().reports)
     }
 
     /// Returns whether all discovered replicas are linked.

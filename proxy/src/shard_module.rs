@@ -25,13 +25,24 @@ use self::{
 pub(crate) use self::{
     connection::{Status, is_feed_header},
     follow::follow_shards,
+    protocol::Health,
     store::{Loss, Outlook},
 };
 use crate::{
-    config::{Config, ShardModule},
+    config::{Config, Extensions},
     events::{Category, Severity},
     routing::Routing,
 };
+
+/// What a module has last reported about its shard.
+#[derive(Debug)]
+pub(crate) struct ShardReport {
+    /// Identifies the run of the module.
+    pub(crate) boot: String,
+    /// The number of proxies that use the shard.
+    pub(crate) proxies: usize,
+    pub(crate) health: Option<Health>,
+}
 
 /// What this process knows from the modules of all shards.
 pub(crate) struct Modules {
@@ -40,6 +51,7 @@ pub(crate) struct Modules {
     settings: ArcSwapOption<Settings>,
     store: Mutex<Store>,
     statuses: Mutex<HashMap<ShardName, Status>>,
+    reports: Mutex<HashMap<ShardName, Arc<ShardReport>>>,
     metrics: ModuleMetrics,
 }
 
@@ -50,13 +62,17 @@ impl Modules {
             settings: ArcSwapOption::empty(),
             store: Mutex::default(),
             statuses: Mutex::default(),
+            reports: Mutex::default(),
             metrics: ModuleMetrics::new(routing.metrics.registry()),
         })
     }
 
-    pub(crate) fn configure(&self, section: Option<ShardModule>, config: &Config) {
+    pub(crate) fn configure(&self, config: &Config, extensions: &Extensions) {
+        let section = extensions.shard_module.clone();
+        let jitsi = extensions.jitsi.as_ref();
+
         self.store.lock().max_bytes = section.as_ref().map_or(0, |section| section.memory);
-        self.settings.store(section.map(|section| Arc::new(Settings::new(section.key_file, config))));
+        self.settings.store(section.map(|section| Arc::new(Settings::new(section.key_file, config, jitsi))));
     }
 
     pub(crate) fn is_enabled(&self) -> bool {
@@ -66,6 +82,16 @@ impl Modules {
     /// Returns `None` if the module is not configured, or until the first attempt to reach it has ended.
     pub(crate) fn status(&self, shard: &ShardName) -> Option<Status> {
         self.statuses.lock().get(shard).copied()
+    }
+
+    /// Returns `None` unless the module is connected.
+    pub(crate) fn report(&self, shard: &ShardName) -> Option<Arc<ShardReport>> {
+        self.reports.lock().get(shard).cloned()
+    }
+
+    /// Returns the number of records that did not fit.
+    pub(crate) fn refused_records(&self) -> u64 {
+        self.metrics.refused.get()
     }
 
     /// Predicts what a room would keep if it moved to any of `destinations`.
@@ -111,6 +137,9 @@ impl Modules {
         let now = Instant::now();
         let is_home = |room, shard: &ShardName| self.is_home(room, shard);
 
+        let report = ShardReport { boot: page.boot, proxies: page.proxies, health: page.health };
+        self.reports.lock().insert(shard.clone(), Arc::new(report));
+
         self.store.lock().connect(shard, page.supported);
         for (jid, record) in page.records {
             let meeting = MeetingId::new(&jid, hasher);
@@ -139,6 +168,7 @@ impl Modules {
             tracing::info!(%shard, "connected to the shard module");
         } else {
             self.store.lock().disconnect(shard);
+            self.reports.lock().remove(shard);
             tracing::warn!(%shard, detail, "the shard module {status}");
         }
 
@@ -152,6 +182,7 @@ impl Modules {
     fn forget(&self, shard: &ShardName) {
         self.store.lock().disconnect(shard);
         self.statuses.lock().remove(shard);
+        self.reports.lock().remove(shard);
         let _ = self.metrics.connected.remove_label_values(&[shard.as_str()]);
     }
 

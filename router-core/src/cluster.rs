@@ -379,6 +379,11 @@ impl Cluster {
         self.settings.claim_timeout = claim_timeout;
     }
 
+    /// Keeps a joining replica from becoming ready, and so from owning rooms, for as long as `is_held` is set.
+    pub fn hold_join(&mut self, is_held: bool) {
+        self.join.is_held = is_held;
+    }
+
     /// Returns this replica's lifecycle state.
     #[must_use]
     pub fn state(&self) -> ReplicaState {

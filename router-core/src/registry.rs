@@ -5,6 +5,7 @@
 
 mod batch;
 mod entry;
+mod fitness;
 mod input;
 mod names;
 mod newcomers;
@@ -29,7 +30,7 @@ use self::{
 use crate::{
     replica::ReplicaId,
     shard::{ShardId, ShardName, ShardSpec},
-    shard_set::{Shard, ShardSet},
+    shard_set::{Fitness, Shard, ShardSet},
     time::Timestamp,
 };
 
@@ -63,6 +64,8 @@ pub struct Registry {
     lists: BTreeMap<Arc<str>, Vec<ShardSpec>>,
     /// Time from which the view must be refreshed even if no input changes anything.
     next_refresh: Timestamp,
+    /// The fitness of a shard when it is discovered.
+    pub(crate) initial_fitness: Fitness,
     view: Arc<ShardSet>,
 }
 
@@ -82,6 +85,7 @@ impl Registry {
             refused: BTreeMap::new(),
             lists: BTreeMap::new(),
             next_refresh: Timestamp(0),
+            initial_fitness: Fitness::Fit,
             view: Arc::default(),
         }
     }
@@ -293,6 +297,7 @@ impl Registry {
     fn refresh(&mut self, now: Timestamp, events: &mut Vec<ShardEvent>) {
         self.remove_expired(now);
         self.retry_refused(now);
+        self.update_alternatives();
         for (name, entry) in &mut self.entries {
             entry.track_failure(self.votes.get(name).copied(), now);
         }
@@ -324,6 +329,7 @@ impl Registry {
     fn publish(&mut self, events: &mut Vec<ShardEvent>) {
         // A change outside `refresh`, such as a new placeholder, may have added a deadline.
         self.next_refresh = Timestamp(0);
+        self.update_alternatives();
         let shards: Vec<_> = self.entries.iter().map(|(name, entry)| self.effective_shard(name, entry)).collect();
         let same_names = Arc::ptr_eq(self.view.names(), self.names.all());
         if !same_names {

@@ -52,8 +52,8 @@ use crate::{
     registry::{Registry, RegistrySettings, ShardEvent, ShardInput},
     replica::ReplicaId,
     room::{RoomKey, RoomName},
-    shard::{Label, ShardId, ShardState},
-    shard_set::{Shard, ShardSet},
+    shard::{Label, ShardId, ShardName, ShardState},
+    shard_set::{Fitness, Shard, ShardSet},
     table::{Table, slot::Slot},
     time::Timestamp,
 };
@@ -178,6 +178,19 @@ impl Router {
         let events = registry.handle_all(inputs, now);
         self.publish(&registry);
         events
+    }
+
+    /// Applies verdicts of the meeting check.
+    pub fn set_fitness(&self, shards: Vec<(ShardName, Fitness)>, now: Timestamp) -> Vec<ShardEvent> {
+        let mut registry = self.registry();
+        let events = registry.set_fitness(shards, now);
+        self.publish(&registry);
+        events
+    }
+
+    /// Sets the fitness of the shards that are discovered from now on, until their first verdict.
+    pub fn set_initial_fitness(&self, fitness: Fitness) {
+        self.registry().initial_fitness = fitness;
     }
 
     /// Changes the health check settings. See [`Registry::set_settings`].

@@ -1,5 +1,6 @@
 //! An immutable snapshot of all shards, shared by all readers.
 
+mod fitness;
 mod votes;
 
 use std::{
@@ -8,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-pub use self::votes::Votes;
+pub use self::{fitness::Fitness, votes::Votes};
 
 use crate::{
     agent_check::{AgentAdmin, AgentWeight},
@@ -58,6 +59,10 @@ pub struct Shard {
     pub agent: Option<ReportedAgentState>,
     /// Human-readable reason for `state`.
     pub why: String,
+    /// A failure or limitation of this replica's health checks, even if it has no effect on `state`.
+    pub check_problem: Option<String>,
+    /// The verdict of this replica's meeting check.
+    pub fitness: Fitness,
     /// Port of the shard's agent check, if it has one.
     pub agent_port: Option<u16>,
     /// Release and region, if the discovery source provides them.
@@ -78,6 +83,12 @@ impl Shard {
     #[must_use]
     pub fn takes_rooms(&self) -> bool {
         self.state == ShardState::Ready && self.weight > 0 && !self.addresses.is_empty()
+    }
+
+    /// Returns whether the shard accepts new rooms, and the meeting check knows of no fault.
+    #[must_use]
+    pub fn can_start_meetings(&self) -> bool {
+        self.takes_rooms() && self.fitness == Fitness::Fit
     }
 
     /// Returns whether existing sessions stay on this shard: it is not down, or its rooms are still waiting for it to

@@ -14,6 +14,8 @@ const PROXY: &[&[&str]] = &[
     &["app"],
     &["acme", "upgrade"],
     &["admin", "request"],
+    &["findings"],
+    &["meeting_check"],
     &["shard_module"],
     &["routing"],
     &["haproxy", "media"],

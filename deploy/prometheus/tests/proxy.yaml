@@ -390,3 +390,17 @@ tests:
           - {labels: '{alertname="RoompinMediaRefused"}', value: 1}
           - {labels: '{alertname="RoompinMediaBridgeSilent"}', value: 1}
           - {labels: '{alertname="RoompinMediaStateFailing"}', value: 1}
+
+  - name: a lasting finding fires with its own severity, and only once
+    interval: 30s
+    input_series:
+      - {series: 'roompin_findings{job="p", instance="a", severity="critical", kind="jicofo"}', values: 1x20 0x20}
+      - {series: 'roompin_findings{job="p", instance="b", severity="critical", kind="jicofo"}', values: 1x20 0x20}
+      - {series: 'roompin_findings{job="p", instance="a", severity="critical", kind="shard_down"}', values: 1x40}
+      - {series: 'roompin_findings{job="p", instance="a", severity="info", kind="not_checked"}', values: 1x40}
+    promql_expr_test:
+      - {eval_time: 1m, expr: 'count(ALERTS{alertstate="firing"})', exp_samples: []}
+      - eval_time: 5m
+        expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{alertname="RoompinFindings", severity="critical"}', value: 1}]
+      - {eval_time: 12m, expr: count(ALERTS), exp_samples: []}

@@ -13,8 +13,11 @@ VirtualHost "meet.test"
     authentication = "anonymous"
     c2s_require_encryption = false
     modules_enabled = { "bosh", "websocket", "external_services", "shard_identity" }
-    shard_name = "@NAME@"
+    identity = "@NAME@"
 
 Component "conference.meet.test" "muc"
     storage = "memory"
     muc_room_locking = false
+
+-- Responds to pings in the place of Jicofo.
+Component "focus.meet.test" "ping"

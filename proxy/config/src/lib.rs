@@ -17,6 +17,7 @@ mod front;
 mod haproxy;
 mod haproxy_names;
 mod hosts;
+mod jitsi;
 pub mod list_file;
 mod load;
 mod lookalikes;
@@ -57,9 +58,12 @@ pub use self::{
     haproxy::{Haproxy, HaproxyKey, HaproxyPeer, HaproxyServer, HaproxyServerKey},
     haproxy_names::HaproxyNames,
     hosts::{Advertise, HostError, Peer},
+    jitsi::{Jitsi, Login},
     list_file::ListFile,
+    load::Extensions,
     load::{Checked, Loaded, MAX_FILE_BYTES, check_without_files},
     media::{BridgeSource, MachinesSource, Media},
+    probes::ProbePorts,
     probes::{HttpProbe, ProbeTiming, Probes},
     process::{AccessLog, Admin, Log, LogFormat, Shutdown, Upgrade},
     relays::{MAX_PASSTHROUGH, Passthrough, Relays, TURN_SERVER},

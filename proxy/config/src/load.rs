@@ -7,7 +7,7 @@ use std::{
 };
 
 use crate::{
-    Admin, Config, ShardModule, defaults, lookalikes,
+    Admin, Config, Jitsi, ProbePorts, ShardModule, defaults, lookalikes,
     lookalikes::Lookalikes,
     node, read,
     report::{At, ConfigErrors, FILE_NOT_OPENED, Finding, Report},
@@ -30,10 +30,21 @@ pub struct Loaded {
 pub struct Checked {
     /// The configuration and its warnings.
     pub loaded: Loaded,
-    /// The `shard_module` section; `None` disables it.
-    pub shard_module: Option<ShardModule>,
+    /// The remaining settings.
+    pub extensions: Extensions,
     /// Settings that are off in this process, but would have a default under systemd.
     pub systemd_defaults: Vec<&'static str>,
+}
+
+/// The settings that are not a part of [`Config`], whose fields are fixed by earlier releases.
+#[derive(Clone, Debug, Default)]
+pub struct Extensions {
+    /// The `jitsi` section; `None` disables the meeting check.
+    pub jitsi: Option<Jitsi>,
+    /// The `shard_module` section; `None` disables it.
+    pub shard_module: Option<ShardModule>,
+    /// The ports of the health checks.
+    pub probe_ports: ProbePorts,
 }
 
 impl Config {
@@ -73,8 +84,8 @@ impl Checked {
             let config = read_source(source, path, &report);
             let systemd_defaults = report.systemd_defaults.take();
             match (config, report.finish()) {
-                (Some((config, shard_module)), (errors, warnings)) if errors.is_empty() => {
-                    Ok(Self { loaded: Loaded { config, warnings }, shard_module, systemd_defaults })
+                (Some((config, extensions)), (errors, warnings)) if errors.is_empty() => {
+                    Ok(Self { loaded: Loaded { config, warnings }, extensions, systemd_defaults })
                 }
                 (_, (errors, _)) => Err(errors),
             }
@@ -157,8 +168,8 @@ fn explaining_lookalikes<T>(
 }
 
 /// Reads as much of the configuration as possible. Returns `None` only after adding an error to `report`.
-pub(crate) fn read_source(source: &str, path: &Path, report: &Report) -> Option<(Config, Option<ShardModule>)> {
-    with_root(source, path, report, |root| (read::config(root), ShardModule::read(root)))
+pub(crate) fn read_source(source: &str, path: &Path, report: &Report) -> Option<(Config, Extensions)> {
+    with_root(source, path, report, read::config)
 }
 
 /// Parses the YAML and passes its top-level section to `read`.

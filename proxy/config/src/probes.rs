@@ -61,3 +61,12 @@ pub struct HttpProbe {
     /// for the default check, which runs when no health check is configured.
     pub may_lack: bool,
 }
+
+/// The ports of checks that do not use the shard's own. Such checks use neither TLS nor the PROXY protocol.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ProbePorts {
+    /// `probes.tcp.port`
+    pub tcp: Option<u16>,
+    /// `probes.http.port`
+    pub http: Option<u16>,
+}

@@ -27,8 +27,8 @@ use self::{
     systemd::{systemd_default, systemd_dir},
 };
 use crate::{
-    AccessLog, Admin, Config, Log, LogFormat, Rejoin, Rooms, Shards, Shutdown, Snapshot, Tunnels, Upstream, ban,
-    defaults, haproxy_names, list_file,
+    AccessLog, Admin, Config, Extensions, Jitsi, Log, LogFormat, Rejoin, Rooms, ShardModule, Shards, Shutdown,
+    Snapshot, Tunnels, Upstream, ban, defaults, haproxy_names, list_file,
     report::clip,
     secret,
     section::{Field, Section, Switch},
@@ -42,7 +42,7 @@ const MAX_PARAMETERS: usize = 16;
 const SNAPSHOT_FILE: &str = "pins";
 
 /// Reads the whole file. Invalid fields get their default values, and their errors are added to the report.
-pub(crate) fn config(root: &mut Section<'_>) -> Config {
+pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
     let media = if let Switch::On(section) = root.switch("media") { Some(section) } else { None };
     let mut tls = if let Switch::On(section) = root.switch("tls") { Some(section) } else { None };
     let has_relays = tls.as_mut().is_some_and(relays::are_given);
@@ -57,6 +57,8 @@ pub(crate) fn config(root: &mut Section<'_>) -> Config {
     let tls = tls.map(|section| tls::read(section, &listen, cluster.is_some()));
     let routes = routes::read(root, &listen, &admin, tls.as_ref());
     let front = front::read(root.section("front"), &listen, &routes);
+    let jitsi = Jitsi::read(root);
+    let (probes, probe_ports) = probes::read(root.section("probes"), &shards, jitsi.as_ref());
     let is_alone = cluster.is_none();
     let mut config = Config {
         listen: listen.into_iter().map(|(_, address)| address).collect(),
@@ -67,7 +69,7 @@ pub(crate) fn config(root: &mut Section<'_>) -> Config {
         rooms: rooms(root.section("rooms")),
         tunnels: tunnels(root.section("tunnels")),
         upstream: upstream(root.section("upstream")),
-        probes: probes::read(root.section("probes"), &shards),
+        probes,
         shards,
         admin,
         haproxy_names: haproxy_names::read(root.section("metrics")),
@@ -95,7 +97,8 @@ pub(crate) fn config(root: &mut Section<'_>) -> Config {
     warnings::shards(root, &config);
     warnings::labels(root, &config);
     warnings::cluster(root, &config);
-    config
+
+    (config, Extensions { jitsi, shard_module: ShardModule::read(root), probe_ports })
 }
 
 fn rooms(mut s: Section<'_>) -> Rooms {

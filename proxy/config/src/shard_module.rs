@@ -15,7 +15,7 @@ const DEFAULT_MEMORY: usize = 32 << 20;
 /// The module enforces the same minimum.
 const MIN_KEY_BYTES: usize = 32;
 
-/// The `shard_module` section. It is not a part of [`crate::Config`], whose fields are fixed by earlier releases.
+/// The `shard_module` section.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ShardModule {

@@ -14,6 +14,7 @@ use proxy_config::Config;
 use crate::{
     Imported,
     context::{ImportContext, Selection},
+    draft::quoted,
     import,
     limits::{FileError, ImportError, MAX_CONFIG_BYTES, MAX_MAP_BYTES},
     verdict::{Verdict, printable},
@@ -45,9 +46,35 @@ pub struct Import {
     /// Write the configuration of a second instance for this backend, if HAProxy serves several Jitsis.
     #[arg(long, value_name = "BACKEND", conflicts_with = "backend")]
     instance: Option<String>,
+    /// Jitsi's domain, which enables the meeting check (default: the Host header of HAProxy's health check).
+    #[arg(long, value_name = "HOST")]
+    domain: Option<String>,
     /// Report only the lines that need a decision.
     #[arg(short, long)]
     quiet: bool,
+}
+
+/// Appends the `jitsi` section, or says how to get it.
+fn add_meeting_check(yaml: String, args: &Import, path: &Path, err: &mut impl Write) -> Result<String, String> {
+    let Some(config) = Config::parse(&yaml, path).ok().map(|it| it.config).filter(|it| !it.shards.is_empty()) else {
+        return Ok(yaml);
+    };
+
+    let is_public = |host: &String| host.contains('.') && host.contains(char::is_alphabetic);
+    let domain = args.domain.clone().or_else(|| config.probes.http?.host.filter(is_public));
+    let Some(domain) = domain else {
+        if !args.quiet {
+            let _ = writeln!(err, "note: with --domain, Roompin also checks whether meetings can start on each shard.");
+        }
+        return Ok(yaml);
+    };
+
+    let extended = format!("{yaml}jitsi:\n  domain: {}\n", quoted(&domain));
+    match Config::parse(&extended, path) {
+        Ok(_) => Ok(extended),
+        Err(_) if args.domain.is_none() => Ok(yaml),
+        Err(_) => Err("nothing was written: --domain must be a host such as meet.example.org".into()),
+    }
 }
 
 /// Writes the converted configuration to `out` or a file, and the report to `err`.
@@ -97,6 +124,7 @@ pub fn run(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
             _ => "nothing was written: the result would be unusable for the last reason above".into(),
         });
     };
+    let yaml = add_meeting_check(yaml, args, &output_path, err)?;
     match &args.out {
         Some(path) => {
             let created = fs::OpenOptions::new().write(true).create_new(true).open(path);

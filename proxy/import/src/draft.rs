@@ -22,13 +22,15 @@ pub(crate) use self::{
 };
 use crate::{units::format_duration, verdict::printable};
 
-/// The timing of a server's health checks. Intervals are in milliseconds.
+/// The timing and the port of a server's health checks. Intervals are in milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Timing {
     pub(crate) interval: Option<u64>,
     pub(crate) rise: Option<u64>,
     pub(crate) fall: Option<u64>,
     pub(crate) agent_interval: Option<u64>,
+    /// After a merge, 0 stands for the server's own port.
+    pub(crate) port: Option<u64>,
 }
 
 impl Timing {
@@ -39,8 +41,9 @@ impl Timing {
             (&mut self.rise, other.rise),
             (&mut self.fall, other.fall),
             (&mut self.agent_interval, other.agent_interval),
+            (&mut self.port, other.port.or(Some(0))),
         ];
-        pairs.map(|(own, other)| other.is_none_or(|other| *own.get_or_insert(other) == other)) == [true; 4]
+        pairs.map(|(own, other)| other.is_none_or(|other| *own.get_or_insert(other) == other)) == [true; 5]
     }
 }
 
@@ -194,7 +197,7 @@ impl Draft {
     }
 
     fn probes(&self, out: &mut String) -> fmt::Result {
-        let Checks { timing: Timing { interval, rise, fall, agent_interval }, timeout, http, path, host, expect } =
+        let Checks { timing: Timing { interval, rise, fall, agent_interval, port }, timeout, http, path, host, expect } =
             &self.checks;
         let agents = self.shards.iter().any(|shard| shard.agent_port.is_some())
             || self.srv.iter().any(|source| source.agent_port.is_some());
@@ -209,7 +212,8 @@ impl Draft {
         add("rise", rise.map(|rise| rise.to_string()));
         add("fall", fall.map(|fall| fall.to_string()));
         let agent = agent_interval.filter(|_| agents);
-        if !http && timing.is_empty() && agent.is_none() {
+        let port = port.filter(|port| *port != 0).map(|port| format!("    port: {port}\n")).unwrap_or_default();
+        if !http && timing.is_empty() && port.is_empty() && agent.is_none() {
             return Ok(());
         }
         writeln!(out, "probes:")?;
@@ -220,10 +224,10 @@ impl Draft {
                     writeln!(out, "    {name}: {value}")?;
                 }
             }
-            out.push_str(&timing);
+            write!(out, "{port}{timing}")?;
         } else {
             // Configuring any check disables the default ones, so they are written out.
-            write!(out, "  tcp:\n{timing}  http:\n    path: /http-bind\n    optional: true\n{timing}")?;
+            write!(out, "  tcp:\n{port}{timing}  http:\n    path: /http-bind\n    optional: true\n{timing}")?;
         }
         if let Some(interval) = agent {
             // In HAProxy, the agent interval is also its timeout, and a single response changes the state.

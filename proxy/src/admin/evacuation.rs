@@ -79,7 +79,7 @@ fn replicas_and_tunnels(routing: &Routing, shard: &ShardName) -> (usize, u32) {
 
 /// Fails if the shard's rooms would have nowhere to go.
 pub(super) fn check_destination(routing: &Routing, shard: &ShardName) -> Result<(), &'static str> {
-    let exists = routing.router.shards().iter().any(|other| other.name != *shard && other.takes_rooms());
+    let exists = routing.router.shards().iter().any(|other| other.name != *shard && other.can_start_meetings());
     if exists { Ok(()) } else { Err("no other shard accepts new rooms") }
 }
 

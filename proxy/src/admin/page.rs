@@ -13,7 +13,6 @@ use axum::{
 };
 use common::status_page::{PROXY, Page};
 
-pub(crate) use self::view::CertificateRow;
 use self::view::PageView;
 pub(super) use self::{live::Live, view::ReloadNotice};
 use super::{AdminState, api::ApiError};

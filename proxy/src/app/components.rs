@@ -7,9 +7,11 @@ use tokio::{sync::mpsc, time::Instant};
 
 use super::{bind::Base, haproxy, housekeeping};
 use crate::{
-    admin::{AdminParts, AdminState, CertificateRow},
-    config::{Config, ShardModule, secret, shard_tls::ClientTls},
+    admin::{AdminParts, AdminState},
+    config::{Config, Extensions, ProbePorts, secret, shard_tls::ClientTls},
+    findings::CertificateRow,
     liveness::TASKS,
+    meeting_check::{Checker, MeetingCheck},
     readiness::Readiness,
     replicas::membership::Membership,
     request::{
@@ -64,6 +66,7 @@ pub(super) fn routing(base: &Base, tunnels: &Arc<Tunnels>, membership: Option<&M
 /// the health checks.
 pub(super) fn watch_shards(
     config: &Config,
+    ports: ProbePorts,
     base: &Base,
     updates: &ShardUpdates,
     events: DiscoveryEvents,
@@ -77,24 +80,41 @@ pub(super) fn watch_shards(
     connector.set(ClientTls::from_shards(&config.shards).map_err(anyhow::Error::msg)?);
     connector.set_send_proxy(config.shards.send_proxy);
     let watched = updates.watch();
-    let prober =
-        Prober::spawn(&config.probes, watched, inputs, health_events, failure_reports.clone(), connector.clone());
+    let prober = Prober::spawn(
+        &config.probes,
+        ports,
+        watched,
+        inputs,
+        health_events,
+        failure_reports.clone(),
+        connector.clone(),
+    );
     Ok((discovery, prober, connector))
 }
 
-/// Starts the task that follows the shards' modules. It is idle until the configuration has the section.
+/// Starts the tasks of the shard modules and the meeting check. They are idle until they are configured.
 pub(super) fn start_modules(
     config: &Config,
-    section: Option<ShardModule>,
+    extensions: &Extensions,
+    meeting_check: &Arc<MeetingCheck>,
     routing: &Arc<Routing>,
     connector: &Connector,
     updates: &ShardUpdates,
 ) -> Arc<Modules> {
     let modules = Modules::new(routing);
-    modules.configure(section, config);
+    modules.configure(config, extensions);
 
     let task = follow_shards(Arc::clone(&modules), connector.clone(), updates.watch());
     tokio::spawn(TASKS.essential("shard modules", task));
+
+    let checker = Checker {
+        state: Arc::clone(meeting_check),
+        routing: Arc::clone(routing),
+        modules: Arc::clone(&modules),
+        connector: connector.clone(),
+        updates: updates.clone(),
+    };
+    tokio::spawn(TASKS.essential("meeting check", checker.run()));
     modules
 }
 
@@ -114,12 +134,7 @@ pub(super) fn admin_state(
         readiness: readiness.clone(),
         token,
     };
-    let state =
-        AdminState::from(parts).with_certificates(move || tls.as_deref().map(certificate_rows).unwrap_or_default());
-    state.set_room_names(config.admin.room_names);
-    state.set_silent_rejoin(!config.tunnels.rejoin.muc_domains.is_empty());
-    state.set_expects_shards(!config.shards.is_empty());
-    Ok(state)
+    Ok(AdminState::from(parts).with_certificates(move || tls.as_deref().map(certificate_rows).unwrap_or_default()))
 }
 
 /// Describes the certificates for the status page.

@@ -139,7 +139,7 @@ impl MainLoop {
             && NewProcess::has_same_binary()
             && let Some(result) = reloader.reload_if_possible().await
         {
-            let reply = result.map_or_else(|refused| Message::No(refused.error), |()| Message::Reloaded);
+            let reply = result.map_or_else(|refused| Message::No(refused.error), |_| Message::Reloaded);
             return self.reply_to_operators(&reply).await;
         }
         self.start_new_process().await;

@@ -5,7 +5,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use crate::{
     acme::{self, Acme},
     admin::{AdminState, RefusedReload},
-    config::{Checked, Config, ShardModule, secret, shard_tls::ClientTls},
+    config::{Checked, Config, Extensions, secret, shard_tls::ClientTls},
     events::{Category, Severity},
     liveness::TASKS,
     log::LogHandle,
@@ -38,7 +38,8 @@ pub(crate) struct Reloader {
 /// A validated configuration and the secrets that it refers to, all loaded before anything is changed.
 struct LoadedConfig {
     config: Config,
-    shard_module: Option<ShardModule>,
+    extensions: Extensions,
+    warnings: Vec<String>,
     token: Option<String>,
     keys: Option<Keys>,
     client_tls: Option<ClientTls>,
@@ -48,14 +49,14 @@ struct LoadedConfig {
 }
 
 impl Reloader {
-    /// Reads the configuration file and applies it. The result is also logged and shown on the status page.
-    pub(super) async fn reload(&mut self) -> Result<(), RefusedReload> {
+    /// Reads the configuration file and applies it, and returns its warnings. The result is also logged and shown on the status page.
+    pub(super) async fn reload(&mut self) -> Result<Vec<String>, RefusedReload> {
         let new = self.read().await;
         self.apply(new).await
     }
 
     /// Like [`Self::reload`], but returns `None` without reporting a failure if the change needs an upgrade.
-    pub(super) async fn reload_if_possible(&mut self) -> Option<Result<(), RefusedReload>> {
+    pub(super) async fn reload_if_possible(&mut self) -> Option<Result<Vec<String>, RefusedReload>> {
         // Both processes of an upgrade must compute the same room keys.
         let is_upgradable =
             |fields: &[String]| !fields.is_empty() && !fields.iter().any(|field| field.starts_with("rooms."));
@@ -65,7 +66,7 @@ impl Reloader {
         }
     }
 
-    async fn apply(&mut self, new: Result<LoadedConfig, RefusedReload>) -> Result<(), RefusedReload> {
+    async fn apply(&mut self, new: Result<LoadedConfig, RefusedReload>) -> Result<Vec<String>, RefusedReload> {
         let result = match new {
             Ok(new) => self.replace(new).await,
             Err(refused) => Err(refused),
@@ -74,7 +75,7 @@ impl Reloader {
         self.admin.set_refused_reload(result.as_ref().err());
         let events = &self.shared.routing.events;
         match &result {
-            Ok(()) => {
+            Ok(_) => {
                 events.record(Category::Proxy, Severity::Info, None, "the configuration was reloaded");
                 tracing::info!("configuration reloaded");
             }
@@ -101,10 +102,11 @@ impl Reloader {
         };
         let path = self.path.clone();
         let loaded = TASKS.file_io("configuration reload", move || Checked::load(&path)).await;
-        let Checked { mut loaded, shard_module, .. } =
+        let Checked { mut loaded, extensions, .. } =
             loaded.map_err(|error| fixable(error.to_string()))?.map_err(|errors| fixable(errors.to_string()))?;
-        for warning in &loaded.warnings {
-            tracing::warn!("{file}:{warning}");
+        let warnings: Vec<_> = loaded.warnings.iter().map(|warning| format!("{file}:{warning}")).collect();
+        for warning in &warnings {
+            tracing::warn!("{warning}");
         }
         let capacity = super::capacity::fit(&mut loaded.config);
         let config = loaded.config;
@@ -133,11 +135,11 @@ impl Reloader {
         let settings = TASKS.file_io("configuration reload", move || Settings::of(&copy)).await;
         let settings = settings.map_err(|error| fixable(error.to_string()))?.map_err(fixable)?;
         let acme = acme::Settings::of(&config).map_err(fixable)?;
-        Ok(LoadedConfig { config, shard_module, token, keys, client_tls, settings, acme, capacity })
+        Ok(LoadedConfig { config, extensions, warnings, token, keys, client_tls, settings, acme, capacity })
     }
 
-    async fn replace(&mut self, new: LoadedConfig) -> Result<(), RefusedReload> {
-        let LoadedConfig { config, shard_module, token, keys, client_tls, settings, acme, capacity } = new;
+    async fn replace(&mut self, new: LoadedConfig) -> Result<Vec<String>, RefusedReload> {
+        let LoadedConfig { config, extensions, warnings, token, keys, client_tls, settings, acme, capacity } = new;
         // This is the last step that can fail and the first that takes effect, which keeps the reload atomic.
         if let (Some(tls), Some(settings)) = (self.tls.clone(), config.tls.clone()) {
             let advice = "Correct this and reload again.".into();
@@ -153,7 +155,8 @@ impl Reloader {
         self.shared.connector.set(client_tls);
         self.shared.connector.set_send_proxy(config.shards.send_proxy);
         self.shared.settings.store(Arc::new(settings));
-        self.shared.modules.configure(shard_module, &config);
+        self.shared.modules.configure(&config, &extensions);
+        self.admin.meeting_check.configure(extensions.jitsi.clone(), &self.shared.routing);
         if self.config.shards.tls != config.shards.tls || self.config.shards.send_proxy != config.shards.send_proxy {
             // Close pooled connections, because they were opened with the old settings.
             self.shared.pools.iter().for_each(|pool| pool.sweep(Duration::ZERO));
@@ -163,22 +166,20 @@ impl Reloader {
         if let (Some(mesh), Some(keys)) = (mesh, keys) {
             mesh.set_keys(keys);
         }
-        self.apply_settings(config).await;
+        self.apply_settings(config, &extensions).await;
         // This comes last, so that the listeners respond to challenges for new domains before an order starts.
         if let Some(handle) = &self.acme {
             handle.replace(acme);
         }
-        Ok(())
+        Ok(warnings)
     }
 
-    async fn apply_settings(&mut self, new: Config) {
+    async fn apply_settings(&mut self, new: Config, extensions: &Extensions) {
         if let Err(error) = self.log.set(&new.log) {
             tracing::error!("log: {error}");
         }
         self.shared.routing.router.set_rules(Arc::clone(&new.rooms.prefer));
-        self.admin.set_room_names(new.admin.room_names);
-        self.admin.set_silent_rejoin(!new.tunnels.rejoin.muc_domains.is_empty());
-        self.admin.set_expects_shards(!new.shards.is_empty());
+        self.admin.configure(&new, extensions);
         self.shared.metrics.relays.configure(&new);
         self.shared.routing.router.set_limits(new.rooms.ttl, new.rooms.max_pins);
         if let (Some(cluster), Some(handle)) = (&new.cluster, &self.shared.routing.cluster)
@@ -188,7 +189,7 @@ impl Reloader {
             handle.set_claim_timeout(cluster.claim_timeout).await;
         }
         self.shared.metrics.set_haproxy_names(new.haproxy_names.clone());
-        self.prober.replace(&new.probes);
+        self.prober.replace_with_ports(&new.probes, extensions.probe_ports);
         // Update the shard registry after reconfiguring the health checks, so that late results from a disabled health
         // check are ignored.
         self.updates.publish(&self.shared.routing.router.set_registry(registry_settings(&new.probes)));

@@ -23,11 +23,12 @@ use super::{
 use crate::{
     acme::{Acme, AcmeMetrics},
     admin::ReloadRequest,
-    config::{Config, ShardModule},
+    config::{Config, Extensions},
     events::{Category, Severity},
     haproxy::metrics::PeeringMetrics,
     liveness::TASKS,
     media::{MediaParts, MediaPort, MediaRouter},
+    meeting_check::MeetingCheck,
     readiness::Readiness,
     replicas::{ClusterParts, membership::Membership, mesh::Mesh, metrics::ReplicaMetrics},
     request::{
@@ -52,6 +53,8 @@ use crate::{
 
 /// Maximum time that startup waits for the first discovery results. Without shards, every request would get a 503.
 const INITIAL_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum time that startup then waits for the meeting check, so that the first rooms avoid broken shards.
+const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(4);
 /// Retry limit for pingora. `upstream.connect_attempts` is at most 20, and pingora connects up to twice per attempt.
 const MAX_ATTEMPTS: usize = 64;
 
@@ -83,7 +86,7 @@ pub(super) struct Components {
 impl Components {
     pub(super) async fn start(
         config: &Config,
-        shard_module: Option<ShardModule>,
+        extensions: Extensions,
         base: &Base,
         bound: Bound,
         mut snapshots: Option<Snapshots>,
@@ -134,14 +137,19 @@ impl Components {
         let discovery_events = updates::discovery_events(metrics, &readiness, *clock);
         let media =
             media.map(|port| (port, MediaParts::new(metrics.registry(), *clock, &readiness, &discovery_events)));
-        let (discovery, prober, connector) = watch_shards(config, base, &updates, discovery_events, &failure_reports)?;
-        let modules = start_modules(config, shard_module, &routing, &connector, &updates);
+        let meeting_check = Arc::new(MeetingCheck::default());
+        meeting_check.configure(extensions.jitsi.clone(), &routing);
+        let (discovery, prober, connector) =
+            watch_shards(config, extensions.probe_ports, base, &updates, discovery_events, &failure_reports)?;
+        let modules = start_modules(config, &extensions, &meeting_check, &routing, &connector, &updates);
         let (reload_requests, reloads) = mpsc::channel(1);
         let state = admin_state(config, &routing, &modules, &updates, &readiness, tls.clone())?
             .with_media(media.as_ref().map(|(_, parts)| Arc::clone(&parts.metrics)))
+            .with_meeting_check(meeting_check)
             .with_reloads(reload_requests)
             .with_connector(connector.clone())
             .with_override_store(snapshots.as_ref().map(|snapshots| Arc::clone(&snapshots.overrides)));
+        state.configure(config, &extensions);
         metrics.relays.configure(config);
         let mut admin = AdminPort::new(admin, state);
         if !takeover.is_some() {
@@ -215,6 +223,7 @@ impl Components {
             // Shards without an address are only placeholders for restored pins. An error means that discovery has
             // stopped, which cannot be fixed here.
             if known.wait_for(|shards| shards.iter().any(|shard| !shard.addresses.is_empty())).await.is_ok() {
+                self.admin.state.meeting_check.settle(FIRST_CHECK_TIMEOUT).await;
                 self.readiness.clear(FIRST_SHARD);
             }
         };

@@ -7,6 +7,7 @@ mod client;
 mod commands;
 mod connection;
 mod show;
+mod status;
 #[cfg(test)]
 mod tests;
 mod top;
@@ -29,24 +30,29 @@ const EXIT_NOPERM: u8 = 77;
 /// Executes one `ctl` command and returns its exit code.
 pub(crate) fn run(args: Ctl, out: &mut impl Write, err: &mut impl Write) -> ExitCode {
     let target = args.connection.target(Prefer::DefaultAddress);
-    with_client(target, err, async |client| commands::execute(client, args, out).await)
+    with_client(target, err, async |client, err| {
+        let is_change = args.command.is_change();
+        commands::execute(client, args, out).await?;
+
+        if is_change { commands::warn_if_incomplete(client, err).await } else { Ok(()) }
+    })
 }
 
 /// Executes `reload` and returns its exit code.
 pub(crate) fn reload(connection: &Connection, out: &mut impl Write, err: &mut impl Write) -> ExitCode {
-    with_client(connection.target(Prefer::File), err, async |client| commands::reload(client, out).await)
+    with_client(connection.target(Prefer::File), err, async |client, err| commands::reload(client, out, err).await)
 }
 
 /// Runs `command`, prints its error and returns the exit code.
-fn with_client(
+fn with_client<W: Write>(
     target: Result<Target, CtlError>,
-    err: &mut impl Write,
-    command: impl AsyncFnOnce(&Client) -> Result<(), CtlError>,
+    err: &mut W,
+    command: impl AsyncFnOnce(&Client, &mut W) -> Result<(), CtlError>,
 ) -> ExitCode {
     let result = target.and_then(|target| {
         let problem = target.problem.clone();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let result = runtime.block_on(async { command(&Client::new(target)?).await });
+        let result = runtime.block_on(async { command(&Client::new(target)?, err).await });
         if let Some(problem) = problem
             && let Err(
                 CtlError::Unreachable { .. }
@@ -61,10 +67,13 @@ fn with_client(
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            let _ = writeln!(err, "{error}");
+            if !matches!(error, CtlError::Findings(_)) {
+                let _ = writeln!(err, "{error}");
+            }
             ExitCode::from(match error {
                 CtlError::Refused { status: 401 | 403, .. } | CtlError::Token(_) => EXIT_NOPERM,
                 CtlError::Refused { .. } | CtlError::NotConfirmed => EXIT_REFUSED,
+                CtlError::Findings(code) => code,
                 CtlError::Usage(_) => super::EXIT_USAGE,
                 CtlError::Unreachable { .. }
                 | CtlError::InvalidResponse { .. }

@@ -41,6 +41,7 @@ Exit codes:
 
 pub(super) const CTL: &str = "\
 Examples:
+  roompin-proxy ctl status --wait 30s
   roompin-proxy ctl shards
   roompin-proxy ctl explain acme/standup
   roompin-proxy ctl --config roompin.yaml drain shard-1
@@ -50,7 +51,8 @@ Examples:
 
 Exit codes:
   0   success
-  1   the proxy rejected the request, or you did not confirm it
+  1   the proxy rejected the request, or you did not confirm it; status has warnings
+  2   status has found a critical problem
   64  the command line or the file in --config is invalid
   69  the admin port is unreachable, or its response is invalid
   77  the token is missing or wrong";
@@ -58,10 +60,10 @@ Exit codes:
 pub(super) const RELOAD: &str = "\
 Examples:
   roompin-proxy reload
-  roompin-proxy reload --config roompin.yaml
+  roompin-proxy reload roompin.yaml
   roompin-proxy reload --address 10.0.0.21:9090 --token-file admin.token
 
-The proxy reloads the file that it was started with. --config only provides
+The proxy reloads the file that it was started with. FILE only provides
 the address of the admin port and the token.
 
 Exit codes:

@@ -93,6 +93,19 @@ label! {
 }
 
 label! {
+    /// Outcome of a client's attempt to open an XMPP session for a room.
+    #[allow(unreachable_pub, reason = "`label!` declares public enums")]
+    JoinOutcome {
+        /// The client has logged in.
+        Accepted = "accepted",
+        /// The WebSocket handshake has failed.
+        NoWebSocket = "no_websocket",
+        /// The shard has refused a token that has not expired.
+        TokenRefused = "token_refused",
+    }
+}
+
+label! {
     /// Reason why a tunnel closed.
     CloseReason {
         /// The client's connection ended first, which means that it was aborted.

@@ -14,7 +14,7 @@ use router_core::{
 
 use serde::Serialize;
 
-use super::labels::{CloseReason, Direction, Label, ProbeResult, RequestOutcome, TunnelOutcome};
+use super::labels::{CloseReason, Direction, JoinOutcome, Label, ProbeResult, RequestOutcome, TunnelOutcome};
 use crate::clock::Clock;
 
 /// One counter for each value of the label `L`, indexed by that value.
@@ -54,6 +54,7 @@ pub struct ShardMetrics {
     pub requests: Counters<RequestOutcome>,
     /// Attempts to open a tunnel.
     pub tunnels: Counters<TunnelOutcome>,
+    pub(crate) joins: Counters<JoinOutcome>,
     /// Open tunnels.
     pub tunnels_open: IntGauge,
     /// Closed tunnels, by reason.
@@ -159,6 +160,7 @@ pub(super) const STATES: [ShardState; 3] = [ShardState::Ready, ShardState::Drain
 pub(super) struct ShardFamilies {
     requests: IntCounterVec,
     tunnels: IntCounterVec,
+    joins: IntCounterVec,
     tunnels_open: IntGaugeVec,
     tunnels_closed: IntCounterVec,
     tunnel_bytes: IntCounterVec,
@@ -194,6 +196,12 @@ impl ShardFamilies {
                 to,
                 "roompin_tunnels_total",
                 "Attempts to open a tunnel (WebSocket) to the shard, by outcome.",
+                &["shard", "outcome"],
+            ),
+            joins: counters(
+                to,
+                "roompin_joins_total",
+                "Attempts of clients to open an XMPP session for a room over a WebSocket, by outcome.",
                 &["shard", "outcome"],
             ),
             tunnels_open: gauges(to, "roompin_tunnels_open", "Open tunnels.", &["shard"]),
@@ -287,6 +295,7 @@ impl ShardFamilies {
         ShardMetrics {
             requests: Counters::new(|outcome| self.requests.with_label_values(&[shard, outcome])),
             tunnels: Counters::new(|outcome| self.tunnels.with_label_values(&[shard, outcome])),
+            joins: Counters::new(|outcome| self.joins.with_label_values(&[shard, outcome])),
             tunnels_open: self.tunnels_open.with_label_values(&[shard]),
             tunnels_closed: Counters::new(|reason| self.tunnels_closed.with_label_values(&[shard, reason])),
             tunnel_bytes: Counters::new(|direction| self.tunnel_bytes.with_label_values(&[shard, direction])),
@@ -319,6 +328,7 @@ impl ShardFamilies {
         remove(&self.response_seconds, &[shard]);
         remove_each::<RequestOutcome>(&self.requests, shard);
         remove_each::<TunnelOutcome>(&self.tunnels, shard);
+        remove_each::<JoinOutcome>(&self.joins, shard);
         remove_each::<CloseReason>(&self.tunnels_closed, shard);
         remove_each::<Direction>(&self.tunnel_bytes, shard);
         for state in STATES {

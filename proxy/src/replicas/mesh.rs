@@ -228,7 +228,12 @@ impl MeshHandle {
     /// Returns the address of a peer that permanently rejects this replica, with the reason (see [`Outcome::refusal`]).
     #[must_use]
     pub fn refusal(&self) -> Option<(SocketAddr, Outcome)> {
-        self.targets.refusal()
+        self.targets.failures().into_iter().find(|(_, outcome)| outcome.refusal().is_some())
+    }
+
+    /// Returns the discovered peers that have no link, with the reason.
+    pub(crate) fn unlinked(&self) -> impl Iterator<Item = (SocketAddr, Outcome)> {
+        self.targets.failures().into_iter().filter(|(address, _)| !self.shared.table.is_linked(*address, None))
     }
 
     /// Returns the mesh's counters, which can outlive the mesh.

@@ -1,5 +1,7 @@
 //! The task that owns the cluster state machine.
 
+mod readiness;
+
 use std::{
     collections::HashMap,
     sync::{
@@ -30,8 +32,9 @@ use crate::{
     readiness::Readiness,
     replicas::{
         challenges::Challenges,
-        mesh::{Mesh, MeshEvent, MeshHandle, Sent},
+        mesh::{self, Mesh, MeshEvent, MeshHandle, Sent},
         metrics::ReplicaMetrics,
+        reports::Reports,
         sessions::SuspendedSessions,
     },
     shards::{probe::FailureReports, updates::ShardUpdates},
@@ -72,6 +75,9 @@ struct Task {
     tickets: u64,
     view: watch::Sender<Arc<View>>,
     linked: Arc<AtomicBool>,
+    reports: Arc<Reports>,
+    /// The time since which only other replicas reach a shard.
+    isolated_since: Option<Instant>,
     /// Reason shown by `/readyz` while a peer rejects this replica.
     refused: Option<String>,
     /// Whether the membership has changed since the view was last published.
@@ -96,13 +102,16 @@ pub(crate) fn start(handle: &ClusterHandle, mesh: Mesh, me: Node, parts: Cluster
         tickets: 0,
         view,
         linked: Arc::default(),
+        reports: Arc::default(),
+        isolated_since: None,
         refused: None,
         members_changed: false,
         oversized: LogThrottle::default(),
     };
     let linked = Arc::clone(&task.linked);
+    let reports = Arc::clone(&task.reports);
     tokio::spawn(TASKS.essential("membership", task.run(commands, mesh_events)));
-    handle.channels.store(Arc::new(TaskChannels { inbox, view: view_rx, linked, mesh: Some(mesh) }));
+    handle.channels.store(Arc::new(TaskChannels { inbox, view: view_rx, linked, mesh: Some(mesh), reports }));
 }
 
 impl Task {
@@ -169,8 +178,17 @@ impl Task {
         if self.parts.challenges.handle(&event, &self.mesh) || self.parts.sessions.handle(&event) {
             return;
         }
+        if self.reports.handle(&event, self.parts.clock.now()) {
+            self.check_clock();
+            return;
+        }
+
         match event {
-            MeshEvent::Up(node) => self.handle(Input::LinkUp(node)),
+            MeshEvent::Up(node) => {
+                // The peer must be able to compare the clocks before it asks for a snapshot.
+                self.send_report();
+                self.handle(Input::LinkUp(node));
+            }
             MeshEvent::Down(id) => self.handle(Input::LinkDown(id)),
             MeshEvent::BulkDrained(id) => self.handle(Input::BulkDrained(id)),
             MeshEvent::Overflowed(id) => self.handle(Input::Overflowed(id)),
@@ -315,25 +333,9 @@ impl Task {
         };
         self.handle(Input::Tunnels(shards.iter().map(open).collect()));
         self.check_refusals();
+        self.check_isolation();
+        self.send_report();
         self.publish_view();
-    }
-
-    /// Keeps a joining replica unready, and logs why, while a peer rejects it. A replica that is already ready stays
-    /// ready.
-    fn check_refusals(&mut self) {
-        let refusal = self.mesh.refusal();
-        self.handle(Input::Refused(refusal.is_some()));
-        let joining = self.cluster.state() == ReplicaState::Joining;
-        let why = refusal.filter(|_| joining).map(|(address, why)| {
-            format!("{address} refuses this replica: {}", why.refusal().unwrap_or_else(|| why.as_str()))
-        });
-        if why.is_some() && why != self.refused {
-            tracing::warn!("this replica cannot become ready: {}", why.as_deref().unwrap_or_default());
-        }
-        if why != self.refused {
-            self.parts.readiness.set_refused(why.clone());
-            self.refused = why;
-        }
     }
 
     /// Publishes the current cluster view to the metrics and the admin API.
@@ -353,6 +355,10 @@ impl Task {
         let members: Vec<_> = self.cluster.live().map(member).collect();
         let tunnels = self.cluster.tunnels_by_shard();
         self.parts.replica_metrics.update(&members, &self.mesh.counters());
-        self.view.send_replace(Arc::new(View { members, tunnels }));
+
+        let unlinked = members.iter().filter(|member| !member.own && member.link.is_none());
+        let unlinked = unlinked.map(|member| (member.node.address, mesh::Outcome::Unreachable));
+        let unreachable = unlinked.chain(self.mesh.unlinked()).collect();
+        self.view.send_replace(Arc::new(View { members, unreachable, tunnels }));
     }
 }

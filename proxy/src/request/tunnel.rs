@@ -5,6 +5,7 @@ mod frames;
 #[cfg(any(fuzzing, test))]
 pub(crate) mod fuzzing;
 mod handshake;
+mod login;
 mod messages;
 mod observer;
 pub(crate) mod opaque;
@@ -36,7 +37,7 @@ use self::{
 };
 use super::limits::{Reservation, TRANSFER_BYTES};
 use crate::{
-    metrics::{RequestOutcome, TunnelOutcome},
+    metrics::{JoinOutcome, RequestOutcome, TunnelOutcome},
     request::{
         ProxyState, access_log,
         access_log::{EndedRequest, Served},
@@ -181,6 +182,11 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
     let is_shard_fault = outcome.is_retryable() || matches!(outcome, AttemptOutcome::Failed(Refusal::ShardTimeout, _));
     if let Some(arrival) = arrival.filter(|_| is_shard_fault) {
         arrival.fail();
+    }
+
+    let is_join = upgrade.routed.room.is_some() && upgrade.request.url.path.ends_with(b"/xmpp-websocket");
+    if is_join && outcome.is_failure() {
+        shared.counters(&upgrade.routed).joins.inc(JoinOutcome::NoWebSocket);
     }
 
     if let AttemptOutcome::Responded(_, response) = &mut outcome {

@@ -3,7 +3,6 @@
 use std::{fmt, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures_util::future::select_ok;
 use http::{Method, Request, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -14,7 +13,7 @@ use tokio::time::timeout;
 
 use super::protocol::{Page, Poll};
 use crate::{
-    config::{Config, defaults::BOSH_PATH},
+    config::{Config, Jitsi, defaults::BOSH_PATH},
     shards::connect::Connector,
 };
 
@@ -75,6 +74,7 @@ impl<E: fmt::Display> From<E> for Failure {
 
 pub(super) struct Settings {
     pub(super) key_file: PathBuf,
+    pub(super) wants_health: bool,
     path: String,
     host: Option<String>,
     connect_timeout: Duration,
@@ -82,14 +82,15 @@ pub(super) struct Settings {
 
 impl Settings {
     /// The feed is reached like the HTTP health check.
-    pub(super) fn new(key_file: PathBuf, config: &Config) -> Self {
+    pub(super) fn new(key_file: PathBuf, config: &Config, jitsi: Option<&Jitsi>) -> Self {
         let probe = config.probes.http.as_ref();
         let path = probe.map(|probe| probe.path.as_str()).filter(|path| path.ends_with(BOSH_PATH));
 
         Self {
             key_file,
             path: path.unwrap_or(BOSH_PATH).into(),
-            host: probe.and_then(|probe| probe.host.clone()),
+            host: jitsi.map(|jitsi| jitsi.domain.clone()).or_else(|| probe?.host.clone()),
+            wants_health: jitsi.is_some(),
             connect_timeout: config.upstream.connect_timeout,
         }
     }
@@ -105,12 +106,7 @@ pub(super) struct Connection {
 impl Connection {
     /// Connects to the first of the shard's addresses that accepts.
     pub(super) async fn open(connector: &Connector, shard: &Shard, settings: Arc<Settings>) -> Result<Self, Failure> {
-        if shard.addresses.is_empty() {
-            return Err("the shard has no address".into());
-        }
-
-        let attempts = select_ok(shard.addresses.iter().map(|address| Box::pin(connector.connect(*address))));
-        let (stream, _) = timeout(settings.connect_timeout, attempts).await??;
+        let stream = timeout(settings.connect_timeout, connector.connect_any(&shard.addresses)).await??;
 
         // The task ends when the sender is dropped.
         let (sender, driver) = handshake(TokioIo::new(stream)).await?;

@@ -122,6 +122,9 @@ impl Feed {
         self.connect(&mut session).await?.detect_module().await?;
 
         loop {
+            poll.active = self.modules.routing.decider.is_local();
+            poll.health = self.modules.settings.load().as_ref().is_some_and(|settings| settings.wants_health);
+
             let page = match self.poll(&mut session, &poll).await {
                 // A web server closes its connections when it reloads.
                 Err(Failure(Status::Unreachable, _)) => {

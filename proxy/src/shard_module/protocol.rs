@@ -66,10 +66,39 @@ pub(super) struct Page {
     pub(super) cursor: u64,
     /// The protections that the shard can restore.
     pub(super) supported: Protections,
+    /// Present if the poll has asked for it, once the module knows it.
+    pub(super) health: Option<Health>,
+    /// The number of processes that follow the feed and place rooms.
+    #[serde(default)]
+    pub(super) proxies: usize,
     /// The changed records, by JID.
     pub(super) records: BTreeMap<String, Record>,
     /// The IDs of the lookups that this replica has not answered, by JID.
     pub(super) lookups: BTreeMap<String, String>,
+}
+
+/// What the module sees of its shard.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default)]
+pub(crate) struct Health {
+    /// Whether Jicofo responds, or `None` if the module cannot find its address.
+    pub(crate) jicofo: Option<bool>,
+    /// The number of bridges in each state, or `None` if they use another XMPP server.
+    pub(crate) bridges: Option<BTreeMap<String, u32>>,
+    /// The component on which the module is enabled.
+    pub(crate) muc: String,
+    /// The main domain's authentication provider.
+    pub(crate) authentication: String,
+    /// The names of the conditions that apply, such as `guests`.
+    flags: Protections,
+    /// Hashes of the settings that must be equal on all shards, by their names.
+    pub(crate) settings: BTreeMap<String, String>,
+}
+
+impl Health {
+    pub(crate) fn has(&self, flag: &str) -> bool {
+        self.flags.contains_key(flag)
+    }
 }
 
 /// What a replica knows about a room that somebody wants to enter.
@@ -88,6 +117,10 @@ pub(super) struct Poll {
     pub(super) follower: String,
     pub(super) boot: String,
     pub(super) cursor: u64,
+    /// Whether this process places rooms. It stops when it has handed over.
+    pub(super) active: bool,
+    /// Whether the module should report the shard's health.
+    pub(super) health: bool,
     /// The answers by the ID of their lookup.
     pub(super) answers: BTreeMap<String, Answer>,
 }

@@ -8,7 +8,7 @@ mod transport;
 use std::{io, net::SocketAddr, sync::Arc};
 
 use arc_swap::ArcSwapOption;
-use futures_util::{StreamExt, stream::FuturesUnordered};
+use futures_util::{StreamExt, future::select_ok, stream::FuturesUnordered};
 use tokio::{io::AsyncWriteExt, net::TcpStream};
 pub(super) use transport::{ClientHello, Transport};
 
@@ -108,6 +108,16 @@ impl Connector {
         let connect = async |address| self.connect(address).await.ok().map(|_| address);
         let connects: FuturesUnordered<_> = addresses.iter().copied().map(connect).collect();
         connects.filter_map(std::future::ready).next().await
+    }
+
+    /// Like [`Self::first_reachable`], but returns the connection.
+    pub(crate) async fn connect_any(&self, addresses: &[SocketAddr]) -> io::Result<ShardStream> {
+        if addresses.is_empty() {
+            return Err(io::Error::other("the shard has no address"));
+        }
+
+        let (stream, _) = select_ok(addresses.iter().map(|address| Box::pin(self.connect(*address)))).await?;
+        Ok(stream)
     }
 }
 

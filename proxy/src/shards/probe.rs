@@ -37,10 +37,10 @@ use tokio::{
 };
 
 use super::connect::Connector;
-use crate::config::Probes;
+use crate::config::{ProbePorts, Probes};
 use crate::liveness::TASKS;
 
-pub(crate) use self::http::bosh_status;
+pub(crate) use self::{check::MAX_TIMER_DELAY, http::bosh_status};
 use diagnosis::{Observation, Symptom};
 pub(crate) use error::ProbeError;
 use pace::{FAST_INTERVAL_FRACTION, Pace};
@@ -88,13 +88,14 @@ impl Prober {
     #[must_use = "dropping the handle stops the health checks"]
     pub(crate) fn spawn(
         config: &Probes,
+        ports: ProbePorts,
         shards: watch::Receiver<Arc<ShardSet>>,
         inputs: mpsc::Sender<ShardInput>,
         events: ProbeEvents,
         failure_reports: FailureReports,
         connector: Connector,
     ) -> ProberHandle {
-        let context = Context { shards, inputs, events, failure_reports, connector };
+        let context = Context { ports, shards, inputs, events, failure_reports, connector };
         let task = start(config.clone(), context.clone(), true);
         ProberHandle { config: config.clone(), context, task }
     }
@@ -112,9 +113,15 @@ impl ProberHandle {
     ///
     /// The rise and fall counters are in the registry and are not reset.
     pub fn replace(&mut self, config: &Probes) {
-        if self.config == *config {
+        self.replace_with_ports(config, self.context.ports);
+    }
+
+    pub(crate) fn replace_with_ports(&mut self, config: &Probes, ports: ProbePorts) {
+        if self.config == *config && self.context.ports == ports {
             return;
         }
+
+        self.context.ports = ports;
         self.task.abort();
         self.config = config.clone();
         self.task = start(config.clone(), self.context.clone(), false);
@@ -136,6 +143,7 @@ impl fmt::Debug for ProberHandle {
 /// Handles shared by all health check tasks.
 #[derive(Clone)]
 struct Context {
+    ports: ProbePorts,
     shards: watch::Receiver<Arc<ShardSet>>,
     inputs: mpsc::Sender<ShardInput>,
     events: ProbeEvents,
@@ -160,7 +168,8 @@ async fn supervise(config: Probes, mut context: Context, mut new: bool) {
     .collect();
     // The primary check notifies other replicas of failures and triggers the diagnosis. The HTTP check is preferred,
     // because the web server accepts TCP connections even if Prosody is down.
-    let primary = checks.iter().rposition(|check| !matches!(check, Check::Agent(_)));
+    let uses_web_port = |check: &Check| !matches!(check, Check::Agent(_)) && check.port(context.ports, None).is_none();
+    let primary = checks.iter().rposition(uses_web_port);
     let mut tasks = JoinSet::new();
     let mut running: BTreeMap<(ShardName, usize), AbortHandle> = BTreeMap::new();
     loop {
@@ -231,7 +240,8 @@ async fn check_periodically(
                 failure_reports = Some(context.failure_reports.subscribe(id));
             }
             let transport = context.connector.transport();
-            let outcome = probe(&context.connector, shard, check, &addresses, agent_port).await;
+            let port = check.port(context.ports, agent_port);
+            let outcome = probe(&context.connector, shard, check, &addresses, port).await;
             if outcome.as_ref().is_err_and(ProbeError::is_local) {
                 tokio::time::sleep_until(started + timing.interval).await;
                 continue;

@@ -180,9 +180,13 @@ pub(crate) fn discovery_events(metrics: &Arc<Metrics>, readiness: &Readiness, cl
     Arc::new(move |event| match event {
         DiscoveryEvent::Answered { source, .. } => {
             metrics.discovery_answered(&source, clock.now());
+            metrics.discovery_problems.lock().remove(&source);
             readiness.clear(&source);
         }
-        DiscoveryEvent::Failed { source, error } => metrics.discovery_failed(&source, error.kind()),
+        DiscoveryEvent::Failed { source, error } => {
+            metrics.discovery_failed(&source, error.kind());
+            metrics.discovery_problems.lock().insert(source, error.to_string());
+        }
     })
 }
 

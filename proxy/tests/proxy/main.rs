@@ -6,6 +6,7 @@
 mod acme;
 mod cluster;
 mod debian;
+mod health;
 mod import;
 mod lifecycle;
 mod limits;

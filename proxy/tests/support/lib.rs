@@ -8,7 +8,7 @@ pub(crate) mod clients;
 pub(crate) mod cluster;
 pub(crate) mod dns;
 mod haproxy;
-mod nginx;
+pub(crate) mod nginx;
 pub(crate) mod pebble;
 mod pins;
 mod prosody;

@@ -11,17 +11,22 @@ use super::{Process, require};
 ///
 /// With `tls`, it uses the files `tls.crt` and `tls.key` of that directory.
 pub(crate) async fn nginx(directory: TempDir, listen: SocketAddr, upstream: SocketAddr, tls: bool) -> Process {
+    let tls = if tls { " ssl; ssl_certificate tls.crt; ssl_certificate_key tls.key;" } else { ";" };
+    nginx_with(directory, listen, upstream, tls).await
+}
+
+/// Like [`nginx`]. `more` completes the `listen` directive, and can add others.
+pub(crate) async fn nginx_with(directory: TempDir, listen: SocketAddr, upstream: SocketAddr, more: &str) -> Process {
     let temporary =
         ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path {kind};"));
     let temporary = temporary.join(" ");
-    let tls = if tls { " ssl; ssl_certificate tls.crt; ssl_certificate_key tls.key" } else { "" };
     let configuration = format!(
         "daemon off; master_process off; pid nginx.pid; events {{}}
         http {{
             access_log off; {temporary}
             map $http_upgrade $connection_upgrade {{ default upgrade; '' ''; }}
             server {{
-                listen {listen}{tls};
+                listen {listen}{more}
                 location / {{
                     proxy_pass http://{upstream};
                     proxy_http_version 1.1;

@@ -49,6 +49,11 @@ impl Prosody {
 
     /// Starts Prosody with stand-ins for Jitsi's parts, and with the shard module if it has a `key`.
     pub(crate) async fn as_jitsi(name: &str, key: Option<&str>) -> Self {
+        Self::as_edited_jitsi(name, key, |configuration| configuration).await
+    }
+
+    /// Like [`Prosody::as_jitsi`], with changes to the configuration.
+    pub(crate) async fn as_edited_jitsi(name: &str, key: Option<&str>, edit: impl FnOnce(String) -> String) -> Self {
         let prepare = |directory: &Path| {
             let sources = ["proxy/tests/support/prosody"].into_iter().chain(key.map(|_| "deploy/shard"));
             for file in sources.flat_map(|path| fs::read_dir(testkit::repository::root().join(path)).unwrap()).flatten()
@@ -61,7 +66,8 @@ impl Prosody {
             let main_muc = format!("Component \"{CONFERENCE}\" \"muc\"");
             let configuration =
                 fs::read_to_string(&path).unwrap().replace(&main_muc, include_str!("prosody/jitsi.cfg.lua"));
-            fs::write(path, configuration).unwrap();
+            fs::write(path, edit(configuration)).unwrap();
+            fs::write(directory.join("faults"), "").unwrap();
         };
         Self::launch(name, "anybody", Port::reserve().address(), prepare).await
     }

@@ -55,6 +55,8 @@ pub(super) struct Join {
     expected: Option<usize>,
     /// Whether a reachable peer rejects this replica's handshake.
     refused: bool,
+    /// Whether joining is suspended, because this replica could not use a snapshot.
+    pub(super) is_held: bool,
     /// Snapshots that have been requested, with the most recent request last. A slow snapshot that was requested
     /// earlier may still complete first.
     snapshots: Vec<PendingSnapshot>,
@@ -65,7 +67,15 @@ pub(super) struct Join {
 impl Join {
     /// Creates the state of a replica that has just started.
     pub(super) fn new(now: Timestamp) -> Self {
-        Self { since: now, expected: None, refused: false, snapshots: Vec::new(), tried: BTreeSet::new(), done: false }
+        Self {
+            since: now,
+            expected: None,
+            refused: false,
+            is_held: false,
+            snapshots: Vec::new(),
+            tried: BTreeSet::new(),
+            done: false,
+        }
     }
 
     /// Records the number of replicas that discovery found, including this one.
@@ -101,6 +111,12 @@ impl Join {
         if self.done {
             return None;
         }
+        if self.is_held {
+            self.since = now;
+            self.snapshots.clear();
+            return None;
+        }
+
         let linked: Vec<_> = linked.collect();
         if self.refused && all_joining(&linked) {
             // The peer that rejects the handshake has the table, and becoming ready without that table would split

@@ -10,7 +10,7 @@ use crate::{
     agent_check::{AgentHealth, AgentReply, MAX_WEIGHT},
     placement,
     shard::{Labels, ShardId, ShardName, ShardSpec, ShardState},
-    shard_set::ReportedAgentState,
+    shard_set::{Fitness, ReportedAgentState},
     time::Timestamp,
 };
 
@@ -39,6 +39,10 @@ pub(super) struct ShardRecord {
     probes: ByKind<Option<Probe>>,
     agent: Option<ReportedAgentState>,
     diagnosis: Option<Diagnosis>,
+    /// `None` until the shard is discovered.
+    pub(super) fitness: Option<Fitness>,
+    /// Whether any shard can start meetings.
+    pub(super) has_alternative: bool,
     /// Time until which rooms wait for this shard after an outage of all shards, even though other shards have
     /// recovered. The time is set only once for each failure. Otherwise a flapping shard would keep the rooms of a dead
     /// shard waiting forever.
@@ -66,6 +70,8 @@ impl ShardRecord {
             probes: settings.counts.map(|counts| counts.map(Probe::new)),
             agent: None,
             diagnosis: None,
+            fitness: None,
+            has_alternative: false,
             recovers_until: None,
             failing_since: None,
             settings,
@@ -78,6 +84,10 @@ impl ShardRecord {
 
     pub(super) fn is_from(&self, source: &Arc<str>) -> bool {
         self.source == *source
+    }
+
+    pub(super) fn is_discovered(&self) -> bool {
+        !self.addresses.is_empty()
     }
 
     pub(super) fn id(&self) -> ShardId {
@@ -110,8 +120,9 @@ impl ShardRecord {
         if self.is_gone(now) {
             return Some(true);
         }
-        let has_verdict = self.health() == ShardState::Down || self.probes().all(|(_, probe)| probe.has_verdict());
-        (has_verdict && !self.addresses.is_empty()).then(|| self.health() == ShardState::Down)
+        let is_failing = self.local_failure().is_some();
+        let has_verdict = is_failing || self.probes().all(|(_, probe)| probe.has_verdict());
+        (has_verdict && !self.addresses.is_empty()).then_some(is_failing)
     }
 
     /// Records that a source lists the shard. Fails if another source currently lists the same name, in which case the
@@ -150,7 +161,7 @@ impl ShardRecord {
 
     /// Starts the grace period when the shard begins to fail, and resets it when the shard recovers.
     pub(super) fn track_failure(&mut self, votes: Option<Votes>, now: Timestamp) {
-        let checks_fail = votes.map_or_else(|| self.health() == ShardState::Down, Votes::say_down);
+        let checks_fail = votes.map_or_else(|| self.local_failure().is_some(), Votes::say_down);
         let agent_fails = self.agent.as_ref().is_some_and(|agent| agent.down.is_some());
         self.failing_since = (checks_fail || agent_fails).then(|| self.failing_since.unwrap_or(now));
     }

@@ -9,7 +9,7 @@ const MAX_REASON: usize = 200;
 /// have that path. This takes about 20 s with the default health checks.
 const MAX_INITIAL_FAILURES: u32 = 10;
 
-/// A health check's verdict, and the error that marked the shard as down.
+/// A health check's verdict, and its latest error.
 #[derive(Debug)]
 pub(super) struct Probe {
     pub(super) check: RiseFall,
@@ -18,9 +18,8 @@ pub(super) struct Probe {
     lacks_path: bool,
     /// Number of consecutive failures that were ignored because the optional path has never succeeded.
     ignored_failures: u32,
-    /// The error of the first timeout in the current series of ignored timeouts. Timeouts are ignored while no other
-    /// shard accepts rooms.
-    pub(super) ignored_timeout: Option<String>,
+    /// The current failure, and the reason why it does not count.
+    pub(super) ignored_failure: Option<String>,
 }
 
 impl Probe {
@@ -30,7 +29,7 @@ impl Probe {
             error: String::new(),
             lacks_path: false,
             ignored_failures: 0,
-            ignored_timeout: None,
+            ignored_failure: None,
         }
     }
 
@@ -48,14 +47,12 @@ impl Probe {
 
     /// Records one result. Returns the new state (`true` for up) if it changed.
     pub(super) fn record(&mut self, result: Result<(), String>) -> Option<bool> {
-        self.ignored_timeout = None;
+        self.ignored_failure = None;
         if result.is_ok() {
             self.ignored_failures = 0;
         }
         let verdict = self.check.record(result.is_ok());
-        // Keep the error that marked the shard as down. Storing later errors would publish a new view after every
-        // check.
-        if let (Err(error), Some(false)) = (result, verdict) {
+        if let Err(error) = result {
             self.error = truncate_reason(&error);
         }
         verdict
@@ -66,19 +63,29 @@ impl Probe {
         self.lacks_path || self.check.verdict().is_some()
     }
 
-    /// Handles a failure on an optional path. Returns whether the failure counts, which requires an earlier success.
+    /// Handles a failure on an optional path. Returns whether the failure counts, which requires an earlier response.
     ///
     /// While it is unknown whether the path exists, this replica does not vote, and replicas that have seen a success
-    /// decide. A response that the path does not exist resets the check: the shard may run a different version, and
-    /// would otherwise stay down forever.
+    /// decide. A response that the path does not exist counts as a success: the shard may run a different version,
+    /// and would otherwise stay down forever. That response may come from Prosody, so later failures count.
     pub(super) fn optional_failure_counts(&mut self, failure: &ProbeFailure) -> bool {
         if failure.sign == Sign::NoPage {
-            *self = Self { lacks_path: true, ..Self::new(self.check.counts()) };
+            *self = Self::new(self.check.counts());
+            self.check.record(true);
+            return false;
         }
+
         let has_succeeded = self.check.verdict().is_some();
         if !has_succeeded {
             self.lacks_path |= self.ignored_failures >= MAX_INITIAL_FAILURES;
-            self.ignored_failures += 1;
+            self.ignored_failures = self.ignored_failures.saturating_add(1);
+        }
+
+        let (_, fall) = self.check.counts();
+        if !has_succeeded && self.ignored_failures >= fall {
+            let why = truncate_reason(&failure.why);
+            self.ignored_failure =
+                Some(format!("HTTP probe: {why}; ignored because it is optional and has never passed"));
         }
         has_succeeded
     }
@@ -87,8 +94,9 @@ impl Probe {
     /// only be busy, and marking it as down would not help, because its rooms cannot move anywhere.
     pub(super) fn ignores_timeout(&mut self, failure: &ProbeFailure) -> bool {
         let ignored = matches!(failure.sign, Sign::Slow | Sign::Silent) && self.check.is_up();
-        if ignored && self.ignored_timeout.is_none() {
-            self.ignored_timeout = Some(truncate_reason(&failure.why));
+        if ignored && self.ignored_failure.is_none() {
+            let why = truncate_reason(&failure.why);
+            self.ignored_failure = Some(format!("{why}; ignored because no other shard accepts rooms"));
         }
         ignored
     }

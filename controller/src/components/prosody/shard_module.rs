@@ -31,6 +31,7 @@ const FILES: &[(&str, &str)] = files![
     "mod_roompin.lua",
     "roompin_crypto.lib.lua",
     "roompin_feed.lib.lua",
+    "roompin_health.lib.lua",
     "roompin_meeting.lib.lua",
     "roompin_room.lib.lua",
     "roompin_tasks.lib.lua",

@@ -63,12 +63,25 @@ pub(super) fn config(model: &JitsiModel, proxy: &ProxyModel) -> Value {
         generated["tunnels"] = json!({ "rejoin": { "muc_domains": [domain] } });
     }
     if !proxy.has_custom_image {
+        generated["jitsi"] = json!({ "domain": public_host(model) });
         generated["shard_module"] = json!({ "key_file": format!("/etc/roompin/shard/{SHARD_KEY_KEY}") });
     }
     if let Some(generated) = generated.as_object_mut() {
         merge_into(generated, &proxy.config);
     }
     generated
+}
+
+/// Returns the host to which the shards' `config.js` sends clients.
+fn public_host(model: &JitsiModel) -> &str {
+    let url = model.sample.variables.get("PUBLIC_URL");
+    let host = url.and_then(|url| url.strip_prefix("https://")?.split('/').next());
+
+    let is_valid = |host: &&str| {
+        let (name, port) = host.split_once(':').unwrap_or((host, "443"));
+        syntax::host_name(name) && port.parse::<u16>().is_ok()
+    };
+    host.filter(is_valid).unwrap_or(&model.sample.domain)
 }
 
 /// Returns the MUC domain, if the web application is known to support a silent rejoin. Every official release that the

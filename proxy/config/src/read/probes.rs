@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::{
-    HttpProbe, ProbeTiming, Probes, Shards, defaults,
+    HttpProbe, Jitsi, ProbePorts, ProbeTiming, Probes, Shards, defaults,
     section::{Field, Section, Switch},
     units::{HOUR, MILLISECOND, format_duration},
 };
@@ -15,18 +15,31 @@ const MAX_RANGES: usize = 32;
 const MAX_GRACE: Duration = Duration::from_secs(60);
 const MAX_PATH: usize = 1024;
 
-pub(super) fn read(mut s: Section<'_>, shards: &Shards) -> Probes {
+pub(super) fn read(mut s: Section<'_>, shards: &Shards, jitsi: Option<&Jitsi>) -> (Probes, ProbePorts) {
     let unconfigured = ["http", "tcp", "agent"].into_iter().all(|kind| s.field(kind).is_none());
-    let http = match s.switch("http") {
-        Switch::On(section) => Some(http(section)),
+    let mut ports = ProbePorts::default();
+
+    let mut http = match s.switch("http") {
+        Switch::On(mut section) => {
+            ports.http = port(&mut section);
+            Some(http(section))
+        }
         Switch::Absent if unconfigured => Probes::default().http,
         Switch::Off | Switch::Absent => None,
     };
+    if let Some((http, jitsi)) = http.as_mut().zip(jitsi) {
+        http.host.get_or_insert_with(|| jitsi.domain.clone());
+    }
+
     let tcp = match s.switch("tcp") {
-        Switch::On(mut section) => Some(timing(&mut section)),
-        Switch::Absent if unconfigured || http.is_none() => Some(ProbeTiming::default()),
+        Switch::On(mut section) => {
+            ports.tcp = port(&mut section);
+            Some(timing(&mut section))
+        }
+        Switch::Absent if unconfigured || http.is_none() || ports.http.is_some() => Some(ProbeTiming::default()),
         Switch::Off | Switch::Absent => None,
     };
+
     let has_agents = shards.has_agents();
     let agent = match s.switch("agent") {
         Switch::On(mut section) => Some(timing(&mut section)),
@@ -34,7 +47,11 @@ pub(super) fn read(mut s: Section<'_>, shards: &Shards) -> Probes {
         Switch::Off | Switch::Absent => None,
     };
     let grace = s.duration("grace", defaults::PROBE_GRACE, Duration::ZERO, MAX_GRACE);
-    Probes { tcp, http, agent, grace }
+    (Probes { tcp, http, agent, grace }, ports)
+}
+
+fn port(s: &mut Section<'_>) -> Option<u16> {
+    s.optional("port", |field| field.number(1, u16::MAX))
 }
 
 fn timing(s: &mut Section<'_>) -> ProbeTiming {

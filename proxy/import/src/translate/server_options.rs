@@ -24,8 +24,8 @@ const WITHOUT_EFFECT: [&str; 11] = [
     "downinter",
 ];
 /// Other options that take a value, which must not be mistaken for an option.
-const WITH_VALUE: [&str; 10] =
-    ["cookie", "track", "port", "addr", "source", "redir", "agent-send", "agent-addr", "proto", "observe"];
+const WITH_VALUE: [&str; 9] =
+    ["cookie", "track", "addr", "source", "redir", "agent-send", "agent-addr", "proto", "observe"];
 
 /// Server options, which `default-server` sets for the servers that follow it.
 #[derive(Clone, Debug, Default)]
@@ -65,6 +65,7 @@ impl<'a> Options<'a> {
                 "check-sni" => self.check_sni = tokens.take(),
                 "check-alpn" if tokens.accept(&["http/1.1"]) => {}
                 "inter" => self.timing.interval = interval(tokens, word),
+                "port" => self.timing.port = number(tokens, word, 1, 65_535),
                 "rise" => self.timing.rise = number(tokens, word, 1, 100),
                 "fall" => self.timing.fall = number(tokens, word, 1, 100),
                 "agent-check" | "no-agent-check" => self.agent = word == "agent-check",
@@ -106,6 +107,10 @@ impl<'a> Options<'a> {
                 _ => tokens.skip(word),
             }
         }
+
+        if self.check_ssl == Some(true) && self.timing.port.take().is_some() {
+            tokens.decide("port: a health check on its own port cannot use TLS, so the server's port is checked");
+        }
     }
 
     pub(super) fn agent_port(&self) -> Option<u16> {
@@ -118,7 +123,10 @@ impl<'a> Options<'a> {
 
     /// Returns the fields `tls` and `send_proxy`, which shards and routes have in common.
     pub(super) fn connection(&self, input: &Input<'_>, tokens: &mut Tokens<'_>) -> Vec<String> {
-        if self.check_ssl.is_some_and(|ssl| ssl != self.ssl) || self.check_sni.is_some_and(|it| Some(it) != self.sni) {
+        let checks_use_tls = self.ssl && self.timing.port.is_none();
+        if self.check_ssl.is_some_and(|ssl| ssl != checks_use_tls)
+            || self.check_sni.is_some_and(|it| Some(it) != self.sni)
+        {
             tokens.decide("health checks use the same TLS settings as requests");
         }
         let tls = self.ssl.then(|| format!("tls: {{ {} }}", self.tls(input, tokens).join(", ")));

@@ -58,10 +58,16 @@ impl MemberView {
 #[derive(Serialize)]
 pub(in crate::admin) struct MemberList {
     members: Vec<MemberView>,
+    /// The members and discovered peers that this replica has no link to.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unreachable: Vec<SocketAddr>,
 }
 
 /// `GET /v1/members`: lists the replicas. The list is at most one second old, and is empty for a standalone replica.
 pub(in crate::admin) async fn list(State(state): State<AdminState>) -> Json<MemberList> {
     let view = state.routing.cluster.as_ref().map(ClusterHandle::view).unwrap_or_default();
-    Json(MemberList { members: view.members.iter().map(MemberView::new).collect() })
+    Json(MemberList {
+        members: view.members.iter().map(MemberView::new).collect(),
+        unreachable: view.unreachable.keys().copied().collect(),
+    })
 }

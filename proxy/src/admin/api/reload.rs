@@ -13,8 +13,8 @@ use tokio::sync::oneshot;
 use super::ApiError;
 use crate::admin::AdminState;
 
-/// A request to the main loop for a reload, in the form of the channel for its result.
-pub(crate) type ReloadRequest = oneshot::Sender<Result<(), RefusedReload>>;
+/// A request to the main loop for a reload, in the form of the channel for its result, which has the warnings.
+pub(crate) type ReloadRequest = oneshot::Sender<Result<Vec<String>, RefusedReload>>;
 
 /// A reload that changed nothing. A file is applied completely or not at all, because a partly applied configuration is
 /// hard to reason about during an incident.
@@ -37,8 +37,8 @@ pub(in crate::admin) async fn reload(State(state): State<AdminState>) -> Result<
     let (request, result) = oneshot::channel();
     state.reloads.as_ref().ok_or_else(unavailable)?.send(request).await.map_err(|_| unavailable())?;
     Ok(match result.await.map_err(|_| unavailable())? {
-        // The list is empty, because a file with a change that needs a restart is refused.
-        Ok(()) => Json(json!({"applied": true})).into_response(),
+        Ok(warnings) if warnings.is_empty() => Json(json!({"applied": true})).into_response(),
+        Ok(warnings) => Json(json!({"applied": true, "warnings": warnings})).into_response(),
         Err(refused) => (StatusCode::UNPROCESSABLE_ENTITY, Json(refused)).into_response(),
     })
 }

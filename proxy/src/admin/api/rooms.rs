@@ -210,7 +210,27 @@ impl Room {
         if name.room().is_empty() {
             return Ok(None);
         }
-        Ok(Some(Self { key: state.routing.hasher.key(&name), text: name.to_string(), name: Some(name) }))
+
+        let key = state.routing.hasher.key(&name);
+        let is_pinned = state.routing.router.lookup(key, state.routing.clock.now()).is_some();
+        match Self::with_short_key(state, text)[..] {
+            [key] if !is_pinned => Ok(Some(Self { key, text: key.to_string(), name: None })),
+            [_, _, ..] if !is_pinned => {
+                Err(ApiError::new(StatusCode::CONFLICT, format!("several keys start with {text}; use the whole key")))
+            }
+            _ => Ok(Some(Self { key, text: name.to_string(), name: Some(name) })),
+        }
+    }
+
+    /// Returns the pinned rooms that the status page and the events show as `text`.
+    fn with_short_key(state: &AdminState, text: &str) -> Vec<RoomKey> {
+        let mut keys = Vec::new();
+        let Ok(lowest) = RoomKey::from_str(&format!("{text}{:024}", 0)) else { return keys };
+
+        state.routing.router.for_each_pin_of(lowest.group(), state.routing.clock.now(), |key, _| {
+            keys.extend((key.0 >> 96 == lowest.0 >> 96).then_some(key));
+        });
+        keys
     }
 
     pub(super) fn not_pinned(&self) -> ApiError {

@@ -37,6 +37,7 @@ pub(in crate::admin) struct Live {
 #[derive(Default)]
 struct Sent {
     at_ms: u64,
+    verdict: String,
     own: String,
     members: String,
     media: String,
@@ -107,6 +108,7 @@ impl Sent {
             push_field(&mut text, "sample", &json_of(&self.trends.latest()));
         }
         self.ticks += 1;
+        push_if_changed(&mut text, "verdict", &mut self.verdict, json_of(&view.verdict));
         push_if_changed(&mut text, "own", &mut self.own, json_of(&view.own));
         push_if_changed(&mut text, "members", &mut self.members, json_of(&view.members));
         push_if_changed(&mut text, "media", &mut self.media, json_of(&view.media));
@@ -163,6 +165,7 @@ impl Sent {
         events.retain(|event| event.id <= self.event);
         let events = &events[events.len().saturating_sub(INITIAL_EVENTS)..];
         let mut text = format!("{{\"full\":true,\"at\":{},\"every_s\":{SAMPLE_INTERVAL_SECS}", self.at_ms);
+        push_field(&mut text, "verdict", &self.verdict);
         push_field(&mut text, "own", &self.own);
         push_field(&mut text, "members", &self.members);
         push_field(&mut text, "media", &self.media);

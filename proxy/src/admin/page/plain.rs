@@ -3,11 +3,14 @@
 use std::fmt::Write;
 
 use super::view::PageView;
+use crate::findings::{Finding, Verdict, list};
 
 /// Renders the tables of shards, replicas, bridges, relayed connections and certificates.
 pub(super) fn tables(view: &PageView) -> String {
     let mut html =
         String::from("<p>Without JavaScript this page does not update itself; reload it to see the current state.</p>");
+    html.push_str(&findings(&view.verdict));
+
     // Writing to a String does not fail.
     if let Some(notice) = &view.refused_reload {
         let error = escape(&notice.refused.error);
@@ -24,14 +27,13 @@ pub(super) fn tables(view: &PageView) -> String {
     );
     for shard in &view.shards {
         let addresses: Vec<_> = shard.addresses.iter().map(ToString::to_string).collect();
-        let details: Vec<_> = [shard.why.as_str()].into_iter().chain(shard.module_problem.as_deref()).collect();
         let _ = write!(
             html,
             "<tr><th scope=\"row\">{}<span class=\"why\">{} · {}</span></th><td>{}</td><td class=\"n\">{}</td>\
              <td class=\"n\">{}</td></tr>",
             escape(shard.name.as_str()),
             addresses.join(", "),
-            escape(&details.join(" · ")),
+            escape(&shard.why),
             shard.state.as_str(),
             shard.rooms,
             shard.people,
@@ -101,6 +103,15 @@ pub(super) fn tables(view: &PageView) -> String {
         html.push_str("</tbody></table></section>");
     }
     html
+}
+
+fn findings(verdict: &Verdict) -> String {
+    let item = |finding: &Finding| {
+        let Finding { severity, subjects, cause, cure, .. } = finding;
+        format!("<li>{} {}: {}. {}</li>", severity.as_str(), escape(&list(subjects)), escape(cause), escape(cure))
+    };
+
+    format!("<h2>{}</h2><ul>{}</ul>", verdict.summary, verdict.findings.iter().map(item).collect::<String>())
 }
 
 fn escape(text: &str) -> String {

@@ -10,14 +10,15 @@ use serde::Serialize;
 
 use crate::{
     admin::{AdminState, RefusedReload},
+    findings::{CertificateRow, Verdict},
     media::View,
-    metrics::{Direction, Label as _, RecentStatus, RelayStatus, RequestOutcome, ShardMetrics},
+    metrics::{Direction, JoinOutcome, Label as _, RecentStatus, RelayStatus, RequestOutcome, ShardMetrics},
     replicas::Member,
-    shard_module::Status,
 };
 
 /// Everything that the status page shows, except trends and events.
 pub(super) struct PageView {
+    pub(super) verdict: Verdict,
     pub(super) own: ProcessStatus,
     pub(super) shards: Vec<ShardRow>,
     pub(super) members: Vec<MemberRow>,
@@ -42,21 +43,8 @@ pub(super) struct ProcessStatus {
     room_names: bool,
     /// Whether the configuration has a source of shards.
     expects_shards: bool,
-}
-
-/// A row of the certificate table.
-#[derive(Serialize)]
-pub(crate) struct CertificateRow {
-    /// DNS names that the certificate is valid for.
-    pub(crate) names: Vec<String>,
-    /// Path of the certificate chain.
-    pub(crate) file: String,
-    /// Expiry time in Unix milliseconds. `None` if the certificate has not been issued yet, or has never been usable.
-    pub(crate) expires_ms: Option<i64>,
-    /// Time from which the page warns of the expiry.
-    pub(crate) expiring_ms: Option<i64>,
-    /// Status text if the last attempt to replace the certificate failed.
-    pub(crate) error: Option<String>,
+    /// Discovered peers that are neither members nor reachable.
+    missing_replicas: usize,
 }
 
 /// A refused reload and its time.
@@ -74,9 +62,6 @@ pub(super) struct ShardRow {
     pub(super) addresses: Vec<SocketAddr>,
     pub(super) state: ShardState,
     pub(super) why: String,
-    /// Says why rooms that move to or from this shard lose their protection, although `shard_module` is configured.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) module_problem: Option<String>,
     pub(super) operator: Option<ShardState>,
     /// Effective weight in hundredths.
     weight: u32,
@@ -129,15 +114,12 @@ impl PageView {
             let counters = state.routing.metrics.shard(shard.id);
             let here = u64::try_from(counters.tunnels_open.get()).unwrap_or(0);
             let cluster_tunnels = view.as_ref().map(|view| view.tunnels.get(&shard.name).copied().map_or(0, u64::from));
-            let module_problem = state.modules.status(&shard.name).filter(|status| *status != Status::Connected);
-            let module_problem = module_problem.filter(|_| shard.state != ShardState::Down);
 
             ShardRow {
                 name: shard.name.clone(),
                 addresses: shard.addresses.to_vec(),
                 state: shard.state,
                 why: shard.why.clone(),
-                module_problem: module_problem.map(|status| format!("the shard module {status}")),
                 operator: shard.operator,
                 weight: shard.weight,
                 operator_weight: shard.ordered_weight,
@@ -153,6 +135,7 @@ impl PageView {
             }
         };
         Self {
+            verdict: state.monitor.lock().evaluate(state),
             own: ProcessStatus {
                 version: env!("CARGO_PKG_VERSION"),
                 started_ms: state.routing.clock.started().0,
@@ -162,6 +145,12 @@ impl PageView {
                 needs_token: state.token.load().is_some(),
                 room_names: state.room_names.load(Ordering::Relaxed),
                 expects_shards: state.expects_shards.load(Ordering::Relaxed),
+                missing_replicas: view.as_ref().map_or(0, |view| {
+                    view.unreachable
+                        .keys()
+                        .filter(|peer| view.members.iter().all(|it| it.node.address != **peer))
+                        .count()
+                }),
             },
             shards: shards.iter().map(row).collect(),
             members: view.iter().flat_map(|view| &view.members).map(MemberRow::new).collect(),
@@ -177,7 +166,9 @@ impl PageView {
 fn running_totals(counters: &ShardMetrics) -> [u64; 3] {
     let sum = |outcomes: &[RequestOutcome]| outcomes.iter().map(|&each| counters.requests.get(each).get()).sum::<u64>();
     let bytes = Direction::ALL.iter().map(|&direction| counters.tunnel_bytes.get(direction).get()).sum();
-    [sum(RequestOutcome::ALL), sum(&RequestOutcome::FAILED), bytes]
+    let failed_joins = counters.joins.get(JoinOutcome::NoWebSocket).get();
+
+    [sum(RequestOutcome::ALL) + failed_joins, sum(&RequestOutcome::FAILED) + failed_joins, bytes]
 }
 
 impl MemberRow {

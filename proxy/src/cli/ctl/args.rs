@@ -43,6 +43,14 @@ fn interval(text: &str) -> Result<Duration, String> {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
+    /// Check whether meetings can start, and list each problem with its cure.
+    ///
+    /// Exits with 0 if there is no problem, 1 if there are warnings, and 2 if a problem is critical.
+    Status {
+        /// Wait up to this long for the proxy to start and for all problems to end.
+        #[arg(short, long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "60s", value_parser = interval)]
+        wait: Option<Duration>,
+    },
     /// List shards with their state, the reason for that state, and their rooms, tunnels and weight.
     Shards,
     /// List pinned rooms.
@@ -113,6 +121,14 @@ pub(super) enum Command {
     },
 }
 
+impl Command {
+    /// Returns whether the command changes state that all replicas must share.
+    pub(super) fn is_change(&self) -> bool {
+        use Command::{Down, Drain, Evacuate, Pin, Ready, Unpin, Weight};
+        matches!(self, Pin { .. } | Unpin(_) | Drain(_) | Down(_) | Evacuate { .. } | Ready(_) | Weight { .. })
+    }
+}
+
 #[derive(Args, Debug)]
 pub(super) struct Rooms {
     /// List only the rooms on this shard.
@@ -128,7 +144,7 @@ pub(super) struct Rooms {
 
 #[derive(Args, Debug)]
 pub(super) struct Room {
-    /// Room name as in the page's URL (room or tenant/room, in any case or encoding), or the room's key.
+    /// Room name as in the page's URL (room or tenant/room, in any case or encoding), or the room's key or its first 8 digits.
     pub(super) room: String,
 }
 

@@ -30,6 +30,9 @@ pub(super) enum CtlError {
     InvalidResponse { address: String },
     #[error("{address}: the response is larger than the limit of {}MiB", MAX_RESPONSE_BYTES >> 20)]
     TooLarge { address: String },
+    /// `status` has printed problems, and exits with this code.
+    #[error("problems were found")]
+    Findings(u8),
     #[error("nothing was changed")]
     NotConfirmed,
     #[error("{0}")]

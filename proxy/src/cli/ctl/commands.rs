@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{
     args::{Command, Ctl, Room, Rooms, Shard},
     client::{Client, CtlError, percent_encode},
-    show, top,
+    show, status, top,
 };
 
 /// Number of rooms per request.
@@ -25,6 +25,7 @@ pub(super) async fn execute(client: &Client, args: Ctl, out: &mut impl Write) ->
     let Ctl { json, yes, command, .. } = args;
     let confirm = !yes && io::stdin().is_terminal();
     match command {
+        Command::Status { wait } => status::run(client, wait, json, out).await,
         Command::Shards => print(&client.get("/v1/shards").await?, json, out, show::shards),
         Command::Members => print(&client.get("/v1/members").await?, json, out, show::members),
         Command::Media => print(&client.get("/v1/media").await?, json, out, show::media),
@@ -66,8 +67,21 @@ pub(super) async fn execute(client: &Client, args: Ctl, out: &mut impl Write) ->
     }
 }
 
+/// Names the replicas that a change has not reached.
+pub(super) async fn warn_if_incomplete(client: &Client, err: &mut impl Write) -> Result<(), CtlError> {
+    let members = client.get("/v1/members").await.unwrap_or_default();
+
+    for replica in show::list(&members, "unreachable").map(show::cell) {
+        writeln!(
+            err,
+            "warning: the change is incomplete, because replica {replica} is unreachable; it follows when it reconnects"
+        )?;
+    }
+    Ok(())
+}
+
 /// Makes the proxy reload its configuration, and prints the result.
-pub(super) async fn reload(client: &Client, out: &mut impl Write) -> Result<(), CtlError> {
+pub(super) async fn reload(client: &Client, out: &mut impl Write, err: &mut impl Write) -> Result<(), CtlError> {
     let response = client.send(Method::POST, "/v1/reload", None).await.map_err(|error| match error {
         CtlError::Refused { status: status @ (404 | 405), .. } => CtlError::Refused {
             status,
@@ -85,6 +99,10 @@ pub(super) async fn reload(client: &Client, out: &mut impl Write) -> Result<(), 
     })?;
     if response["applied"] != true {
         return Err(client.invalid_response());
+    }
+
+    for warning in show::list(&response, "warnings").map(show::cell) {
+        writeln!(err, "warning: {warning}")?;
     }
     Ok(writeln!(out, "configuration reloaded")?)
 }

@@ -41,6 +41,10 @@ pub(super) enum Prefer {
 }
 
 impl Connection {
+    pub(crate) fn with_file(self, file: Option<PathBuf>) -> Self {
+        Self { config: file.or(self.config), ..self }
+    }
+
     /// Returns the admin port that the options and the environment select.
     pub(super) fn target(&self, prefer: Prefer) -> Result<Target, CtlError> {
         let variable = |name: &str| env::var(name).ok().filter(|value| !value.is_empty());

@@ -7,7 +7,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 /// Formats a JSON value as a table cell.
-fn cell(value: &Value) -> String {
+pub(super) fn cell(value: &Value) -> String {
     match value {
         Value::Null => "-".into(),
         Value::String(text) => sanitize(text),
@@ -46,7 +46,7 @@ fn seconds(value: &Value) -> String {
 }
 
 /// Formats a table whose columns fit their content, without trailing spaces.
-fn table(header: &[&str], rows: &[Vec<String>], with_header: bool) -> String {
+pub(super) fn table(header: &[&str], rows: &[Vec<String>], with_header: bool) -> String {
     let count = |text: &str| text.chars().count();
     let mut widths: Vec<_> = header.iter().map(|title| count(title)).collect();
     for row in rows {
@@ -68,7 +68,7 @@ fn table(header: &[&str], rows: &[Vec<String>], with_header: bool) -> String {
     out
 }
 
-fn list<'a>(response: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> {
+pub(super) fn list<'a>(response: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> {
     response[name].as_array().into_iter().flatten()
 }
 
@@ -152,7 +152,11 @@ pub(super) fn members(response: &Value) -> String {
         };
         vec![cell(&member["id"]), cell(&member["address"]), cell(&member["state"]), link]
     };
-    let rows: Vec<_> = list(response, "members").map(row).collect();
+    let is_missing = |address: &&Value| list(response, "members").all(|member| member["address"] != **address);
+    let missing = list(response, "unreachable").filter(is_missing);
+    let missing = missing.map(|address| vec!["-".into(), cell(address), "unreachable".into(), "none".into()]);
+
+    let rows: Vec<_> = list(response, "members").map(row).chain(missing).collect();
     if rows.is_empty() {
         return "no other replicas: there is no cluster section in the configuration\n".into();
     }

@@ -51,8 +51,8 @@ struct Target {
     listed: AtomicBool,
     /// Time of the last dial request.
     requested_at: Mutex<Option<Instant>>,
-    /// Reason why the replica at this address permanently rejects this one, if it does.
-    refused: Mutex<Option<Outcome>>,
+    /// Outcome of the latest attempt.
+    outcome: Mutex<Option<Outcome>>,
     wake: Notify,
 }
 
@@ -111,7 +111,7 @@ impl Targets {
             address,
             listed: AtomicBool::new(requested_at.is_none()),
             requested_at: Mutex::new(requested_at),
-            refused: Mutex::default(),
+            outcome: Mutex::default(),
             wake: Notify::new(),
         });
         let (targets, dialled) = (Arc::clone(self), Arc::clone(&target));
@@ -130,14 +130,15 @@ impl Targets {
         unwanted
     }
 
-    /// Returns a listed address whose replica permanently rejects this one, with the reason.
-    pub(super) fn refusal(&self) -> Option<(SocketAddr, Outcome)> {
+    /// Returns the listed addresses at which the latest attempt has failed, with its outcome.
+    pub(super) fn failures(&self) -> Vec<(SocketAddr, Outcome)> {
         let map = self.lock();
-        let mut listed = map.values().filter(|(target, _)| target.listed.load(Ordering::Relaxed));
-        listed.find_map(|(target, _)| {
-            let why = *target.refused.lock();
-            Some((target.address, why?))
-        })
+        let listed = map.values().filter(|(target, _)| target.listed.load(Ordering::Relaxed));
+        let outcomes = listed.filter_map(|(target, _)| Some((target.address, (*target.outcome.lock())?)));
+
+        outcomes
+            .filter(|(_, outcome)| !matches!(outcome, Outcome::Linked | Outcome::Duplicate | Outcome::Itself))
+            .collect()
     }
 
     /// Stops all dialling.
@@ -154,8 +155,7 @@ impl Target {
 
     /// Records the outcome of the latest attempt.
     fn record_outcome(&self, outcome: Outcome) {
-        let refused = outcome.refusal().map(|_| outcome);
-        *self.refused.lock() = refused;
+        *self.outcome.lock() = Some(outcome);
     }
 }
 

@@ -41,6 +41,12 @@ impl ConnectionHandler {
     pub(super) fn record_reply(&self, reply: &Reply, request: &RequestInfo<'_>, client: SocketAddr, started: Instant) {
         let (metrics, status) = (&self.shared.metrics, reply.response.status);
         match reply.kind {
+            ReplyKind::ToHttps if request.forwarded_proto.eq_ignore_ascii_case(b"https") => {
+                let (count, peer) = &mut *metrics.redirect_loops.lock();
+                *count += 1;
+                *peer = Some(client.ip().to_canonical());
+                return;
+            }
             ReplyKind::ToHttps => return,
             ReplyKind::Denied => metrics.refusals.inc(FrontRefusal::Denied),
             ReplyKind::TooLarge => metrics.refusals.inc(FrontRefusal::BodyTooLarge),

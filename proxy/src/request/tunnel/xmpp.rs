@@ -20,6 +20,7 @@ use super::{
     evidence::Verdict,
     frames::{FrameScanner, text_frame, text_of},
     handshake::send,
+    login::PendingLogin,
     observer::Observer,
     ping::Ping,
     rejoin::{Participant, parameter},
@@ -51,6 +52,7 @@ const ACK_REQUEST: &str = "<r xmlns='urn:xmpp:sm:3'/>";
 #[derive(Debug)]
 pub(super) struct XmppSession {
     participant: Participant,
+    login: Option<PendingLogin>,
     /// Position in the client's frames.
     client_frames: FrameScanner,
     /// `None` if the client will not be asked to rejoin.
@@ -78,6 +80,7 @@ impl XmppSession {
 
         let mut session = Self {
             participant,
+            login: Some(PendingLogin::new(shared.counters(routed), parameter(request, b"token=").is_some())),
             client_frames: FrameScanner::default(),
             observer,
             was_refused: false,
@@ -96,6 +99,7 @@ impl XmppSession {
 
     pub(super) fn scan_shard(&mut self, bytes: &[u8]) {
         self.ping.cancel();
+        self.login.take_if(|login| login.scan(bytes));
         if let Some(observer) = &mut self.observer {
             observer.scan_shard(bytes);
         }

@@ -2,7 +2,7 @@
 
 use super::{ProbeError, agent, http, tcp};
 use crate::{
-    config::{HttpProbe, ProbeTiming},
+    config::{HttpProbe, ProbePorts, ProbeTiming},
     local_error::LocalError,
     shards::connect::Connector,
 };
@@ -16,7 +16,7 @@ use std::{collections::BTreeSet, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout_at};
 
 /// A timeout that is noticed later than this shows that the proxy itself was not running.
-const MAX_TIMER_DELAY: Duration = Duration::from_millis(250);
+pub(crate) const MAX_TIMER_DELAY: Duration = Duration::from_millis(250);
 
 /// The kind and configuration of a health check.
 #[derive(Clone)]
@@ -38,6 +38,15 @@ impl Check {
     pub(super) fn is_ignored(&self, result: &Result<(), ProbeError>) -> bool {
         let lacks_page = result.as_ref().is_err_and(|error| error.sign() == Sign::NoPage);
         lacks_page && matches!(self, Self::Http(probe) if probe.may_lack)
+    }
+
+    /// Returns the port to check, unless it is the shard's own.
+    pub(super) fn port(&self, ports: ProbePorts, agent_port: Option<u16>) -> Option<u16> {
+        match self {
+            Self::Tcp(_) => ports.tcp,
+            Self::Http(_) => ports.http,
+            Self::Agent(_) => agent_port,
+        }
     }
 
     pub(super) fn kind(&self) -> ProbeKind {
@@ -72,20 +81,20 @@ pub(super) async fn probe(
     shard: &ShardName,
     check: &Check,
     addresses: &[SocketAddr],
-    agent_port: Option<u16>,
+    port: Option<u16>,
 ) -> Result<Success, ProbeError> {
     let timeout = check.timing().timeout;
-    let addresses: BTreeSet<SocketAddr> = match (check, agent_port) {
-        (Check::Agent(_), Some(port)) => addresses.iter().map(|at| SocketAddr::new(at.ip(), port)).collect(),
-        _ => addresses.iter().copied().collect(),
+    let addresses: BTreeSet<SocketAddr> = match port {
+        Some(port) => addresses.iter().map(|at| SocketAddr::new(at.ip(), port)).collect(),
+        None => addresses.iter().copied().collect(),
     };
     let end = Instant::now() + timeout;
     let mut attempts: FuturesUnordered<_> = addresses
         .into_iter()
         .map(|address| async move {
-            // Agents use neither TLS nor the PROXY protocol.
+            // As in HAProxy, a check on its own port uses neither TLS nor the PROXY protocol.
             let plain = Connector::default();
-            let connector = if matches!(check, Check::Agent(_)) { &plain } else { connector };
+            let connector = if port.is_some() { &plain } else { connector };
             let timed_out = |error| match end.elapsed() > MAX_TIMER_DELAY {
                 true => ProbeError::Connect(LocalError::Stalled.record(address)),
                 false => error,

@@ -7,7 +7,10 @@ use tokio::sync::{mpsc, watch};
 
 use super::FailureReports;
 pub use super::{ProbeEvent, ProbeEvents, ProberHandle, error::ProbeError};
-use crate::{config::Probes, shards::connect::Connector};
+use crate::{
+    config::{ProbePorts, Probes},
+    shards::connect::Connector,
+};
 
 /// Entry point for starting health checks over plain TCP.
 #[derive(Debug)]
@@ -24,7 +27,15 @@ impl Prober {
         inputs: mpsc::Sender<ShardInput>,
         events: ProbeEvents,
     ) -> ProberHandle {
-        super::Prober::spawn(config, shards, inputs, events, FailureReports::default(), Connector::default())
+        super::Prober::spawn(
+            config,
+            ProbePorts::default(),
+            shards,
+            inputs,
+            events,
+            FailureReports::default(),
+            Connector::default(),
+        )
     }
 }
 

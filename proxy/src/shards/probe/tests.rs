@@ -154,7 +154,15 @@ impl Fixture {
             sink.lock().unwrap().push((event.shard, event.kind, event.result.err().map(|error| error.kind())));
         });
         let failure_reports = FailureReports::default();
-        let probes = Prober::spawn(config, follow, sender, events, failure_reports.clone(), Connector::default());
+        let probes = Prober::spawn(
+            config,
+            ProbePorts::default(),
+            follow,
+            sender,
+            events,
+            failure_reports.clone(),
+            Connector::default(),
+        );
         Self { registry, set, inputs, probes, seen, changes: Vec::new(), failure_reports }
     }
 

@@ -124,6 +124,7 @@ async fn proxy_obtains_and_renews_its_certificate_during_conferences() {
         configure(&proxy, &[]).await;
         proxy.run(&blocks("start")).await;
         verify(&proxy).await;
+        assert!(proxy.run(&blocks("status")).await.contains("shard-2  ready  ok         ok"));
         let shards = async || proxy.run("roompin-proxy ctl shards").await;
         poll_until("the shard modules", shards, |table| table.matches("  connected").count() == 2).await;
         assert_renewal_disconnects_nobody(&internet, async {}).await;

@@ -59,10 +59,10 @@ async fn page_shows_problems_and_is_accessible_at_every_screen_size() {
     browser.until_text("#f-shards", "3 of 5").await;
     browser.until("rooms are listed", "return document.querySelectorAll('#room-rows tr').length === 10").await;
     for (selector, text) in [
-        ("#health", "1 shard down"),
-        ("#health", "Reload refused"),
-        ("#health", "Certificate expires in 4 days"),
-        ("#health", "Cannot relay to turn"),
+        ("#findings", "the shard is down"),
+        ("#findings", "reload was refused"),
+        ("#findings", "certificate expires in 4 days"),
+        ("#findings", "turn: connections cannot be relayed"),
         ("#relay-rows", "Connection refused"),
         ("#reload", "<b>soon</b>"),
         ("#reload", "rooms.max_pins"),
@@ -100,9 +100,9 @@ async fn page_shows_problems_and_is_accessible_at_every_screen_size() {
     browser.until("the refused reload and the hint are hidden", cleared).await;
     fs::write(&certificate, "").unwrap();
     browser.until_text("#certificate-rows", "has no certificate").await;
-    browser.until_text("#health", "Certificate error").await;
+    browser.until_text("#findings", "certificate cannot be replaced").await;
     fs::write(directory.path().join("new.pem"), "").unwrap();
     browser.until_text("#certificate-rows", "not available").await;
-    browser.until_text("#health", "Certificate not available").await;
+    browser.until_text("#findings", "certificate is not available").await;
     browser.close().await;
 }

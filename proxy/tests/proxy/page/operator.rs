@@ -30,7 +30,7 @@ async fn operator_sees_shard_failure_finds_room_and_drains_shard() {
     browser.until("three shards are shown", "return document.querySelectorAll('#shard-rows tr').length === 3").await;
     browser.until_text("#f-people", "24").await;
     assert_eq!(browser.text("#f-shards").await, "3 of 3");
-    assert_eq!(browser.text("#health").await, "Healthy");
+    assert_eq!(browser.text("#health").await, "No problem found, but not everything is checked");
     browser.until_text("#shard-rows", &a.addr.to_string()).await;
 
     // A room can be found by name, although replicas store only a hash of the name.
@@ -49,7 +49,7 @@ async fn operator_sees_shard_failure_finds_room_and_drains_shard() {
     browser.until_text("#shard-rows tr:first-child", "down").await;
     browser.until_text("#log", "b changed from ready to down").await;
     browser.until_text("#f-shards-note", "1 down").await;
-    browser.until_text("#health .bad", "1 shard down").await;
+    browser.until_text("#findings", "the shard is down").await;
 
     // Draining is refused without the correct token.
     let there = proxy.shard("a").await;

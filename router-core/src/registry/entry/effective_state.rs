@@ -7,7 +7,7 @@ use crate::{
     agent_check::{AgentAdmin, AgentWeight, MAX_WEIGHT},
     registry::{ProbeKind, ShardEvent, ShardOverride, Votes, newcomers::Visibility},
     shard::ShardState,
-    shard_set::Shard,
+    shard_set::{Fitness, Shard},
     time::Timestamp,
 };
 
@@ -49,6 +49,20 @@ impl ShardRecord {
         })
     }
 
+    /// Returns the reason why this replica reports the shard as down.
+    pub(super) fn local_failure(&self) -> Option<String> {
+        self.check_error().or_else(|| match &self.fitness {
+            Some(Fitness::Broken(why)) if self.has_alternative => Some(why.clone()),
+            _ => None,
+        })
+    }
+
+    /// See [`Shard::check_problem`].
+    fn check_problem(&self) -> Option<String> {
+        let ignored = || self.probes().find_map(|(_, probe)| probe.ignored_failure.clone());
+        self.check_error().or_else(|| self.advice()).or_else(ignored)
+    }
+
     fn advice(&self) -> Option<String> {
         self.diagnosis.as_ref().map(|diagnosis| diagnosis.advice.clone())
     }
@@ -56,7 +70,7 @@ impl ShardRecord {
     /// Returns the reason if the shard is unhealthy. The replicas' votes decide, or the local checks if there are no
     /// votes.
     fn failure(&self, votes: Option<Votes>) -> Option<String> {
-        match (votes, self.check_error()) {
+        match (votes, self.local_failure()) {
             (None, own) => own,
             (Some(votes), _) if !votes.say_down() => None,
             (Some(votes), Some(own)) => Some(format!("{votes}; on this replica: {own}")),
@@ -83,6 +97,12 @@ impl ShardRecord {
                 Some(AgentAdmin::Maint) => add(Down, "its agent reports maint".into()),
                 Some(AgentAdmin::Ready) | None => {}
             }
+        }
+        match &self.fitness {
+            Some(Fitness::Exposed(why)) => add(Down, why.clone()),
+            Some(Fitness::Unverified) => add(Draining, "its login has not been verified yet".into()),
+            Some(Fitness::Unfit(why) | Fitness::Broken(why)) if self.has_alternative => add(Draining, why.clone()),
+            _ => {}
         }
         if matches!(self.visibility, Visibility::PendingSince(_)) {
             add(Draining, "it is new, and not all replicas have discovered it yet".into());
@@ -116,11 +136,9 @@ impl ShardRecord {
             ShardState::Ready if self.visibility == Visibility::SomeReplicas => {
                 "some replicas have not discovered it and reject its rooms; check that all list the same shards".into()
             }
-            ShardState::Ready => match self.probes().find_map(|(_, probe)| probe.ignored_timeout.as_ref()) {
-                Some(timeout) if self.diagnosis.is_none() => {
-                    format!("{timeout}; ignored because no other shard accepts rooms")
-                }
-                _ => self.advice().unwrap_or_else(|| "no problem found".into()),
+            ShardState::Ready => match &self.fitness {
+                Some(Fitness::Unfit(why) | Fitness::Broken(why)) => format!("{why}; ignored because no shard passes"),
+                _ => self.check_problem().unwrap_or_else(|| "no problem found".into()),
             },
             _ => strictest.collect::<Vec<_>>().join("; "),
         };
@@ -152,6 +170,8 @@ impl ShardRecord {
             votes,
             agent: self.agent.clone(),
             why,
+            check_problem: self.check_problem(),
+            fitness: self.fitness.clone().unwrap_or_default(),
             agent_port: self.agent_port,
             labels: self.labels.clone(),
             present: self.presence == Presence::Listed,

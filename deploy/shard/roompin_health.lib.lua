@@ -1,0 +1,199 @@
+-- Reports whether a meeting can start on this shard. It only pings Jicofo and the bridges, and reads the configuration.
+
+local hashes = require "util.hashes";
+local id = require "util.id";
+local jid = require "util.jid";
+local now = require "util.time".monotonic;
+local st = require "util.stanza";
+local usermanager = require "core.usermanager";
+
+local rooms = module:require "roompin_room";
+
+-- Checks, one per second, in which a ping may go unanswered. Unlike seconds, they do not pass while Prosody is stalled.
+local MAX_SILENCE = 3;
+-- Checks after which a ping is repeated. More pings would only queue up for a frozen peer.
+local RETRY_CHECKS = 5;
+-- Jicofo gives up on a request after 15 seconds, and then avoids the bridge for a minute.
+local JICOFO_PATIENCE = 15;
+local JICOFO_PENALTY = 60;
+-- Seconds between two readings of the configuration and the accounts.
+local SETTINGS_INTERVAL = 20;
+
+local TOKEN_OPTIONS = {
+    "app_id", "app_secret", "asap_key_server", "cache_keys_url", "signature_algorithm", "asap_accepted_issuers",
+    "asap_accepted_audiences", "asap_require_room_claim", "enable_domain_verification",
+};
+local OPEN_PROVIDERS = { anonymous = true, ["jitsi-anonymous"] = true };
+
+local domain = module:get_option_string("muc_mapper_domain_base", module.host:match("%.(.+)"));
+local focus = module:get_option_string("roompin_focus", "focus." .. domain);
+local brewery_name = module:get_option_string("roompin_brewery", "jvbbrewery"):lower();
+local ping_id = id.medium();
+
+---@class Peer
+---@field silence number The checks since the oldest unanswered ping.
+---@field is_refused boolean? Whether Prosody could not deliver the last ping.
+---@field avoided_until number?
+
+---@type table<string, Peer>
+local peers = {};
+local configuration = { expires = 0 };
+
+local health = {};
+
+-- `send_iq` does not recognise a response that client_proxy has rewritten.
+for _, outcome in ipairs({ "result", "error" }) do
+    module:hook("iq-" .. outcome .. "/host/" .. ping_id, function(event)
+        local peer = peers[event.stanza.attr.from];
+        if not peer then return true; end
+
+        if peer.silence >= JICOFO_PATIENCE then peer.avoided_until = now() + JICOFO_PENALTY; end
+        peer.silence = 0;
+        peer.is_refused = outcome == "error" and select(2, event.stanza:get_error()) ~= "feature-not-implemented";
+        return true;
+    end);
+end
+
+--- Pings a peer, and returns whether it has responded to the earlier pings.
+---@param address string
+---@param previous table<string, Peer>
+---@return boolean
+local function ping(address, previous)
+    local peer = previous[address] or { silence = 0 };
+    local is_due = peer.silence % RETRY_CHECKS == 0;
+    peers[address] = peer;
+    peer.silence = peer.silence + 1;
+
+    if is_due then
+        module:send(st.iq({ type = "get", id = ping_id, from = module.host, to = address })
+            :tag("ping", { xmlns = "urn:xmpp:ping" }));
+    end
+    return peer.silence <= MAX_SILENCE and not peer.is_refused;
+end
+
+--- Returns the room in which bridges announce themselves.
+---@return table?
+local function find_brewery()
+    for name, host in pairs(prosody.hosts) do
+        local is_candidate = jid.node(brewery_name) and jid.host(brewery_name) == name or name:match("^internal[.-]");
+        local muc = is_candidate and host.modules.muc;
+        local room = muc and muc.get_room_from_jid(jid.join(jid.node(brewery_name) or brewery_name, name));
+        if room then return room; end
+    end
+    return nil;
+end
+
+---@param occupant table
+---@param stats table
+---@param previous table<string, Peer>
+---@return string
+local function bridge_state(occupant, stats, previous)
+    local values = {};
+    for stat in stats:childtags() do values[stat.attr.name or ""] = stat.attr.value; end
+
+    -- A bridge that was killed stays in the room until its session expires.
+    local session = prosody.full_sessions[occupant.jid];
+    if session and session.hibernating or not ping(occupant.jid, previous) then return "lost"; end
+
+    if values.healthy == "false" then return "unhealthy"; end
+    if values.graceful_shutdown == "true" or values.shutting_down == "true" then return "stopping"; end
+    return now() < (peers[occupant.jid].avoided_until or 0) and "recovering" or "working";
+end
+
+--- Counts the bridges by their state. Returns nothing if they seem to use another server.
+---@param previous table<string, Peer>
+---@param jicofo_responds boolean?
+---@return table<string, number>?
+local function count_bridges(previous, jicofo_responds)
+    local brewery = find_brewery();
+    local counts = {};
+    local has_jicofo = false;
+
+    for _, occupant in pairs(brewery and brewery._occupants or {}) do
+        local presence = occupant:get_presence();
+        local stats = presence:get_child("stats", "http://jitsi.org/protocol/colibri");
+
+        -- A client can join a room of this name, or have Jicofo open a conference in it.
+        if stats and rooms.is_service(occupant.bare_jid) then
+            local state = bridge_state(occupant, stats, previous);
+            counts[state] = (counts[state] or 0) + 1;
+        elseif rooms.is_admin(occupant.bare_jid) then
+            if presence:child_with_name("conference-properties") then return nil; end
+            has_jicofo = true;
+        end
+    end
+
+    if has_jicofo then return counts; end
+    if not next(counts) then return nil; end
+
+    -- A Jicofo that runs, but is not in the room, looks for its bridges elsewhere.
+    return jicofo_responds and {} or counts;
+end
+
+--- Returns a short hash of a value or a set. The proxies only compare it.
+---@param value any
+---@return string
+local function fingerprint(value)
+    local parts = {};
+    for _, part in pairs(type(value) == "table" and value or { value }) do table.insert(parts, tostring(part)); end
+
+    table.sort(parts);
+    return hashes.sha256(table.concat(parts, "\0"), true):sub(1, 6);
+end
+
+---@return table
+local function read_configuration()
+    local site = module:context(domain);
+    local authentication = prosody.hosts[domain] and site:get_option_string("authentication") or "";
+    local supported = rooms.supported();
+    local settings = {
+        ["lobby support"] = fingerprint(supported.lobby),
+        ["moderation support"] = fingerprint(supported.moderation),
+    };
+
+    if authentication == "token" then
+        for _, name in ipairs(TOKEN_OPTIONS) do settings[name] = fingerprint(site:get_option(name)); end
+    elseif authentication:match("^internal_") then
+        -- Not every storage can list its accounts.
+        pcall(function()
+            local accounts = {};
+            for name in usermanager.users(domain) do table.insert(accounts, name); end
+            settings.accounts = fingerprint(accounts);
+        end);
+    end
+
+    local modules = prosody.hosts[module.host].modules;
+    local flags = {
+        token_verification = modules.token_verification and true,
+        waits_for_host = (modules.muc_wait_for_host or modules.token_owner_party) and true,
+        shard_name = site:get_option_string("shard_name", "") ~= "" or nil,
+    };
+    for name, host in pairs(prosody.hosts) do
+        local context = module:context(name);
+        local provider = context:get_option_string("authentication", "");
+        local is_open = OPEN_PROVIDERS[provider] or provider == "token" and context:get_option("allow_empty_token");
+        if host.type == "local" and is_open then flags.guests = true; end
+    end
+
+    return { authentication = authentication, settings = settings, flags = flags, expires = now() + SETTINGS_INTERVAL };
+end
+
+--- Returns the shard's health. Call it once per second.
+---@return table
+function health.check()
+    local previous = peers;
+    peers = {};
+    if now() >= configuration.expires then configuration = read_configuration(); end
+
+    local jicofo = prosody.hosts[focus] and ping(focus, previous);
+    return {
+        jicofo = jicofo,
+        bridges = count_bridges(previous, jicofo),
+        muc = module.host,
+        authentication = configuration.authentication,
+        settings = configuration.settings,
+        flags = configuration.flags,
+    };
+end
+
+return health;

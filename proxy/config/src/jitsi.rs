@@ -1,0 +1,123 @@
+//! The `jitsi` section, which describes the site and enables the meeting check.
+
+use http::uri::Authority;
+
+use crate::{
+    report::clip,
+    section::{Field, Section, Switch},
+};
+
+const MAX_ALIASES: usize = 256;
+
+/// The `jitsi` section.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Jitsi {
+    /// The host in the links to meetings, with its port unless that is 443.
+    pub domain: String,
+    /// Other hosts that lead to the proxy.
+    pub aliases: Vec<String>,
+    /// Prosody's main domain. `None` takes it from each shard's `config.js`.
+    pub xmpp_domain: Option<String>,
+    /// The login that every shard must require.
+    pub login: Option<Login>,
+    /// Whether guests may join without that login. `None` accepts both.
+    pub guests: Option<bool>,
+}
+
+/// What a participant needs to start a meeting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Login {
+    /// Nothing.
+    Open,
+    /// A JSON Web Token.
+    Jwt,
+    /// An account, as with Jitsi's "secure domain" or LDAP.
+    Password,
+}
+
+impl Login {
+    /// Returns the value of `jitsi.login`.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Open => "open",
+            Self::Jwt => "jwt",
+            Self::Password => "password",
+        }
+    }
+}
+
+impl Jitsi {
+    pub(crate) fn read(root: &mut Section<'_>) -> Option<Self> {
+        let Switch::On(mut section) = root.switch("jitsi") else { return None };
+        if root.field("shards").is_none() {
+            root.error("jitsi", "has no effect without shards: add the shards section or remove this one");
+        }
+
+        let logins = [Login::Open, Login::Jwt, Login::Password].map(|login| (login.as_str(), login));
+        let jitsi = Self {
+            domain: section.require("domain", host).unwrap_or_default(),
+            aliases: section.values("aliases", MAX_ALIASES, host),
+            xmpp_domain: section.optional("xmpp_domain", host),
+            login: section.optional("login", |field| field.choice(&logins)),
+            guests: section.optional("guests", Field::boolean),
+        };
+
+        if jitsi.guests.is_some() && !jitsi.requires_login() && section.all_valid(&["login"]) {
+            section.error("guests", "has no effect unless login is jwt or password");
+        }
+        Some(jitsi)
+    }
+
+    /// Returns whether a shard could be more open than stated.
+    #[must_use]
+    pub fn requires_login(&self) -> bool {
+        self.login.is_some_and(|login| login != Login::Open)
+    }
+
+    /// Returns the domain without its port.
+    #[must_use]
+    pub fn host_name(&self) -> &str {
+        self.domain.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(&self.domain, |(name, _)| name)
+    }
+}
+
+/// Reads a host with an optional port. A URL that was copied from a browser is accepted too.
+fn host(field: &Field<'_>) -> Result<String, String> {
+    let text = field.text_up_to(300)?.to_ascii_lowercase();
+    let host = text.trim_start_matches("https://").trim_start_matches("http://").trim_end_matches('/');
+    let host = host.trim_end_matches(":443").trim_end_matches('.');
+
+    let is_plain = host.chars().all(|c| c.is_ascii_alphanumeric() || "-._:[]".contains(c));
+    let has_valid_port =
+        |parsed: Authority| !parsed.host().is_empty() && (parsed.host() == host || parsed.port().is_some());
+    if is_plain && host.parse().is_ok_and(has_valid_port) {
+        return Ok(host.to_owned());
+    }
+    Err(format!("must be a host such as meet.example.org, in ASCII and without a path, not \"{}\"", clip(&text)))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::check_without_files;
+
+    #[test]
+    fn domain_is_required_and_guests_need_a_login() {
+        for (section, error) in [
+            ("{domain: 'https://Meet.Example.org:443/', login: JWT, guests: no}", None),
+            ("{domain: '[2001:db8::1]:8443'}", None),
+            ("off", None),
+            ("on", Some("jitsi.domain")),
+            ("{domain: meet.example.org/room}", Some("jitsi.domain")),
+            ("{domain: 'meet.example.org:port'}", Some("jitsi.domain")),
+            ("{domain: a, xmpp_domain: \"a'b\"}", Some("jitsi.xmpp_domain")),
+            ("{domain: a, login: yes}", Some("jitsi.login")),
+            ("{domain: a, guests: false}", Some("jitsi.guests")),
+        ] {
+            let source = format!("shards: {{static: [{{name: a, address: '192.0.2.1:80'}}]}}\njitsi: {section}");
+            let (errors, _) = check_without_files(&source);
+            let fields: Vec<_> = errors.iter().map(|error| error.field.as_str()).collect();
+            assert_eq!(fields, error.as_slice(), "{section}");
+        }
+    }
+}

@@ -1,0 +1,230 @@
+//! Gathers the facts from which the findings are computed, and serves `GET /v1/status`.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    hash::Hash,
+    time::{Duration, Instant},
+};
+
+use axum::{
+    Json,
+    extract::{Query, State, rejection::QueryRejection},
+};
+use router_core::{
+    shard::{ShardName, ShardState},
+    shard_set::{Shard, ShardSet},
+};
+use serde::{Deserialize, Serialize};
+
+use super::{AdminState, api::ApiError};
+use crate::{
+    clock::Clock,
+    findings::{Evaluator, Facts, ProcessFacts, ReplicaFacts, Settings, ShardFacts, Verdict},
+    metrics::{FrontRefusal, JoinOutcome, Label, Success},
+    replicas::reports::Setup,
+};
+
+/// Events count for one to two periods.
+const PERIOD: Duration = Duration::from_secs(60);
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What one evaluation passes on to the next.
+#[derive(Default)]
+pub(super) struct Monitor {
+    evaluator: Evaluator,
+    joins: Window<(ShardName, JoinOutcome)>,
+    events: Window<&'static str>,
+    was_linked: bool,
+    /// The series of `roompin_findings`.
+    series: BTreeMap<[&'static str; 2], i64>,
+}
+
+/// Converts running totals to recent increases.
+struct Window<K> {
+    started: Instant,
+    /// The totals at the start of the previous and of the current period.
+    totals: [HashMap<K, u64>; 2],
+}
+
+impl<K> Default for Window<K> {
+    fn default() -> Self {
+        Self { started: Instant::now(), totals: Default::default() }
+    }
+}
+
+impl<K: Eq + Hash> Window<K> {
+    fn increase(&mut self, key: K, total: u64, now: Instant) -> u64 {
+        let [previous, current] = &mut self.totals;
+        if now - self.started >= PERIOD {
+            self.started = now;
+            *previous = std::mem::take(current);
+        }
+
+        let before = previous.get(&key).copied().unwrap_or(0);
+        current.entry(key).or_insert(total);
+        total.saturating_sub(before)
+    }
+}
+
+impl Monitor {
+    /// Computes the findings, and updates their metric and this replica's report to the others.
+    pub(super) fn evaluate(&mut self, state: &AdminState) -> Verdict {
+        let now = Instant::now();
+        let settings = state.settings.load();
+        let shards = state.routing.router.shards();
+
+        let facts = Facts {
+            settings: &settings,
+            process: self.process(state, now),
+            shards: shards.iter().map(|shard| self.shard(state, shard, now)).collect(),
+            replicas: self.replicas(state, &settings, &shards),
+        };
+        let verdict = self.evaluator.evaluate(&facts, now);
+
+        self.series.values_mut().for_each(|count| *count = 0);
+        for finding in &verdict.findings {
+            *self.series.entry([finding.severity.as_str(), finding.kind]).or_default() += 1;
+        }
+        for (labels, count) in &self.series {
+            state.routing.metrics.findings.with_label_values(labels).set(*count);
+        }
+        verdict
+    }
+
+    fn process(&mut self, state: &AdminState, now: Instant) -> ProcessFacts {
+        let metrics = &state.routing.metrics;
+        let (_, max_rooms) = state.routing.router.limits();
+        let (redirect_loops, redirected_peer) = *metrics.redirect_loops.lock();
+        let refused = state.refused_reload.load();
+        let mut recent = |name, total| self.events.increase(name, total, now);
+
+        ProcessFacts {
+            now_ms: Clock::unix_seconds().saturating_mul(1000),
+            not_ready: state.readiness.check().err(),
+            is_table_full: state.routing.router.len() >= max_rooms,
+            refused_reload: refused.as_ref().map(|it| (it.refused.error.clone(), it.refused.advice.clone())),
+            certificates: (state.certificates)(),
+            relays: metrics.relays.statuses(),
+            discovery: metrics.discovery_problems.lock().clone(),
+            refusals: FrontRefusal::ALL
+                .iter()
+                .map(|&it| (it, recent(it.as_str(), metrics.refusals.get(it).get())))
+                .collect(),
+            redirect_loops: recent("redirects", redirect_loops),
+            redirected_peer,
+            snapshot_failures: recent("snapshots", metrics.snapshot.writes.get(Success::Error).get()),
+            refused_records: recent("records", state.modules.refused_records()),
+        }
+    }
+
+    fn shard<'a>(&mut self, state: &AdminState, shard: &'a Shard, now: Instant) -> ShardFacts<'a> {
+        let counters = state.routing.metrics.shard(shard.id);
+        let in_cluster = state.routing.cluster.as_ref().and_then(|it| it.view().tunnels.get(&shard.name).copied());
+        let mut joins =
+            |outcome| self.joins.increase((shard.name.clone(), outcome), counters.joins.get(outcome).get(), now);
+
+        ShardFacts {
+            shard,
+            tunnels: in_cluster.map_or(counters.tunnels_open.get().unsigned_abs(), u64::from),
+            module: state.modules.status(&shard.name),
+            report: state.modules.report(&shard.name),
+            assessment: state.meeting_check.assessment(&shard.name),
+            accepted_joins: joins(JoinOutcome::Accepted),
+            failed_handshakes: joins(JoinOutcome::NoWebSocket),
+            refused_tokens: joins(JoinOutcome::TokenRefused),
+        }
+    }
+
+    fn replicas(&mut self, state: &AdminState, settings: &Settings, shards: &ShardSet) -> Option<ReplicaFacts> {
+        let cluster = state.routing.cluster.as_ref()?;
+        let view = cluster.view();
+        let reports = cluster.reports();
+
+        let own = Setup::new(settings.shared.clone(), shards, |it| {
+            Some(format!("{:.16}", state.modules.report(&it.name)?.boot))
+        });
+        reports.set_own(&own);
+        self.was_linked |= view.members.iter().any(|member| member.link.is_some());
+
+        let peers =
+            view.members.iter().filter(|member| !member.own).map(|it| (it.node.address, reports.of(it.node.id)));
+        Some(ReplicaFacts {
+            own,
+            peers: peers.collect(),
+            unreachable: view.unreachable.clone(),
+            was_linked: self.was_linked,
+        })
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct StatusQuery {
+    /// Whether to repeat the meeting check first.
+    refresh: bool,
+}
+
+#[derive(Serialize)]
+pub(super) struct StatusView {
+    #[serde(flatten)]
+    verdict: Verdict,
+    ready: bool,
+    /// The replicas that share pins with this one, and this one.
+    replicas: usize,
+    shards: Vec<CheckView>,
+}
+
+/// The results of the meeting check. `null` means "not checked".
+#[derive(Serialize)]
+struct CheckView {
+    name: ShardName,
+    state: ShardState,
+    websocket: Option<bool>,
+    jicofo: Option<bool>,
+    bridges: Option<u32>,
+    login: Option<String>,
+}
+
+/// `GET /v1/status`
+pub(super) async fn show(
+    State(state): State<AdminState>,
+    query: Result<Query<StatusQuery>, QueryRejection>,
+) -> Result<Json<StatusView>, ApiError> {
+    if query?.refresh {
+        state.meeting_check.refresh(REFRESH_TIMEOUT).await;
+    }
+
+    let view = |shard: &Shard| {
+        let assessment = state.meeting_check.assessment(&shard.name).filter(|_| shard.health != ShardState::Down);
+        let assessment = assessment.as_deref();
+        CheckView {
+            name: shard.name.clone(),
+            state: shard.state,
+            websocket: assessment.and_then(|it| it.websocket),
+            jicofo: assessment.and_then(|it| it.jicofo),
+            bridges: assessment.and_then(|it| it.bridges),
+            login: assessment.and_then(|it| it.access).map(|access| access.to_string()),
+        }
+    };
+
+    let cluster = state.routing.cluster.as_ref();
+    let links = cluster.map_or(0, |cluster| cluster.view().members.iter().filter(|it| it.link.is_some()).count());
+    let shards = state.routing.router.shards().iter().map(view).collect();
+    let verdict = state.monitor.lock().evaluate(&state);
+    Ok(Json(StatusView { verdict, ready: state.readiness.is_ready(), replicas: 1 + links, shards }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn events_are_forgotten_within_two_periods() {
+        let mut window = Window::default();
+        let start = Instant::now();
+
+        let increases = [(0, 0), (10, 1), (20, 9), (60, 9), (120, 9), (130, 11)]
+            .map(|(seconds, total)| window.increase((), total, start + Duration::from_secs(seconds)));
+        assert_eq!(increases, [0, 1, 9, 9, 0, 2]);
+    }
+}

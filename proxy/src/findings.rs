@@ -1,0 +1,184 @@
+//! The one list of problems that the status page, the admin API, the metrics and `ctl status` show.
+//!
+//! The rules are functions of [`Facts`], and perform no I/O. `docs/reference/meeting-check.md` lists the kinds.
+
+mod differences;
+mod facts;
+mod process;
+mod replicas;
+mod shard;
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    time::{Duration, Instant},
+};
+
+use serde::Serialize;
+
+pub(crate) use self::facts::{CertificateRow, Facts, ProcessFacts, ReplicaFacts, Settings, ShardFacts};
+
+/// Number of names in a message, after which the rest are counted.
+const MAX_NAMES: usize = 5;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Severity {
+    /// Meetings fail, split, or are less private than intended.
+    Critical,
+    /// Meetings work, but something needs attention.
+    Warning,
+    /// Something is not checked, is deliberate, or may still pass by itself.
+    Info,
+}
+
+impl Severity {
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Critical => "critical",
+            Self::Warning => "warning",
+            Self::Info => "info",
+        }
+    }
+
+    fn finding(self, kind: &'static str, cause: impl Into<String>, cure: impl Into<String>) -> Finding {
+        Finding {
+            severity: self,
+            kind,
+            subjects: Vec::new(),
+            cause: cause.into(),
+            cure: cure.into(),
+            pending: false,
+            delay: Duration::ZERO,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(crate) struct Finding {
+    pub(crate) severity: Severity,
+    pub(crate) kind: &'static str,
+    /// The shards, replicas or other things that it applies to.
+    pub(crate) subjects: Vec<String>,
+    pub(crate) cause: String,
+    pub(crate) cure: String,
+    /// Whether the severity will rise if the cause persists.
+    pending: bool,
+    /// The time for which the cause is normal, as during a rolling upgrade.
+    #[serde(skip)]
+    delay: Duration,
+}
+
+impl Finding {
+    fn about(self, subject: &(impl ToString + ?Sized)) -> Self {
+        Self { subjects: vec![subject.to_string()], ..self }
+    }
+
+    fn after(self, delay: Duration) -> Self {
+        Self { delay, ..self }
+    }
+}
+
+/// The findings, most severe first, and their summary.
+#[derive(Debug, Serialize)]
+pub(crate) struct Verdict {
+    /// The highest severity, or `null` if there are no findings.
+    severity: Option<Severity>,
+    pub(crate) summary: String,
+    pub(crate) findings: Vec<Finding>,
+}
+
+/// Remembers since when each finding has applied.
+#[derive(Default)]
+pub(crate) struct Evaluator {
+    first_seen: HashMap<(&'static str, Vec<String>, String), Instant>,
+}
+
+impl Evaluator {
+    pub(crate) fn evaluate(&mut self, facts: &Facts<'_>, now: Instant) -> Verdict {
+        let mut found = Vec::new();
+        process::check(facts, &mut found);
+        replicas::check(facts, &mut found);
+        differences::check(facts, &mut found);
+        found.extend(facts.shards.iter().flat_map(|shard| shard::check(facts.settings, shard)));
+
+        self.summarise(found, now)
+    }
+
+    /// Applies the delays, and merges the findings that differ only in their subjects.
+    fn summarise(&mut self, found: Vec<Finding>, now: Instant) -> Verdict {
+        let earlier = std::mem::take(&mut self.first_seen);
+        let mut groups = BTreeMap::<Finding, Vec<String>>::new();
+
+        for mut finding in found {
+            // The cause may contain a figure that changes.
+            let key = (finding.kind, finding.subjects.clone(), finding.cure.clone());
+            let since = earlier.get(&key).copied().unwrap_or(now);
+            self.first_seen.insert(key, since);
+
+            finding.pending = now - since < finding.delay && finding.severity != Severity::Info;
+            if finding.pending {
+                finding.severity = Severity::Info;
+            }
+
+            let subjects = std::mem::take(&mut finding.subjects);
+            groups.entry(finding).or_default().extend(subjects);
+        }
+
+        let findings: Vec<_> = groups.into_iter().map(|(finding, subjects)| Finding { subjects, ..finding }).collect();
+        Verdict { severity: findings.first().map(|first| first.severity), summary: summary(&findings), findings }
+    }
+}
+
+fn summary(findings: &[Finding]) -> String {
+    let count = |(severity, noun)| match findings.iter().filter(|finding| finding.severity == severity).count() {
+        0 => None,
+        1 => Some(format!("1 {noun}")),
+        count => Some(format!("{count} {noun}s")),
+    };
+    let problems = [(Severity::Critical, "critical problem"), (Severity::Warning, "warning")];
+    let problems: Vec<_> = problems.into_iter().filter_map(count).collect();
+
+    if !problems.is_empty() {
+        problems.join(", ")
+    } else if findings.iter().any(|finding| finding.pending) {
+        "Waiting for a change to complete".into()
+    } else if findings.iter().any(|finding| finding.kind == "not_checked") {
+        "No problem found, but not everything is checked".into()
+    } else {
+        "Healthy".into()
+    }
+}
+
+/// Joins names for a message.
+pub(crate) fn list(names: &[impl AsRef<str>]) -> String {
+    let shown = names.iter().take(MAX_NAMES).map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
+
+    match names.len().saturating_sub(MAX_NAMES) {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn delayed_finding_counts_only_if_it_lasts_and_equal_findings_are_merged() {
+        let start = Instant::now();
+        let mut evaluator = Evaluator::default();
+        let mut after = |seconds, subjects: &[&str]| {
+            let finding =
+                |subject| Severity::Warning.finding("k", "", "").about(subject).after(Duration::from_secs(30));
+            evaluator.summarise(subjects.iter().map(finding).collect(), start + Duration::from_secs(seconds))
+        };
+
+        assert!(after(0, &["a"]).findings[0].pending);
+        assert_eq!(after(20, &[]).summary, "Healthy");
+        assert_eq!(after(40, &["a", "b"]).severity, Some(Severity::Info));
+
+        let verdict = after(70, &["a", "b"]);
+        assert_eq!(verdict.summary, "1 warning");
+        assert_eq!(verdict.findings[0].subjects, ["a", "b"]);
+    }
+}

@@ -1,0 +1,85 @@
+//! Findings about shards that differ in a way that participants would notice.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use router_core::shard::ShardState;
+
+use super::{
+    Facts, Finding,
+    Severity::{Critical, Warning},
+    ShardFacts, list,
+};
+
+/// The controller replaces shards one by one after a change, and an operator adds an account to one after the other.
+const CHANGE_DELAY: Duration = Duration::from_secs(60);
+
+/// The names of shards by a value that they have in common.
+type Groups<'a> = BTreeMap<String, Vec<&'a str>>;
+
+pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
+    // A shard that is being replaced may differ.
+    let in_service = || facts.shards.iter().filter(|it| !it.is_withdrawn() && it.shard.state != ShardState::Down);
+    let group = |value: &dyn Fn(&ShardFacts<'_>) -> Option<String>| {
+        let mut groups = Groups::new();
+        for (value, it) in in_service().filter_map(|it| Some((value(it)?, it))) {
+            groups.entry(value).or_default().push(it.shard.name.as_str());
+        }
+        groups
+    };
+
+    let logins = group(&|it| Some(it.assessment.as_ref()?.access?.to_string()));
+    let in_jicofo =
+        group(&|it| Some(if it.assessment.as_ref()?.seen.jicofo_has_login? { "enabled" } else { "disabled" }.into()));
+    if let Some(cause) = describe("the login", &logins).or_else(|| describe("Jicofo's authentication", &in_jicofo)) {
+        let cure = "Configure the same login on all shards. Set jitsi.login, so that a more open shard gets no rooms.";
+        found.push(Critical.finding("login", cause, cure));
+    }
+
+    // A browser may load the page from one shard, and connect to another.
+    for name in ["hosts.domain", "hosts.muc", "hosts.anonymousdomain"] {
+        let values = group(&|it| {
+            let site = &it.assessment.as_ref()?.seen.site;
+            site.get(name).or(site.is_unset(name).then_some("not set")).map(String::from)
+        });
+        let cause = describe(&format!("{name} in config.js"), &values);
+        found
+            .extend(cause.map(|cause| Critical.finding("shards_differ", cause, "Use the same domains on all shards.")));
+    }
+
+    let names: BTreeSet<_> =
+        in_service().filter_map(ShardFacts::health).flat_map(|health| health.settings.keys()).collect();
+    for name in names {
+        let hashes = group(&|it| it.health()?.settings.get(name).cloned());
+        let sides: BTreeSet<_> = hashes.values().map(|shards| format!("[{}]", list(shards))).collect();
+        if sides.len() > 1 {
+            let cause = format!("the shards differ in Prosody's {name:.60}: {}", list(&Vec::from_iter(sides)));
+            let finding = Warning.finding(
+                "shards_differ",
+                cause,
+                "Configure all shards alike, because a room can open on any of them.",
+            );
+            found.push(match name.as_str() {
+                "app_id" | "app_secret" => Finding { severity: Critical, ..finding },
+                "accounts" => finding.after(CHANGE_DELAY),
+                _ => finding,
+            });
+        }
+    }
+
+    let servers = group(&|it| {
+        it.report.as_ref().map(|it| it.boot.clone()).or_else(|| Some(it.shard.addresses.first()?.to_string()))
+    });
+    for names in servers.values().filter(|names| names.len() > 1) {
+        let cure = "Correct the addresses under shards, or the shard's nginx if it forwards to another's Prosody.";
+        found.push(Warning.finding("configuration", format!("{} lead to the same server", list(names)), cure));
+    }
+}
+
+/// Returns `None` if all shards agree.
+fn describe(what: &str, groups: &Groups<'_>) -> Option<String> {
+    let sides: Vec<_> = groups.iter().take(4).map(|(value, shards)| format!("{value} on {}", list(shards))).collect();
+    (sides.len() > 1).then(|| format!("{what} is {}", sides.join(", but ")))
+}

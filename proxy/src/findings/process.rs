@@ -1,0 +1,154 @@
+//! Findings about this process and its configuration.
+
+use std::time::Duration;
+
+use super::{
+    CertificateRow, Facts, Finding, ProcessFacts,
+    Severity::{Critical, Info, Warning},
+    list,
+};
+use crate::metrics::{FrontRefusal, Label};
+
+/// A process is not ready while it starts and while it stops.
+const READINESS_DELAY: Duration = Duration::from_secs(60);
+/// A single failed lookup changes no shard.
+const DISCOVERY_DELAY: Duration = Duration::from_secs(15);
+/// A browser follows about twenty redirects before it gives up.
+const MIN_EVENTS: u64 = 10;
+const DAY_MS: i64 = 86_400_000;
+
+pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
+    let process = &facts.process;
+    check_site(facts, found);
+    check_clients(process, found);
+    found.extend(process.certificates.iter().flat_map(|certificate| check_certificate(certificate, process.now_ms)));
+
+    if let Some(why) = &process.not_ready {
+        let cure = "Load balancers avoid this replica. Unless it is starting or stopping, remove the cause.";
+        found.push(
+            Warning.finding("not_ready", format!("this replica is not ready ({why})"), cure).after(READINESS_DELAY),
+        );
+    }
+    if process.is_table_full {
+        found.push(Critical.finding(
+            "room_limit",
+            "the room limit is reached",
+            "Raise rooms.max_pins, or lower rooms.ttl.",
+        ));
+    }
+    if let Some((error, advice)) = &process.refused_reload {
+        let cause = format!("the last reload was refused: {}", error.lines().next().unwrap_or_default());
+        found.push(Warning.finding("reload", cause, advice));
+    }
+    if process.snapshot_failures > 0 {
+        let cure = "Check the permissions and the free space of snapshot.path. The log has the error.";
+        found.push(Warning.finding("snapshot", "the pins cannot be saved, so a restart may move rooms", cure));
+    }
+    if process.refused_records > 0 {
+        let cause = "the rules of some meetings do not fit into memory, and would not survive a move";
+        found.push(Warning.finding("module", cause, "Raise shard_module.memory."));
+    }
+
+    for (source, error) in process.discovery.iter().filter(|(source, _)| facts.settings.sources.contains(source)) {
+        let cure = "Check the name under shards, and the DNS or Kubernetes API server.";
+        found.push(
+            Warning
+                .finding("discovery", format!("discovery fails: {error}"), cure)
+                .about(source)
+                .after(DISCOVERY_DELAY),
+        );
+    }
+    for (relay, error) in process.relays.iter().filter_map(|relay| Some((relay, relay.error.as_ref()?))) {
+        let cure = format!("Check the server at {}.", relay.address);
+        found.push(
+            Critical.finding("relay", format!("connections cannot be relayed: {error}"), cure).about(&relay.name),
+        );
+    }
+}
+
+fn check_site(facts: &Facts<'_>, found: &mut Vec<Finding>) {
+    if facts.settings.sources.is_empty() {
+        return;
+    }
+
+    if !facts.shards.iter().any(|it| it.shard.takes_rooms()) {
+        let cure = "Add or repair a shard, or return one to service with 'ctl ready SHARD'.";
+        found.push(Critical.finding("no_shard", "no shard accepts new rooms", cure));
+    } else if !facts.shards.iter().any(|it| it.shard.can_start_meetings()) {
+        let cure = "Repair a shard. Routing continues meanwhile, in case the check is wrong.";
+        found.push(Critical.finding("no_meeting", "no meeting can start on any shard that is in service", cure));
+    }
+
+    let Some(jitsi) = &facts.settings.jitsi else {
+        let cause = "the WebSocket, Jicofo, bridges and the login are not checked";
+        return found.push(Info.finding("not_checked", cause, "If the shards run Jitsi Meet, set jitsi.domain."));
+    };
+
+    if !facts.settings.reads_room_parameter {
+        let cause = "the proxy ignores the parameter 'room', in which Jitsi's clients name their room";
+        found.push(Critical.finding("configuration", cause, "Remove rooms.parameter."));
+    }
+
+    let host = jitsi.host_name();
+    let wildcard = format!("*.{}", host.split_once('.').unwrap_or_default().1);
+    let names: Vec<_> = facts.process.certificates.iter().flat_map(|certificate| &certificate.names).collect();
+    let is_covered = names.iter().any(|name| name.eq_ignore_ascii_case(host) || name.eq_ignore_ascii_case(&wildcard));
+    if !names.is_empty() && !is_covered && host.contains(char::is_alphabetic) {
+        let cause = format!("no certificate is valid for {host}, only for {}", list(&names));
+        found.push(Warning.finding("configuration", cause, "Correct jitsi.domain, or the certificates under tls."));
+    }
+}
+
+/// Any client can cause these findings, so they are only warnings.
+fn check_clients(process: &ProcessFacts, found: &mut Vec<Finding>) {
+    if let Some(peer) = process.redirected_peer.filter(|_| process.redirect_loops >= MIN_EVENTS) {
+        let cause = format!("{peer} forwards HTTPS requests but is not trusted, so browsers are redirected in a loop");
+        let cure = "If that address is your load balancer or ingress, add it to front.trusted_proxies.";
+        found.push(Warning.finding("redirect_loop", cause, cure));
+    }
+
+    for (reason, count) in process.refusals.iter().filter(|(_, count)| *count >= MIN_EVENTS) {
+        let cure = match reason {
+            FrontRefusal::TooManyConnections => {
+                "The proxy lacks connections, memory or files. See docs/alerts.md#roompinoverloaded."
+            }
+            FrontRefusal::SourceConnections | FrontRefusal::SourceRequests => {
+                "One address exceeds its limit. If it is your load balancer, add it to front.trusted_proxies."
+            }
+            FrontRefusal::ProxyHeader | FrontRefusal::ProxyUntrusted => {
+                "The load balancer must send a PROXY header to this listener, and be in front.trusted_proxies."
+            }
+            FrontRefusal::QueueFull | FrontRefusal::QueueTimeout => "Raise upstream.shard_connections, or add a shard.",
+            FrontRefusal::Loop => "The address of a shard or route leads back to the proxy. Use the server's own.",
+            _ => continue,
+        };
+        found.push(Warning.finding(
+            "refusals",
+            format!("{count} recent requests were refused ({})", reason.as_str()),
+            cure,
+        ));
+    }
+}
+
+fn check_certificate(certificate: &CertificateRow, now_ms: i64) -> impl Iterator<Item = Finding> {
+    let expiry = match certificate.expires_ms {
+        None => Some((Critical, "the certificate is not available".into())),
+        Some(expires) if expires <= now_ms => Some((Critical, "the certificate has expired".into())),
+        Some(expires) if certificate.expiring_ms.is_some_and(|from| now_ms > from) => match (expires - now_ms) / DAY_MS
+        {
+            0 | 1 => Some((Warning, "the certificate expires within two days".into())),
+            days => Some((Warning, format!("the certificate expires in {days} days"))),
+        },
+        Some(_) => None,
+    };
+    let error =
+        certificate.error.as_ref().map(|error| (Warning, format!("the certificate cannot be replaced: {error}")));
+
+    let cure =
+        "Install a valid certificate. With tls.acme, check that the domain leads to this proxy's ports 80 and 443.";
+    let subject = certificate.names.first().unwrap_or(&certificate.file);
+    expiry
+        .into_iter()
+        .chain(error)
+        .map(move |(severity, cause)| severity.finding("certificate", cause, cure).about(subject))
+}

@@ -1,0 +1,151 @@
+//! Findings about replicas that are unreachable or disagree.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use super::{
+    Facts, Finding,
+    Severity::{Critical, Info, Warning},
+    list,
+};
+use crate::replicas::{
+    mesh::Outcome,
+    reports::{CLOCK_TOLERANCE, Setup, ShardIdentity},
+};
+
+/// Time in which replicas restart, reload or discover a change one after another.
+const ROLLOUT_DELAY: Duration = Duration::from_secs(60);
+/// Time in which replicas that start together find each other, and in which a shard forgets one that has stopped.
+const SHORT_DELAY: Duration = Duration::from_secs(15);
+
+pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
+    let members = 1 + facts.replicas.as_ref().map_or(0, |replicas| replicas.peers.len());
+    let proxies = facts.shards.iter().filter_map(|shard| Some(shard.report.as_ref()?.proxies)).max().unwrap_or(0);
+    if proxies > members {
+        let cause = format!(
+            "{proxies} proxies use the shards, but this one shares its pins with {} of the others, so rooms split",
+            members - 1
+        );
+        let cure = "List all proxies in cluster.peers on each of them, and open the mesh port between them.";
+        found.push(Critical.finding("replicas_apart", cause, cure).after(SHORT_DELAY));
+    }
+
+    let Some(replicas) = &facts.replicas else { return };
+    if replicas.peers.is_empty() && replicas.unreachable.is_empty() {
+        found.push(Info.finding(
+            "replicas_apart",
+            "no other replica was found",
+            "If there is one, correct cluster.peers.",
+        ));
+    }
+
+    let delay = if replicas.was_linked { ROLLOUT_DELAY } else { SHORT_DELAY };
+    found.extend(replicas.unreachable.iter().map(|(address, why)| unreachable(*why, delay).about(address)));
+
+    for (address, report) in replicas.peers.iter().filter_map(|(address, report)| Some((address, report.as_ref()?))) {
+        if report.clock_offset > CLOCK_TOLERANCE {
+            let cause = format!("its clock differs from this replica's by {:.0} s", report.clock_offset.as_secs_f64());
+            let cure = "Run NTP on both machines, and restart the proxy whose clock was wrong.";
+            found.push(Warning.finding("clock", cause, cure).about(address).after(SHORT_DELAY));
+        }
+
+        let differences = report.setup.iter().flat_map(|theirs| compare(&replicas.own, theirs));
+        found.extend(differences.map(|finding| finding.about(address).after(ROLLOUT_DELAY)));
+    }
+}
+
+fn unreachable(why: Outcome, delay: Duration) -> Finding {
+    if let Some(refusal) = why.refusal() {
+        let cause = format!("the replica shares no pins with this one: {refusal}");
+        return Critical.finding(
+            "replicas_apart",
+            cause,
+            "Correct the setting, and restart the replica that was wrong.",
+        );
+    }
+
+    let cause = "the replica is unreachable; if it is running, rooms split and it misses changes made with ctl";
+    let cure = "Start it, open its mesh port (cluster.listen) in the firewall, or correct cluster.peers.";
+    Warning.finding("replicas_apart", cause, cure).after(delay)
+}
+
+fn compare(ours: &Setup, theirs: &Setup) -> Vec<Finding> {
+    let causes = match (&ours.shards, &theirs.shards) {
+        (Some(ours), Some(theirs)) => compare_shards(ours, theirs),
+        _ if ours.shard_count == theirs.shard_count => Vec::new(),
+        _ => vec![format!("it has {} shards, and this replica has {}", theirs.shard_count, ours.shard_count)],
+    };
+    let cure = "List the same shards under the same names on all replicas, and reload them.";
+    let mut found: Vec<_> = causes.into_iter().map(|cause| Critical.finding("replicas_differ", cause, cure)).collect();
+
+    for (name, value) in &ours.settings {
+        let Some(other) = theirs.settings.get(name).filter(|other| *other != value) else { continue };
+
+        let severity = if name.contains("parameter") { Critical } else { Warning };
+        let cause = format!("{name} is {other} there, and {value} on this replica");
+        found.push(severity.finding("replicas_differ", cause, "Use the same value on all replicas, and reload them."));
+    }
+    found
+}
+
+type Shards = BTreeMap<String, ShardIdentity>;
+
+fn compare_shards(ours: &Shards, theirs: &Shards) -> Vec<String> {
+    // Replicas may reach one shard at different addresses, so those alone prove nothing.
+    let is_another_server = |name: &String| {
+        let Some((own, other)) = ours.get(name).zip(theirs.get(name)) else { return false };
+        let is_swapped = || own.address != other.address && ours.values().any(|shard| shard.address == other.address);
+        let is_mutual = || theirs.values().any(|shard| shard.address == own.address);
+
+        own.boot
+            .as_ref()
+            .zip(other.boot.as_ref())
+            .map_or_else(|| is_swapped() && is_mutual(), |(own, other)| own != other)
+    };
+
+    let cases: [(&str, Vec<_>); 3] = [
+        (
+            "that replica lacks, and refuses the rooms of,",
+            ours.keys().filter(|name| !theirs.contains_key(*name)).collect(),
+        ),
+        (
+            "this replica lacks, and refuses the rooms of,",
+            theirs.keys().filter(|name| !ours.contains_key(*name)).collect(),
+        ),
+        (
+            "rooms split, because that replica uses another server as",
+            ours.keys().filter(|name| is_another_server(name)).collect(),
+        ),
+    ];
+    cases
+        .iter()
+        .filter(|(_, names)| !names.is_empty())
+        .map(|(cause, names)| format!("{cause} {}", list(names)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shards(servers: [(u8, Option<&str>); 2]) -> Shards {
+        let identities = servers.map(|(host, boot)| ShardIdentity {
+            address: ([192, 0, 2, host], 80).into(),
+            boot: boot.map(String::from),
+        });
+        ["a", "b"].map(String::from).into_iter().zip(identities).collect()
+    }
+
+    #[test]
+    fn other_addresses_are_reported_only_if_they_lead_to_other_servers() {
+        let ours = shards([(1, Some("x")), (2, None)]);
+
+        for (theirs, is_reported) in [
+            ([(3, Some("x")), (4, None)], false),
+            ([(3, None), (1, None)], false),
+            ([(1, Some("y")), (2, None)], true),
+            ([(2, None), (1, None)], true),
+        ] {
+            assert_eq!(!compare_shards(&ours, &shards(theirs)).is_empty(), is_reported, "{theirs:?}");
+        }
+    }
+}

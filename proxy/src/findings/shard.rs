@@ -1,0 +1,281 @@
+//! Findings about one shard.
+
+use std::time::Duration;
+
+use router_core::{shard::ShardState, shard_set::Fitness};
+
+use super::{
+    Finding, Settings,
+    Severity::{Critical, Info, Warning},
+    ShardFacts,
+};
+use crate::{
+    config::{Jitsi, Login},
+    meeting_check::{Assessment, SiteConfig},
+    shard_module::{Health, Status},
+};
+
+/// Fewer failed joins may be one client's problem.
+const MIN_FAILED_JOINS: u64 = 3;
+/// Time in which the replicas notice the same failure, and in which the first results arrive.
+const SETTLING_DELAY: Duration = Duration::from_secs(5);
+const INSTALL_MODULE: &str = "Install the shard module: docs/moving-rooms.md#the-shard-module.";
+
+pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterator<Item = Finding> {
+    let shard = facts.shard;
+    let mut found = Vec::from_iter(check_state(settings, facts));
+
+    // All other checks of an unreachable shard fail for the same reason.
+    if shard.health != ShardState::Down && !shard.addresses.is_empty() {
+        found.extend(facts.module.and_then(check_module));
+        check_joins(facts, &mut found);
+
+        match (&settings.jitsi, &facts.assessment) {
+            (Some(jitsi), Some(assessment)) => {
+                found.extend(assessment.faults.iter().map(|it| Critical.finding(it.kind(), it.to_string(), it.cure())));
+                check_login(jitsi, assessment, &mut found);
+                check_urls(jitsi, &assessment.seen.site, &mut found);
+                check_rejoin(settings, &assessment.seen.site, facts.health(), &mut found);
+                check_coverage(facts, assessment, &mut found);
+                facts.health().inspect(|health| check_prosody(health, assessment, &mut found));
+            }
+            (Some(_), None) => {
+                let cure = "If this lasts, exempt the proxies from the shard's rate limits, and check the proxy's log.";
+                found.push(
+                    Warning
+                        .finding("not_checked", "the meeting check has no result yet", cure)
+                        .after(2 * SETTLING_DELAY),
+                );
+            }
+            (None, _) => {}
+        }
+    }
+
+    let is_in_maintenance = facts.is_withdrawn() && (facts.tunnels == 0 || shard.operator == Some(ShardState::Down));
+    found.into_iter().map(move |finding| {
+        let severity = if is_in_maintenance { Info } else { finding.severity };
+        Finding { severity, ..finding }.about(&shard.name)
+    })
+}
+
+/// Reports the state, unless the meeting check is its cause.
+fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
+    let shard = facts.shard;
+    let is_outvoted = shard.votes.is_some_and(|votes| !votes.say_down());
+    let state = || format!("the shard is {}: {}", shard.state.as_str(), shard.why);
+
+    Some(match (&shard.check_problem, shard.health) {
+        (Some(problem), ShardState::Down) if is_outvoted => {
+            let cause = format!("other replicas reach the shard, but this one does not: {problem}");
+            let cure = "Check the firewall and the shard's address on this replica. Joins through it fail meanwhile.";
+            Critical.finding("outvoted", cause, cure).after(SETTLING_DELAY)
+        }
+        (Some(problem), ShardState::Down) => {
+            Critical.finding("shard_down", format!("the shard is down: {problem}"), cure_for(problem))
+        }
+        _ if facts.is_withdrawn() => {
+            let cure = match shard.operator.is_some() || shard.ordered_weight == Some(0) {
+                true => "To give it new rooms again, run 'ctl ready SHARD' or 'ctl weight SHARD configured'.",
+                false => "It gets no new rooms until its configuration, its agent or the controller changes that.",
+            };
+            Info.finding("out_of_service", state(), cure)
+        }
+        _ if shard.state == ShardState::Down && shard.fitness == Fitness::Fit => Critical.finding(
+            "shard_down",
+            state(),
+            "Check the shard's agent, and run 'ctl status' on the other replicas.",
+        ),
+        (Some(problem), _) => {
+            // Another service has no /http-bind.
+            let severity = if settings.jitsi.is_some() || problem.contains("ignored") { Warning } else { Info };
+            severity.finding("health_check", problem, cure_for(problem))
+        }
+        (None, _) => return None,
+    })
+}
+
+/// The registry keeps only the text of a failed health check.
+fn cure_for(problem: &str) -> &'static str {
+    if problem.contains("shards.") {
+        "Change that setting, and reload."
+    } else if problem.contains("status 50") || problem.contains("no response") {
+        "Start or restart Prosody, and check its log and that nginx forwards /http-bind to it."
+    } else if problem.contains("status") || problem.contains("/http-bind") {
+        "Check jitsi.domain and probes.http, nginx's access rules, and that Prosody has this VirtualHost with the bosh module."
+    } else {
+        "Start nginx on the shard, and check the shard's address and the firewall."
+    }
+}
+
+fn check_module(status: Status) -> Option<Finding> {
+    let cure = match status {
+        Status::Connected => return None,
+        Status::Unreachable => "Check that Prosody runs, and that nginx forwards /http-bind to it.",
+        Status::Missing => {
+            "Enable it on the main MUC component, restart Prosody, and check that nginx forwards /http-bind."
+        }
+        Status::NoKey => "Install the key on the shard, readable by Prosody's user. Prosody's log has the path.",
+        Status::WrongKey => "Copy the key in shard_module.key_file to the shard.",
+        Status::Incompatible => "Install the module of this release.",
+    };
+
+    let finding =
+        Warning.finding("module", format!("the shard module {status}, so rooms that move lose their protection"), cure);
+    Some(if status.is_unusable() { finding } else { finding.after(SETTLING_DELAY) })
+}
+
+/// Any client can cause these findings, so they are only warnings.
+fn check_joins(facts: &ShardFacts<'_>, found: &mut Vec<Finding>) {
+    let is_frequent = |failures| failures >= MIN_FAILED_JOINS && failures > facts.accepted_joins;
+
+    if is_frequent(facts.failed_handshakes) {
+        // The meeting check knows whether the cause persists.
+        let is_checked = facts.assessment.as_ref().is_some_and(|it| it.websocket.is_some());
+        let severity = if is_checked { Info } else { Warning };
+
+        let cause = format!("{} recent joins failed at the WebSocket's handshake", facts.failed_handshakes);
+        found.push(severity.finding("joins", cause, "Check Prosody, and nginx's location for /xmpp-websocket."));
+    }
+    if is_frequent(facts.refused_tokens) {
+        let cause = format!("{} recent joins failed, because Prosody refused their tokens", facts.refused_tokens);
+        let cure = "Compare app_id and app_secret with the issuer of the tokens. Prosody's log has the reason.";
+        found.push(Warning.finding("joins", cause, cure));
+    }
+}
+
+fn check_login(jitsi: &Jitsi, shard: &Assessment, found: &mut Vec<Finding>) {
+    if let Some(exposure) = &shard.exposure {
+        let cure = "Configure the login in Prosody and Jicofo, or correct the jitsi section. The shard gets no rooms until then.";
+        return found.push(Critical.finding("login", exposure, cure));
+    }
+    if shard.is_unverified {
+        let cause = "its login cannot be verified, so it gets no new rooms";
+        found.push(Critical.finding(
+            "login",
+            cause,
+            "Make its WebSocket work, install the shard module, or remove jitsi.login.",
+        ));
+    }
+
+    let Some(access) = shard.access else { return };
+    let lacks_guests = jitsi.guests == Some(true) && !access.guests;
+    if let Some(stated) = jitsi.login.filter(|stated| *stated != access.login || lacks_guests) {
+        let guests = if lacks_guests { " with guests" } else { "" };
+        let cause = format!("its login is {access}, but the jitsi section says {}{guests}", stated.as_str());
+        found.push(Critical.finding("login", cause, "Correct Prosody's authentication, or the jitsi section."));
+    }
+
+    if shard.guests_can_start == Some(true) {
+        // Some sites use tokens only to identify moderators.
+        let severity = if access.login == Login::Jwt { Info } else { Warning };
+        let cure = "Unless that is intended, enable authentication in jicofo.conf, or muc_wait_for_host in Prosody.";
+        found.push(severity.finding("login", "guests can start meetings without a host", cure));
+    }
+    if access.login == Login::Password && access.guests && shard.seen.site.is_unset("hosts.anonymousdomain") {
+        let cause = "Prosody has a guest domain that config.js does not name, so browsers ask everybody for a password";
+        found.push(Warning.finding("login", cause, "Set hosts.anonymousdomain, or remove that VirtualHost."));
+    }
+}
+
+fn check_urls(jitsi: &Jitsi, site: &SiteConfig, found: &mut Vec<Finding>) {
+    let is_ours = |host: &str| jitsi.aliases.iter().chain([&jitsi.domain]).any(|ours| ours.eq_ignore_ascii_case(host));
+    let signalling = if site.is_unset("websocket") { "bosh" } else { "websocket" };
+
+    for name in ["websocket", "bosh", "conferenceRequestUrl"] {
+        let Some((host, _)) = site.url(name) else { continue };
+        let severity = if name == "bosh" && signalling != name { Warning } else { Critical };
+
+        if !is_ours(host) {
+            let cause =
+                format!("{name} in config.js leads to {host} instead of {}, so clients bypass the proxy", jitsi.domain);
+            let cure = "Correct the URL (PUBLIC_URL with Docker) or jitsi.domain. If both hosts lead to the proxy, set jitsi.aliases.";
+            return found.push(severity.finding("bypass", cause, cure));
+        }
+        if site.get(name).is_some_and(|url| url.starts_with("ws:") || url.starts_with("http:"))
+            && jitsi.host_name() != "localhost"
+        {
+            let cause = format!("{name} in config.js does not use TLS, so browsers block it");
+            found.push(severity.finding("web", cause, "Use wss:// or https:// in that URL."));
+        }
+    }
+}
+
+fn check_rejoin(settings: &Settings, site: &SiteConfig, health: Option<&Health>, found: &mut Vec<Finding>) {
+    if settings.muc_domains.is_empty() {
+        return;
+    }
+
+    let is_listed = |muc: &str| settings.muc_domains.iter().any(|domain| domain.eq_ignore_ascii_case(muc));
+    if let Some(muc) = site.get("hosts.muc").filter(|muc| !is_listed(muc)) {
+        let cause =
+            format!("tunnels.rejoin.muc_domains lacks the shard's hosts.muc, {muc}, so moved participants reload");
+        found.push(Warning.finding("rejoin", cause, "Correct tunnels.rejoin.muc_domains, and reload."));
+    }
+    if site.get("deploymentInfo.shard").is_some() || health.is_some_and(|health| health.has("shard_name")) {
+        let cure = "Remove deploymentInfo.shard from config.js, and shard_name from Prosody's configuration.";
+        found.push(Warning.finding("rejoin", "the shard tells clients its name, so moved participants reload", cure));
+    }
+    if site.get("prejoinConfig.enabled") == Some("false") {
+        let cause = "the prejoin screen is disabled, so a page that reloads after a move enters without a click";
+        found.push(Info.finding("rejoin", cause, "Set prejoinConfig.enabled in config.js."));
+    }
+    if site.is_known() && !site.has_script {
+        let cause = "config.js lacks Roompin's script, so moved participants rejoin muted";
+        found.push(Info.finding("rejoin", cause, "Add it: docs/moving-rooms.md#the-script-for-configjs."));
+    }
+}
+
+fn check_prosody(health: &Health, shard: &Assessment, found: &mut Vec<Finding>) {
+    if health.authentication == "token" && !health.has("token_verification") {
+        let cause = "Prosody does not check which room a token is for";
+        found.push(Warning.finding("login", cause, "Enable token_verification on the main MUC component."));
+    }
+    if let Some(muc) = shard.seen.site.get("hosts.muc").filter(|muc| !muc.eq_ignore_ascii_case(&health.muc)) {
+        let cause = format!("hosts.muc in config.js is {muc}, but the shard module is enabled on {:.100}", health.muc);
+        found.push(Warning.finding("module", cause, "Correct hosts.muc, or enable the module on that component."));
+    }
+}
+
+/// Says what the meeting check cannot see.
+fn check_coverage(facts: &ShardFacts<'_>, shard: &Assessment, found: &mut Vec<Finding>) {
+    let mut add = |cause: &str, cure: &str| found.push(Info.finding("not_checked", cause, cure));
+    if !shard.faults.is_empty() {
+        return;
+    }
+
+    if !shard.seen.site.is_known() {
+        add(
+            "config.js is not checked, because the proxy cannot read it",
+            "Let the proxies fetch /config.js from the shard.",
+        );
+    }
+    if shard.websocket.is_none() {
+        add(
+            "clients use BOSH, whose sessions are not checked",
+            "Set websocket in config.js. The silent rejoin needs it too.",
+        );
+    }
+
+    if facts.report.is_some() {
+        if shard.bridges.is_none() || shard.jicofo.is_none() {
+            let cure = "If they use this Prosody, set roompin_brewery to the name of their room, and roompin_focus to Jicofo's address.";
+            add("the shard module has not found the bridges or Jicofo, so they are not checked", cure);
+        }
+        return;
+    }
+
+    let unchecked = match (shard.jicofo, shard.seen.jicofo_http) {
+        (None, Some(false)) => "Jicofo is stopped or has its HTTP port disabled, and bridges are not checked",
+        (None, _) => "Jicofo and the bridges are not checked",
+        (_, Some(_)) => "bridges, and Jicofo's connection to Prosody, are not checked",
+        _ => "bridges are not checked",
+    };
+    add(unchecked, INSTALL_MODULE);
+
+    if shard.guests_can_start.is_none() && shard.seen.jicofo_has_login == Some(false) {
+        add(
+            "Jicofo requires no login, and it is not checked whether Prosody makes guests wait for a host",
+            INSTALL_MODULE,
+        );
+    }
+}

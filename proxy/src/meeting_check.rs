@@ -1,0 +1,224 @@
+//! The meeting check, which tests whether a meeting can start on each shard. It opens no conference.
+//!
+//! `inspector` visits a shard as a browser would. `assessment` combines what it saw with the shard module's report, and
+//! decides without I/O what follows. `docs/reference/meeting-check.md` specifies both.
+
+mod assessment;
+mod client;
+mod fault;
+mod inspector;
+mod site_config;
+
+use std::{
+    collections::HashMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use arc_swap::ArcSwapOption;
+use parking_lot::Mutex;
+use router_core::{
+    shard::ShardName,
+    shard_set::{Fitness, Shard},
+};
+use tokio::{
+    sync::Notify,
+    task::{AbortHandle, JoinSet},
+    time::{sleep, timeout},
+};
+
+pub(crate) use self::assessment::Assessment;
+pub(crate) use self::site_config::SiteConfig;
+use self::{
+    assessment::{Observation, Outage},
+    inspector::Inspector,
+};
+use crate::{
+    config::Jitsi,
+    liveness::TASKS,
+    metrics::JoinOutcome,
+    routing::Routing,
+    shard_module::Modules,
+    shards::{connect::Connector, updates::ShardUpdates},
+};
+
+const ASSESSMENT_INTERVAL: Duration = Duration::from_millis(250);
+/// Number of assessments between two pings of Jicofo.
+const ASSESSMENTS_PER_PING: u32 = 4;
+
+/// The state of the meeting check for all shards.
+#[derive(Default)]
+pub(crate) struct MeetingCheck {
+    /// `None` disables the check.
+    settings: ArcSwapOption<Jitsi>,
+    shards: Mutex<HashMap<ShardName, CheckedShard>>,
+    /// The time at which an operator last asked for new results.
+    requested: Mutex<Option<Instant>>,
+    /// Wakes all inspectors together, which costs less than a timer for each.
+    round: Notify,
+    assessed: Notify,
+}
+
+struct CheckedShard {
+    task: AbortHandle,
+    observation: Option<Arc<Observation>>,
+    assessment: Option<Arc<Assessment>>,
+    outage: Outage,
+}
+
+/// The dependencies of the meeting check's tasks.
+#[derive(Clone)]
+pub(crate) struct Checker {
+    pub(crate) state: Arc<MeetingCheck>,
+    pub(crate) routing: Arc<Routing>,
+    pub(crate) modules: Arc<Modules>,
+    pub(crate) connector: Connector,
+    pub(crate) updates: ShardUpdates,
+}
+
+impl MeetingCheck {
+    /// Applies the `jitsi` section. Call this before discovery reports the shards of the same configuration.
+    pub(crate) fn configure(&self, jitsi: Option<Jitsi>, routing: &Routing) {
+        let requires_login = jitsi.as_ref().is_some_and(Jitsi::requires_login);
+        routing.router.set_initial_fitness(if requires_login { Fitness::Unverified } else { Fitness::Fit });
+
+        self.settings.store(jitsi.map(Arc::new));
+        *self.requested.lock() = Some(Instant::now());
+    }
+
+    pub(crate) fn assessment(&self, shard: &ShardName) -> Option<Arc<Assessment>> {
+        self.shards.lock().get(shard)?.assessment.clone()
+    }
+
+    /// Inspects all shards ahead of schedule, and waits up to `limit` for the results.
+    pub(crate) async fn refresh(&self, limit: Duration) {
+        *self.requested.lock() = Some(Instant::now());
+        self.round.notify_waiters();
+        self.settle(limit).await;
+    }
+
+    /// Waits up to `limit` until each shard has been inspected since the last request or configuration.
+    pub(crate) async fn settle(&self, limit: Duration) {
+        let requested = *self.requested.lock();
+        let is_current =
+            |shard: &CheckedShard| shard.assessment.as_ref().is_some_and(|it| it.seen.inspected >= requested);
+
+        let all_current = async {
+            while self.settings.load().is_some() {
+                self.assessed.notified().await;
+                if self.shards.lock().values().all(is_current) {
+                    break;
+                }
+            }
+        };
+        let _ = timeout(limit, all_current).await;
+    }
+}
+
+impl Checker {
+    /// Runs for the lifetime of the process.
+    pub(crate) async fn run(self) {
+        let mut tasks = JoinSet::new();
+
+        loop {
+            for _ in 0..ASSESSMENTS_PER_PING {
+                self.update_inspectors(&mut tasks);
+                self.assess_all();
+                self.state.assessed.notify_waiters();
+                sleep(ASSESSMENT_INTERVAL).await;
+            }
+            self.state.round.notify_waiters();
+        }
+    }
+
+    /// Keeps one inspector running for each shard.
+    fn update_inspectors(&self, tasks: &mut JoinSet<()>) {
+        let set = self.routing.router.shards();
+        let is_enabled = self.state.settings.load().is_some();
+        let is_checked = |shard: &Shard| is_enabled && !shard.addresses.is_empty();
+
+        let mut shards = self.state.shards.lock();
+        for (_, removed) in shards.extract_if(|name, _| !set.by_name(name.as_str()).is_some_and(is_checked)) {
+            removed.task.abort();
+        }
+        while tasks.try_join_next().is_some() {}
+
+        for shard in set.iter().filter(|shard| is_checked(shard)) {
+            shards.entry(shard.name.clone()).or_insert_with(|| {
+                let checker = self.clone();
+                let name = shard.name.clone();
+                let start = move || checker.clone().inspect(name.clone());
+
+                let task = tasks.spawn(TASKS.restarting(&format!("meeting check {}", shard.name), start));
+                CheckedShard { task, observation: None, assessment: None, outage: Outage::default() }
+            });
+        }
+    }
+
+    async fn inspect(self, name: ShardName) {
+        let mut inspector = Inspector::default();
+
+        loop {
+            let set = self.routing.router.shards();
+            if let Some((shard, jitsi)) = set.by_name(name.as_str()).zip(self.state.settings.load_full()) {
+                let requested = *self.state.requested.lock();
+                let failed_joins = self.routing.metrics.shard(shard.id).joins.get(JoinOutcome::NoWebSocket).get();
+                let target = client::Target { connector: &self.connector, addresses: &shard.addresses, jitsi: &jitsi };
+
+                inspector.inspect_if_due(target, requested, failed_joins).await;
+                inspector.ping_jicofo(target, self.modules.report(&name).is_some()).await;
+
+                let mut shards = self.state.shards.lock();
+                let is_new = |shard: &&mut CheckedShard| shard.observation.as_deref() != Some(&inspector.seen);
+                if let Some(shard) = shards.get_mut(&name).filter(is_new) {
+                    shard.observation = inspector.seen.inspected.map(|_| Arc::new(inspector.seen.clone()));
+                }
+            }
+            self.state.round.notified().await;
+        }
+    }
+
+    /// Passes the verdicts that have changed on to the router.
+    fn assess_all(&self) {
+        let Routing { router, clock, .. } = &*self.routing;
+        let set = router.shards();
+        let has_alternative = set.iter().any(Shard::can_start_meetings);
+
+        let change = |shard: &Shard| {
+            let fitness = self.assess(shard, has_alternative).filter(|fitness| *fitness != shard.fitness)?;
+            match &fitness {
+                Fitness::Unfit(why) | Fitness::Exposed(why) => {
+                    tracing::warn!(shard = %shard.name, why, "the meeting check fails");
+                }
+                Fitness::Fit => tracing::info!(shard = %shard.name, "the meeting check passes"),
+                _ => {}
+            }
+            Some((shard.name.clone(), fitness))
+        };
+
+        let changes: Vec<_> = set.iter().filter_map(change).collect();
+        if !changes.is_empty() {
+            self.updates.publish(&router.set_fitness(changes, clock.now()));
+        }
+    }
+
+    fn assess(&self, shard: &Shard, has_alternative: bool) -> Option<Fitness> {
+        let Some(jitsi) = self.state.settings.load_full() else { return Some(Fitness::Fit) };
+        let awaits_module = self.modules.is_enabled() && self.modules.status(&shard.name).is_none();
+        let report = self.modules.report(&shard.name);
+
+        let mut shards = self.state.shards.lock();
+        let checked = shards.get_mut(&shard.name).filter(|checked| checked.assessment.is_some() || !awaits_module)?;
+        let assessment =
+            Assessment::new(&jitsi, checked.observation.clone()?, report.as_deref(), checked.assessment.as_deref());
+
+        let has_calls = || {
+            let in_cluster = self.routing.cluster.as_ref().and_then(|it| it.view().tunnels.get(&shard.name).copied());
+            in_cluster.map_or_else(|| self.routing.tunnels.open_on(shard.id) > 0, |tunnels| tunnels > 0)
+        };
+        let fitness = checked.outage.fitness(&assessment, has_alternative, has_calls, Instant::now());
+
+        checked.assessment = Some(Arc::new(assessment));
+        Some(fitness)
+    }
+}

@@ -1,0 +1,262 @@
+//! Decides what the observations of a shard mean. This module performs no I/O.
+
+use std::{
+    fmt,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use router_core::shard_set::Fitness;
+
+use super::{fault::Fault, site_config::SiteConfig};
+use crate::{
+    config::{Jitsi, Login},
+    shard_module::{Health, ShardReport},
+};
+
+/// Time for which rooms stay on a failing shard. It covers a restart of Jicofo or a bridge on a busy machine.
+const MOVE_DELAY: Duration = Duration::from_secs(45);
+
+/// Who can enter a shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Access {
+    pub(crate) login: Login,
+    /// Whether a client without credentials can connect.
+    pub(crate) guests: bool,
+}
+
+impl Access {
+    /// Returns `None` for an authentication provider whose behaviour is unknown.
+    fn reported(health: &Health) -> Option<Self> {
+        let login = match health.authentication.as_str() {
+            "anonymous" | "jitsi-anonymous" => Login::Open,
+            "token" => Login::Jwt,
+            "internal_hashed" | "internal_plain" | "cyrus" | "ldap" | "ldap2" | "roompin" => Login::Password,
+            _ => return None,
+        };
+        Some(Self { login, guests: login == Login::Open || health.has("guests") })
+    }
+}
+
+impl fmt::Display for Access {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let guests = if self.guests && self.login != Login::Open { " with guests" } else { "" };
+        write!(f, "{}{guests}", self.login.as_str())
+    }
+}
+
+/// What the proxy has seen through a shard's web server. `None` means unknown.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Observation {
+    /// The start of the latest inspection.
+    pub(super) inspected: Option<Instant>,
+    pub(crate) site: Arc<SiteConfig>,
+    pub(super) page_fault: Option<Fault>,
+    pub(super) connection_fault: Option<Fault>,
+    pub(super) access: Option<Access>,
+    pub(super) jicofo: Option<bool>,
+    /// Whether Jicofo responded over HTTP, when there was no better way to ask it.
+    pub(crate) jicofo_http: Option<bool>,
+    pub(crate) jicofo_has_login: Option<bool>,
+}
+
+impl Observation {
+    pub(super) fn faults(&self) -> impl Iterator<Item = &Fault> {
+        let uses_websocket = !self.site.is_unset("websocket");
+        let matters =
+            move |fault: &&Fault| uses_websocket || matches!(fault, Fault::WebServer(_) | Fault::UnknownDomain(_));
+
+        self.connection_fault.iter().filter(matters).chain(&self.page_fault)
+    }
+}
+
+/// All that is known about a shard. `None` means "not checked".
+#[derive(Debug)]
+pub(crate) struct Assessment {
+    pub(crate) seen: Arc<Observation>,
+    pub(crate) faults: Vec<Fault>,
+    pub(crate) websocket: Option<bool>,
+    pub(crate) jicofo: Option<bool>,
+    /// The number of bridges that accept conferences.
+    pub(crate) bridges: Option<u32>,
+    pub(crate) access: Option<Access>,
+    /// Whether a guest can start a meeting although the shard has a login.
+    pub(crate) guests_can_start: Option<bool>,
+    /// The way in which the shard is more open than the operator has stated.
+    pub(crate) exposure: Option<String>,
+    /// Whether the operator has stated a login, and the shard's is unknown.
+    pub(crate) is_unverified: bool,
+}
+
+impl Assessment {
+    /// What `previous` knew about the login stays valid until there is new evidence.
+    pub(super) fn new(
+        jitsi: &Jitsi,
+        seen: Arc<Observation>,
+        report: Option<&ShardReport>,
+        previous: Option<&Self>,
+    ) -> Self {
+        let health = report.and_then(|report| report.health.as_ref());
+        let mut faults: Vec<_> = seen.faults().cloned().collect();
+
+        let jicofo = seen.jicofo.into_iter().chain(health.and_then(|health| health.jicofo)).min();
+        faults.extend((jicofo == Some(false)).then_some(Fault::Jicofo));
+
+        let states = health.and_then(|health| health.bridges.as_ref());
+        let bridges = states.map(|states| states.get("working").copied().unwrap_or(0));
+        if let Some(states) = states.filter(|_| bridges == Some(0)) {
+            let connected = states.iter().filter(|(state, _)| *state != "lost");
+            let connected: Vec<_> = connected.map(|(state, count)| format!("{count} {state:.20}")).take(8).collect();
+            faults.push(if connected.is_empty() {
+                Fault::NoBridge
+            } else {
+                Fault::BridgesUnavailable(connected.join(", "))
+            });
+        }
+
+        let tested = seen.access.filter(|_| seen.connection_fault.is_none());
+        let access = tested.or_else(|| Access::reported(health?)).or(seen.access).or_else(|| previous?.access);
+
+        let has_guests = access.is_some_and(|access| access.guests && access.login != Login::Open);
+        let guests_can_start = match (has_guests, seen.jicofo_has_login, health) {
+            (false, ..) | (_, Some(true), _) => Some(false),
+            (.., Some(health)) if health.has("waits_for_host") => Some(false),
+            (_, Some(false), Some(_)) => Some(true),
+            _ => previous.and_then(|previous| previous.guests_can_start).filter(|can_start| *can_start),
+        };
+
+        Self {
+            websocket: (!seen.site.is_unset("websocket")).then_some(seen.connection_fault.is_none()),
+            exposure: access.and_then(|access| exposure(jitsi, access, guests_can_start)),
+            is_unverified: jitsi.requires_login() && access.is_none(),
+            seen,
+            faults,
+            jicofo,
+            bridges,
+            access,
+            guests_can_start,
+        }
+    }
+}
+
+fn exposure(jitsi: &Jitsi, access: Access, guests_can_start: Option<bool>) -> Option<String> {
+    let stated = jitsi.login.filter(|_| jitsi.requires_login())?.as_str();
+
+    if access.login == Login::Open {
+        Some(format!("Prosody requires no login, although jitsi.login is {stated}"))
+    } else if access.guests && jitsi.guests == Some(false) {
+        Some("Prosody admits guests, although jitsi.guests is false".into())
+    } else {
+        guests_can_start?.then(|| format!("Jicofo lets guests start meetings, although jitsi.login is {stated}"))
+    }
+}
+
+/// The time for which a shard has failed while another has passed.
+#[derive(Default)]
+pub(super) struct Outage {
+    since: Option<Instant>,
+    /// The same, for faults that stop meetings in progress.
+    total_since: Option<Instant>,
+    is_broken: bool,
+}
+
+impl Outage {
+    /// Returns the shard's verdict. `has_alternative` is whether any shard can start meetings.
+    pub(super) fn fitness(
+        &mut self,
+        shard: &Assessment,
+        has_alternative: bool,
+        has_calls: impl FnOnce() -> bool,
+        now: Instant,
+    ) -> Fitness {
+        let is_failing = has_alternative && !shard.faults.is_empty();
+        let is_total = is_failing && shard.faults.iter().any(Fault::stops_meetings);
+        self.since = is_failing.then(|| self.since.unwrap_or(now));
+        self.total_since = is_total.then(|| self.total_since.unwrap_or(now));
+
+        let is_overdue = |since: Option<Instant>| since.is_some_and(|since| now - since >= MOVE_DELAY);
+        self.is_broken = is_overdue(self.total_since) || is_overdue(self.since) && (self.is_broken || !has_calls());
+
+        let why = shard.faults.iter().map(Fault::to_string).collect::<Vec<_>>().join("; ");
+        match &shard.exposure {
+            Some(exposure) => Fitness::Exposed(exposure.clone()),
+            // A broken shard is used again as soon as it is the last one.
+            None if shard.is_unverified && self.is_broken => Fitness::Exposed(why),
+            None if shard.is_unverified => Fitness::Unverified,
+            None if self.is_broken => Fitness::Broken(why),
+            None if shard.faults.is_empty() => Fitness::Fit,
+            None => Fitness::Unfit(why),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn assess(login: Option<Login>, guests: Option<bool>, seen: Observation, health: Value) -> Assessment {
+        let jitsi = Jitsi { domain: "meet.test".into(), aliases: Vec::new(), xmpp_domain: None, login, guests };
+        let report = ShardReport { boot: String::new(), proxies: 1, health: serde_json::from_value(health).unwrap() };
+        Assessment::new(&jitsi, Arc::new(seen), Some(&report), None)
+    }
+
+    #[test]
+    fn rooms_move_only_after_a_long_failure_that_their_meetings_cannot_survive() {
+        for (health, has_calls, moves) in [
+            (json!({"jicofo": false}), true, true),
+            (json!({"bridges": {"lost": 1}}), true, true),
+            (json!({"bridges": {"stopping": 1}}), true, false),
+            (json!({"bridges": {"stopping": 1}}), false, true),
+            (json!({"bridges": {"lost": 1, "working": 1}}), false, false),
+        ] {
+            let shard = assess(None, None, Observation::default(), health);
+            let start = Instant::now();
+            let mut outage = Outage::default();
+            let mut is_broken = |seconds, has_alternative| {
+                let now = start + Duration::from_secs(seconds);
+                matches!(outage.fitness(&shard, has_alternative, || has_calls, now), Fitness::Broken(_))
+            };
+
+            // The first shard to recover from a common failure must not take the rooms of the others.
+            let results =
+                [(0, false), (100, false), (101, true), (140, true), (150, true)].map(|(at, it)| is_broken(at, it));
+            assert_eq!(results, [false, false, false, false, moves], "{shard:?}");
+        }
+    }
+
+    #[test]
+    fn shard_is_exposed_only_if_it_is_known_to_be_more_open_than_stated() {
+        use Login::{Jwt, Open, Password};
+        let waits = json!({"flags": {"waits_for_host": true}});
+
+        for (stated, allows_guests, actual, guests, health, expected) in [
+            (Some(Jwt), None, Open, true, Value::Null, true),
+            (None, None, Open, true, json!({}), false),
+            (Some(Jwt), None, Password, false, json!({}), false),
+            (Some(Jwt), Some(false), Jwt, true, waits.clone(), true),
+            (Some(Jwt), None, Jwt, true, waits, false),
+            (Some(Password), None, Password, true, json!({}), true),
+            (Some(Password), None, Password, true, Value::Null, false),
+        ] {
+            let access = Some(Access { login: actual, guests });
+            let seen = Observation { access, jicofo_has_login: Some(false), ..Observation::default() };
+            let shard = assess(stated, allows_guests, seen, health);
+            assert_eq!(shard.exposure.is_some(), expected, "{shard:?}");
+        }
+    }
+
+    #[test]
+    fn site_without_websockets_passes_and_needs_the_module_to_verify_its_login() {
+        let site = Arc::new(SiteConfig::parse("var config = { bosh: '/http-bind' };"));
+        let seen = Observation { site, connection_fault: Some(Fault::Handshake(200)), ..Observation::default() };
+
+        for (health, expected) in
+            [(Value::Null, Fitness::Unverified), (json!({"authentication": "token"}), Fitness::Fit)]
+        {
+            let shard = assess(Some(Login::Jwt), None, seen.clone(), health);
+            assert_eq!(Outage::default().fitness(&shard, true, || false, Instant::now()), expected);
+        }
+    }
+}

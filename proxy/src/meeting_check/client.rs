@@ -1,0 +1,274 @@
+//! The HTTP and XMPP clients of the meeting check.
+
+use std::{fmt, net::SocketAddr, time::Duration};
+
+use bytes::Bytes;
+use futures_util::{FutureExt, SinkExt, StreamExt};
+use http::{HeaderValue, Method, Request, header};
+use http_body_util::{BodyExt, Empty, Limited};
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper_util::rt::TokioIo;
+use tokio::time::{Instant, timeout_at};
+use tokio_tungstenite::{
+    WebSocketStream, client_async_with_config,
+    tungstenite::{self, Message, client::IntoClientRequest, protocol::WebSocketConfig},
+};
+
+use super::fault::Fault;
+use crate::{
+    config::Jitsi,
+    local_error,
+    shards::{
+        connect::{Connector, ShardStream},
+        probe::MAX_TIMER_DELAY,
+    },
+};
+
+/// Timeout of each step.
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// Jitsi's `config.js` has about 90 KiB.
+const MAX_FILE_BYTES: usize = 2 << 20;
+const MAX_STANZA_BYTES: usize = 64 * 1024;
+const USER_AGENT: &str = "roompin-probe";
+const FRAMING: &str = "urn:ietf:params:xml:ns:xmpp-framing";
+
+/// The shard to connect to.
+#[derive(Clone, Copy)]
+pub(super) struct Target<'a> {
+    pub(super) connector: &'a Connector,
+    pub(super) addresses: &'a [SocketAddr],
+    pub(super) jitsi: &'a Jitsi,
+}
+
+pub(super) enum Failure {
+    Fault(Fault),
+    /// The step says nothing about the shard, because of a local error or a rate limit that clients can exhaust.
+    Inconclusive,
+}
+
+impl From<Fault> for Failure {
+    fn from(fault: Fault) -> Self {
+        Self::Fault(fault)
+    }
+}
+
+fn web_failure(error: impl fmt::Display) -> Failure {
+    Fault::WebServer(error.to_string()).into()
+}
+
+pub(super) fn stream_failure(error: impl fmt::Display) -> Failure {
+    Fault::Stream(error.to_string()).into()
+}
+
+/// Returns `None` if the step times out.
+async fn timed<T>(step: impl Future<Output = Result<T, Failure>>) -> Result<Option<T>, Failure> {
+    let deadline = Instant::now() + TIMEOUT;
+
+    match timeout_at(deadline, step).await {
+        Ok(result) => result.map(Some),
+        Err(_) if deadline.elapsed() > MAX_TIMER_DELAY => Err(Failure::Inconclusive),
+        Err(_) => Ok(None),
+    }
+}
+
+impl Target<'_> {
+    async fn connect(self) -> Result<ShardStream, Failure> {
+        let classify = |error| if local_error::is_local(&error) { Failure::Inconclusive } else { web_failure(error) };
+        let connect = async { self.connector.connect_any(self.addresses).await.map_err(classify) };
+
+        timed(connect).await?.ok_or_else(|| web_failure("the connection times out"))
+    }
+}
+
+/// An HTTP client that keeps its connection open.
+#[derive(Default)]
+pub(super) struct Web(Option<SendRequest<Empty<Bytes>>>);
+
+impl Web {
+    /// Returns the status and the body. A body that is too large or incomplete is empty.
+    pub(super) async fn request(
+        &mut self,
+        target: Target<'_>,
+        method: Method,
+        path: &str,
+    ) -> Result<(u16, Bytes), Failure> {
+        let request = Request::builder()
+            .method(method)
+            .uri(path)
+            .header(header::HOST, &target.jitsi.domain)
+            .header(header::USER_AGENT, USER_AGENT)
+            .header("x-forwarded-proto", "https")
+            .body(Empty::new())
+            .map_err(web_failure)?;
+
+        let exchange = async {
+            let mut sender = self.sender(target).await?;
+            let (head, body) = sender.send_request(request).await.map_err(web_failure)?.into_parts();
+            let body = Limited::new(body, MAX_FILE_BYTES).collect().await.unwrap_or_default();
+
+            self.0 = Some(sender);
+            Ok((head.status.as_u16(), body.to_bytes()))
+        };
+        timed(exchange).await?.ok_or_else(|| web_failure("the request times out"))
+    }
+
+    async fn sender(&mut self, target: Target<'_>) -> Result<SendRequest<Empty<Bytes>>, Failure> {
+        if let Some(mut sender) = self.0.take()
+            && sender.ready().await.is_ok()
+        {
+            return Ok(sender);
+        }
+
+        // The task ends when the sender is dropped.
+        let (sender, driver) = handshake(TokioIo::new(target.connect().await?)).await.map_err(web_failure)?;
+        tokio::spawn(driver);
+        Ok(sender)
+    }
+}
+
+/// The parts of a stanza that the check evaluates.
+pub(super) struct Stanza {
+    id: Option<String>,
+    /// The names of all its elements.
+    elements: Vec<String>,
+    offers_anonymous: bool,
+}
+
+impl Stanza {
+    fn parse(text: &str) -> Option<Self> {
+        // The parser is recursive.
+        if text.matches('<').count() > 200 {
+            return None;
+        }
+
+        // Prosody 13 does not declare the prefix of a stream error.
+        let wrapped = format!("<stream xmlns:stream='http://etherx.jabber.org/streams'>{text}</stream>");
+        let document = roxmltree::Document::parse(&wrapped).ok()?;
+        let elements = || document.descendants().filter(roxmltree::Node::is_element);
+        Some(Self {
+            id: document.root_element().first_element_child()?.attribute("id").map(String::from),
+            elements: elements().map(|element| element.tag_name().name().into()).collect(),
+            offers_anonymous: elements().any(|element| element.text() == Some("ANONYMOUS")),
+        })
+    }
+
+    pub(super) fn has(&self, element: &str) -> bool {
+        self.elements.iter().any(|name| name == element)
+    }
+}
+
+/// An XMPP stream over a WebSocket (RFC 7395). Domains must need no escaping.
+pub(super) struct Xmpp {
+    socket: WebSocketStream<ShardStream>,
+    pub(super) domain: String,
+    pub(super) offers_anonymous: bool,
+    pub(super) is_logged_in: bool,
+    requests: u64,
+}
+
+impl Xmpp {
+    pub(super) async fn open(target: Target<'_>, path: &str, domain: &str) -> Result<Self, Failure> {
+        let host = &target.jitsi.domain;
+        let origin = format!("https://{host}");
+        let mut request = format!("ws://{host}{path}").into_client_request().map_err(stream_failure)?;
+        for (name, value) in [
+            ("sec-websocket-protocol", "xmpp"),
+            ("origin", &origin),
+            ("user-agent", USER_AGENT),
+            ("x-forwarded-proto", "https"),
+        ] {
+            request.headers_mut().insert(name, HeaderValue::from_str(value).map_err(stream_failure)?);
+        }
+
+        let limit = Some(MAX_STANZA_BYTES);
+        let config = WebSocketConfig::default().read_buffer_size(1024).max_frame_size(limit).max_message_size(limit);
+        let upgrade =
+            client_async_with_config(request, target.connect().await?, Some(config)).map(|result| match result {
+                Ok((socket, _)) => Ok(socket),
+                Err(tungstenite::Error::Http(response)) if response.status() == 429 => Err(Failure::Inconclusive),
+                Err(tungstenite::Error::Http(response)) => Err(Fault::Handshake(response.status().as_u16()).into()),
+                Err(error) => Err(stream_failure(error)),
+            });
+        let socket = timed(upgrade).await?.ok_or_else(silence)?;
+
+        let mut xmpp =
+            Self { socket, domain: domain.into(), offers_anonymous: false, is_logged_in: false, requests: 0 };
+        let features = xmpp.start_stream().await?;
+        if !features.has("mechanism") {
+            return Err(Fault::NoMechanism(domain.into()).into());
+        }
+
+        xmpp.offers_anonymous = features.offers_anonymous;
+        Ok(xmpp)
+    }
+
+    async fn start_stream(&mut self) -> Result<Stanza, Failure> {
+        let open = format!("<open xmlns='{FRAMING}' to='{}' version='1.0'/>", self.domain);
+        let response = self.exchange(open, |it| it.has("features") || it.has("error")).await?.ok_or_else(silence)?;
+
+        if response.has("host-unknown") { Err(Fault::UnknownDomain(self.domain.clone()).into()) } else { Ok(response) }
+    }
+
+    /// Returns whether the shard admits a client without a password.
+    pub(super) async fn log_in(&mut self) -> Result<bool, Failure> {
+        if !self.offers_anonymous {
+            return Ok(false);
+        }
+
+        let auth = "<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='ANONYMOUS'/>".into();
+        let response = self.exchange(auth, |it| it.has("success") || it.has("failure")).await?.ok_or_else(silence)?;
+        if response.has("success") {
+            self.start_stream().await?;
+            let bound = self.request("type='set'", "<bind xmlns='urn:ietf:params:xml:ns:xmpp-bind'/>").await?;
+            self.is_logged_in = !bound.ok_or_else(silence)?.has("error");
+        }
+        Ok(self.is_logged_in)
+    }
+
+    /// Returns the response, which may be an error, or `None` after the timeout.
+    pub(super) async fn ping(&mut self, to: &str) -> Result<Option<Stanza>, Failure> {
+        self.request(&format!("type='get' to='{to}'"), "<ping xmlns='urn:xmpp:ping'/>").await
+    }
+
+    /// Like [`Self::ping`], for any IQ.
+    pub(super) async fn request(&mut self, attributes: &str, payload: &str) -> Result<Option<Stanza>, Failure> {
+        self.requests += 1;
+        let id = self.requests.to_string();
+
+        let iq = format!("<iq xmlns='jabber:client' id='{id}' {attributes}>{payload}</iq>");
+        self.exchange(iq, |stanza| stanza.id.as_ref() == Some(&id)).await
+    }
+
+    async fn exchange(
+        &mut self,
+        text: String,
+        is_response: impl Fn(&Stanza) -> bool,
+    ) -> Result<Option<Stanza>, Failure> {
+        timed(async {
+            self.socket.send(Message::text(text)).await.map_err(stream_failure)?;
+
+            while let Some(Ok(message)) = self.socket.next().await {
+                if let Some(stanza) = message.to_text().ok().and_then(Stanza::parse).filter(|it| is_response(it)) {
+                    return Ok(stanza);
+                }
+            }
+            Err(stream_failure("the shard closes it"))
+        })
+        .await
+    }
+
+    /// Returns whether an idle stream is still open. The shard sends nothing on it until it ends the stream.
+    pub(super) fn is_open(&mut self) -> bool {
+        matches!(self.socket.next().now_or_never(), None | Some(Some(Ok(Message::Ping(_)))))
+    }
+}
+
+impl Drop for Xmpp {
+    fn drop(&mut self) {
+        let _ = self.socket.send(Message::text(format!("<close xmlns='{FRAMING}'/>"))).now_or_never();
+    }
+}
+
+pub(super) fn silence() -> Failure {
+    stream_failure("Prosody does not respond")
+}

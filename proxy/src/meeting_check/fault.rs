@@ -1,0 +1,88 @@
+//! The reasons why no meeting can start on a shard, and their cures.
+
+/// A fault of a shard. Its message is the cause.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Fault {
+    #[error("the web server cannot be reached: {0}")]
+    WebServer(String),
+    #[error("the web server responds to {0} with status {1}")]
+    MissingFile(&'static str, u16),
+    #[error("the web server does not insert config.js into the page")]
+    NoIncludes,
+    #[error("config.js lacks a comma before line {0}")]
+    MissingComma(usize),
+    #[error("the XMPP WebSocket's handshake gets status {0} instead of 101")]
+    Handshake(u16),
+    #[error("the XMPP WebSocket fails: {0}")]
+    Stream(String),
+    #[error("Prosody does not serve the domain {0}")]
+    UnknownDomain(String),
+    #[error("Prosody offers no way to log in to {0}")]
+    NoMechanism(String),
+    #[error("Jicofo does not respond")]
+    Jicofo,
+    #[error("no bridge is connected to Jicofo")]
+    NoBridge,
+    #[error("no bridge accepts conferences ({0})")]
+    BridgesUnavailable(String),
+}
+
+impl Fault {
+    /// Returns the kind of the finding that reports the fault.
+    pub(crate) fn kind(&self) -> &'static str {
+        match self {
+            Self::WebServer(_) | Self::MissingFile(..) | Self::NoIncludes | Self::MissingComma(_) => "web",
+            Self::Handshake(_) | Self::Stream(_) | Self::UnknownDomain(_) | Self::NoMechanism(_) => "websocket",
+            Self::Jicofo => "jicofo",
+            Self::NoBridge | Self::BridgesUnavailable(_) => "bridges",
+        }
+    }
+
+    /// Returns whether the fault also stops the meetings that are in progress.
+    pub(super) fn stops_meetings(&self) -> bool {
+        matches!(self, Self::Jicofo | Self::NoBridge)
+    }
+
+    pub(crate) fn cure(&self) -> &'static str {
+        match self {
+            Self::WebServer(_) => "Check nginx, the shard's address and the firewall.",
+            Self::MissingFile(..) => {
+                "Check the paths in nginx's site, the file's permissions, and that server_name is jitsi.domain."
+            }
+            Self::NoIncludes => "Add 'ssi on;' to nginx's site.",
+            Self::MissingComma(_) => "Add the comma. Browsers show an empty page until then.",
+            Self::Handshake(500..) => "Start Prosody, and check proxy_pass in nginx's location for /xmpp-websocket.",
+            Self::Handshake(404) => {
+                "Enable Prosody's websocket module, and check that jitsi.domain is the site's domain and that nginx \
+                 forwards /xmpp-websocket with the Host header."
+            }
+            Self::Handshake(300..=399 | 401 | 403) => {
+                "Remove the redirect or access restriction from nginx's location for /xmpp-websocket, or exempt the proxies."
+            }
+            Self::Handshake(_) => {
+                "nginx needs a location for /xmpp-websocket that forwards the Upgrade and Connection headers to Prosody \
+                 over HTTP/1.1."
+            }
+            Self::Stream(_) => "Check Prosody's log and load, and restart it if it hangs.",
+            Self::UnknownDomain(_) => {
+                "Make the hosts in config.js match Prosody's VirtualHost and Component lines. If the proxy cannot read \
+                 them from config.js, set jitsi.xmpp_domain."
+            }
+            Self::NoMechanism(_) => {
+                "Look in Prosody's log for an authentication module that failed to load, and set \
+                 consider_websocket_secure = true."
+            }
+            Self::Jicofo => {
+                "Start or restart Jicofo. If it runs, check its log, its XMPP password and address, and Prosody's focus \
+                 component."
+            }
+            Self::NoBridge => {
+                "Start or restart the bridge. If it runs, check its log, its XMPP password and address, and that its \
+                 muc_jids is Jicofo's brewery-jid."
+            }
+            Self::BridgesUnavailable(_) => {
+                "Check the bridges' logs, or add a bridge. Jicofo avoids a bridge for a minute after it has hung."
+            }
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! Visits one shard as a browser would, up to the point where a browser asks for a conference.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use http::Method;
+use memchr::memmem;
+
+use super::{
+    assessment::{Access, Observation},
+    client::{Failure, Target, Web, Xmpp, silence, stream_failure},
+    fault::Fault,
+    site_config::SiteConfig,
+};
+use crate::config::Login;
+
+/// Mean interval between inspections. An open session says nothing about new ones, because it survives a reload of nginx.
+const INTERVAL: Duration = Duration::from_secs(30);
+/// The interval while a shard has a fault, and the shortest one that failed joins can cause.
+const SHORT_INTERVAL: Duration = Duration::from_millis(1500);
+/// The shortest interval that an operator's requests can cause.
+const MIN_INTERVAL: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// Prosody logs each refused login, and changes its login only at a restart, which ends the session.
+const LOGIN_INTERVAL: Duration = Duration::from_secs(300);
+/// Responses after which Jicofo counts as having lost its login. It responds to pings before it has fully started.
+const LOGIN_DENIALS: u32 = 10;
+
+/// Jicofo implements this request only if it requires a login. For an unknown session, it has no effect.
+const LOGOUT: &str = "<logout xmlns='http://jitsi.org/protocol/focus' session-id='roompin-probe'/>";
+
+#[derive(Default)]
+pub(super) struct Inspector {
+    pub(super) seen: Observation,
+    web: Web,
+    session: Option<Xmpp>,
+    due: Option<Instant>,
+    failed_joins: u64,
+    login_tested: Option<Instant>,
+    /// The domain that admits a client without credentials.
+    open_domain: Option<String>,
+    /// Consecutive responses in which Jicofo has denied having a login, or `None` if it need not be asked.
+    login_denials: Option<u32>,
+    /// Whether Jicofo has ever responded over HTTP, which is optional.
+    has_http_api: bool,
+}
+
+impl Inspector {
+    /// Repeats all steps when that is due, after an operator's request, and after a client has failed to join.
+    pub(super) async fn inspect_if_due(&mut self, target: Target<'_>, requested: Option<Instant>, failed_joins: u64) {
+        let started = Instant::now();
+        let age = self.seen.inspected.map_or(Duration::MAX, |inspected| started - inspected);
+        let is_requested = requested > self.seen.inspected && age >= MIN_INTERVAL;
+        let is_doubted = failed_joins != self.failed_joins && age >= SHORT_INTERVAL;
+        if !is_requested && !is_doubted && self.due.is_some_and(|due| started < due) {
+            return;
+        }
+
+        self.failed_joins = failed_joins;
+        self.login_tested.take_if(|tested| is_requested || tested.elapsed() > LOGIN_INTERVAL);
+
+        let mut result = Box::pin(self.inspect(target)).await;
+        if result.is_err() {
+            tokio::time::sleep(RETRY_DELAY).await;
+            result = Box::pin(self.inspect(target)).await;
+        }
+
+        self.due = Some(started + SHORT_INTERVAL);
+        self.seen.connection_fault = match result {
+            Ok(()) => None,
+            Err(Failure::Fault(fault)) => Some(fault),
+            Err(Failure::Inconclusive) => return,
+        };
+
+        self.seen.inspected = Some(started);
+        if self.seen.faults().next().is_none() {
+            self.due = Some(started + INTERVAL.mul_f64(rand::random_range(0.75..1.25)));
+        }
+    }
+
+    async fn inspect(&mut self, target: Target<'_>) -> Result<(), Failure> {
+        self.read_site(target).await?;
+
+        if self.login_tested.is_none() || !self.session.as_mut().is_some_and(Xmpp::is_open) {
+            self.login_tested = None;
+            self.seen.access = Some(self.test_login(target).await?);
+            self.login_tested = Some(Instant::now());
+        }
+
+        let site = Arc::clone(&self.seen.site);
+        let domain = self.open_domain.as_deref().unwrap_or(site.xmpp_domain(target.jitsi));
+        let session = self.session.insert(Xmpp::open(target, site.websocket_path(), domain).await?);
+        if self.open_domain.is_none() || !session.log_in().await? {
+            return Ok(());
+        }
+
+        self.login_denials.get_or_insert(0);
+        let Some(muc) = site.get("hosts.muc") else { return Ok(()) };
+        let is_unknown =
+            session.ping(muc).await?.is_some_and(|it| it.has("not-allowed") || it.has("remote-server-not-found"));
+        if is_unknown { Err(Fault::UnknownDomain(muc.into()).into()) } else { Ok(()) }
+    }
+
+    async fn read_site(&mut self, target: Target<'_>) -> Result<(), Failure> {
+        let mut web = Web::default();
+        let (config_status, config) = web.request(target, Method::GET, "/config.js").await?;
+        let (page_status, page) = web.request(target, Method::GET, "/index.html").await?;
+
+        // After a temporary error, the last settings are a better guess than none.
+        if config_status == 200 {
+            let site = SiteConfig::parse(&String::from_utf8_lossy(&config));
+            self.login_tested.take_if(|_| site != *self.seen.site);
+            self.seen.site = Arc::new(site);
+        }
+
+        // A shard may serve no files at all, or ask for a login first.
+        let has_directive = memmem::find(&page, b"<!--#include virtual=\"/config.js").is_some();
+        self.seen.page_fault = match (config_status, page_status) {
+            (403 | 404 | 500, 200) => Some(Fault::MissingFile("/config.js", config_status)),
+            (200, 404 | 500) => Some(Fault::MissingFile("/index.html", page_status)),
+            (_, 200) if has_directive => Some(Fault::NoIncludes),
+            _ => self.seen.site.missing_comma.map(Fault::MissingComma),
+        };
+        Ok(())
+    }
+
+    /// Finds out who can enter by trying to, because sites with and without tokens offer the same login.
+    async fn test_login(&mut self, target: Target<'_>) -> Result<Access, Failure> {
+        let site = Arc::clone(&self.seen.site);
+        let path = site.websocket_path();
+        let domain = site.xmpp_domain(target.jitsi);
+
+        let mut member = Xmpp::open(target, path, domain).await?;
+        let is_open = member.log_in().await?;
+
+        let guest_domain = site.get("hosts.anonymousdomain").map_or_else(|| format!("guest.{domain}"), String::from);
+        let is_required = site.get("hosts.anonymousdomain").is_some();
+        let has_guests = match Xmpp::open(target, path, &guest_domain).await {
+            Ok(mut guest) => guest.log_in().await?,
+            Err(Failure::Fault(Fault::UnknownDomain(_) | Fault::NoMechanism(_))) if !is_required => false,
+            // A shard that admits everybody must be known as such, whatever else is wrong with it.
+            Err(failure) if is_open => {
+                self.seen.access = Some(Self::test_token(target, path, domain).await?);
+                return Err(failure);
+            }
+            Err(failure) => return Err(failure),
+        };
+
+        if is_open {
+            self.open_domain = Some(domain.into());
+            return Self::test_token(target, path, domain).await;
+        }
+
+        self.open_domain = has_guests.then_some(guest_domain);
+        Ok(Access { login: if member.offers_anonymous { Login::Jwt } else { Login::Password }, guests: has_guests })
+    }
+
+    /// Tells an open site from one on which tokens are optional.
+    async fn test_token(target: Target<'_>, path: &str, domain: &str) -> Result<Access, Failure> {
+        let ignores_token = Xmpp::open(target, &format!("{path}?token=roompin-probe"), domain).await?.log_in().await?;
+        Ok(Access { login: if ignores_token { Login::Open } else { Login::Jwt }, guests: true })
+    }
+
+    pub(super) async fn ping_jicofo(&mut self, target: Target<'_>, has_module: bool) {
+        self.seen.jicofo = match self.ping_over_xmpp(target).await {
+            Ok(None) if !has_module => self.ping_over_http(target).await,
+            Ok(responds) => responds,
+            Err(Failure::Inconclusive) => self.seen.jicofo,
+            Err(Failure::Fault(_)) => {
+                self.session = None;
+                self.due = None;
+                self.seen.jicofo
+            }
+        };
+    }
+
+    async fn ping_over_xmpp(&mut self, target: Target<'_>) -> Result<Option<bool>, Failure> {
+        let Some(session) = &mut self.session else { return Ok(None) };
+        if !session.is_logged_in {
+            return if session.is_open() { Ok(None) } else { Err(stream_failure("the shard closes it")) };
+        }
+
+        let focus = self.seen.site.focus(target.jitsi);
+        let Some(response) = session.ping(&focus).await? else {
+            // Jicofo is to blame only if Prosody responds at once.
+            let asked = Instant::now();
+            session.ping(&session.domain.clone()).await?.ok_or_else(silence)?;
+            self.login_denials = Some(0);
+            return if asked.elapsed() < RETRY_DELAY { Ok(Some(false)) } else { Err(Failure::Inconclusive) };
+        };
+        if response.has("error") && !response.has("feature-not-implemented") {
+            self.login_denials = Some(0);
+            return Ok(Some(false));
+        }
+
+        let has_login = self.seen.access.is_some_and(|access| access.login != Login::Open);
+        if let Some(denials) = self.login_denials.filter(|_| has_login)
+            && let Some(response) = session.request(&format!("type='set' to='{focus}'"), LOGOUT).await?
+        {
+            let is_denied = response.has("feature-not-implemented");
+            self.login_denials = Some(denials + 1).filter(|denials| is_denied && *denials < LOGIN_DENIALS);
+
+            let is_final = self.login_denials.is_none() || self.seen.jicofo_has_login.is_none();
+            if is_final && (is_denied || !response.has("error")) {
+                self.seen.jicofo_has_login = Some(!is_denied);
+            }
+        }
+        Ok(Some(true))
+    }
+
+    /// Debian's nginx forwards this path to Jicofo, which responds even if it has not logged in to Prosody.
+    async fn ping_over_http(&mut self, target: Target<'_>) -> Option<bool> {
+        if !self.has_http_api && self.seen.inspected?.elapsed() > MIN_INTERVAL {
+            return None;
+        }
+
+        let responds = match self.web.request(target, Method::OPTIONS, "/conference-request/v1").await {
+            Ok((200, _)) => Some(true),
+            Ok((502 | 504, _)) => Some(false),
+            Ok(_) => None,
+            Err(Failure::Inconclusive) => return self.seen.jicofo,
+            Err(Failure::Fault(_)) => self.web.request(target, Method::HEAD, "/config.js").await.ok().map(|_| false),
+        };
+
+        self.has_http_api = responds.is_some_and(|responds| responds || self.has_http_api);
+        self.seen.jicofo_http = responds;
+        responds.filter(|_| self.has_http_api)
+    }
+}

@@ -1,0 +1,64 @@
+//! Keeps a replica unready while the others would serve its clients better.
+
+use std::time::{Duration, Instant};
+
+use router_core::cluster::{Input, ReplicaState};
+
+use super::Task;
+use crate::replicas::reports::{CLOCK_TOLERANCE, reaches_a_shard};
+
+/// If all shards fail, the replicas notice it at slightly different times.
+const ISOLATION_DELAY: Duration = Duration::from_secs(3);
+
+impl Task {
+    pub(super) fn send_report(&self) {
+        let has_joined = self.cluster.state() != ReplicaState::Joining;
+        let can_serve = self.parts.readiness.is_ready() && reaches_a_shard(&self.parts.router.shards());
+
+        self.reports.send(&self.mesh, self.parts.clock.now(), has_joined, can_serve);
+    }
+
+    /// Keeps a joining replica unready, and logs why, while a peer rejects it or its clock is wrong. A replica that is
+    /// already ready stays ready.
+    pub(super) fn check_refusals(&mut self) {
+        let refusal = self.mesh.refusal().map(|(address, why)| {
+            format!("{address} refuses this replica: {}", why.refusal().unwrap_or_else(|| why.as_str()))
+        });
+        self.handle(Input::Refused(refusal.is_some()));
+
+        let clock_problem = self.check_clock().map(|offset| {
+            format!("its clock differs from the other replicas' by about {} min", (offset.as_secs() + 30) / 60)
+        });
+        let why = refusal.or(clock_problem).filter(|_| self.cluster.state() == ReplicaState::Joining);
+        if why == self.refused {
+            return;
+        }
+
+        if let Some(why) = &why {
+            tracing::warn!("this replica cannot become ready: {why}");
+        }
+        self.parts.readiness.set_refused(why.clone());
+        self.refused = why;
+    }
+
+    /// Suspends joining, and returns the clock's offset, if the replicas would treat each other's pins as expired.
+    pub(super) fn check_clock(&mut self) -> Option<Duration> {
+        let (ttl, _) = self.parts.router.limits();
+        let offset = self.reports.clock_offset().filter(|offset| *offset >= ttl.max(CLOCK_TOLERANCE));
+
+        self.cluster.hold_join(offset.is_some());
+        offset
+    }
+
+    /// Makes this replica unready while it reaches no shard and another replica does.
+    pub(super) fn check_isolation(&mut self) {
+        let is_cut_off = !reaches_a_shard(&self.parts.router.shards()) && self.reports.another_can_serve();
+        self.isolated_since = is_cut_off.then(|| self.isolated_since.unwrap_or_else(Instant::now));
+
+        let is_isolated = self.isolated_since.is_some_and(|since| since.elapsed() >= ISOLATION_DELAY);
+        let was_isolated = self.parts.readiness.set_isolated(is_isolated);
+        if is_isolated && !was_isolated {
+            tracing::warn!("this replica is not ready, because it reaches no shard while another replica does");
+        }
+    }
+}

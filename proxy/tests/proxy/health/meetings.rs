@@ -1,0 +1,209 @@
+//! Shards on which no meeting can start, or which admit too many people.
+
+use std::collections::BTreeSet;
+
+use futures_util::{SinkExt, StreamExt, future::join_all};
+use tokio_tungstenite::{
+    connect_async,
+    tungstenite::{Message, client::IntoClientRequest},
+};
+
+use super::{
+    run,
+    shard::{OPEN, OPTIONAL_TOKEN, PASSWORD, Shards, TOKEN, WITH_GUESTS},
+    until_status,
+};
+use crate::{
+    support::proxy::{TestProxy, rooms},
+    upgrade::upgrades::{UPGRADE_SOCKET, Upgrades},
+};
+
+/// Returns the names of the shards that receive new rooms.
+async fn destinations(proxy: &TestProxy) -> String {
+    let placed = proxy.visit_all(&rooms(&format!("new{}-", rand::random::<u32>()), 40)).await;
+    placed.into_values().collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+/// Returns whether a client can log in to the shard of the room `board`.
+async fn log_in(proxy: &TestProxy, token: &str) -> bool {
+    let url = format!("ws://{}/xmpp-websocket?room=board&token={token}", proxy.front());
+    let mut request = url.into_client_request().unwrap();
+    request.headers_mut().insert("sec-websocket-protocol", "xmpp".parse().unwrap());
+    let Ok((mut socket, _)) = connect_async(request).await else { return false };
+
+    socket
+        .send(Message::text("<open xmlns='urn:ietf:params:xml:ns:xmpp-framing' to='meet.test' version='1.0'/>"))
+        .await
+        .unwrap();
+    while !socket.next().await.unwrap().unwrap().to_string().contains("mechanism") {}
+
+    socket.send(Message::text("<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='ANONYMOUS'/>")).await.unwrap();
+    socket.next().await.unwrap().unwrap().to_string().contains("success")
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn correct_sites_raise_no_alarm_during_a_reload_a_drain_and_an_upgrade() {
+    let check = async |(login, fields, shown): (&str, &str, &str)| {
+        let shards = Shards::start(login, login).await;
+        let configuration = |uses_module| shards.configuration(fields, uses_module) + UPGRADE_SOCKET;
+        let proxy = TestProxy::start(&configuration(false)).await;
+        assert_eq!(destinations(&proxy).await, "ab");
+        until_status(&proxy, 0, &format!("not checked  {shown}\n")).await;
+        until_status(&proxy, 0, "bridges are not checked").await;
+
+        assert!(proxy.reload(&configuration(true)).await);
+        until_status(&proxy, 0, "Healthy").await;
+
+        let mut upgrades = Upgrades::default();
+        upgrades.upgrade(&proxy).await;
+        assert_eq!(destinations(&proxy).await, "ab");
+        assert_eq!(run(&proxy, "ctl status --wait").await.0, 0);
+        assert!(!proxy.process.log().contains("the meeting check fails"), "{}", proxy.process.log());
+
+        run(&proxy, "ctl drain a").await;
+        shards.0.set_fault("jicofo-stopped");
+        until_status(&proxy, 0, "a: Jicofo does not respond").await;
+        assert!(!shards.0.prosody.process.log().contains("traceback"));
+    };
+
+    let sites = [
+        (OPEN, "", "open"),
+        (TOKEN, "login: jwt, guests: false", "jwt"),
+        (OPTIONAL_TOKEN, "login: jwt", "jwt with guests"),
+        (PASSWORD, "login: password", "password"),
+        (WITH_GUESTS, "login: password, guests: true", "password with guests"),
+    ];
+    join_all(sites.map(check)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn failing_shard_keeps_its_rooms_and_gets_new_ones_only_if_all_fail() {
+    let check = async |login, uses_module, faults: &[(&str, &str)]| {
+        let shards = Shards::start(login, login).await;
+        let proxy = shards.proxy("", uses_module).await;
+        proxy.put("board", "a").await;
+
+        for (fault, cause) in faults {
+            shards.0.set_fault(fault);
+            until_status(&proxy, 2, &format!("a: {cause}")).await;
+            assert_eq!(destinations(&proxy).await, "b", "{fault}");
+            assert_eq!(proxy.visit("board").await, "a");
+            assert_eq!(run(&proxy, "ctl evacuate b").await.0, 1);
+
+            shards.1.set_fault(fault);
+            until_status(&proxy, 2, "no meeting can start on any shard").await;
+            assert_eq!(destinations(&proxy).await, "ab", "{fault}");
+            assert_eq!(proxy.metric("roompin_findings{kind=\"no_meeting\",severity=\"critical\"}").await, 1.0);
+
+            shards.0.set_fault("");
+            shards.1.set_fault("");
+            assert_eq!(run(&proxy, "ctl status --wait").await.0, 0);
+        }
+    };
+
+    let jicofo = ["jicofo-stopped", "jicofo-frozen"].map(|fault| (fault, "Jicofo does not respond"));
+    let websocket = ["no-location", "bad-gateway"].map(|fault| (fault, "the XMPP WebSocket's handshake"));
+    let bridges = [("bridge-stopped", "no bridge is"), ("bridge-stopping", "no bridge accepts")];
+    tokio::join!(
+        check(OPEN, false, &jicofo),
+        check(TOKEN, true, &jicofo),
+        check(OPEN, false, &websocket),
+        check(OPEN, true, &bridges)
+    );
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn rooms_survive_a_restart_of_nginx_and_leave_a_shard_whose_bridge_stays_frozen() {
+    let mut shards = Shards::start(OPEN, OPEN).await;
+    let proxy = shards.proxy("", true).await;
+    proxy.put("board", "a").await;
+
+    shards.0.nginx.kill();
+    shards.0.nginx.restart();
+    shards.0.set_fault("bridge-frozen");
+    proxy.until_shard("a", "the cause", |shard| shard["why"] == "no bridge is connected to Jicofo").await;
+
+    tokio::time::sleep(std::time::Duration::from_secs(35)).await;
+    assert_eq!(proxy.visit("board").await, "a");
+    proxy.until_state("a", "down").await;
+    assert_eq!(proxy.visit("board").await, "b");
+
+    shards.0.set_fault("");
+    until_status(&proxy, 2, "1 recovering").await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn shard_that_is_more_open_than_stated_gets_no_room_even_as_the_last_one() {
+    let check = async |(a, b, fault, fields): (&str, &str, &str, &str)| {
+        let shards = Shards::start(a, b).await;
+        shards.0.set_fault(fault);
+        until_status(&shards.proxy("", false).await, 2, "Set jitsi.login").await;
+
+        let proxy = shards.proxy(fields, !fault.is_empty()).await;
+        assert_eq!(destinations(&proxy).await, "b");
+        until_status(&proxy, 2, "The shard gets no rooms").await;
+
+        run(&proxy, "ctl drain b").await;
+        assert_eq!(proxy.get("/http-bind?room=last").await.status, 503);
+    };
+
+    let mistakes = [
+        (OPEN, TOKEN, "", "login: jwt"),
+        (OPTIONAL_TOKEN, TOKEN, "", "login: jwt, guests: false"),
+        (WITH_GUESTS, WITH_GUESTS, "jicofo-open", "login: password"),
+    ];
+    join_all(mistakes.map(check)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn failed_joins_are_reported_but_only_the_check_takes_a_shard_out_of_service() {
+    let shards = Shards::start(&TOKEN.replace("right", "other"), TOKEN).await;
+    let proxy = shards.proxy("", false).await;
+    proxy.put("board", "a").await;
+
+    for token in ["right", "expired", "right", "other", "right"] {
+        assert_eq!(log_in(&proxy, token).await, token == "other");
+    }
+    until_status(&proxy, 1, "a: 3 recent joins failed, because Prosody refused their tokens").await;
+    assert_eq!(destinations(&proxy).await, "ab");
+
+    assert!(proxy.reload(&shards.configuration("", true)).await);
+    until_status(&proxy, 2, "differ in Prosody's app_secret: [a], [b]").await;
+
+    shards.0.set_fault("no-location");
+    assert!(!log_in(&proxy, "other").await);
+    assert_eq!(proxy.metric("roompin_joins_total{outcome=\"no_websocket\",shard=\"a\"}").await, 1.0);
+    proxy.until_state("a", "draining").await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn mistakes_in_config_js_are_named() {
+    let shards = Shards::start(OPEN, OPEN).await;
+    let rejoin = |domain| {
+        shards.configuration("aliases: ws.example", true) + &format!("tunnels: {{rejoin: {{muc_domains: {domain}}}}}\n")
+    };
+    let proxy = TestProxy::start(&rejoin("muc.meet.test")).await;
+    until_status(&proxy, 1, "a, b: tunnels.rejoin.muc_domains lacks").await;
+    assert!(proxy.reload(&rejoin("conference.meet.test")).await);
+
+    for (code, exit_code, text) in [
+        ("config.websocket = 'wss://a.example/xmpp-websocket'", 2, "a: websocket in config.js leads to a.example"),
+        ("config.websocket = 'wss://ws.example/xmpp-websocket'", 0, "Healthy"),
+        ("config.hosts.muc = 'muc.test'", 2, "does not serve the domain muc.test"),
+        ("config.hosts.anonymousdomain = 'guest.test'", 2, "does not serve the domain guest.test"),
+        ("config.p2p = { a: 1 b: 2 }", 2, "lacks a comma before line 5"),
+        ("config.deploymentInfo = { shard: 'a' }", 1, "tells clients its name"),
+    ] {
+        shards.0.append_to_config_js(code);
+        until_status(&proxy, exit_code, text).await;
+    }
+
+    let _without_cluster = shards.proxy("", true).await;
+    until_status(&proxy, 1, "2 proxies use the shards").await;
+}

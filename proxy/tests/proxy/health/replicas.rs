@@ -1,0 +1,87 @@
+//! Replicas that are cut off, or that disagree.
+
+use std::{fs, os::unix::fs::PermissionsExt, time::Duration};
+
+use super::{run, until_status};
+use crate::support::{
+    Port,
+    cluster::TestCluster,
+    poll_until,
+    proxy::TestProxy,
+    require,
+    shards::{fixed, named},
+};
+
+async fn until_readiness(proxy: &TestProxy, text: &str) {
+    poll_until(text, async || proxy.admin_request("GET", "/readyz").await.body, |body| body.starts_with(text)).await;
+}
+
+#[tokio::test]
+async fn replica_that_reaches_no_shard_is_unready_only_while_another_can_serve() {
+    let mut cluster = TestCluster::of(1, 2).await;
+    let blocked = Port::reserve();
+    let mut config = cluster.replica_config(cluster.mesh_addresses());
+    config.shards = named(&[("s0", blocked.address())]);
+    assert!(cluster.proxy(1).reload(&cluster.render_config(cluster.replicas[1].mesh, &config)).await);
+
+    until_readiness(cluster.proxy(1), "isolated").await;
+    until_status(cluster.proxy(1), 2, "s0: other replicas reach the shard, but this one does not").await;
+    until_readiness(cluster.proxy(0), "ready").await;
+
+    cluster.replicas[0].proxy.process.kill();
+    until_readiness(cluster.proxy(1), "ready").await;
+}
+
+#[tokio::test]
+async fn peer_that_was_never_reachable_is_shown_and_makes_a_change_incomplete() {
+    let mut cluster = TestCluster::new(2).await;
+    let blocked = Port::reserve();
+    cluster.start_replicas(1, |_, config| config.peers.push(blocked.address())).await;
+
+    let proxy = cluster.proxy(0);
+    until_status(proxy, 0, &format!("PENDING   {}: the replica is unreachable", blocked.address())).await;
+    assert_eq!(run(proxy, "ctl status --wait 1").await.0, 1);
+    assert!(run(proxy, "ctl members").await.1.contains("unreachable"));
+    assert!(run(proxy, "ctl drain s0").await.1.contains("the change is incomplete"));
+}
+
+#[tokio::test]
+async fn every_replica_reports_a_disagreement() {
+    let mut cluster = TestCluster::new(2).await;
+    let incomplete = fixed(&cluster.shards[..1]) + "rooms: {parameter: meeting}\n";
+    cluster
+        .start_replicas(2, |replica, config| {
+            if replica == 1 {
+                config.shards.clone_from(&incomplete);
+            }
+        })
+        .await;
+
+    for replica in 0..2 {
+        until_status(cluster.proxy(replica), 0, "replica lacks, and refuses the rooms of, s1").await;
+        until_status(cluster.proxy(replica), 0, "rooms.parameter is").await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs faketime: make test-all"]
+async fn replica_whose_clock_is_hours_ahead_does_not_join() {
+    let mut cluster = TestCluster::of(1, 1).await;
+    let mut config = cluster.replica_config(cluster.mesh_addresses());
+
+    // `faketime` would run the proxy as a child, which outlives the test.
+    let library = format!("$({} -m -f +0 printenv LD_PRELOAD)", require("faketime", "faketime").display());
+    let variables = format!("LD_PRELOAD={library} FAKETIME=+2h DONT_FAKE_MONOTONIC=1");
+    let script = format!("#!/bin/sh\n{variables} exec {} \"$@\"\n", config.program.display());
+    config.program = cluster.proxy(0).file("ahead");
+    fs::write(&config.program, script).unwrap();
+    fs::set_permissions(&config.program, fs::Permissions::from_mode(0o755)).unwrap();
+    cluster.launch(Port::reserve(), &config);
+
+    until_status(cluster.proxy(0), 0, "its clock differs").await;
+    tokio::time::sleep(Duration::from_secs(6)).await;
+    until_readiness(cluster.proxy(1), "joining: its clock differs from the other replicas' by about 120 min").await;
+
+    cluster.replicas[0].proxy.process.kill();
+    until_readiness(cluster.proxy(1), "ready").await;
+}

@@ -1,0 +1,101 @@
+//! A shard with real nginx and Prosody, into which a test can introduce mistakes.
+
+use std::{fs, path::PathBuf};
+
+use crate::support::{
+    Port, Process, Prosody,
+    nginx::nginx_with,
+    proxy::{TestProxy, config_for_shards},
+};
+
+/// The settings of the main domain.
+pub(super) const OPEN: &str = "authentication = 'anonymous'";
+pub(super) const TOKEN: &str = "authentication = 'token'; app_secret = 'right'";
+pub(super) const OPTIONAL_TOKEN: &str = "authentication = 'token'; app_secret = 'right'; allow_empty_token = true";
+pub(super) const PASSWORD: &str = "authentication = 'internal_hashed'";
+pub(super) const WITH_GUESTS: &str = "authentication = 'internal_hashed' -- guests";
+
+/// The XMPP domain differs from the site's, as with Docker.
+const CONFIG_JS: &str = "var config = {
+    hosts: { domain: 'meet.test', muc: 'conference.' + subdomain + 'meet.test' },
+    websocket: 'wss://meet.example/' + subdir + 'xmpp-websocket',
+};";
+
+/// Like Jitsi's site, this one responds to an unknown path with the page. Files make the WebSocket fail.
+const SITE: &str = "root .; ssi on;
+    if (-f $document_root/no-location) { rewrite ^/xmpp-websocket /index.html; }
+    if (-f $document_root/bad-gateway) { rewrite ^/xmpp-websocket /bad-gateway; }
+    location = /bad-gateway { return 502; }
+    location = /index.html { return 200 page; }
+    location = /config.js {}";
+
+pub(super) struct Shard {
+    pub(super) prosody: Prosody,
+    pub(super) nginx: Process,
+    port: Port,
+    root: PathBuf,
+}
+
+impl Shard {
+    pub(super) async fn start(name: &str, login: &str) -> Self {
+        let has_guests = login == WITH_GUESTS;
+        let edit = |configuration: String| {
+            let guests = if has_guests { format!("VirtualHost 'guest.meet.test'\n{OPEN}") } else { String::new() };
+            configuration
+                .replace("authentication = \"anybody\"", login)
+                .replace("\"client_proxy\"", "'client_proxy'\nmodules_enabled = { 'services' }")
+                .replace("{ \"roompin\" }", "{ 'roompin', 'token_verification' }")
+                .replace("\"roompin_brewery\"", "")
+                .replace("shard_name =", "--")
+                + &guests
+        };
+        let prosody = Prosody::as_edited_jitsi(name, Some(&"k".repeat(32)), edit).await;
+
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path().to_owned();
+        let port = Port::reserve();
+        let site = format!("; add_header {} {name}; {SITE}", loadtest::stub::SHARD_HEADER);
+        let nginx = nginx_with(directory, port.address(), prosody.address(), &site).await;
+
+        let shard = Self { prosody, nginx, port, root };
+        shard.append_to_config_js(if has_guests { "config.hosts.anonymousdomain = 'guest.meet.test';" } else { "" });
+        shard
+    }
+
+    /// Replaces the current fault of nginx, Jicofo or the bridge.
+    pub(super) fn set_fault(&self, fault: &str) {
+        fs::write(self.prosody.key_file().with_file_name("faults"), fault).unwrap();
+
+        for name in ["no-location", "bad-gateway"] {
+            let path = self.root.join(name);
+            let _ = if name == fault { fs::write(path, "") } else { fs::remove_file(path) };
+        }
+    }
+
+    pub(super) fn append_to_config_js(&self, code: &str) {
+        fs::write(self.root.join("config.js"), format!("{CONFIG_JS}\n{code}")).unwrap();
+    }
+}
+
+/// The shards `a` and `b`.
+pub(super) struct Shards(pub(super) Shard, pub(super) Shard);
+
+impl Shards {
+    pub(super) async fn start(a: &str, b: &str) -> Self {
+        let (a, b) = tokio::join!(Shard::start("a", a), Shard::start("b", b));
+        Self(a, b)
+    }
+
+    /// `fields` are added to the `jitsi` section.
+    pub(super) fn configuration(&self, fields: &str, uses_module: bool) -> String {
+        let module = format!("{{key_file: {}}}", self.0.prosody.key_file().display());
+        let module = if uses_module { &module } else { "off" };
+
+        let sections = format!("jitsi: {{domain: meet.example, {fields}}}\nshard_module: {module}\nprobes: {{}}\n");
+        config_for_shards(&[("a", self.0.port.address()), ("b", self.1.port.address())], &sections)
+    }
+
+    pub(super) async fn proxy(&self, fields: &str, uses_module: bool) -> TestProxy {
+        TestProxy::start(&self.configuration(fields, uses_module)).await
+    }
+}

@@ -1,0 +1,41 @@
+-- Stands in for Jicofo and a bridge as the meeting check sees them. The words in the file `faults` make them fail.
+local st = require "util.stanza";
+
+local BREWERY = "jvbbrewery@internal.meet.test";
+
+local function has(fault)
+    local file = assert(io.open(prosody.paths.config .. "/faults"));
+    local text = file:read("*a");
+    file:close();
+    return text:find(fault, 1, true) ~= nil;
+end
+
+local function presence(name, is_stopped)
+    local from = name .. "@" .. module.host .. "/service";
+    return st.presence({ from = from, to = BREWERY .. "/" .. name, type = is_stopped and "unavailable" or nil })
+        :tag("x", { xmlns = "http://jabber.org/protocol/muc" }):up();
+end
+
+module:add_timer(0, function()
+    module:send(presence("jicofo", has("jicofo-stopped")));
+    module:send(presence("bridge", has("bridge-stopped")):tag("stats", { xmlns = "http://jitsi.org/protocol/colibri" })
+        :tag("stat", { name = "graceful_shutdown", value = tostring(has("bridge-stopping")) }));
+    return 0.5;
+end);
+
+module:hook("iq/host", function(event)
+    local stanza = event.stanza;
+    assert(stanza.tags[1].name ~= "conference", "the check has opened a conference");
+
+    local lacks_login = stanza.tags[1].name == "logout" and has("jicofo-open");
+    local condition = has("jicofo-stopped") and "service-unavailable" or lacks_login and "feature-not-implemented";
+    if not has("jicofo-frozen") then
+        module:send(condition and st.error_reply(stanza, "cancel", condition) or st.reply(stanza));
+    end
+    return true;
+end, 2);
+
+module:hook("iq/full", function(event)
+    if not has("bridge-frozen") then module:send(st.reply(event.stanza)); end
+    return true;
+end);

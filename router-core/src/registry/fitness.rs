@@ -1,0 +1,101 @@
+//! The consequences of the meeting check, which tests whether people can meet on a shard.
+
+use super::{Registry, ShardEvent};
+use crate::{shard::ShardName, shard_set::Fitness, time::Timestamp};
+
+impl Registry {
+    /// Replaces the fitness of the given shards.
+    pub(crate) fn set_fitness(&mut self, shards: Vec<(ShardName, Fitness)>, now: Timestamp) -> Vec<ShardEvent> {
+        for (name, fitness) in shards {
+            if let Some(entry) = self.entries.get_mut(&name) {
+                entry.fitness = Some(fitness);
+            }
+        }
+
+        let mut events = Vec::new();
+        self.refresh(now, &mut events);
+        events
+    }
+
+    /// Tells each shard whether rooms have a better place to go. If all shards fail alike, the check may be at fault.
+    pub(super) fn update_alternatives(&mut self) {
+        for entry in self.entries.values_mut().filter(|entry| entry.is_discovered()) {
+            entry.fitness.get_or_insert_with(|| self.initial_fitness.clone());
+        }
+
+        let exists = self.entries.iter().any(|(name, entry)| self.effective_shard(name, entry).can_start_meetings());
+        for entry in self.entries.values_mut() {
+            entry.has_alternative = exists;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::{
+        registry::{RegistrySettings, ShardInput, Votes},
+        shard::{
+            ShardSpec, ShardState,
+            ShardState::{Down, Draining, Ready},
+        },
+    };
+
+    const NOW: Timestamp = Timestamp(1);
+
+    fn name(text: &str) -> ShardName {
+        ShardName::new(text).unwrap()
+    }
+
+    fn registry(initial: Fitness) -> Registry {
+        let mut registry = Registry::new(RegistrySettings::default());
+        registry.initial_fitness = initial;
+
+        let shards = ["a", "b"].map(|shard| ShardSpec::new(name(shard), ([192, 0, 2, 1], 80).into())).into();
+        registry.handle(ShardInput::Discovered { source: "test".into(), shards, hold_down: Duration::ZERO }, NOW);
+        registry
+    }
+
+    fn states(registry: &Registry) -> Vec<ShardState> {
+        registry.view().iter().map(|shard| shard.state).collect()
+    }
+
+    #[test]
+    fn failing_shard_yields_only_to_one_that_passes_and_an_exposed_shard_always() {
+        let [unfit, broken, exposed] = [Fitness::Unfit, Fitness::Broken, Fitness::Exposed].map(|kind| kind("x".into()));
+
+        for (a, b, expected, without_b) in [
+            (&unfit, &Fitness::Fit, [Draining, Ready], Ready),
+            (&broken, &Fitness::Fit, [Down, Ready], Ready),
+            (&broken, &unfit, [Ready, Ready], Ready),
+            (&exposed, &broken, [Down, Ready], Down),
+            (&Fitness::Unverified, &unfit, [Draining, Ready], Draining),
+        ] {
+            let mut registry = registry(Fitness::Fit);
+            registry.set_fitness(vec![(name("a"), a.clone()), (name("b"), b.clone())], NOW);
+            assert_eq!(states(&registry), expected, "{a:?}, {b:?}");
+
+            registry.handle(ShardInput::Operator { shard: name("b"), state: Some(Draining) }, NOW);
+            assert_eq!(states(&registry)[0], without_b, "{a:?}, {b:?}");
+        }
+    }
+
+    #[test]
+    fn rooms_of_a_broken_shard_stay_until_most_replicas_agree() {
+        let mut registry = registry(Fitness::Fit);
+        registry.set_fitness(vec![(name("a"), Fitness::Broken("x".into()))], NOW);
+
+        for (down, expected) in [(1, Draining), (2, Down)] {
+            registry
+                .handle(ShardInput::Voted { votes: vec![(name("a"), Votes { down, voters: 2 })], replicas: 2 }, NOW);
+            assert_eq!(states(&registry)[0], expected);
+        }
+    }
+
+    #[test]
+    fn new_shard_can_be_withheld_until_it_is_verified() {
+        assert_eq!(states(&registry(Fitness::Unverified)), [Draining; 2]);
+    }
+}
