@@ -9,6 +9,17 @@ spec:
   groups:
     - name: roompin-proxy
       rules:
+        - alert: RoompinFindings
+          # The alert takes its severity from the finding. The excluded kinds have alerts of their own.
+          expr: >-
+            max by (job, severity, kind) (roompin_findings{severity!="info",
+            kind!~"certificate|discovery|no_shard|reload|room_limit|shard_down|snapshot"}) > 0
+          for: 2m
+          annotations:
+            summary: The proxies of {{ $labels.job }} have found a problem of the kind {{ $labels.kind }}.
+            description: Run 'roompin-proxy ctl status' for its cause and its cure.
+            runbook: docs/alerts.md#roompinfindings
+
         - alert: RoompinSplitHealed
           expr: sum by (job) (increase(roompin_conflicts_settled_total[15m])) > 0
           labels: {severity: warning}

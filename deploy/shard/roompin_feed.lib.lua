@@ -294,7 +294,7 @@ function feed.serve(supported)
     read_keys();
 
     module:hook_object_event(http_server, "GET /http-bind", function(event)
-        if event.request.headers.roompin_feed then return response(200, ""); end
+        if event.request.headers.roompin_feed then return response(200, event.request.ip or ""); end
     end, 100);
     module:hook_object_event(http_server, "POST /http-bind", function(event)
         local request = event.request;

@@ -127,7 +127,7 @@ local function count_bridges(previous, jicofo_responds)
     if not next(counts) then return nil; end
 
     -- A Jicofo that runs, but is not in the room, looks for its bridges elsewhere.
-    return jicofo_responds and {} or counts;
+    return jicofo_responds and { ["unknown to Jicofo"] = counts.working or 1 } or counts;
 end
 
 --- Returns a short hash of a value or a set. The proxies only compare it.
@@ -173,6 +173,10 @@ local function read_configuration()
         local provider = context:get_option_string("authentication", "");
         local is_open = OPEN_PROVIDERS[provider] or provider == "token" and context:get_option("allow_empty_token");
         if host.type == "local" and is_open then flags.guests = true; end
+    end
+
+    for _, service in ipairs(site:get_option_array("external_services", {})) do
+        if type(service) == "table" then flags["turn " .. tostring(service.host):lower()] = true; end
     end
 
     return { authentication = authentication, settings = settings, flags = flags, expires = now() + SETTINGS_INTERVAL };

@@ -48,6 +48,7 @@ impl Severity {
             cause: cause.into(),
             cure: cure.into(),
             pending: false,
+            is_tentative: false,
             delay: Duration::ZERO,
         }
     }
@@ -66,6 +67,9 @@ pub(crate) struct Finding {
     /// The time for which the cause is normal, as during a rolling upgrade.
     #[serde(skip)]
     delay: Duration,
+    /// Whether the cause may be untrue until the delay has passed, so that it is not shown.
+    #[serde(skip)]
+    is_tentative: bool,
 }
 
 impl Finding {
@@ -116,6 +120,9 @@ impl Evaluator {
             self.first_seen.insert(key, since);
 
             finding.pending = now - since < finding.delay && finding.severity != Severity::Info;
+            if finding.pending && finding.is_tentative {
+                continue;
+            }
             if finding.pending {
                 finding.severity = Severity::Info;
             }

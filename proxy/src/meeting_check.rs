@@ -24,7 +24,7 @@ use router_core::{
 use tokio::{
     sync::Notify,
     task::{AbortHandle, JoinSet},
-    time::{sleep, timeout},
+    time::{sleep, timeout, timeout_at},
 };
 
 pub(crate) use self::assessment::Assessment;
@@ -46,6 +46,9 @@ const ASSESSMENT_INTERVAL: Duration = Duration::from_millis(250);
 /// Number of assessments between two pings of Jicofo.
 const ASSESSMENTS_PER_PING: u32 = 4;
 
+/// Time for testing the login again after the session has ended, before clients must wait. No Prosody restarts so quickly.
+const RETEST_TIME: Duration = Duration::from_millis(75);
+
 /// The state of the meeting check for all shards.
 #[derive(Default)]
 pub(crate) struct MeetingCheck {
@@ -56,6 +59,8 @@ pub(crate) struct MeetingCheck {
     requested: Mutex<Option<Instant>>,
     /// Wakes all inspectors together, which costs less than a timer for each.
     round: Notify,
+    /// Requests an assessment ahead of schedule.
+    urgent: Notify,
     assessed: Notify,
 }
 
@@ -125,7 +130,12 @@ impl Checker {
                 self.update_inspectors(&mut tasks);
                 self.assess_all();
                 self.state.assessed.notify_waiters();
-                sleep(ASSESSMENT_INTERVAL).await;
+
+                let next = tokio::time::Instant::now() + ASSESSMENT_INTERVAL;
+                while timeout_at(next, self.state.urgent.notified()).await.is_ok() {
+                    self.assess_all();
+                    sleep(self.routing.router.shards().change_interval()).await;
+                }
             }
             self.state.round.notify_waiters();
         }
@@ -159,22 +169,49 @@ impl Checker {
         let mut inspector = Inspector::default();
 
         loop {
-            let set = self.routing.router.shards();
-            if let Some((shard, jitsi)) = set.by_name(name.as_str()).zip(self.state.settings.load_full()) {
-                let requested = *self.state.requested.lock();
-                let failed_joins = self.routing.metrics.shard(shard.id).joins.get(JoinOutcome::NoWebSocket).get();
-                let target = client::Target { connector: &self.connector, addresses: &shard.addresses, jitsi: &jitsi };
-
-                inspector.inspect_if_due(target, requested, failed_joins).await;
-                inspector.ping_jicofo(target, self.modules.report(&name).is_some()).await;
-
-                let mut shards = self.state.shards.lock();
-                let is_new = |shard: &&mut CheckedShard| shard.observation.as_deref() != Some(&inspector.seen);
-                if let Some(shard) = shards.get_mut(&name).filter(is_new) {
-                    shard.observation = inspector.seen.inspected.map(|_| Arc::new(inspector.seen.clone()));
+            let started = Instant::now();
+            let doubted = inspector.seen.is_access_stale.then(|| inspector.seen.clone());
+            let report_doubt = async {
+                if let Some(seen) = doubted {
+                    sleep(RETEST_TIME).await;
+                    self.store(&name, &seen);
                 }
+                std::future::pending::<()>().await;
+            };
+            tokio::select! {
+                () = self.visit(&name, &mut inspector) => self.store(&name, &inspector.seen),
+                () = report_doubt => {}
             }
-            self.state.round.notified().await;
+
+            tokio::select! {
+                () = self.state.round.notified() => {}
+                () = inspector.until_session_ends() => sleep(RETEST_TIME.saturating_sub(started.elapsed())).await,
+            }
+        }
+    }
+
+    async fn visit(&self, name: &ShardName, inspector: &mut Inspector) {
+        let set = self.routing.router.shards();
+        let Some((shard, jitsi)) = set.by_name(name.as_str()).zip(self.state.settings.load_full()) else { return };
+
+        let requested = *self.state.requested.lock();
+        let failed_joins = self.routing.metrics.shard(shard.id).joins.get(JoinOutcome::NoWebSocket).get();
+        let has_module = self.modules.report(name).is_some();
+        let target =
+            client::Target { connector: &self.connector, addresses: &shard.addresses, jitsi: &jitsi, has_module };
+
+        inspector.inspect_if_due(target, requested, failed_joins).await;
+        inspector.ping_jicofo(target).await;
+    }
+
+    fn store(&self, name: &ShardName, seen: &Observation) {
+        let mut shards = self.state.shards.lock();
+        let is_new = |shard: &&mut CheckedShard| seen.inspected.is_some() && shard.observation.as_deref() != Some(seen);
+        let Some(shard) = shards.get_mut(name).filter(is_new) else { return };
+
+        let previous = shard.observation.replace(Arc::new(seen.clone()));
+        if previous.is_some_and(|previous| previous.is_access_stale != seen.is_access_stale) {
+            self.state.urgent.notify_one();
         }
     }
 
@@ -212,13 +249,21 @@ impl Checker {
         let assessment =
             Assessment::new(&jitsi, checked.observation.clone()?, report.as_deref(), checked.assessment.as_deref());
 
-        let has_calls = || {
-            let in_cluster = self.routing.cluster.as_ref().and_then(|it| it.view().tunnels.get(&shard.name).copied());
-            in_cluster.map_or_else(|| self.routing.tunnels.open_on(shard.id) > 0, |tunnels| tunnels > 0)
-        };
+        let has_calls = || self.has_calls(shard, &assessment);
         let fitness = checked.outage.fitness(&assessment, has_alternative, has_calls, Instant::now());
 
         checked.assessment = Some(Arc::new(assessment));
         Some(fitness)
+    }
+
+    fn has_calls(&self, shard: &Shard, assessment: &Assessment) -> bool {
+        let Routing { router, cluster, metrics, tunnels, .. } = &*self.routing;
+        if assessment.seen.site.is_unset("websocket") {
+            return router.rooms_on(shard.id) > 0;
+        }
+
+        let in_cluster = cluster.as_ref().and_then(|it| it.view().tunnels.get(&shard.name).copied());
+        let in_old_processes = tunnels.old_processes.open_by_shard().get(&shard.id).copied();
+        metrics.shard(shard.id).tunnels_open.get() > 0 || in_cluster > Some(0) || in_old_processes > Some(0)
     }
 }

@@ -23,7 +23,7 @@ use self::{
     store::Store,
 };
 pub(crate) use self::{
-    connection::{Status, is_feed_header},
+    connection::{FEED_HEADER, Status, is_feed_header},
     follow::follow_shards,
     protocol::Health,
     store::{Loss, Outlook},

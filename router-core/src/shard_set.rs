@@ -143,6 +143,12 @@ impl ShardSet {
         self.accepting.len()
     }
 
+    /// Returns whether this replica's own health checks pass for any shard that is not down.
+    #[must_use]
+    pub fn is_any_reachable(&self) -> bool {
+        self.iter().any(|shard| shard.state != ShardState::Down && shard.health != ShardState::Down)
+    }
+
     /// Maps a uniformly distributed number to a shard that accepts rooms, in proportion to the weights.
     pub(crate) fn pick_by_weight(&self, random: u64) -> Option<ShardId> {
         let point = random.checked_rem(self.accepting.last()?.1)?;

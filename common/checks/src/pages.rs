@@ -105,7 +105,7 @@ fn configuration_fields_exist() {
     let chart = yaml("deploy/helm/roompin/values.yaml");
     check(100, |span| {
         let name = field(span).filter(|name| ![".rs", ".txt", ".yaml"].iter().any(|end| name.ends_with(end)))?;
-        let value = || chart.pointer(&format!("/{}", name.replace('.', "/"))).is_some_and(|value| !value.is_null());
+        let value = || chart.pointer(&format!("/{}", name.replace('.', "/"))).is_some();
         let ours = sections.contains(name.split('.').next()?);
         ours.then(|| fields.contains(name.replace("[0]", "[]").as_str()) || value())
     });
@@ -142,7 +142,7 @@ fn metrics(span: &str) -> Vec<String> {
     };
 
     // These are a log target and the options of the Prosody module.
-    let others = ["roompin_access", "roompin_key_file", "roompin_seat_timeout"];
+    let others = ["roompin_access", "roompin_brewery", "roompin_focus", "roompin_key_file", "roompin_seat_timeout"];
     let is_metric =
         |name: &String| name.starts_with("roompin_") && !name.ends_with('_') && !others.contains(&name.as_str());
     names.into_iter().filter(is_metric).collect()

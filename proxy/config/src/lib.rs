@@ -60,11 +60,9 @@ pub use self::{
     hosts::{Advertise, HostError, Peer},
     jitsi::{Jitsi, Login},
     list_file::ListFile,
-    load::Extensions,
     load::{Checked, Loaded, MAX_FILE_BYTES, check_without_files},
     media::{BridgeSource, MachinesSource, Media},
-    probes::ProbePorts,
-    probes::{HttpProbe, ProbeTiming, Probes},
+    probes::{HttpProbe, ProbePorts, ProbeTiming, Probes},
     process::{AccessLog, Admin, Log, LogFormat, Shutdown, Upgrade},
     relays::{MAX_PASSTHROUGH, Passthrough, Relays, TURN_SERVER},
     report::{At, ConfigErrors, Finding, report_warnings},
@@ -127,4 +125,15 @@ impl Config {
     pub fn serves_http(&self) -> bool {
         self.media.is_none() || !self.shards.is_empty() || !self.routes.is_empty()
     }
+}
+
+/// The settings that are not a part of [`Config`], whose fields are fixed by earlier releases.
+#[derive(Clone, Debug, Default)]
+pub struct Extensions {
+    /// The `jitsi` section; `None` disables the meeting check.
+    pub jitsi: Option<Jitsi>,
+    /// The `shard_module` section; `None` disables it.
+    pub shard_module: Option<ShardModule>,
+    /// The ports of the health checks.
+    pub probe_ports: ProbePorts,
 }

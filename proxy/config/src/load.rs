@@ -7,7 +7,7 @@ use std::{
 };
 
 use crate::{
-    Admin, Config, Jitsi, ProbePorts, ShardModule, defaults, lookalikes,
+    Admin, Config, Extensions, defaults, lookalikes,
     lookalikes::Lookalikes,
     node, read,
     report::{At, ConfigErrors, FILE_NOT_OPENED, Finding, Report},
@@ -34,17 +34,6 @@ pub struct Checked {
     pub extensions: Extensions,
     /// Settings that are off in this process, but would have a default under systemd.
     pub systemd_defaults: Vec<&'static str>,
-}
-
-/// The settings that are not a part of [`Config`], whose fields are fixed by earlier releases.
-#[derive(Clone, Debug, Default)]
-pub struct Extensions {
-    /// The `jitsi` section; `None` disables the meeting check.
-    pub jitsi: Option<Jitsi>,
-    /// The `shard_module` section; `None` disables it.
-    pub shard_module: Option<ShardModule>,
-    /// The ports of the health checks.
-    pub probe_ports: ProbePorts,
 }
 
 impl Config {

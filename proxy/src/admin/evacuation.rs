@@ -9,7 +9,10 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use rand::seq::SliceRandom;
-use router_core::shard::{ShardName, ShardState};
+use router_core::{
+    shard::{ShardName, ShardState},
+    shard_set::{Fitness, Shard},
+};
 use tokio::time::{Instant, sleep_until};
 
 use self::backpressure::Backpressure;
@@ -79,7 +82,15 @@ fn replicas_and_tunnels(routing: &Routing, shard: &ShardName) -> (usize, u32) {
 
 /// Fails if the shard's rooms would have nowhere to go.
 pub(super) fn check_destination(routing: &Routing, shard: &ShardName) -> Result<(), &'static str> {
-    let exists = routing.router.shards().iter().any(|other| other.name != *shard && other.can_start_meetings());
+    let shards = routing.router.shards();
+
+    // A working meeting must not move to a failing shard, unless the controller is about to delete its own.
+    let can_stay = shards
+        .by_name(shard.as_str())
+        .is_some_and(|it| it.discovery == ShardState::Ready && it.fitness == Fitness::Fit);
+    let is_suitable = if can_stay { Shard::can_start_meetings } else { Shard::takes_rooms };
+    let exists = shards.iter().any(|other| other.name != *shard && is_suitable(other));
+
     if exists { Ok(()) } else { Err("no other shard accepts new rooms") }
 }
 

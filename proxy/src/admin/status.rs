@@ -131,6 +131,7 @@ impl Monitor {
             assessment: state.meeting_check.assessment(&shard.name),
             accepted_joins: joins(JoinOutcome::Accepted),
             failed_handshakes: joins(JoinOutcome::NoWebSocket),
+            refused_by_bridges: joins(JoinOutcome::BridgeRefused),
             refused_tokens: joins(JoinOutcome::TokenRefused),
         }
     }

@@ -51,7 +51,8 @@ Examples:
 
 Exit codes:
   0   success
-  1   the proxy rejected the request, or you did not confirm it; status has warnings
+  1   the proxy rejected the request, or you did not confirm it; or status
+      has found a warning
   2   status has found a critical problem
   64  the command line or the file in --config is invalid
   69  the admin port is unreachable, or its response is invalid

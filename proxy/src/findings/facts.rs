@@ -36,6 +36,7 @@ pub(crate) struct Settings {
     /// The names of the discovery sources.
     pub(crate) sources: Vec<Arc<str>>,
     pub(super) muc_domains: Vec<String>,
+    pub(super) relays_turn: bool,
     pub(super) reads_room_parameter: bool,
     /// The settings that must be equal on all replicas.
     pub(crate) shared: BTreeMap<String, String>,
@@ -64,6 +65,7 @@ impl Settings {
         Self {
             jitsi: jitsi.cloned(),
             sources: source_names(&config.shards).filter(|_| !config.shards.is_empty()).collect(),
+            relays_turn: config.tls.as_ref().is_some_and(|tls| tls.relays.turn.is_some()),
             reads_room_parameter: rooms.other_parameters.iter().chain([&rooms.parameter]).any(|name| name == "room"),
             shared: shared.map(|(name, value)| (name.into(), describe(value))).into(),
             muc_domains,
@@ -114,6 +116,7 @@ pub(crate) struct ShardFacts<'a> {
     pub(crate) accepted_joins: u64,
     pub(crate) failed_handshakes: u64,
     pub(crate) refused_tokens: u64,
+    pub(crate) refused_by_bridges: u64,
 }
 
 impl ShardFacts<'_> {

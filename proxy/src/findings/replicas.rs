@@ -26,7 +26,8 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
             members - 1
         );
         let cure = "List all proxies in cluster.peers on each of them, and open the mesh port between them.";
-        found.push(Critical.finding("replicas_apart", cause, cure).after(SHORT_DELAY));
+        found
+            .push(Finding { is_tentative: true, ..Critical.finding("replicas_apart", cause, cure).after(SHORT_DELAY) });
     }
 
     let Some(replicas) = &facts.replicas else { return };
@@ -42,6 +43,12 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
     found.extend(replicas.unreachable.iter().map(|(address, why)| unreachable(*why, delay).about(address)));
 
     for (address, report) in replicas.peers.iter().filter_map(|(address, report)| Some((address, report.as_ref()?))) {
+        if report.condition.is_isolated {
+            let cure = "Check its firewall, and run 'ctl status' there.";
+            found.push(
+                Warning.finding("outvoted", "the replica reaches no shard", cure).about(address).after(SHORT_DELAY),
+            );
+        }
         if report.clock_offset > CLOCK_TOLERANCE {
             let cause = format!("its clock differs from this replica's by {:.0} s", report.clock_offset.as_secs_f64());
             let cure = "Run NTP on both machines, and restart the proxy whose clock was wrong.";

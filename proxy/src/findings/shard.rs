@@ -19,6 +19,7 @@ use crate::{
 const MIN_FAILED_JOINS: u64 = 3;
 /// Time in which the replicas notice the same failure, and in which the first results arrive.
 const SETTLING_DELAY: Duration = Duration::from_secs(5);
+const REMOVAL_DELAY: Duration = Duration::from_secs(30);
 const INSTALL_MODULE: &str = "Install the shard module: docs/moving-rooms.md#the-shard-module.";
 
 pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterator<Item = Finding> {
@@ -37,10 +38,10 @@ pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterato
                 check_urls(jitsi, &assessment.seen.site, &mut found);
                 check_rejoin(settings, &assessment.seen.site, facts.health(), &mut found);
                 check_coverage(facts, assessment, &mut found);
-                facts.health().inspect(|health| check_prosody(health, assessment, &mut found));
+                facts.health().inspect(|health| check_prosody(settings, health, assessment, &mut found));
             }
             (Some(_), None) => {
-                let cure = "If this lasts, exempt the proxies from the shard's rate limits, and check the proxy's log.";
+                let cure = "If this lasts, check the proxy's log for local errors.";
                 found.push(
                     Warning
                         .finding("not_checked", "the meeting check has no result yet", cure)
@@ -52,9 +53,14 @@ pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterato
     }
 
     let is_in_maintenance = facts.is_withdrawn() && (facts.tunnels == 0 || shard.operator == Some(ShardState::Down));
-    found.into_iter().map(move |finding| {
-        let severity = if is_in_maintenance { Info } else { finding.severity };
-        Finding { severity, ..finding }.about(&shard.name)
+    // The controller also takes a shard out of service when it fails, and for a moment before it deletes it.
+    let has_passed = facts.assessment.as_ref().is_some_and(|it| it.has_passed);
+    let has_failed = has_passed && shard.discovery == ShardState::Down && shard.operator.is_none();
+
+    found.into_iter().map(move |finding| match finding.about(&shard.name) {
+        finding if has_failed => finding.after(REMOVAL_DELAY),
+        finding if is_in_maintenance => Finding { severity: Info, ..finding },
+        finding => finding,
     })
 }
 
@@ -136,6 +142,11 @@ fn check_joins(facts: &ShardFacts<'_>, found: &mut Vec<Finding>) {
         let cause = format!("{} recent joins failed at the WebSocket's handshake", facts.failed_handshakes);
         found.push(severity.finding("joins", cause, "Check Prosody, and nginx's location for /xmpp-websocket."));
     }
+    if is_frequent(facts.refused_by_bridges) {
+        let cause = format!("{} recent WebSockets to its bridges were refused", facts.refused_by_bridges);
+        let cure = "On every shard, the bridge's server-id must contain that shard's name, and match nginx's location for /colibri-ws/.";
+        found.push(Warning.finding("joins", cause, cure));
+    }
     if is_frequent(facts.refused_tokens) {
         let cause = format!("{} recent joins failed, because Prosody refused their tokens", facts.refused_tokens);
         let cure = "Compare app_id and app_secret with the issuer of the tokens. Prosody's log has the reason.";
@@ -149,12 +160,12 @@ fn check_login(jitsi: &Jitsi, shard: &Assessment, found: &mut Vec<Finding>) {
         return found.push(Critical.finding("login", exposure, cure));
     }
     if shard.is_unverified {
-        let cause = "its login cannot be verified, so it gets no new rooms";
-        found.push(Critical.finding(
-            "login",
-            cause,
-            "Make its WebSocket work, install the shard module, or remove jitsi.login.",
-        ));
+        let cause = "its login cannot be verified, so clients are not sent to it";
+        found.push(
+            Critical
+                .finding("login", cause, "Make its WebSocket work, install the shard module, or remove jitsi.login.")
+                .after(SETTLING_DELAY),
+        );
     }
 
     let Some(access) = shard.access else { return };
@@ -225,7 +236,20 @@ fn check_rejoin(settings: &Settings, site: &SiteConfig, health: Option<&Health>,
     }
 }
 
-fn check_prosody(health: &Health, shard: &Assessment, found: &mut Vec<Finding>) {
+fn check_prosody(settings: &Settings, health: &Health, shard: &Assessment, found: &mut Vec<Finding>) {
+    if shard.seen.sees_clients == Some(false) {
+        let cause = "Prosody sees a proxy's address for all clients, so they share its rate limits";
+        let cure = "Add this proxy to nginx's set_real_ip_from, with real_ip_header X-Forwarded-For, and nginx to Prosody's trusted_proxies.";
+        found.push(Warning.finding("configuration", cause, cure));
+    }
+
+    let host = settings.jitsi.as_ref().map_or("", Jitsi::host_name);
+    if health.has(&format!("turn {host}")) && !settings.relays_turn {
+        let cause = format!("Prosody advertises STUN or TURN at {host}, which leads to the proxy");
+        let cure = "Unless a TURN server runs there, use the shard's public name in Prosody's external_services.";
+        found.push(Info.finding("not_checked", cause, cure));
+    }
+
     if health.authentication == "token" && !health.has("token_verification") {
         let cause = "Prosody does not check which room a token is for";
         found.push(Warning.finding("login", cause, "Enable token_verification on the main MUC component."));
@@ -238,6 +262,12 @@ fn check_prosody(health: &Health, shard: &Assessment, found: &mut Vec<Finding>) 
 
 /// Says what the meeting check cannot see.
 fn check_coverage(facts: &ShardFacts<'_>, shard: &Assessment, found: &mut Vec<Finding>) {
+    if shard.seen.is_limited() {
+        let cause = "the XMPP WebSocket's handshake gets status 429 or 503, as from a rate limit";
+        let cure = "Check nginx's limit_req, limit_conn and set_real_ip_from. The shard stays in service, because clients can cause this.";
+        found.push(Warning.finding("websocket", cause, cure));
+    }
+
     let mut add = |cause: &str, cure: &str| found.push(Info.finding("not_checked", cause, cure));
     if !shard.faults.is_empty() {
         return;
@@ -249,7 +279,7 @@ fn check_coverage(facts: &ShardFacts<'_>, shard: &Assessment, found: &mut Vec<Fi
             "Let the proxies fetch /config.js from the shard.",
         );
     }
-    if shard.websocket.is_none() {
+    if shard.seen.site.is_unset("websocket") {
         add(
             "clients use BOSH, whose sessions are not checked",
             "Set websocket in config.js. The silent rejoin needs it too.",

@@ -14,8 +14,11 @@ use crate::{
     shard_module::{Health, ShardReport},
 };
 
-/// Time for which rooms stay on a failing shard. It covers a restart of Jicofo or a bridge on a busy machine.
-const MOVE_DELAY: Duration = Duration::from_secs(45);
+/// Time for which rooms stay on a failing shard. It covers a restart of Jicofo or a bridge, and ends before the pages
+/// of a failed meeting reload.
+const MOVE_DELAY: Duration = Duration::from_secs(20);
+/// Number of assessments for which Jicofo or the bridges keep failing without news, as while nginx or Prosody restarts.
+const MAX_STALE_ASSESSMENTS: u32 = 40;
 
 /// Who can enter a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,17 +57,32 @@ pub(crate) struct Observation {
     pub(super) page_fault: Option<Fault>,
     pub(super) connection_fault: Option<Fault>,
     pub(super) access: Option<Access>,
+    /// Whether the session has ended since `access` was tested. Prosody may have restarted with another login.
+    pub(super) is_access_stale: bool,
+    /// Whether Prosody receives the client's address that the proxy forwards.
+    pub(crate) sees_clients: Option<bool>,
     pub(super) jicofo: Option<bool>,
     /// Whether Jicofo responded over HTTP, when there was no better way to ask it.
     pub(crate) jicofo_http: Option<bool>,
     pub(crate) jicofo_has_login: Option<bool>,
+    /// Whether Jicofo has denied having a login in its latest response, which may not be final.
+    pub(super) jicofo_denies_login: bool,
 }
 
 impl Observation {
+    /// Returns whether the WebSocket was refused as by a rate limit, which clients can exhaust.
+    pub(crate) fn is_limited(&self) -> bool {
+        matches!(self.connection_fault, Some(Fault::Handshake(429 | 503)))
+    }
+
+    fn is_websocket_checked(&self) -> bool {
+        !self.site.is_unset("websocket") && !self.is_limited()
+    }
+
     pub(super) fn faults(&self) -> impl Iterator<Item = &Fault> {
-        let uses_websocket = !self.site.is_unset("websocket");
-        let matters =
-            move |fault: &&Fault| uses_websocket || matches!(fault, Fault::WebServer(_) | Fault::UnknownDomain(_));
+        let matters = move |fault: &&Fault| {
+            self.is_websocket_checked() || matches!(fault, Fault::WebServer(_) | Fault::UnknownDomain(_))
+        };
 
         self.connection_fault.iter().filter(matters).chain(&self.page_fault)
     }
@@ -86,10 +104,13 @@ pub(crate) struct Assessment {
     pub(crate) exposure: Option<String>,
     /// Whether the operator has stated a login, and the shard's is unknown.
     pub(crate) is_unverified: bool,
+    /// Whether the shard has ever been without a fault.
+    pub(crate) has_passed: bool,
+    stale_assessments: u32,
 }
 
 impl Assessment {
-    /// What `previous` knew about the login stays valid until there is new evidence.
+    /// Faults that `previous` knew of do not end merely because they cannot be seen.
     pub(super) fn new(
         jitsi: &Jitsi,
         seen: Arc<Observation>,
@@ -100,7 +121,8 @@ impl Assessment {
         let mut faults: Vec<_> = seen.faults().cloned().collect();
 
         let jicofo = seen.jicofo.into_iter().chain(health.and_then(|health| health.jicofo)).min();
-        faults.extend((jicofo == Some(false)).then_some(Fault::Jicofo));
+        let fault = if seen.jicofo_http.is_some() { Fault::JicofoHttp } else { Fault::Jicofo };
+        faults.extend((jicofo == Some(false)).then_some(fault));
 
         let states = health.and_then(|health| health.bridges.as_ref());
         let bridges = states.map(|states| states.get("working").copied().unwrap_or(0));
@@ -114,8 +136,21 @@ impl Assessment {
             });
         }
 
-        let tested = seen.access.filter(|_| seen.connection_fault.is_none());
-        let access = tested.or_else(|| Access::reported(health?)).or(seen.access).or_else(|| previous?.access);
+        let is_unseen = |fault: &&Fault| match fault {
+            Fault::Jicofo | Fault::JicofoHttp => jicofo.is_none(),
+            Fault::NoBridge | Fault::BridgesUnavailable(_) => bridges.is_none(),
+            _ => false,
+        };
+        let recent = previous.filter(|previous| previous.stale_assessments < MAX_STALE_ASSESSMENTS);
+        let unseen: Vec<_> = recent.iter().flat_map(|it| &it.faults).filter(is_unseen).cloned().collect();
+        let stale_assessments = recent.filter(|_| !unseen.is_empty()).map_or(0, |it| it.stale_assessments + 1);
+        faults.extend(unseen);
+
+        // The module's report stands in for a test that is impossible.
+        let reported = health.and_then(Access::reported).filter(|_| seen.connection_fault.is_some());
+        let reported = reported.map(|it| seen.access.filter(|tested| tested.login == it.login).unwrap_or(it));
+        let current = seen.access.filter(|_| !seen.is_access_stale).or(reported);
+        let access = current.or(seen.access).or_else(|| previous?.access);
 
         let has_guests = access.is_some_and(|access| access.guests && access.login != Login::Open);
         let guests_can_start = match (has_guests, seen.jicofo_has_login, health) {
@@ -125,10 +160,15 @@ impl Assessment {
             _ => previous.and_then(|previous| previous.guests_can_start).filter(|can_start| *can_start),
         };
 
+        let relies_on_jicofo = has_guests && health.is_some_and(|health| !health.has("waits_for_host"));
+        let is_doubtful = current.is_none() || relies_on_jicofo && seen.jicofo_denies_login;
+
         Self {
-            websocket: (!seen.site.is_unset("websocket")).then_some(seen.connection_fault.is_none()),
+            stale_assessments,
+            has_passed: faults.is_empty() || previous.is_some_and(|previous| previous.has_passed),
+            websocket: seen.is_websocket_checked().then_some(seen.connection_fault.is_none()),
             exposure: access.and_then(|access| exposure(jitsi, access, guests_can_start)),
-            is_unverified: jitsi.requires_login() && access.is_none(),
+            is_unverified: jitsi.requires_login() && is_doubtful,
             seen,
             faults,
             jicofo,
@@ -151,12 +191,10 @@ fn exposure(jitsi: &Jitsi, access: Access, guests_can_start: Option<bool>) -> Op
     }
 }
 
-/// The time for which a shard has failed while another has passed.
+/// The time for which a shard has been unable to carry any meeting, while another has passed.
 #[derive(Default)]
 pub(super) struct Outage {
     since: Option<Instant>,
-    /// The same, for faults that stop meetings in progress.
-    total_since: Option<Instant>,
     is_broken: bool,
 }
 
@@ -170,20 +208,17 @@ impl Outage {
         now: Instant,
     ) -> Fitness {
         let is_failing = has_alternative && !shard.faults.is_empty();
-        let is_total = is_failing && shard.faults.iter().any(Fault::stops_meetings);
-        self.since = is_failing.then(|| self.since.unwrap_or(now));
-        self.total_since = is_total.then(|| self.total_since.unwrap_or(now));
+        let stops_meetings = shard.faults.iter().any(Fault::stops_meetings);
+        let is_useless = is_failing && (self.is_broken || stops_meetings || !has_calls());
 
-        let is_overdue = |since: Option<Instant>| since.is_some_and(|since| now - since >= MOVE_DELAY);
-        self.is_broken = is_overdue(self.total_since) || is_overdue(self.since) && (self.is_broken || !has_calls());
+        self.since = is_useless.then(|| self.since.unwrap_or(now));
+        self.is_broken = self.since.is_some_and(|since| now - since >= MOVE_DELAY);
 
         let why = shard.faults.iter().map(Fault::to_string).collect::<Vec<_>>().join("; ");
         match &shard.exposure {
             Some(exposure) => Fitness::Exposed(exposure.clone()),
-            // A broken shard is used again as soon as it is the last one.
-            None if shard.is_unverified && self.is_broken => Fitness::Exposed(why),
-            None if shard.is_unverified => Fitness::Unverified,
             None if self.is_broken => Fitness::Broken(why),
+            None if shard.is_unverified => Fitness::Unverified,
             None if shard.faults.is_empty() => Fitness::Fit,
             None => Fitness::Unfit(why),
         }
@@ -221,8 +256,24 @@ mod tests {
 
             // The first shard to recover from a common failure must not take the rooms of the others.
             let results =
-                [(0, false), (100, false), (101, true), (140, true), (150, true)].map(|(at, it)| is_broken(at, it));
+                [(0, false), (100, false), (101, true), (115, true), (125, true)].map(|(at, it)| is_broken(at, it));
             assert_eq!(results, [false, false, false, false, moves], "{shard:?}");
+        }
+    }
+
+    #[test]
+    fn calls_that_reconnect_keep_a_failing_shard_and_a_rate_limit_is_no_fault() {
+        let start = Instant::now();
+
+        for status in [502, 503] {
+            let seen = Observation { connection_fault: Some(Fault::Handshake(status)), ..Observation::default() };
+            let shard = assess(None, None, seen, Value::Null);
+            let mut outage = Outage::default();
+
+            for (seconds, has_calls) in [(0, true), (100, false), (103, true), (200, true)] {
+                let fitness = outage.fitness(&shard, true, || has_calls, start + Duration::from_secs(seconds));
+                assert!(matches!((status, fitness), (502, Fitness::Unfit(_)) | (503, Fitness::Fit)));
+            }
         }
     }
 

@@ -4,7 +4,7 @@ use std::{fmt, net::SocketAddr, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{FutureExt, SinkExt, StreamExt};
-use http::{HeaderValue, Method, Request, header};
+use http::{HeaderValue, header, request::Builder};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
@@ -38,11 +38,12 @@ pub(super) struct Target<'a> {
     pub(super) connector: &'a Connector,
     pub(super) addresses: &'a [SocketAddr],
     pub(super) jitsi: &'a Jitsi,
+    pub(super) has_module: bool,
 }
 
 pub(super) enum Failure {
     Fault(Fault),
-    /// The step says nothing about the shard, because of a local error or a rate limit that clients can exhaust.
+    /// The step says nothing about the shard, because of a local error.
     Inconclusive,
 }
 
@@ -56,7 +57,7 @@ fn web_failure(error: impl fmt::Display) -> Failure {
     Fault::WebServer(error.to_string()).into()
 }
 
-pub(super) fn stream_failure(error: impl fmt::Display) -> Failure {
+fn stream_failure(error: impl fmt::Display) -> Failure {
     Fault::Stream(error.to_string()).into()
 }
 
@@ -86,15 +87,8 @@ pub(super) struct Web(Option<SendRequest<Empty<Bytes>>>);
 
 impl Web {
     /// Returns the status and the body. A body that is too large or incomplete is empty.
-    pub(super) async fn request(
-        &mut self,
-        target: Target<'_>,
-        method: Method,
-        path: &str,
-    ) -> Result<(u16, Bytes), Failure> {
-        let request = Request::builder()
-            .method(method)
-            .uri(path)
+    pub(super) async fn send(&mut self, target: Target<'_>, request: Builder) -> Result<(u16, Bytes), Failure> {
+        let request = request
             .header(header::HOST, &target.jitsi.domain)
             .header(header::USER_AGENT, USER_AGENT)
             .header("x-forwarded-proto", "https")
@@ -185,7 +179,6 @@ impl Xmpp {
         let upgrade =
             client_async_with_config(request, target.connect().await?, Some(config)).map(|result| match result {
                 Ok((socket, _)) => Ok(socket),
-                Err(tungstenite::Error::Http(response)) if response.status() == 429 => Err(Failure::Inconclusive),
                 Err(tungstenite::Error::Http(response)) => Err(Fault::Handshake(response.status().as_u16()).into()),
                 Err(error) => Err(stream_failure(error)),
             });
@@ -257,9 +250,18 @@ impl Xmpp {
         .await
     }
 
-    /// Returns whether an idle stream is still open. The shard sends nothing on it until it ends the stream.
-    pub(super) fn is_open(&mut self) -> bool {
-        matches!(self.socket.next().now_or_never(), None | Some(Some(Ok(Message::Ping(_)))))
+    /// Returns when the shard ends the stream.
+    pub(super) async fn closed(&mut self) {
+        while let Some(Ok(message)) = self.socket.next().await {
+            if message.is_close() || message.to_text().is_ok_and(|text| text.starts_with("<close ")) {
+                break;
+            }
+        }
+    }
+
+    /// Sends a frame, so that a machine that has rebooted resets the connection.
+    pub(super) fn keep_alive(&mut self) {
+        let _ = self.socket.send(Message::Pong(Bytes::new())).now_or_never();
     }
 }
 

@@ -21,6 +21,8 @@ pub(crate) enum Fault {
     NoMechanism(String),
     #[error("Jicofo does not respond")]
     Jicofo,
+    #[error("Jicofo has stopped responding over HTTP")]
+    JicofoHttp,
     #[error("no bridge is connected to Jicofo")]
     NoBridge,
     #[error("no bridge accepts conferences ({0})")]
@@ -33,7 +35,7 @@ impl Fault {
         match self {
             Self::WebServer(_) | Self::MissingFile(..) | Self::NoIncludes | Self::MissingComma(_) => "web",
             Self::Handshake(_) | Self::Stream(_) | Self::UnknownDomain(_) | Self::NoMechanism(_) => "websocket",
-            Self::Jicofo => "jicofo",
+            Self::Jicofo | Self::JicofoHttp => "jicofo",
             Self::NoBridge | Self::BridgesUnavailable(_) => "bridges",
         }
     }
@@ -76,12 +78,16 @@ impl Fault {
                 "Start or restart Jicofo. If it runs, check its log, its XMPP password and address, and Prosody's focus \
                  component."
             }
+            Self::JicofoHttp => {
+                "Start or restart Jicofo. If you have disabled its HTTP port, restart or upgrade the proxy."
+            }
             Self::NoBridge => {
                 "Start or restart the bridge. If it runs, check its log, its XMPP password and address, and that its \
                  muc_jids is Jicofo's brewery-jid."
             }
             Self::BridgesUnavailable(_) => {
-                "Check the bridges' logs, or add a bridge. Jicofo avoids a bridge for a minute after it has hung."
+                "Check the bridges' logs. If Jicofo does not know them, check its brewery-jid and restart it. It avoids a \
+                 bridge for a minute after that has hung."
             }
         }
     }

@@ -1,39 +1,53 @@
 //! Visits one shard as a browser would, up to the point where a browser asks for a conference.
 
 use std::{
+    net::{IpAddr, SocketAddr},
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use http::Method;
+use futures_util::FutureExt;
+use http::Request;
 use memchr::memmem;
+use tokio::sync::Semaphore;
 
 use super::{
     assessment::{Access, Observation},
-    client::{Failure, Target, Web, Xmpp, silence, stream_failure},
+    client::{Failure, Target, Web, Xmpp, silence},
     fault::Fault,
     site_config::SiteConfig,
 };
-use crate::config::Login;
+use crate::{
+    config::{Login, defaults::BOSH_PATH},
+    shard_module::FEED_HEADER,
+};
 
 /// Mean interval between inspections. An open session says nothing about new ones, because it survives a reload of nginx.
 const INTERVAL: Duration = Duration::from_secs(30);
-/// The interval while a shard has a fault, and the shortest one that failed joins can cause.
+/// The shortest interval that failed joins can cause.
 const SHORT_INTERVAL: Duration = Duration::from_millis(1500);
-/// The shortest interval that an operator's requests can cause.
+/// The interval while a shard has another fault.
+const FAULT_INTERVAL: Duration = Duration::from_secs(8);
+/// The interval while a shard may be restarting, and the shortest one that an operator's requests can cause.
 const MIN_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Prosody logs each refused login, and changes its login only at a restart, which ends the session.
 const LOGIN_INTERVAL: Duration = Duration::from_secs(300);
 /// Responses after which Jicofo counts as having lost its login. It responds to pings before it has fully started.
-const LOGIN_DENIALS: u32 = 10;
+const LOGIN_DENIALS: u32 = 5;
 
-/// Jicofo implements this request only if it requires a login. For an unknown session, it has no effect.
+/// The address of an imaginary client, from a range for documentation (RFC 5737).
+const CLIENT: &str = "192.0.2.1";
+/// Jicofo implements this request only if it requires a login. It then responds that the session is invalid.
 const LOGOUT: &str = "<logout xmlns='http://jitsi.org/protocol/focus' session-id='roompin-probe'/>";
+
+/// Limits the connections of a round in which all shards are inspected.
+static INSPECTIONS: Semaphore = Semaphore::const_new(64);
 
 #[derive(Default)]
 pub(super) struct Inspector {
     pub(super) seen: Observation,
+    addresses: Vec<SocketAddr>,
     web: Web,
     session: Option<Xmpp>,
     due: Option<Instant>,
@@ -45,11 +59,20 @@ pub(super) struct Inspector {
     login_denials: Option<u32>,
     /// Whether Jicofo has ever responded over HTTP, which is optional.
     has_http_api: bool,
+    /// The inspection after which that was last tried.
+    http_tried: Option<Instant>,
+    round_trip: Duration,
 }
 
 impl Inspector {
     /// Repeats all steps when that is due, after an operator's request, and after a client has failed to join.
     pub(super) async fn inspect_if_due(&mut self, target: Target<'_>, requested: Option<Instant>, failed_joins: u64) {
+        if self.addresses != target.addresses {
+            self.addresses = target.addresses.to_vec();
+            self.web = Web::default();
+            self.end_session();
+        }
+
         let started = Instant::now();
         let age = self.seen.inspected.map_or(Duration::MAX, |inspected| started - inspected);
         let is_requested = requested > self.seen.inspected && age >= MIN_INTERVAL;
@@ -61,6 +84,7 @@ impl Inspector {
         self.failed_joins = failed_joins;
         self.login_tested.take_if(|tested| is_requested || tested.elapsed() > LOGIN_INTERVAL);
 
+        let _permit = INSPECTIONS.acquire().await;
         let mut result = Box::pin(self.inspect(target)).await;
         if result.is_err() {
             tokio::time::sleep(RETRY_DELAY).await;
@@ -75,16 +99,34 @@ impl Inspector {
         };
 
         self.seen.inspected = Some(started);
-        if self.seen.faults().next().is_none() {
-            self.due = Some(started + INTERVAL.mul_f64(rand::random_range(0.75..1.25)));
+        let interval = match self.seen.faults().next() {
+            Some(Fault::WebServer(_) | Fault::Stream(_) | Fault::Handshake(500..)) => MIN_INTERVAL,
+            None if !self.seen.is_limited() => INTERVAL.mul_f64(rand::random_range(0.75..1.25)),
+            _ => FAULT_INTERVAL,
+        };
+        self.due = Some(started + interval);
+    }
+
+    /// Returns when the shard ends the session, and never if there is none.
+    pub(super) async fn until_session_ends(&mut self) {
+        match &mut self.session {
+            Some(session) => session.closed().await,
+            None => std::future::pending().await,
         }
+        self.end_session();
+    }
+
+    fn end_session(&mut self) {
+        self.session = None;
+        self.due = None;
+        self.seen.is_access_stale = true;
     }
 
     async fn inspect(&mut self, target: Target<'_>) -> Result<(), Failure> {
         self.read_site(target).await?;
 
-        if self.login_tested.is_none() || !self.session.as_mut().is_some_and(Xmpp::is_open) {
-            self.login_tested = None;
+        self.until_session_ends().now_or_never();
+        if self.login_tested.is_none() || self.session.is_none() {
             self.seen.access = Some(self.test_login(target).await?);
             self.login_tested = Some(Instant::now());
         }
@@ -92,6 +134,7 @@ impl Inspector {
         let site = Arc::clone(&self.seen.site);
         let domain = self.open_domain.as_deref().unwrap_or(site.xmpp_domain(target.jitsi));
         let session = self.session.insert(Xmpp::open(target, site.websocket_path(), domain).await?);
+        self.seen.is_access_stale = false;
         if self.open_domain.is_none() || !session.log_in().await? {
             return Ok(());
         }
@@ -105,8 +148,19 @@ impl Inspector {
 
     async fn read_site(&mut self, target: Target<'_>) -> Result<(), Failure> {
         let mut web = Web::default();
-        let (config_status, config) = web.request(target, Method::GET, "/config.js").await?;
-        let (page_status, page) = web.request(target, Method::GET, "/index.html").await?;
+        let (config_status, config) = web.send(target, Request::get("/config.js")).await?;
+        let (page_status, page) = web.send(target, Request::get("/index.html")).await?;
+
+        // The shard module responds with the address that Prosody sees.
+        if target.has_module && !target.connector.sends_proxy() {
+            let request = Request::get(BOSH_PATH)
+                .header(FEED_HEADER, 1)
+                .header("x-forwarded-for", CLIENT)
+                .header("x-real-ip", CLIENT);
+            let (_, address) = web.send(target, request).await.unwrap_or_default();
+            self.seen.sees_clients =
+                String::from_utf8_lossy(&address).parse::<IpAddr>().ok().map(|_| address == CLIENT);
+        }
 
         // After a temporary error, the last settings are a better guess than none.
         if config_status == 200 {
@@ -163,14 +217,16 @@ impl Inspector {
         Ok(Access { login: if ignores_token { Login::Open } else { Login::Jwt }, guests: true })
     }
 
-    pub(super) async fn ping_jicofo(&mut self, target: Target<'_>, has_module: bool) {
+    pub(super) async fn ping_jicofo(&mut self, target: Target<'_>) {
         self.seen.jicofo = match self.ping_over_xmpp(target).await {
-            Ok(None) if !has_module => self.ping_over_http(target).await,
-            Ok(responds) => responds,
+            Ok(None) if !target.has_module => self.ping_over_http(target).await,
+            Ok(responds) => {
+                self.seen.jicofo_http = None;
+                responds
+            }
             Err(Failure::Inconclusive) => self.seen.jicofo,
             Err(Failure::Fault(_)) => {
-                self.session = None;
-                self.due = None;
+                self.end_session();
                 self.seen.jicofo
             }
         };
@@ -179,17 +235,25 @@ impl Inspector {
     async fn ping_over_xmpp(&mut self, target: Target<'_>) -> Result<Option<bool>, Failure> {
         let Some(session) = &mut self.session else { return Ok(None) };
         if !session.is_logged_in {
-            return if session.is_open() { Ok(None) } else { Err(stream_failure("the shard closes it")) };
+            session.keep_alive();
+            return Ok(None);
         }
 
         let focus = self.seen.site.focus(target.jitsi);
+        let sent = Instant::now();
         let Some(response) = session.ping(&focus).await? else {
             // Jicofo is to blame only if Prosody responds at once.
             let asked = Instant::now();
             session.ping(&session.domain.clone()).await?.ok_or_else(silence)?;
             self.login_denials = Some(0);
-            return if asked.elapsed() < RETRY_DELAY { Ok(Some(false)) } else { Err(Failure::Inconclusive) };
+            return if asked.elapsed() < RETRY_DELAY + self.round_trip * 2 {
+                Ok(Some(false))
+            } else {
+                Err(Failure::Inconclusive)
+            };
         };
+
+        self.round_trip = sent.elapsed();
         if response.has("error") && !response.has("feature-not-implemented") {
             self.login_denials = Some(0);
             return Ok(Some(false));
@@ -202,8 +266,8 @@ impl Inspector {
             let is_denied = response.has("feature-not-implemented");
             self.login_denials = Some(denials + 1).filter(|denials| is_denied && *denials < LOGIN_DENIALS);
 
-            let is_final = self.login_denials.is_none() || self.seen.jicofo_has_login.is_none();
-            if is_final && (is_denied || !response.has("error")) {
+            self.seen.jicofo_denies_login = is_denied;
+            if self.login_denials.is_none() && (is_denied || response.has("session-invalid")) {
                 self.seen.jicofo_has_login = Some(!is_denied);
             }
         }
@@ -212,16 +276,17 @@ impl Inspector {
 
     /// Debian's nginx forwards this path to Jicofo, which responds even if it has not logged in to Prosody.
     async fn ping_over_http(&mut self, target: Target<'_>) -> Option<bool> {
-        if !self.has_http_api && self.seen.inspected?.elapsed() > MIN_INTERVAL {
+        if !self.has_http_api && self.http_tried == self.seen.inspected {
             return None;
         }
+        self.http_tried = self.seen.inspected;
 
-        let responds = match self.web.request(target, Method::OPTIONS, "/conference-request/v1").await {
+        let responds = match self.web.send(target, Request::options("/conference-request/v1")).await {
             Ok((200, _)) => Some(true),
             Ok((502 | 504, _)) => Some(false),
             Ok(_) => None,
             Err(Failure::Inconclusive) => return self.seen.jicofo,
-            Err(Failure::Fault(_)) => self.web.request(target, Method::HEAD, "/config.js").await.ok().map(|_| false),
+            Err(Failure::Fault(_)) => self.web.send(target, Request::head("/config.js")).await.ok().map(|_| false),
         };
 
         self.has_http_api = responds.is_some_and(|responds| responds || self.has_http_api);

@@ -102,6 +102,8 @@ label! {
         NoWebSocket = "no_websocket",
         /// The shard has refused a token that has not expired.
         TokenRefused = "token_refused",
+        /// The shard has refused the WebSocket that a client opens to its bridge after it has joined.
+        BridgeRefused = "bridge_refused",
     }
 }
 

@@ -201,7 +201,8 @@ impl ShardFamilies {
             joins: counters(
                 to,
                 "roompin_joins_total",
-                "Attempts of clients to open an XMPP session for a room over a WebSocket, by outcome.",
+                "Attempts of clients to open an XMPP session for a room over a WebSocket, by outcome, and refused \
+                 WebSockets to bridges.",
                 &["shard", "outcome"],
             ),
             tunnels_open: gauges(to, "roompin_tunnels_open", "Open tunnels.", &["shard"]),

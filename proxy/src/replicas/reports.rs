@@ -10,7 +10,6 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use router_core::{
     cluster::{Lane, ReplicaId},
-    shard::ShardState,
     shard_set::{Shard, ShardSet},
     time::Timestamp,
 };
@@ -65,11 +64,19 @@ impl Setup {
     }
 }
 
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+pub(crate) struct Condition {
+    pub(super) has_joined: bool,
+    /// Whether the replica is ready and reaches a shard.
+    pub(super) can_serve: bool,
+    /// Whether it reaches no shard, although another replica does.
+    pub(crate) is_isolated: bool,
+}
+
 #[derive(Deserialize, Serialize)]
 struct Report {
     time_ms: u64,
-    has_joined: bool,
-    can_serve: bool,
+    condition: Condition,
     /// Sent on a new link, and whenever it changes.
     setup: Option<Setup>,
 }
@@ -78,8 +85,7 @@ struct Report {
 #[derive(Clone, Debug)]
 pub(crate) struct PeerReport {
     received: Instant,
-    has_joined: bool,
-    can_serve: bool,
+    pub(crate) condition: Condition,
     /// The difference between its clock and ours.
     pub(crate) clock_offset: Duration,
     pub(crate) setup: Option<Setup>,
@@ -111,14 +117,14 @@ impl Reports {
     }
 
     /// Sends this replica's report to all others.
-    pub(super) fn send(&self, mesh: &MeshHandle, now: Timestamp, has_joined: bool, can_serve: bool) {
+    pub(super) fn send(&self, mesh: &MeshHandle, now: Timestamp, condition: Condition) {
         let mut state = self.0.lock();
 
         for peer in mesh.links().iter().filter(|link| link.version >= VERSION).map(|link| link.node.id) {
             let setup = state.own.as_ref().filter(|_| !state.informed.contains(&peer)).cloned();
             state.informed.extend(setup.is_some().then_some(peer));
 
-            let Ok(json) = serde_json::to_vec(&Report { time_ms: now.0, has_joined, can_serve, setup }) else {
+            let Ok(json) = serde_json::to_vec(&Report { time_ms: now.0, condition, setup }) else {
                 continue;
             };
             let _ = mesh.send(peer, Lane::Urgent, Bytes::from([&[FRAME_TYPE], &json[..]].concat()));
@@ -142,26 +148,21 @@ impl Reports {
     }
 
     fn store(&self, from: ReplicaId, report: Report, now: Timestamp) {
-        let Report { time_ms, has_joined, can_serve, setup } = report;
+        let Report { time_ms, condition, setup } = report;
         let mut state = self.0.lock();
 
         let setup = setup.or_else(|| state.peers.remove(&from)?.setup);
         let clock_offset = Duration::from_millis(time_ms.abs_diff(now.0));
-        state.peers.insert(from, PeerReport { received: Instant::now(), has_joined, can_serve, clock_offset, setup });
+        state.peers.insert(from, PeerReport { received: Instant::now(), condition, clock_offset, setup });
     }
 
     /// Returns whether another replica is ready and reaches a shard.
     pub(super) fn another_can_serve(&self) -> bool {
-        self.0.lock().peers.values().any(|peer| peer.can_serve && peer.received.elapsed() < REPORT_TTL)
+        self.0.lock().peers.values().any(|peer| peer.condition.can_serve && peer.received.elapsed() < REPORT_TTL)
     }
 
     /// Returns the smallest difference from the clock of a replica that has the pin table.
     pub(super) fn clock_offset(&self) -> Option<Duration> {
-        self.0.lock().peers.values().filter(|peer| peer.has_joined).map(|peer| peer.clock_offset).min()
+        self.0.lock().peers.values().filter(|peer| peer.condition.has_joined).map(|peer| peer.clock_offset).min()
     }
-}
-
-/// Returns whether this replica's own health checks pass for any shard that is in service.
-pub(super) fn reaches_a_shard(shards: &ShardSet) -> bool {
-    shards.iter().any(|shard| shard.state != ShardState::Down && shard.health != ShardState::Down)
 }

@@ -184,9 +184,12 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
         arrival.fail();
     }
 
+    let is_refused = matches!(outcome, AttemptOutcome::Responded(_, UpgradeResponse { status: 200..500, .. }));
     let is_join = upgrade.routed.room.is_some() && upgrade.request.url.path.ends_with(b"/xmpp-websocket");
     if is_join && outcome.is_failure() {
         shared.counters(&upgrade.routed).joins.inc(JoinOutcome::NoWebSocket);
+    } else if is_refused && upgrade.request.url.path.starts_with(b"/colibri-ws/") {
+        shared.counters(&upgrade.routed).joins.inc(JoinOutcome::BridgeRefused);
     }
 
     if let AttemptOutcome::Responded(_, response) = &mut outcome {

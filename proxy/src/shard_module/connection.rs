@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// In a request, this header names the protocol's version. In a response, it lists the supported versions.
-const FEED_HEADER: &str = "roompin-feed";
+pub(crate) const FEED_HEADER: &str = "roompin-feed";
 const VERSION: &str = "1";
 /// The module responds to a poll within 5 s.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);

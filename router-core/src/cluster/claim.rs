@@ -46,7 +46,12 @@ impl Cluster {
 
     /// Handles a claim from another replica.
     pub(super) fn on_claim(&mut self, from: ReplicaId, id: u32, key: RoomKey, options: ClaimOptions, now: Timestamp) {
-        if self.members.state() == ReplicaState::Joining {
+        // A replica that reaches no shard cannot tell on which of them meetings can start.
+        let shards = self.router.shards();
+        let is_isolated = shards.accepting_len() > 0 && !shards.is_any_reachable();
+        let cannot_place = is_isolated && self.existing_decision(key, now).is_none();
+
+        if self.members.state() == ReplicaState::Joining || cannot_place {
             return self.send_urgent(from, Message::Refused { id, why: ClaimRefusal::NotReady });
         }
         let mutual = self.claims.pending.get(&key).is_some_and(|pending| {
@@ -104,6 +109,10 @@ impl Cluster {
     pub(super) fn on_refused(&mut self, from: ReplicaId, id: u32, why: ClaimRefusal, now: Timestamp) {
         let Some(key) = self.claims.take_in_flight(id) else { return };
         let refusal = match why {
+            // The owner may be cut off from the shards, or lack them in its configuration.
+            ClaimRefusal::NoShard if self.router.shards().accepting_len() > 0 => {
+                return self.try_next_replica(key, from, now);
+            }
             ClaimRefusal::NoShard => Refusal::NoShard,
             ClaimRefusal::TableFull => Refusal::TableFull,
             ClaimRefusal::Awaited => Refusal::Awaited,

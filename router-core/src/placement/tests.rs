@@ -12,6 +12,8 @@ use crate::{
 fn shards(list: &[(&str, u32)]) -> ShardSet {
     let names: Vec<_> = list.iter().map(|(name, _)| ShardName::new(name).unwrap()).collect();
     let shard = |(id, (name, &(_, weight))): (u16, (&ShardName, &(&str, u32)))| Shard {
+        check_problem: None,
+        fitness: crate::shard_set::Fitness::Fit,
         id: ShardId(id),
         name: name.clone(),
         addresses: Arc::from(["127.0.0.1:80".parse().unwrap()]),

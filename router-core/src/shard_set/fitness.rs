@@ -7,7 +7,7 @@ pub enum Fitness {
     /// No fault is known.
     #[default]
     Fit,
-    /// The shard must require a login, and has not been seen to do so. It gets no new rooms.
+    /// The shard must require a login, and is not known to do so. It gets no new rooms, and requests for its rooms wait.
     Unverified,
     /// No meeting can start. The shard gets no new rooms while a fit shard accepts them.
     Unfit(String),

@@ -78,7 +78,7 @@ pub(in crate::admin) async fn show(
             let shard = set.by_name(name.as_str()).ok_or_else(|| missing("shard=NAME"))?;
             let (rooms, participants) =
                 (state.routing.router.rooms_on(shard.id), shards::participants_on(&state, shard));
-            let others = set.iter().filter(|other| other.id != shard.id && other.can_start_meetings()).count();
+            let others = set.iter().filter(|other| other.id != shard.id && other.takes_rooms()).count();
 
             let effect = describe_move(&state, None, &name, None);
             let moves_rooms = matches!(order, Action::Down | Action::Evacuate) && rooms > 0;

@@ -119,6 +119,7 @@ fn changes_send_the_right_requests_and_report_errors() {
     let response = json!({"outcome": "moved", "from": "a", "tunnels_closing": 2, "room": {"key": "k", "name": null, "shard": "b"}});
     let (port, requests) = port([
         (200, response),
+        (200, json!({"members": []})),
         (401, json!({"error": "changes need a token"})),
         (404, json!({"error": "there is no shard \"x\""})),
     ]);
@@ -131,8 +132,8 @@ fn changes_send_the_right_requests_and_report_errors() {
     assert!(!ok && err == "there is no shard \"x\"\n", "{err}");
     let requests = requests.join().unwrap();
     assert!(requests[0].starts_with("PUT /v1/rooms/ten/caf%C3%A9%20%C3%A9 HTTP/1.1"), "{requests:?}");
-    assert!(requests[1].starts_with("DELETE /v1/rooms/r "), "{requests:?}");
-    assert!(requests[2].starts_with("POST /v1/shards/x/drain "), "{requests:?}");
+    assert!(requests[2].starts_with("DELETE /v1/rooms/r "), "{requests:?}");
+    assert!(requests[3].starts_with("POST /v1/shards/x/drain "), "{requests:?}");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use router_core::cluster::{Input, ReplicaState};
 
 use super::Task;
-use crate::replicas::reports::{CLOCK_TOLERANCE, reaches_a_shard};
+use crate::replicas::reports::{CLOCK_TOLERANCE, Condition};
 
 /// If all shards fail, the replicas notice it at slightly different times.
 const ISOLATION_DELAY: Duration = Duration::from_secs(3);
@@ -13,9 +13,13 @@ const ISOLATION_DELAY: Duration = Duration::from_secs(3);
 impl Task {
     pub(super) fn send_report(&self) {
         let has_joined = self.cluster.state() != ReplicaState::Joining;
-        let can_serve = self.parts.readiness.is_ready() && reaches_a_shard(&self.parts.router.shards());
+        let can_serve = self.parts.readiness.is_ready() && self.parts.router.shards().is_any_reachable();
 
-        self.reports.send(&self.mesh, self.parts.clock.now(), has_joined, can_serve);
+        self.reports.send(
+            &self.mesh,
+            self.parts.clock.now(),
+            Condition { has_joined, can_serve, is_isolated: self.isolated_since.is_some() },
+        );
     }
 
     /// Keeps a joining replica unready, and logs why, while a peer rejects it or its clock is wrong. A replica that is
@@ -52,7 +56,7 @@ impl Task {
 
     /// Makes this replica unready while it reaches no shard and another replica does.
     pub(super) fn check_isolation(&mut self) {
-        let is_cut_off = !reaches_a_shard(&self.parts.router.shards()) && self.reports.another_can_serve();
+        let is_cut_off = !self.parts.router.shards().is_any_reachable() && self.reports.another_can_serve();
         self.isolated_since = is_cut_off.then(|| self.isolated_since.unwrap_or_else(Instant::now));
 
         let is_isolated = self.isolated_since.is_some_and(|since| since.elapsed() >= ISOLATION_DELAY);

@@ -126,7 +126,7 @@ async fn rooms_survive_a_restart_of_nginx_and_leave_a_shard_whose_bridge_stays_f
     shards.0.set_fault("bridge-frozen");
     proxy.until_shard("a", "the cause", |shard| shard["why"] == "no bridge is connected to Jicofo").await;
 
-    tokio::time::sleep(std::time::Duration::from_secs(35)).await;
+    tokio::time::sleep(std::time::Duration::from_secs(12)).await;
     assert_eq!(proxy.visit("board").await, "a");
     proxy.until_state("a", "down").await;
     assert_eq!(proxy.visit("board").await, "b");
@@ -161,6 +161,31 @@ async fn shard_that_is_more_open_than_stated_gets_no_room_even_as_the_last_one()
 
 #[tokio::test]
 #[ignore = "needs Prosody and nginx: make test-all"]
+async fn nobody_gets_in_when_prosody_restarts_without_its_login() {
+    let check = async |uses_module| {
+        let mut shards = Shards::start(TOKEN, TOKEN).await;
+        let proxy = shards.proxy("login: jwt", uses_module).await;
+        proxy.put("board", "a").await;
+
+        let path = shards.0.prosody.key_file().with_file_name("prosody.cfg.lua");
+        std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace(TOKEN, OPEN)).unwrap();
+        shards.0.prosody.process.kill();
+        proxy.until_shard("a", "the loss", |shard| shard["state"] != "ready").await;
+        shards.0.prosody.process.restart();
+
+        let attempts = (0..100).map(async |n| {
+            tokio::time::sleep(std::time::Duration::from_millis(20 * n)).await;
+            log_in(&proxy, "wrong").await
+        });
+        assert!(!join_all(attempts).await.contains(&true));
+        until_status(&proxy, 2, "a: Prosody requires no login").await;
+    };
+
+    join_all([false, true].map(check)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
 async fn failed_joins_are_reported_but_only_the_check_takes_a_shard_out_of_service() {
     let shards = Shards::start(&TOKEN.replace("right", "other"), TOKEN).await;
     let proxy = shards.proxy("", false).await;
@@ -183,7 +208,7 @@ async fn failed_joins_are_reported_but_only_the_check_takes_a_shard_out_of_servi
 
 #[tokio::test]
 #[ignore = "needs Prosody and nginx: make test-all"]
-async fn mistakes_in_config_js_are_named() {
+async fn mistakes_in_the_configuration_are_named() {
     let shards = Shards::start(OPEN, OPEN).await;
     let rejoin = |domain| {
         shards.configuration("aliases: ws.example", true) + &format!("tunnels: {{rejoin: {{muc_domains: {domain}}}}}\n")
@@ -204,6 +229,14 @@ async fn mistakes_in_config_js_are_named() {
         until_status(&proxy, exit_code, text).await;
     }
 
+    shards.0.set_fault("untrusted");
+    until_status(&proxy, 1, "a: Prosody sees a proxy's address").await;
+
+    for _ in 0..5 {
+        assert!(connect_async(format!("ws://{}/colibri-ws/b/conference/endpoint", proxy.front())).await.is_err());
+    }
+    until_status(&proxy, 1, "b: 5 recent WebSockets to its bridges").await;
+
     let _without_cluster = shards.proxy("", true).await;
-    until_status(&proxy, 1, "2 proxies use the shards").await;
+    until_status(&proxy, 2, "2 proxies use the shards").await;
 }

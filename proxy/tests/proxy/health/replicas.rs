@@ -7,7 +7,7 @@ use crate::support::{
     Port,
     cluster::TestCluster,
     poll_until,
-    proxy::TestProxy,
+    proxy::{TestProxy, rooms},
     require,
     shards::{fixed, named},
 };
@@ -30,6 +30,16 @@ async fn replica_that_reaches_no_shard_is_unready_only_while_another_can_serve()
 
     cluster.replicas[0].proxy.process.kill();
     until_readiness(cluster.proxy(1), "ready").await;
+}
+
+#[tokio::test]
+async fn owner_without_a_usable_shard_leaves_new_rooms_to_the_others() {
+    let mut cluster = TestCluster::new(1).await;
+    let unverifiable = "jitsi: {domain: meet.test, login: jwt}\n";
+    cluster.start_replicas(2, |replica, config| config.more = ["", unverifiable][replica]).await;
+
+    until_status(cluster.proxy(1), 2, "its login cannot be verified").await;
+    assert_eq!(cluster.proxy(0).visit_all(&rooms("new", 40)).await.len(), 40);
 }
 
 #[tokio::test]

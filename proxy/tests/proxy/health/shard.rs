@@ -21,10 +21,13 @@ const CONFIG_JS: &str = "var config = {
     websocket: 'wss://meet.example/' + subdir + 'xmpp-websocket',
 };";
 
-/// Like Jitsi's site, this one responds to an unknown path with the page. Files make the WebSocket fail.
+/// Like Jitsi's site, this one responds to an unknown path with the page. Files introduce faults.
 const SITE: &str = "root .; ssi on;
     if (-f $document_root/no-location) { rewrite ^/xmpp-websocket /index.html; }
     if (-f $document_root/bad-gateway) { rewrite ^/xmpp-websocket /bad-gateway; }
+    set $client $http_x_forwarded_for;
+    if (-f $document_root/untrusted) { set $client $remote_addr; }
+    location = /http-bind { proxy_pass http://PROSODY; proxy_set_header X-Forwarded-For $client; }
     location = /bad-gateway { return 502; }
     location = /index.html { return 200 page; }
     location = /config.js {}";
@@ -54,7 +57,8 @@ impl Shard {
         let directory = tempfile::tempdir().unwrap();
         let root = directory.path().to_owned();
         let port = Port::reserve();
-        let site = format!("; add_header {} {name}; {SITE}", loadtest::stub::SHARD_HEADER);
+        let site = format!("; add_header {} {name}; {SITE}", loadtest::stub::SHARD_HEADER)
+            .replace("PROSODY", &prosody.address().to_string());
         let nginx = nginx_with(directory, port.address(), prosody.address(), &site).await;
 
         let shard = Self { prosody, nginx, port, root };
@@ -66,7 +70,7 @@ impl Shard {
     pub(super) fn set_fault(&self, fault: &str) {
         fs::write(self.prosody.key_file().with_file_name("faults"), fault).unwrap();
 
-        for name in ["no-location", "bad-gateway"] {
+        for name in ["no-location", "bad-gateway", "untrusted"] {
             let path = self.root.join(name);
             let _ = if name == fault { fs::write(path, "") } else { fs::remove_file(path) };
         }

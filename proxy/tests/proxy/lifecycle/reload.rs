@@ -111,7 +111,8 @@ async fn reload_through_the_api_responds_with_the_result() {
         let response = proxy.admin_request("POST", "/v1/reload").await;
         (response.status, serde_json::from_str::<Value>(&response.body).unwrap())
     };
-    assert_eq!(reload("rooms: {max_pins: 7}\n").await, (200, json!({"applied": true})));
+    let (status, body) = reload("rooms: {max_pins: 7}\n").await;
+    assert_eq!((status, &body["applied"]), (200, &json!(true)));
     assert_eq!(proxy.metric("roompin_table_limit").await, 7.0);
 
     let (status, body) = reload("rooms: {ttl: soon, max_pins: many}\n").await;

@@ -27,11 +27,15 @@ module:hook("iq/host", function(event)
     local stanza = event.stanza;
     assert(stanza.tags[1].name ~= "conference", "the check has opened a conference");
 
-    local lacks_login = stanza.tags[1].name == "logout" and has("jicofo-open");
-    local condition = has("jicofo-stopped") and "service-unavailable" or lacks_login and "feature-not-implemented";
-    if not has("jicofo-frozen") then
-        module:send(condition and st.error_reply(stanza, "cancel", condition) or st.reply(stanza));
+    local response = st.reply(stanza);
+    if has("jicofo-stopped") then
+        response = st.error_reply(stanza, "cancel", "service-unavailable");
+    elseif stanza.tags[1].name == "logout" then
+        response = has("jicofo-open") and st.error_reply(stanza, "cancel", "feature-not-implemented")
+            or st.error_reply(stanza, "modify", "not-acceptable"):tag("session-invalid");
     end
+
+    if not has("jicofo-frozen") then module:send(response); end
     return true;
 end, 2);
 

@@ -155,6 +155,7 @@ impl ShardRecord {
                 let recovery_ends = self.recovers_until.filter(|_| self.failure(votes).is_some());
                 grace_ends.max(recovery_ends).unwrap_or(Timestamp(0))
             }
+            _ if state != ShardState::Down && self.fitness == Some(Fitness::Unverified) => Timestamp(u64::MAX),
             _ => Timestamp(0),
         };
         Shard {

@@ -126,7 +126,7 @@ fn diagnosis_is_shown_and_only_a_fatal_one_marks_the_shard_down() {
 proptest! {
     /// A shard whose optional path has never succeeded is up. After a success, it goes down on three consecutive
     /// failures. It comes back up after two successes, or when it responds that the path does not exist, because a
-    /// version without the path would otherwise stay down forever.
+    /// version without the path would otherwise stay down forever. That response counts as a success.
     #[test]
     fn optional_path_failures_count_only_after_success(results in prop::collection::vec(0..6usize, 1..80)) {
         let mut fixture = with_optional_path(&["a", "b"]);
@@ -136,7 +136,7 @@ proptest! {
             fixture.http_check("a", sign);
             match sign {
                 None => (has_succeeded, failures, successes) = (true, 0, successes + 1),
-                Some(Sign::NoPage) => (has_succeeded, down, failures, successes) = (false, false, 0, 0),
+                Some(Sign::NoPage) => (has_succeeded, down, failures, successes) = (true, false, 0, 0),
                 Some(_) => (failures, successes) = (failures + 1, 0),
             }
             down = has_succeeded && failures >= 3 || down && successes < 2;
