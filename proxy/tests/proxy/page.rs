@@ -3,5 +3,6 @@
 mod accessibility;
 pub(crate) mod browser;
 mod crowded;
+mod machines;
 mod operator;
 mod timings;

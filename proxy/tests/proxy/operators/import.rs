@@ -82,3 +82,20 @@ async fn release_and_tenant_maps_become_preferences() {
     // report names the missing file.
     assert_eq!(shards(&[("haproxy.cfg", &tenants)], [ROOM]).await, ["aa ab ac"]);
 }
+
+#[test]
+fn health_check_keeps_its_port_and_provides_the_domain_for_the_meeting_check() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let configuration = "listen meet\n mode http\n bind :80\n balance url_param room\n option httpchk\n \
+        http-check send uri /about/health hdr Host meet.test\n server a 192.0.2.1:80 check port 6000\n";
+    fs::write(&file, configuration).unwrap();
+
+    for (option, domain) in [("--quiet", "meet.test"), ("--domain=other.test", "other.test")] {
+        let import =
+            Command::new(env!("CARGO_BIN_EXE_roompin-proxy")).args(["import", option]).arg(file.path()).output();
+        let imported: serde_json::Value = serde_saphyr::from_slice(&import.unwrap().stdout).unwrap();
+
+        assert_eq!(imported["jitsi"]["domain"], domain);
+        assert_eq!(imported["probes"]["http"]["port"], 6000);
+    }
+}
