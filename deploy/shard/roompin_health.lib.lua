@@ -37,6 +37,8 @@ local ping_id = id.medium();
 
 ---@type table<string, Peer>
 local peers = {};
+-- Prosody destroys the brewery when Jicofo and all bridges have left it.
+local has_seen_bridges = false;
 local configuration = { expires = 0 };
 
 local health = {};
@@ -123,8 +125,9 @@ local function count_bridges(previous, jicofo_responds)
         end
     end
 
+    has_seen_bridges = has_seen_bridges or next(counts) ~= nil;
     if has_jicofo then return counts; end
-    if not next(counts) then return nil; end
+    if not next(counts) then return has_seen_bridges and { connected = 0 } or nil; end
 
     -- A Jicofo that runs, but is not in the room, looks for its bridges elsewhere.
     return jicofo_responds and { ["unknown to Jicofo"] = counts.working or 1 } or counts;

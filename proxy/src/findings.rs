@@ -4,6 +4,7 @@
 
 mod differences;
 mod facts;
+mod meeting;
 mod process;
 mod replicas;
 mod shard;

@@ -49,7 +49,7 @@ struct LoadedConfig {
 }
 
 impl Reloader {
-    /// Reads the configuration file and applies it, and returns its warnings. The result is also logged and shown on the status page.
+    /// Applies the configuration file, and returns its warnings. The result is also logged and shown on the status page.
     pub(super) async fn reload(&mut self) -> Result<Vec<String>, RefusedReload> {
         let new = self.read().await;
         self.apply(new).await

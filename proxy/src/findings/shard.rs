@@ -7,20 +7,15 @@ use router_core::{shard::ShardState, shard_set::Fitness};
 use super::{
     Finding, Settings,
     Severity::{Critical, Info, Warning},
-    ShardFacts,
+    ShardFacts, meeting,
 };
-use crate::{
-    config::{Jitsi, Login},
-    meeting_check::{Assessment, SiteConfig},
-    shard_module::{Health, Status},
-};
+use crate::shard_module::Status;
 
 /// Fewer failed joins may be one client's problem.
 const MIN_FAILED_JOINS: u64 = 3;
 /// Time in which the replicas notice the same failure, and in which the first results arrive.
 const SETTLING_DELAY: Duration = Duration::from_secs(5);
 const REMOVAL_DELAY: Duration = Duration::from_secs(30);
-const INSTALL_MODULE: &str = "Install the shard module: docs/moving-rooms.md#the-shard-module.";
 
 pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterator<Item = Finding> {
     let shard = facts.shard;
@@ -32,14 +27,7 @@ pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterato
         check_joins(facts, &mut found);
 
         match (&settings.jitsi, &facts.assessment) {
-            (Some(jitsi), Some(assessment)) => {
-                found.extend(assessment.faults.iter().map(|it| Critical.finding(it.kind(), it.to_string(), it.cure())));
-                check_login(jitsi, assessment, &mut found);
-                check_urls(jitsi, &assessment.seen.site, &mut found);
-                check_rejoin(settings, &assessment.seen.site, facts.health(), &mut found);
-                check_coverage(facts, assessment, &mut found);
-                facts.health().inspect(|health| check_prosody(settings, health, assessment, &mut found));
-            }
+            (Some(jitsi), Some(assessment)) => meeting::check(settings, jitsi, facts, assessment, &mut found),
             (Some(_), None) => {
                 let cure = "If this lasts, check the proxy's log for local errors.";
                 found.push(
@@ -107,7 +95,8 @@ fn cure_for(problem: &str) -> &'static str {
     } else if problem.contains("status 50") || problem.contains("no response") {
         "Start or restart Prosody, and check its log and that nginx forwards /http-bind to it."
     } else if problem.contains("status") || problem.contains("/http-bind") {
-        "Check jitsi.domain and probes.http, nginx's access rules, and that Prosody has this VirtualHost with the bosh module."
+        "Check jitsi.domain and probes.http, nginx's access rules, and that Prosody has this VirtualHost with \
+         the bosh module."
     } else {
         "Start nginx on the shard, and check the shard's address and the firewall."
     }
@@ -144,168 +133,13 @@ fn check_joins(facts: &ShardFacts<'_>, found: &mut Vec<Finding>) {
     }
     if is_frequent(facts.refused_by_bridges) {
         let cause = format!("{} recent WebSockets to its bridges were refused", facts.refused_by_bridges);
-        let cure = "On every shard, the bridge's server-id must contain that shard's name, and match nginx's location for /colibri-ws/.";
+        let cure = "On every shard, the bridge's server-id must contain that shard's name, and match nginx's \
+                    location for /colibri-ws/.";
         found.push(Warning.finding("joins", cause, cure));
     }
     if is_frequent(facts.refused_tokens) {
         let cause = format!("{} recent joins failed, because Prosody refused their tokens", facts.refused_tokens);
         let cure = "Compare app_id and app_secret with the issuer of the tokens. Prosody's log has the reason.";
         found.push(Warning.finding("joins", cause, cure));
-    }
-}
-
-fn check_login(jitsi: &Jitsi, shard: &Assessment, found: &mut Vec<Finding>) {
-    if let Some(exposure) = &shard.exposure {
-        let cure = "Configure the login in Prosody and Jicofo, or correct the jitsi section. The shard gets no rooms until then.";
-        return found.push(Critical.finding("login", exposure, cure));
-    }
-    if shard.is_unverified {
-        let cause = "its login cannot be verified, so clients are not sent to it";
-        found.push(
-            Critical
-                .finding("login", cause, "Make its WebSocket work, install the shard module, or remove jitsi.login.")
-                .after(SETTLING_DELAY),
-        );
-    }
-
-    let Some(access) = shard.access else { return };
-    let lacks_guests = jitsi.guests == Some(true) && !access.guests;
-    if let Some(stated) = jitsi.login.filter(|stated| *stated != access.login || lacks_guests) {
-        let guests = if lacks_guests { " with guests" } else { "" };
-        let cause = format!("its login is {access}, but the jitsi section says {}{guests}", stated.as_str());
-        found.push(Critical.finding("login", cause, "Correct Prosody's authentication, or the jitsi section."));
-    }
-
-    if shard.guests_can_start == Some(true) {
-        // Some sites use tokens only to identify moderators.
-        let severity = if access.login == Login::Jwt { Info } else { Warning };
-        let cure = "Unless that is intended, enable authentication in jicofo.conf, or muc_wait_for_host in Prosody.";
-        found.push(severity.finding("login", "guests can start meetings without a host", cure));
-    }
-    if access.login == Login::Password && access.guests && shard.seen.site.is_unset("hosts.anonymousdomain") {
-        let cause = "Prosody has a guest domain that config.js does not name, so browsers ask everybody for a password";
-        found.push(Warning.finding("login", cause, "Set hosts.anonymousdomain, or remove that VirtualHost."));
-    }
-}
-
-fn check_urls(jitsi: &Jitsi, site: &SiteConfig, found: &mut Vec<Finding>) {
-    let is_ours = |host: &str| jitsi.aliases.iter().chain([&jitsi.domain]).any(|ours| ours.eq_ignore_ascii_case(host));
-    let signalling = if site.is_unset("websocket") { "bosh" } else { "websocket" };
-
-    for name in ["websocket", "bosh", "conferenceRequestUrl"] {
-        let Some((host, _)) = site.url(name) else { continue };
-        let severity = if name == "bosh" && signalling != name { Warning } else { Critical };
-
-        if !is_ours(host) {
-            let cause =
-                format!("{name} in config.js leads to {host} instead of {}, so clients bypass the proxy", jitsi.domain);
-            let cure = "Correct the URL (PUBLIC_URL with Docker) or jitsi.domain. If both hosts lead to the proxy, set jitsi.aliases.";
-            return found.push(severity.finding("bypass", cause, cure));
-        }
-        if site.get(name).is_some_and(|url| url.starts_with("ws:") || url.starts_with("http:"))
-            && jitsi.host_name() != "localhost"
-        {
-            let cause = format!("{name} in config.js does not use TLS, so browsers block it");
-            found.push(severity.finding("web", cause, "Use wss:// or https:// in that URL."));
-        }
-    }
-}
-
-fn check_rejoin(settings: &Settings, site: &SiteConfig, health: Option<&Health>, found: &mut Vec<Finding>) {
-    if settings.muc_domains.is_empty() {
-        return;
-    }
-
-    let is_listed = |muc: &str| settings.muc_domains.iter().any(|domain| domain.eq_ignore_ascii_case(muc));
-    if let Some(muc) = site.get("hosts.muc").filter(|muc| !is_listed(muc)) {
-        let cause =
-            format!("tunnels.rejoin.muc_domains lacks the shard's hosts.muc, {muc}, so moved participants reload");
-        found.push(Warning.finding("rejoin", cause, "Correct tunnels.rejoin.muc_domains, and reload."));
-    }
-    if site.get("deploymentInfo.shard").is_some() || health.is_some_and(|health| health.has("shard_name")) {
-        let cure = "Remove deploymentInfo.shard from config.js, and shard_name from Prosody's configuration.";
-        found.push(Warning.finding("rejoin", "the shard tells clients its name, so moved participants reload", cure));
-    }
-    if site.get("prejoinConfig.enabled") == Some("false") {
-        let cause = "the prejoin screen is disabled, so a page that reloads after a move enters without a click";
-        found.push(Info.finding("rejoin", cause, "Set prejoinConfig.enabled in config.js."));
-    }
-    if site.is_known() && !site.has_script {
-        let cause = "config.js lacks Roompin's script, so moved participants rejoin muted";
-        found.push(Info.finding("rejoin", cause, "Add it: docs/moving-rooms.md#the-script-for-configjs."));
-    }
-}
-
-fn check_prosody(settings: &Settings, health: &Health, shard: &Assessment, found: &mut Vec<Finding>) {
-    if shard.seen.sees_clients == Some(false) {
-        let cause = "Prosody sees a proxy's address for all clients, so they share its rate limits";
-        let cure = "Add this proxy to nginx's set_real_ip_from, with real_ip_header X-Forwarded-For, and nginx to Prosody's trusted_proxies.";
-        found.push(Warning.finding("configuration", cause, cure));
-    }
-
-    let host = settings.jitsi.as_ref().map_or("", Jitsi::host_name);
-    if health.has(&format!("turn {host}")) && !settings.relays_turn {
-        let cause = format!("Prosody advertises STUN or TURN at {host}, which leads to the proxy");
-        let cure = "Unless a TURN server runs there, use the shard's public name in Prosody's external_services.";
-        found.push(Info.finding("not_checked", cause, cure));
-    }
-
-    if health.authentication == "token" && !health.has("token_verification") {
-        let cause = "Prosody does not check which room a token is for";
-        found.push(Warning.finding("login", cause, "Enable token_verification on the main MUC component."));
-    }
-    if let Some(muc) = shard.seen.site.get("hosts.muc").filter(|muc| !muc.eq_ignore_ascii_case(&health.muc)) {
-        let cause = format!("hosts.muc in config.js is {muc}, but the shard module is enabled on {:.100}", health.muc);
-        found.push(Warning.finding("module", cause, "Correct hosts.muc, or enable the module on that component."));
-    }
-}
-
-/// Says what the meeting check cannot see.
-fn check_coverage(facts: &ShardFacts<'_>, shard: &Assessment, found: &mut Vec<Finding>) {
-    if shard.seen.is_limited() {
-        let cause = "the XMPP WebSocket's handshake gets status 429 or 503, as from a rate limit";
-        let cure = "Check nginx's limit_req, limit_conn and set_real_ip_from. The shard stays in service, because clients can cause this.";
-        found.push(Warning.finding("websocket", cause, cure));
-    }
-
-    let mut add = |cause: &str, cure: &str| found.push(Info.finding("not_checked", cause, cure));
-    if !shard.faults.is_empty() {
-        return;
-    }
-
-    if !shard.seen.site.is_known() {
-        add(
-            "config.js is not checked, because the proxy cannot read it",
-            "Let the proxies fetch /config.js from the shard.",
-        );
-    }
-    if shard.seen.site.is_unset("websocket") {
-        add(
-            "clients use BOSH, whose sessions are not checked",
-            "Set websocket in config.js. The silent rejoin needs it too.",
-        );
-    }
-
-    if facts.report.is_some() {
-        if shard.bridges.is_none() || shard.jicofo.is_none() {
-            let cure = "If they use this Prosody, set roompin_brewery to the name of their room, and roompin_focus to Jicofo's address.";
-            add("the shard module has not found the bridges or Jicofo, so they are not checked", cure);
-        }
-        return;
-    }
-
-    let unchecked = match (shard.jicofo, shard.seen.jicofo_http) {
-        (None, Some(false)) => "Jicofo is stopped or has its HTTP port disabled, and bridges are not checked",
-        (None, _) => "Jicofo and the bridges are not checked",
-        (_, Some(_)) => "bridges, and Jicofo's connection to Prosody, are not checked",
-        _ => "bridges are not checked",
-    };
-    add(unchecked, INSTALL_MODULE);
-
-    if shard.guests_can_start.is_none() && shard.seen.jicofo_has_login == Some(false) {
-        add(
-            "Jicofo requires no login, and it is not checked whether Prosody makes guests wait for a host",
-            INSTALL_MODULE,
-        );
     }
 }

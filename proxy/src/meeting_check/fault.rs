@@ -86,8 +86,8 @@ impl Fault {
                  muc_jids is Jicofo's brewery-jid."
             }
             Self::BridgesUnavailable(_) => {
-                "Check the bridges' logs. If Jicofo does not know them, check its brewery-jid and restart it. It avoids a \
-                 bridge for a minute after that has hung."
+                "If Jicofo does not know the bridges, restart it and check its brewery-jid. Otherwise, check their logs. \
+                 Jicofo avoids a bridge for a minute after that has hung."
             }
         }
     }

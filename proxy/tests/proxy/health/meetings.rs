@@ -105,7 +105,11 @@ async fn failing_shard_keeps_its_rooms_and_gets_new_ones_only_if_all_fail() {
 
     let jicofo = ["jicofo-stopped", "jicofo-frozen"].map(|fault| (fault, "Jicofo does not respond"));
     let websocket = ["no-location", "bad-gateway"].map(|fault| (fault, "the XMPP WebSocket's handshake"));
-    let bridges = [("bridge-stopped", "no bridge is"), ("bridge-stopping", "no bridge accepts")];
+    let bridges = [
+        ("bridge-stopped", "no bridge is"),
+        ("bridge-stopping", "no bridge accepts"),
+        ("jicofo-absent bridge-stopped", "no bridge accepts conferences (0 connected)"),
+    ];
     tokio::join!(
         check(OPEN, false, &jicofo),
         check(TOKEN, true, &jicofo),
