@@ -15,7 +15,8 @@ use crate::shard_module::Status;
 const MIN_FAILED_JOINS: u64 = 3;
 /// Time in which the replicas notice the same failure, and in which the first results arrive.
 const SETTLING_DELAY: Duration = Duration::from_secs(5);
-const REMOVAL_DELAY: Duration = Duration::from_secs(30);
+/// A shard that the controller deletes stays listed for about 30 s.
+const REMOVAL_DELAY: Duration = Duration::from_secs(60);
 
 pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterator<Item = Finding> {
     let shard = facts.shard;
