@@ -24,10 +24,10 @@ pub struct Jitsi {
     pub guests: Option<bool>,
 }
 
-/// What a participant needs to start a meeting.
+/// The credentials that are required to start a meeting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Login {
-    /// Nothing.
+    /// No credentials.
     Open,
     /// A JSON Web Token.
     Jwt,

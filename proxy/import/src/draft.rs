@@ -29,7 +29,7 @@ pub(crate) struct Timing {
     pub(crate) rise: Option<u64>,
     pub(crate) fall: Option<u64>,
     pub(crate) agent_interval: Option<u64>,
-    /// After a merge, 0 stands for the server's own port.
+    /// The port to check. [`Self::merge`] stores 0 if the first server has no separate check port.
     pub(crate) port: Option<u64>,
 }
 

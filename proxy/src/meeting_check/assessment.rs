@@ -20,7 +20,7 @@ const MOVE_DELAY: Duration = Duration::from_secs(20);
 /// Number of assessments for which Jicofo or the bridges keep failing without news, as while nginx or Prosody restarts.
 const MAX_STALE_ASSESSMENTS: u32 = 40;
 
-/// Who can enter a shard.
+/// A shard's login method and guest access.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Access {
     pub(crate) login: Login,
@@ -62,7 +62,7 @@ pub(crate) struct Observation {
     /// Whether Prosody receives the client's address that the proxy forwards.
     pub(crate) sees_clients: Option<bool>,
     pub(super) jicofo: Option<bool>,
-    /// Whether Jicofo responded over HTTP, when there was no better way to ask it.
+    /// Whether Jicofo responded over HTTP. This is tested only without an XMPP session and the shard module.
     pub(crate) jicofo_http: Option<bool>,
     pub(crate) jicofo_has_login: Option<bool>,
     /// Whether Jicofo has denied having a login in its latest response, which may not be final.

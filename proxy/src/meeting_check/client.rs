@@ -43,7 +43,7 @@ pub(super) struct Target<'a> {
 
 pub(super) enum Failure {
     Fault(Fault),
-    /// The step says nothing about the shard, because of a local error.
+    /// The step has no result, for example because of a local error.
     Inconclusive,
 }
 

@@ -22,7 +22,7 @@ use crate::{
     shard_module::FEED_HEADER,
 };
 
-/// Mean interval between inspections. An open session says nothing about new ones, because it survives a reload of nginx.
+/// Mean interval between inspections. Each opens a new session, because the old one survives a faulty reload of nginx.
 const INTERVAL: Duration = Duration::from_secs(30);
 /// The shortest interval that failed joins can cause.
 const SHORT_INTERVAL: Duration = Duration::from_millis(1500);
@@ -211,7 +211,7 @@ impl Inspector {
         Ok(Access { login: if member.offers_anonymous { Login::Jwt } else { Login::Password }, guests: has_guests })
     }
 
-    /// Tells an open site from one on which tokens are optional.
+    /// Distinguishes an open site from one on which tokens are optional.
     async fn test_token(target: Target<'_>, path: &str, domain: &str) -> Result<Access, Failure> {
         let ignores_token = Xmpp::open(target, &format!("{path}?token=roompin-probe"), domain).await?.log_in().await?;
         Ok(Access { login: if ignores_token { Login::Open } else { Login::Jwt }, guests: true })

@@ -1,4 +1,4 @@
-//! What each replica tells the others about itself, so that all notice when they disagree.
+//! Status reports that replicas exchange to detect differing configurations and clocks.
 
 use std::{
     collections::{BTreeMap, HashMap},
