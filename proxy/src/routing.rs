@@ -352,6 +352,10 @@ impl Routing {
                 }
             };
             if decision.outcome == Outcome::Found {
+                // The room's owner may not know yet that the shard is down.
+                if self.router.shards().get(decision.shard).is_some_and(|shard| !shard.can_carry_calls()) {
+                    return Some(Err(Refusal::Awaited));
+                }
                 self.metrics.pins_found.inc();
             }
             return Some(Ok((decision.shard, PinOutcome::from_outcome(decision.outcome))));

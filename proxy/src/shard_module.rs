@@ -152,7 +152,7 @@ impl Modules {
         let answer = move |(jid, id): (String, String)| {
             let meeting = MeetingId::new(&jid, hasher);
             let pinned = router.lookup(meeting.room, clock.now()).is_some_and(|view| view.pin.shard == *shard);
-            (id, Answer { pinned, record: self.store.lock().record(meeting) })
+            (id, Answer { pinned, record: self.store.lock().record(meeting, pinned.then_some(shard)) })
         };
         page.lookups.into_iter().map(answer)
     }

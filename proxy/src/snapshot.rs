@@ -4,6 +4,7 @@
 //! A missing, truncated, corrupt or incompatible snapshot never keeps the proxy from serving, and neither does a full
 //! disk. A snapshot is used only if the whole file is valid.
 
+pub(crate) mod addresses;
 mod file;
 mod format;
 #[cfg(any(fuzzing, test))]
@@ -185,6 +186,7 @@ impl SnapshotWriter {
         match scanned {
             Ok(pins) => {
                 staged.commit()?;
+                addresses::save(&self.path, &self.router.shards())?;
                 Ok(Written { pins, bytes })
             }
             Err(error) => {

@@ -41,6 +41,8 @@ pub(crate) struct Delivery {
     pub(crate) acknowledged: u64,
     /// Bytes that are unsent or unacknowledged. Each segment in flight counts as a full one.
     pub(crate) pending: u32,
+    /// Whether data is in flight, which shows that the peer's window is open.
+    pub(crate) is_sending: bool,
 }
 
 /// Returns how much of the written data the peer's machine has received.
@@ -52,6 +54,7 @@ pub(crate) fn delivery(socket: &impl AsFd) -> Delivery {
     Delivery {
         acknowledged: info[tcp_info::BYTES_ACKED..].first_chunk().copied().map_or(0, u64::from_ne_bytes),
         pending: word(tcp_info::NOTSENT_BYTES).saturating_add(in_flight),
+        is_sending: in_flight > 0,
     }
 }
 

@@ -341,7 +341,10 @@ impl Router {
 
         let has_call = !shard.is_set_down && self.has_call(key, shard, now);
         let is_reachable = shard.health != ShardState::Down && !shard.addresses.is_empty();
-        if has_call && is_reachable && shard.fitness != Fitness::Unverified {
+
+        // A replica that has just started knows no calls, so it lets them resume during the grace period.
+        let may_have_call = has_call || is_awaited && shard.is_working;
+        if may_have_call && is_reachable && shard.fitness != Fitness::Unverified {
             Availability::Usable
         } else if has_call || is_awaited {
             Availability::Awaited

@@ -41,8 +41,13 @@ pub(super) async fn file_io<T: Send + 'static>(
 pub(super) fn read_domains(settings: &Settings, previous: &[Domain]) -> Vec<Domain> {
     let domains = settings.subjects.iter().enumerate().map(|(index, subject)| {
         let own = settings.state.join("domains").join(subject.name());
-        let stored = [&settings.state, &own].into_iter().flat_map(|place| read_certificates(place));
-        let stored = stored.chain(read_retired(&settings.state).into_iter().map(|(_, issued)| issued)).collect();
+        let mut stored: Vec<_> =
+            [&settings.state, &own].into_iter().flat_map(|place| read_certificates(place)).collect();
+
+        // Another authority's retired certificate may be untrusted, so it must not replace the one in use.
+        let has_none = stored.iter().all(|issued| issued.missing_domain(subject).is_some());
+        let retired = read_retired(&settings.state).into_iter().map(|(_, issued)| issued);
+        stored.extend(retired.filter(|issued| has_none || issued.is_for(subject)));
 
         Domain::new(subject.clone(), if index == 0 { settings.state.clone() } else { own }, stored, previous)
     });
@@ -139,6 +144,8 @@ impl Store {
         // A domain that has become the first one must leave no copy of its key in its former place.
         if let Some(first) = domains.first().filter(|first| first.certificate.is_some()) {
             let former = self.directory.join("domains").join(first.subject.name());
+            read_certificates(&former).into_iter().filter(is_useful).try_for_each(|issued| self.retire(&issued))?;
+
             for path in CERTIFICATE_FILES.map(|name| former.join(name)).iter().filter(|path| path.exists()) {
                 remove(path)?;
             }

@@ -22,16 +22,16 @@ const PIN_BYTES: u64 = 58;
 const PROCESS_BYTES: u64 = 16 << 20;
 
 /// Checks that the cgroup has room for a second process with this many pins. Otherwise, the kernel would kill the larger
-/// process, which carries the calls.
-pub(super) fn check_room_for_upgrade(pins: usize) -> Result<(), String> {
+/// process, which carries the calls. Each process has its own budgets, so a third one needs much more room.
+pub(super) fn check_room_for_upgrade(pins: usize, has_old_process: bool) -> Result<(), String> {
     let Some((used, limit)) = memory::Meter::new().cgroup_use() else { return Ok(()) };
-    let needed = PROCESS_BYTES + PIN_BYTES * pins as u64;
+    let needed = PROCESS_BYTES + PIN_BYTES * pins as u64 + if has_old_process { limit / 3 } else { 0 };
     if used + needed <= limit {
         return Ok(());
     }
 
     let [needed, used, limit] = [needed, used, limit].map(|bytes| bytes >> 20);
-    Err(format!("a second process needs {needed} MiB, but {used} of the cgroup's {limit} MiB are in use"))
+    Err(format!("another process needs {needed} MiB, but {used} of the cgroup's {limit} MiB are in use"))
 }
 
 /// Raises the soft limit on open files to the hard limit.

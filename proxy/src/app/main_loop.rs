@@ -153,7 +153,10 @@ impl MainLoop {
         if self.new_process.is_some() {
             return tracing::info!("upgrade requested, but one is already in progress");
         }
-        if let Err(why) = capacity::check_room_for_upgrade(self.hand_over.shared.routing.router.len()) {
+
+        let shared = &self.hand_over.shared;
+        let has_old_process = !shared.tunnels.old_processes.process_ids().is_empty();
+        if let Err(why) = capacity::check_room_for_upgrade(shared.routing.router.len(), has_old_process) {
             return self.abort_upgrade(&why).await;
         }
 

@@ -249,9 +249,12 @@ impl Components {
         {
             anyhow::bail!("{missing}; the old process knows the shards and continues to serve");
         }
+        self.takeover.check_names(&router.shards())?;
         self.readiness.stop_waiting();
 
-        self.updates.publish(&router.handle_all(self.takeover.inherited_shards(&router.shards()), clock.now()));
+        let snapshot = config.snapshot.as_ref().map(|snapshot| snapshot.path.as_path());
+        self.updates
+            .publish(&router.handle_all(self.takeover.inherited_shards(&router.shards(), snapshot), clock.now()));
         self.updates.publish(&router.handle_all(self.takeover.inherited_failures(&config.probes), clock.now()));
         self.takeover.take_over(router, *clock).await?;
         if let (Some(membership), Some(mesh)) = (&self.membership, self.mesh.take()) {

@@ -68,6 +68,14 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
         (Some(problem), ShardState::Down) => {
             Critical.finding("shard_down", format!("the shard is down: {problem}"), cure_for(problem))
         }
+        _ if !shard.present && shard.operator.is_none() => {
+            let cause = match shard.addresses.is_empty() {
+                true => "this replica has not discovered the shard, and refuses its rooms",
+                false => "discovery no longer lists the shard, which is kept until its calls end",
+            };
+            let cure = "Check the shard's DNS record or Service, or move its rooms with 'ctl down SHARD'.";
+            Warning.finding("not_listed", cause, cure).after(SETTLING_DELAY)
+        }
         _ if facts.is_withdrawn() => {
             let cure = match shard.operator.is_some() || shard.ordered_weight == Some(0) {
                 true => "To give it new rooms again, run 'ctl ready SHARD' or 'ctl weight SHARD configured'.",

@@ -1,5 +1,7 @@
 //! Session affinity for BOSH (XEP-0124) requests that name no room: a session stays on the shard that created it.
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
 use http::Method;
 use router_core::room::{Request, Target};
 
@@ -15,13 +17,22 @@ pub(crate) fn is_roomless(method: &[u8], request: &Request<'_>, target: &Target)
 /// Returns the session ID (`sid`) from the `<body>` tag of a request or response. A request without an ID creates a
 /// session.
 pub(crate) fn session(body: &[u8]) -> Option<String> {
-    let start = body.windows(5).position(|part| part == b"<body")?;
+    find_session(body).map(|id| String::from_utf8_lossy(id).into_owned())
+}
+
+/// Returns a hash of the session ID, which tells the participants of a room apart.
+pub(crate) fn session_hash(request: &[u8]) -> Option<u64> {
+    find_session(request).map(|id| BuildHasherDefault::<DefaultHasher>::new().hash_one(id))
+}
+
+fn find_session(body: &[u8]) -> Option<&[u8]> {
+    let start = memchr::memchr_iter(b'<', body).find(|&at| body[at..].starts_with(b"<body"))?;
     let tag = body[start..].split(|&byte| byte == b'>').next()?;
     let name = tag.windows(5).position(|part| part[0].is_ascii_whitespace() && &part[1..] == b"sid=")?;
     let (&quote, value) = tag[name + 5..].split_first()?;
     let end = value.iter().position(|&byte| byte == quote)?;
     let is_id = matches!(quote, b'\'' | b'"') && (1..=MAX_ID_LEN).contains(&end);
-    is_id.then(|| String::from_utf8_lossy(&value[..end]).into_owned())
+    is_id.then(|| &value[..end])
 }
 
 #[cfg(test)]

@@ -2,6 +2,9 @@
 //!
 //! The current record is the last one that the room's shard reported while the room was still there. After a move, the
 //! old shard sees everybody leave, which must neither remove a seat nor end the meeting.
+//!
+//! A later generation normally prevails. The exception is a split room whose older part continues: that part outranks
+//! the abandoned one, whose rules may be weaker.
 
 #[cfg(test)]
 mod tests;
@@ -63,6 +66,8 @@ struct Meeting {
     current: Option<Current>,
     /// Whether a later record did not fit.
     is_outdated: bool,
+    /// The highest generation that any shard has reported.
+    latest_generation: u64,
 }
 
 struct Current {
@@ -71,6 +76,8 @@ struct Current {
     /// The last time at which the room's shard was known to have this record.
     confirmed: Instant,
     is_frozen: bool,
+    /// The highest generation that started elsewhere while this part of the room continued, or else 0.
+    outranked: u64,
 }
 
 impl Store {
@@ -117,6 +124,7 @@ impl Store {
         let mut meeting = self.meetings.remove(&id).unwrap_or_default();
         self.bytes -= meeting.bytes();
         meeting.reports.retain(|(from, _)| from != shard);
+        meeting.latest_generation = meeting.latest_generation.max(record.generation);
         meeting.is_outdated &= !is_home(id.room, shard);
 
         if has_ended {
@@ -161,8 +169,17 @@ impl Store {
         }
     }
 
-    pub(super) fn record(&self, id: MeetingId) -> Option<Record> {
-        Some(Record::clone(&self.meetings.get(&id)?.current.as_ref()?.record))
+    /// Returns the record for a lookup. `home` is the shard that asks, provided that the room is pinned to it.
+    pub(super) fn record(&self, id: MeetingId, home: Option<&ShardName>) -> Option<Record> {
+        let meeting = self.meetings.get(&id)?;
+        let current = meeting.current.as_ref()?;
+        let mut record = Record::clone(&current.record);
+
+        let must_restore = |shard| meeting.report_of(shard).is_none_or(|own| own.generation != record.generation);
+        if home.is_some_and(must_restore) {
+            record.generation = current.rank();
+        }
+        Some(record)
     }
 
     /// Returns the outlook of the room's meeting with these `rules`, or else of its best protected meeting.
@@ -170,7 +187,7 @@ impl Store {
         let outlook = |meeting: &Meeting| {
             let current =
                 meeting.current.as_ref().filter(|current| rules.is_none_or(|id| current.record.rules == id))?;
-            Some(self.predict(meeting, &current.record, destinations))
+            Some(self.predict(meeting, current, destinations))
         };
 
         let outlooks = self.meetings.range(meetings_of(room)).filter_map(|(_, meeting)| outlook(meeting));
@@ -180,12 +197,13 @@ impl Store {
     pub(super) fn outlooks(&self, shard: &ShardName, destinations: &[ShardName]) -> Vec<Outlook> {
         let outlook = |meeting: &Meeting| {
             let current = meeting.current.as_ref().filter(|current| current.shard == *shard)?;
-            Some(self.predict(meeting, &current.record, destinations))
+            Some(self.predict(meeting, current, destinations))
         };
         self.meetings.values().filter_map(outlook).collect()
     }
 
-    fn predict(&self, meeting: &Meeting, record: &Record, destinations: &[ShardName]) -> Outlook {
+    fn predict(&self, meeting: &Meeting, current: &Current, destinations: &[ShardName]) -> Outlook {
+        let record = &current.record;
         let loss_on = |shard: &ShardName| {
             let Some(supported) = self.shards.get(shard) else { return Some(Loss::NoModule) };
             if meeting.is_outdated {
@@ -196,8 +214,8 @@ impl Store {
             }
 
             // The module keeps a meeting that is in progress, or newer than the record.
-            let (_, other) = meeting.reports.iter().find(|(from, _)| from == shard)?;
-            let prevails = other.occupied || other.generation >= record.generation;
+            let other = meeting.report_of(shard)?;
+            let prevails = other.occupied || other.generation >= current.rank();
             (prevails && other.rules != record.rules).then_some(Loss::Occupied)
         };
 
@@ -230,6 +248,10 @@ impl Meeting {
         reported().chain(unshared).map(|record| record.bytes()).sum()
     }
 
+    fn report_of(&self, shard: &ShardName) -> Option<&Record> {
+        self.reports.iter().find(|(from, _)| from == shard).map(|(_, record)| &**record)
+    }
+
     /// Returns the memory that a new record from the room's shard frees.
     fn replaced_by(&self, shard: &ShardName) -> usize {
         let current = self.current.as_ref().filter(|current| current.shard == *shard && !current.is_frozen);
@@ -241,20 +263,32 @@ impl Meeting {
         let reports = self.reports.iter().filter(|(shard, _)| is_home(shard));
         let Some((shard, record)) = reports.max_by_key(|(_, record)| record.generation) else { return };
 
-        if self.current.as_ref().is_none_or(|current| current.yields_to(record, now)) {
-            let record = Arc::clone(record);
-            self.current = Some(Current { shard: shard.clone(), record, confirmed: now, is_frozen: false });
+        if self.current.as_ref().is_some_and(|current| !current.yields_to(record, now)) {
+            return;
         }
+
+        let outranked = match &self.current {
+            _ if record.occupied && record.generation < self.latest_generation => self.latest_generation,
+            Some(current) if current.record.generation == record.generation => current.outranked,
+            _ => 0,
+        };
+        let record = Arc::clone(record);
+        self.current = Some(Current { shard: shard.clone(), record, confirmed: now, is_frozen: false, outranked });
     }
 }
 
 impl Current {
+    /// Returns the generation under which the record competes with others on a new shard.
+    fn rank(&self) -> u64 {
+        self.record.generation.max(self.outranked.saturating_add(1))
+    }
+
     /// Returns whether a record from the room's shard replaces this one.
     fn yields_to(&self, other: &Record, now: Instant) -> bool {
         let is_settled = now.duration_since(self.confirmed) > MOVE_TIME;
 
         match other.generation.cmp(&self.record.generation) {
-            std::cmp::Ordering::Greater => true,
+            std::cmp::Ordering::Greater => other.occupied || other.generation > self.outranked,
             std::cmp::Ordering::Equal => !self.is_frozen || is_settled,
             // The room was split by a partition, and its older part has continued.
             std::cmp::Ordering::Less => other.occupied && is_settled,

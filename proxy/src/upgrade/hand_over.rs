@@ -97,7 +97,9 @@ impl HandOver {
     pub(crate) async fn hand_over(&mut self, mut stream: UnixStream, socket: &UpgradeSocket) -> io::Result<UnixStream> {
         let version = env!("CARGO_PKG_VERSION").to_owned();
         let known = self.shared.routing.router.shards();
-        let in_use = self.shared.tunnels.open_by_shard().into_keys().filter_map(|id| known.get(id));
+        let tunnels = self.shared.tunnels.open_by_shard();
+        let bosh = self.shared.routing.router.shards_with_bosh_calls();
+        let in_use = known.iter().filter(|shard| tunnels.contains_key(&shard.id) || bosh.contains(&shard.id));
         let shards = in_use.map(|shard| (shard.name.clone(), shard.addresses.to_vec())).collect();
         wire::send(&mut stream, &Message::Welcome { version, generation: self.generation, shards }).await?;
 

@@ -47,7 +47,7 @@ pub(crate) struct Predecessor {
     sockets: Vec<(Role, String, OwnedFd)>,
     /// Shards that the old process considers down.
     pub(super) down: Vec<ShardName>,
-    /// Addresses of the shards to which the old process has tunnels.
+    /// Addresses of the shards on which the old process has calls.
     pub(super) in_use: Vec<(ShardName, Vec<SocketAddr>)>,
     /// Number of processes that preceded this one.
     pub(super) generation: u32,

@@ -1,13 +1,13 @@
 //! Startup resources of a process, either inherited from its predecessor or newly created.
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use anyhow::Context;
 use router_core::{
     registry::{ProbeKind, ShardInput},
     router::Router,
     shard::{ShardName, ShardSpec, ShardState},
-    shard_set::ShardSet,
+    shard_set::{Shard, ShardSet},
 };
 use tokio::net::TcpListener;
 
@@ -16,6 +16,7 @@ use crate::{
     clock::Clock,
     config::{Probes, Upgrade},
     request::ProxyState,
+    snapshot::addresses,
     upgrade::{link, socket::UpgradeSocket, sockets::Sockets},
 };
 
@@ -86,11 +87,28 @@ impl Takeover {
         Ok(())
     }
 
-    /// Returns the inputs that add the shards which carry calls but have not been discovered. They are added as unlisted
-    /// shards, and so are kept for as long as their calls last.
-    pub(crate) fn inherited_shards(&self, known: &ShardSet) -> [ShardInput; 2] {
-        let in_use = self.predecessor.iter().flat_map(|predecessor| &predecessor.in_use);
-        let missing = in_use.filter(|(name, _)| known.by_name(name.as_str()).is_none_or(|it| it.addresses.is_empty()));
+    /// Fails if a name now has the address of another shard with calls, which would split the rooms of both.
+    pub(crate) fn check_names(&self, known: &ShardSet) -> anyhow::Result<()> {
+        for (name, addresses) in self.predecessor.iter().flat_map(|predecessor| &predecessor.in_use) {
+            let has_address = |shard: &&Shard| shard.addresses.iter().any(|address| addresses.contains(address));
+            let has_moved = known.by_name(name.as_str()).is_some_and(|shard| shard.present && !has_address(&shard));
+
+            if let Some(other) = known.iter().find(has_address).filter(|_| has_moved) {
+                anyhow::bail!("shard {name} has calls, but its address now belongs to {}; drain it first", other.name);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the inputs that add the shards which may carry calls but have not been discovered. They are added as
+    /// unlisted shards, and so are kept for as long as their calls last.
+    pub(crate) fn inherited_shards(&self, known: &ShardSet, snapshot: Option<&Path>) -> [ShardInput; 2] {
+        let mut in_use = snapshot.map(addresses::load).unwrap_or_default();
+        in_use.retain(|name, _| known.by_name(name.as_str()).is_some());
+        in_use.extend(self.predecessor.iter().flat_map(|predecessor| predecessor.in_use.clone()));
+
+        let missing =
+            in_use.iter().filter(|(name, _)| known.by_name(name.as_str()).is_none_or(|it| it.addresses.is_empty()));
         let shards = missing.filter_map(|(name, addresses)| {
             let spec = ShardSpec::new(name.clone(), *addresses.first()?);
             Some(ShardSpec { addresses: addresses.clone(), state: ShardState::Draining, ..spec })

@@ -180,7 +180,7 @@ impl Cluster {
                 && at == IN_CALL
                 && let Some(view) = self.router.lookup(key, now)
             {
-                self.router.record_call(key, view.shard, Some(from), now);
+                self.router.record_call(key, view.shard, from, now);
             }
         }
     }
@@ -202,7 +202,7 @@ impl Cluster {
 
     /// Reports the local calls on shards that other replicas consider down or removed.
     fn broadcast_calls(&mut self, now: Timestamp) {
-        let calls = self.router.calls_to_report(now);
+        let calls = self.router.calls_to_report();
         if !calls.is_empty() {
             self.gossip.next_call_report = now + STATUS_INTERVAL / 2;
         }

@@ -47,6 +47,8 @@ pub(super) struct ShardRecord {
     recovers_until: Option<Timestamp>,
     /// Start of the current failure, from which the grace period is measured.
     failing_since: Option<Timestamp>,
+    /// Whether the shard passed the checks of this replica, and of any replica, at the last refresh.
+    was_reached: [bool; 2],
     settings: RegistrySettings,
 }
 
@@ -73,6 +75,7 @@ impl ShardRecord {
             has_listed_alternative: false,
             recovers_until: None,
             failing_since: None,
+            was_reached: [false; 2],
             settings,
         }
     }
@@ -129,6 +132,13 @@ impl ShardRecord {
     pub(super) fn track_failure(&mut self, votes: Option<Votes>, now: Timestamp) {
         let checks_fail = votes.map_or_else(|| self.local_failure().is_some(), Votes::say_down);
         let agent_fails = self.agent.as_ref().is_some_and(|agent| agent.down.is_some());
+
+        // Calls through a minority of the replicas get their own grace period when the shard fails there too.
+        let is_reached = [self.local_failure().is_none(), votes.is_some_and(Votes::some_say_up)];
+        let was_reached = std::mem::replace(&mut self.was_reached, is_reached);
+        let has_new_failure = !agent_fails && was_reached.into_iter().zip(is_reached).any(|(was, is)| was && !is);
+        self.failing_since.take_if(|since| has_new_failure && *since + self.settings.grace <= now);
+
         self.failing_since = (checks_fail || agent_fails).then(|| self.failing_since.unwrap_or(now));
     }
 

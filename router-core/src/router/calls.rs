@@ -5,7 +5,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::RangeInclusive,
+    ops::{RangeBounds, RangeInclusive},
     sync::atomic::Ordering::Relaxed,
     time::Duration,
 };
@@ -15,12 +15,12 @@ use crate::{
     registry::References, replica::ReplicaId, room::RoomKey, shard::ShardId, shard_set::Shard, time::Timestamp,
 };
 
-/// Validity of another replica's report of a call. Reports are repeated every second.
-const REPORT_TTL: Duration = Duration::from_secs(3);
+/// Validity of another replica's report of a call. It outlasts a restart of that replica.
+const REPORT_TTL: Duration = Duration::from_secs(6);
 /// Time for which a BOSH response counts as a call. Jitsi's client sends a ping every 10 s.
 const BOSH_TTL: Duration = Duration::from_secs(25);
-/// Number of reports above which BOSH responses are not recorded. This bounds the memory during a flood of rooms.
-const MAX_BOSH_CALLS: usize = 100_000;
+/// Number of clients above which BOSH responses are not recorded. This bounds the memory during a flood of rooms.
+const MAX_BOSH_CLIENTS: usize = 30_000;
 
 /// The calls of all rooms. No other lock may be taken while the lock on this value is held.
 #[derive(Debug, Default)]
@@ -28,8 +28,12 @@ pub(super) struct Calls {
     tunnels: BTreeMap<(RoomKey, ShardId), Tunnels>,
     /// The same tunnels by shard, shared with the registry.
     by_shard: References,
-    /// Expiry times of the calls that other replicas have reported. Local BOSH calls have no replica.
-    reports: BTreeMap<(RoomKey, ShardId, Option<ReplicaId>), Timestamp>,
+    /// Expiry times of the calls that other replicas have reported.
+    reports: BTreeMap<(RoomKey, ShardId, ReplicaId), Timestamp>,
+    /// Expiry times of the local BOSH clients, by the hash of their session ID if it is known.
+    bosh: BTreeMap<(RoomKey, ShardId), BTreeMap<Option<u64>, Timestamp>>,
+    /// An upper bound on the number of those clients.
+    bosh_clients: usize,
     /// Rooms whose requests wait for a conflict to be resolved, each with a deadline.
     contested: BTreeMap<RoomKey, Timestamp>,
     /// Rooms with a new tunnel to a shard other than the pinned one. `None` unless a cluster resolves such conflicts.
@@ -78,15 +82,53 @@ impl Calls {
     pub(super) fn expire(&mut self, now: Timestamp) {
         self.reports.retain(|_, until| now < *until);
         self.contested.retain(|_, until| now < *until);
+
+        self.bosh.retain(|_, clients| {
+            clients.retain(|_, until| now < *until);
+            !clients.is_empty()
+        });
+        self.bosh_clients = self.bosh.values().map(BTreeMap::len).sum();
+    }
+
+    /// Returns the numbers of local participants in a range of rooms. A room appears once for each transport.
+    fn participants(
+        &self,
+        rooms: impl RangeBounds<(RoomKey, ShardId)> + Clone,
+    ) -> impl Iterator<Item = ((RoomKey, ShardId), u32)> {
+        let tunnels = self.tunnels.range(rooms.clone()).map(|(room, tunnels)| (*room, tunnels.open));
+        let bosh = self.bosh.range(rooms).map(|(room, clients)| {
+            let sessions = clients.len() - usize::from(clients.contains_key(&None));
+            (*room, sessions.max(1).try_into().unwrap_or(u32::MAX))
+        });
+
+        tunnels.chain(bosh).filter(|(_, count)| *count > 0)
     }
 }
 
 impl Router {
-    /// Records that a shard has responded to a BOSH request of a room, which counts as a call for a while.
-    pub fn bosh_responded(&self, key: RoomKey, shard: ShardId, now: Timestamp) {
-        if self.calls.lock().reports.len() < MAX_BOSH_CALLS {
-            self.record_call(key, shard, None, now);
+    /// Records that a shard has responded to a BOSH request of a room, which counts as a call for a while. `session`
+    /// is a hash of the session ID, by which participants are counted.
+    pub fn bosh_responded(&self, key: RoomKey, shard: ShardId, session: Option<u64>, now: Timestamp) {
+        // A long poll can outlast a move of its room.
+        if self.table.read(key, |slot| slot.shard() == shard) != Some(true) {
+            return;
         }
+        if let Some(shard) = self.set.load().get(shard).filter(|shard| shard.is_working) {
+            self.record_use(shard, now);
+        }
+
+        let mut calls = self.calls.lock();
+        let is_known = |calls: &Calls| calls.bosh.get(&(key, shard)).is_some_and(|known| known.contains_key(&session));
+        if calls.bosh_clients < MAX_BOSH_CLIENTS || is_known(&calls) {
+            let previous = calls.bosh.entry((key, shard)).or_default().insert(session, now + BOSH_TTL);
+            calls.bosh_clients += usize::from(previous.is_none());
+        }
+    }
+
+    /// Returns the shards that have recently responded to a BOSH request through this process.
+    #[must_use]
+    pub fn shards_with_bosh_calls(&self) -> BTreeSet<ShardId> {
+        self.calls.lock().bosh.keys().map(|(_, shard)| *shard).collect()
     }
 
     /// Returns whether the room's requests are waiting until the replicas have agreed on its shard.
@@ -106,6 +148,7 @@ impl Router {
     pub(crate) fn dismiss_tunnels(&self, key: RoomKey, except: Option<ShardId>) {
         let mut calls = self.calls.lock();
         calls.contested.remove(&key);
+        calls.bosh.extract_if(all_shards(key), |(_, at), _| Some(*at) != except).for_each(drop);
 
         for (_, tunnels) in calls.tunnels.range_mut(all_shards(key)).filter(|((_, at), _)| Some(*at) != except) {
             tunnels.closing += std::mem::take(&mut tunnels.open);
@@ -118,17 +161,19 @@ impl Router {
         self.calls.lock().displaced.replace(BTreeSet::new()).unwrap_or_default()
     }
 
-    /// Returns the number of the room's local tunnels on each working shard.
+    /// Returns the number of the room's local participants on each working shard.
     pub(crate) fn local_calls(&self, key: RoomKey) -> Vec<(ShardId, u32)> {
         let set = self.set.load();
-        let calls = self.calls.lock();
 
-        let counts = calls.tunnels.range(all_shards(key)).map(|((_, shard), tunnels)| (*shard, tunnels.open));
-        counts.filter(|(shard, open)| *open > 0 && set.get(*shard).is_some_and(|shard| shard.is_working)).collect()
+        let mut counts = BTreeMap::new();
+        for ((_, shard), count) in self.calls.lock().participants(all_shards(key)) {
+            *counts.entry(shard).or_default() += count;
+        }
+        counts.into_iter().filter(|(shard, _)| set.get(*shard).is_some_and(|shard| shard.is_working)).collect()
     }
 
     /// Returns the key and the epoch of each room with a local call that another replica might otherwise move.
-    pub(crate) fn calls_to_report(&self, now: Timestamp) -> Vec<(RoomKey, u32)> {
+    pub(crate) fn calls_to_report(&self) -> Vec<(RoomKey, u32)> {
         let set = self.set.load();
         if !set.iter().any(Shard::needs_call_reports) {
             return Vec::new();
@@ -136,9 +181,7 @@ impl Router {
 
         let rooms: Vec<_> = {
             let calls = self.calls.lock();
-            let tunnels = calls.tunnels.iter().filter(|(_, tunnels)| tunnels.open > 0).map(|(room, _)| *room);
-            let bosh = calls.reports.iter().filter(|((.., from), until)| from.is_none() && now < **until);
-            let all = tunnels.chain(bosh.map(|((key, shard, _), _)| (*key, *shard)));
+            let all = calls.participants(..).map(|(room, _)| room);
             all.filter(|(_, shard)| set.get(*shard).is_some_and(Shard::needs_call_reports)).collect()
         };
 
@@ -147,12 +190,11 @@ impl Router {
         rooms.into_iter().filter_map(with_epoch).collect()
     }
 
-    /// Records a call that another replica carries or, without a replica, a local BOSH call.
-    pub(crate) fn record_call(&self, key: RoomKey, shard: ShardId, from: Option<ReplicaId>, now: Timestamp) {
-        let ttl = if from.is_some() { REPORT_TTL } else { BOSH_TTL };
-        self.calls.lock().reports.insert((key, shard, from), now + ttl);
+    /// Records a call that another replica carries.
+    pub(crate) fn record_call(&self, key: RoomKey, shard: ShardId, from: ReplicaId, now: Timestamp) {
+        self.calls.lock().reports.insert((key, shard, from), now + REPORT_TTL);
 
-        if let Some(shard) = self.set.load().get(shard).filter(|shard| from.is_some() || shard.is_working) {
+        if let Some(shard) = self.set.load().get(shard) {
             self.record_use(shard, now);
         }
     }
@@ -166,17 +208,15 @@ impl Router {
 
     /// Discards a replica's reports of calls on the shards that have stopped working for it.
     pub(crate) fn retract_calls(&self, from: ReplicaId, shards: &BTreeSet<ShardId>) {
-        self.calls.lock().reports.retain(|(_, shard, by), _| *by != Some(from) || !shards.contains(shard));
+        self.calls.lock().reports.retain(|(_, shard, by), _| *by != from || !shards.contains(shard));
     }
 
     /// Returns whether any replica for which the shard works has a call of the room there.
     pub(super) fn has_call(&self, key: RoomKey, shard: &Shard, now: Timestamp) -> bool {
         let calls = self.calls.lock();
-        let has_tunnels = calls.tunnels.get(&(key, shard.id)).is_some_and(|tunnels| tunnels.open > 0);
+        let is_local = calls.participants((key, shard.id)..=(key, shard.id)).next().is_some();
+        let mut reports = calls.reports.range((key, shard.id, ReplicaId(0))..=(key, shard.id, ReplicaId(u64::MAX)));
 
-        let mut reports = calls.reports.range((key, shard.id, None)..=(key, shard.id, Some(ReplicaId(u64::MAX))));
-        let is_reported = reports.any(|((.., from), until)| now < *until && (from.is_some() || shard.is_working));
-
-        is_reported || has_tunnels && shard.is_working
+        is_local && shard.is_working || reports.any(|(_, until)| now < *until)
     }
 }

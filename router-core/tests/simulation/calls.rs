@@ -1,7 +1,7 @@
 //! Judges a run by its calls.
 //!
 //! A call on a working shard ends only by an operator's order, by the shard's real removal, or to join a part of its
-//! room that is at least as large. Tunnels on replicas that the closing replica cannot hear from do not count for it.
+//! room that is at least as large. A replica compares only the tunnels on its own side of a partition.
 
 use std::collections::BTreeSet;
 

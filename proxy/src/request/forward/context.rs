@@ -49,6 +49,8 @@ pub(crate) struct RequestContext {
     pub(crate) attempts: Attempts,
     /// Set if the request takes the fast path.
     pub(crate) simple: Option<Simple>,
+    /// A hash of the BOSH session ID, if the fast path has found one.
+    pub(super) bosh_session: Option<u64>,
     /// Whether the client still waits for `100 Continue`, which the server then sends.
     pub(crate) forwards_expect: bool,
     /// Duration of the last connection attempt; zero for a pooled connection.
@@ -108,6 +110,7 @@ impl RequestContext {
             started,
             attempts: Attempts::default(),
             simple: None,
+            bosh_session: None,
             forwards_expect: false,
             connect: None,
             response: None,
@@ -163,7 +166,12 @@ impl RequestContext {
 
         let is_bosh = served.status == 200 && request.method == b"POST" && request.url.path.ends_with(b"/http-bind");
         if let Some(room) = self.routed.key().filter(|_| is_bosh) {
-            shared.routing.router.bosh_responded(room, self.routed.shard, shared.routing.clock.now());
+            shared.routing.router.bosh_responded(
+                room,
+                self.routed.shard,
+                self.bosh_session,
+                shared.routing.clock.now(),
+            );
         }
 
         let failed = failed.filter(|failed| failed.refusal.is_some());

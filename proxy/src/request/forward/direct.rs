@@ -133,7 +133,7 @@ impl Direct<'_> {
         self.ctx.response = Some(self.ctx.started.elapsed());
         let (reusable, close_delimited) = (response.reusable, response.body == ResponseBody::UntilClose);
 
-        // Without a reset, an exit of the process would look like the end of such a body.
+        // Closing the connection marks this body as complete, so the kernel must reset it if the process exits early.
         if close_delimited {
             client.set_reset_on_close(true);
         }
@@ -158,6 +158,10 @@ impl Direct<'_> {
         &mut self,
         request: &[u8],
     ) -> Result<(UpstreamConn, ResponseHead, BytesMut), Failure> {
+        if request.starts_with(b"POST ") {
+            self.ctx.bosh_session = bosh::session_hash(request);
+        }
+
         let (mut conn, response, mut rest) = self.send_request(request).await?;
         if self.ctx.routed.pin == PinOutcome::OpensSession {
             let response_timeout = self.shared.settings.load().upstream.response_timeout;

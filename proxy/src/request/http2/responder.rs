@@ -1,6 +1,13 @@
 //! Sends the response on an HTTP/2 stream.
 
-use std::{future::poll_fn, time::Duration};
+use std::{
+    future::poll_fn,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
 use h2::{Reason, SendStream, server::SendResponse};
@@ -8,10 +15,12 @@ use http::{HeaderName, HeaderValue, Response, StatusCode};
 use tokio::{sync::oneshot, time::timeout};
 
 use super::head;
-use crate::request::http1::response::LocalResponse;
+use crate::{request::http1::response::LocalResponse, stream::SCRATCH_SIZE};
 
 /// Maximum size of the end of a response that counts as sent once flow control admits it.
 const MAX_UNTRACKED_BYTES: usize = 512;
+/// Number of times that the progress of other streams restarts the write timeout of a stream.
+const MAX_EXTENSIONS: u8 = 10;
 
 /// A part of a body that reports when `h2` drops it.
 struct TrackedPart {
@@ -43,11 +52,13 @@ pub(crate) struct Responder {
     respond: SendResponse<Bytes>,
     /// The handle for the body, once the head has been sent.
     body: Option<SendStream<Bytes>>,
+    /// The bytes that the whole connection has sent.
+    total_sent: Arc<AtomicUsize>,
 }
 
 impl Responder {
-    pub(crate) fn new(respond: SendResponse<Bytes>) -> Self {
-        Self { respond, body: None }
+    pub(crate) fn new(respond: SendResponse<Bytes>, total_sent: Arc<AtomicUsize>) -> Self {
+        Self { respond, body: None, total_sent }
     }
 
     /// Resolves when the stream is reset or the connection closes.
@@ -80,7 +91,7 @@ impl Responder {
     }
 
     /// Sends a part of the body, and waits until it has left the stream's queue. A slow client therefore holds one part
-    /// per stream. Fails if the whole part has not left after `limit`.
+    /// per stream. Fails if the part has not left after `limit`, unless the connection is busy with other streams.
     pub(crate) async fn send(&mut self, data: Bytes, is_last: bool, limit: Duration) -> Result<(), SendError> {
         let body = self.body.as_mut().ok_or(SendError::Closed)?;
         if is_last && data.len() <= MAX_UNTRACKED_BYTES {
@@ -90,10 +101,17 @@ impl Responder {
             }
         }
         if !data.is_empty() {
-            let (_on_drop, dropped) = oneshot::channel();
+            let (_on_drop, mut dropped) = oneshot::channel();
             body.send_data(Bytes::from_owner(TrackedPart { data, _on_drop }), is_last)?;
             // A reset drops the part too, and makes the next call fail.
-            let _ = timeout(limit, dropped).await.map_err(|_| SendError::TimedOut)?;
+            let mut extensions = 0..MAX_EXTENSIONS;
+            let mut sent = self.total_sent.load(Relaxed);
+            while timeout(limit, &mut dropped).await.is_err() {
+                let before = std::mem::replace(&mut sent, self.total_sent.load(Relaxed));
+                if sent.wrapping_sub(before) < SCRATCH_SIZE || extensions.next().is_none() {
+                    return Err(SendError::TimedOut);
+                }
+            }
         }
         Ok(())
     }

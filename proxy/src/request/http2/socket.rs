@@ -7,6 +7,10 @@ use std::{
     cell::Cell,
     io, mem,
     pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
     task::{Context, Poll, ready},
 };
 
@@ -37,16 +41,28 @@ struct State {
     /// Number of bytes at the start of `collected` that the transport has accepted.
     sent: usize,
     heads: HeadTracker,
+    total_sent: Arc<AtomicUsize>,
 }
 
 impl Socket {
     pub(crate) fn new(transport: Transport) -> Self {
-        Self(Mutex::new(State { transport, collected: Vec::new(), sent: 0, heads: HeadTracker::new() }))
+        Self(Mutex::new(State {
+            transport,
+            collected: Vec::new(),
+            sent: 0,
+            heads: HeadTracker::new(),
+            total_sent: Arc::default(),
+        }))
     }
 
     /// Returns the time at which the client started a request head that it has not completed.
     pub(crate) fn incomplete_head_since(&self) -> Option<Instant> {
         self.0.lock().heads.incomplete_since
+    }
+
+    /// Returns a counter of the bytes that the transport has accepted.
+    pub(crate) fn total_sent(&self) -> Arc<AtomicUsize> {
+        Arc::clone(&self.0.lock().total_sent)
     }
 
     pub(crate) fn with_transport<T>(&self, work: impl FnOnce(&mut Transport) -> T) -> T {
@@ -79,7 +95,7 @@ impl State {
             }
         }
         if self.collected.capacity() > 0 {
-            self.sent = 0;
+            self.total_sent.fetch_add(mem::take(&mut self.sent), Relaxed);
             self.collected.clear();
             SPARE_BUFFER.set(mem::take(&mut self.collected));
         }

@@ -18,6 +18,7 @@ use tokio::time::{sleep, timeout};
 use super::{
     cost::{Cost, Destination},
     ledger::{Capacity, Charge, Ledger, MemoryUse},
+    progress::Progress,
     share::PRESSURE,
     source::Source,
 };
@@ -68,7 +69,7 @@ impl Budgets {
         self.ledger.lock().set_measured_memory(measured);
     }
 
-    /// Returns whether any download or upload is in progress.
+    /// Returns whether any request other than signalling is in progress, or data waits for a receiver.
     pub(crate) fn has_transfers(&self) -> bool {
         self.ledger.lock().has_transfers()
     }
@@ -282,8 +283,9 @@ impl Reservation {
     }
 
     /// Fails if the work holds excess data, and its receiver has made no progress for too long.
-    pub(crate) fn check_stall(&self, stalled_for: Duration) -> Result<(), OverBudget> {
-        let is_overdue = self.excess > 0 && stalled_for >= self.budgets.ledger.lock().stall_timeout();
+    pub(crate) fn check_stall(&self, progress: &Progress) -> Result<(), OverBudget> {
+        let is_overdue =
+            self.excess > 0 && progress.stalled_for() >= self.budgets.ledger.lock().stall_timeout(progress.is_reading);
         if is_overdue { Err(self.budgets.refuse(self.source(), Budget::Memory)) } else { Ok(()) }
     }
 

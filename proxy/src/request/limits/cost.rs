@@ -20,6 +20,7 @@ pub(crate) struct Cost {
     pub(super) has_client: bool,
     /// The destination of the work's upstream socket, if it has one.
     pub(super) upstream: Option<Destination>,
+    pub(super) is_transfer: bool,
     pub(super) memory: u32,
     pub(super) buffers: u32,
 }
@@ -46,7 +47,8 @@ impl Destination {
 
 impl Cost {
     /// A connection that is in its TLS handshake or uses HTTP/1.1, including its current request.
-    pub(crate) const CONNECTION: Self = Self { has_client: true, upstream: None, memory: 32 * KIB, buffers: 0 };
+    pub(crate) const CONNECTION: Self =
+        Self { has_client: true, upstream: None, is_transfer: false, memory: 32 * KIB, buffers: 0 };
     /// An HTTP/2 connection without its requests.
     pub(crate) const HTTP2_CONNECTION: Self = Self { memory: 48 * KIB, ..Self::CONNECTION };
 
@@ -62,6 +64,7 @@ impl Cost {
         Self {
             has_client: false,
             upstream: Some(destination),
+            is_transfer,
             memory: if is_tls { 20 * KIB } else { 4 * KIB },
             buffers: if is_transfer { TRANSFER_BYTES } else { 0 },
         }

@@ -22,6 +22,8 @@ const PARTICIPANT: Amounts = [8, 8, 4, 256 * 1024, 1];
 const MAX_STALL: Duration = Duration::from_secs(60);
 /// Fractions of the memory between which that time shrinks to zero. Pressure on other sources starts only afterwards.
 const STALL_LEVELS: [f64; 2] = [0.5, 0.75];
+/// The same for a receiver that reads, but is behind a congested link. Only real exhaustion ends its call.
+const READER_STALL_LEVELS: [f64; 2] = [0.8, 0.925];
 /// Fraction of the memory up to which requests may hold excess data. The rest is reserved for that of tunnels.
 const MAX_EXCESS_LEVEL: f64 = 0.7;
 
@@ -71,6 +73,8 @@ pub(super) struct Ledger {
     /// Number of addresses of the destinations that have several, by index.
     pub(super) addresses: BTreeMap<usize, u64>,
     total: Amounts,
+    /// Number of transfers, including those that have released their buffers during a pause.
+    transfers: u64,
     /// Upstream sockets by [`Destination::index`].
     ports: Vec<u64>,
     /// Only sources that hold something have an entry, so the budgets bound the size of the map.
@@ -107,13 +111,13 @@ impl Ledger {
     }
 
     /// Returns for how long the receiver of excess data may make no progress. The longest stalls thus end first.
-    pub(super) fn stall_timeout(&self) -> Duration {
-        let [plentiful, scarce] = STALL_LEVELS;
+    pub(super) fn stall_timeout(&self, is_reading: bool) -> Duration {
+        let [plentiful, scarce] = if is_reading { READER_STALL_LEVELS } else { STALL_LEVELS };
         MAX_STALL.mul_f64(((scarce - self.memory_level()) / (scarce - plentiful)).clamp(0.0, 1.0))
     }
 
     pub(super) fn has_transfers(&self) -> bool {
-        self.total[Budget::Buffers.index()] + self.excess > 0
+        self.total[Budget::Buffers.index()] + self.excess + self.transfers > 0
     }
 
     /// Returns whether so few transfers are in progress that their socket buffers may exceed their reservations.
@@ -182,6 +186,7 @@ impl Ledger {
             sums.iter_mut().zip(cost.amounts()).for_each(|(sum, amount)| *sum = operation(*sum, amount));
         };
         update(&mut self.total);
+        self.transfers = operation(self.transfers, cost.is_transfer.into());
         if let Some(index) = cost.upstream.map(Destination::index) {
             if self.ports.len() <= index {
                 self.ports.resize(index + 1, 0);

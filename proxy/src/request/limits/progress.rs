@@ -24,11 +24,18 @@ pub(crate) struct Progress {
     timer: Pin<Box<Sleep>>,
     acknowledged: Option<u64>,
     advanced_at: Instant,
+    /// Whether the peer accepts data, so that a stall is due to the network.
+    pub(super) is_reading: bool,
 }
 
 impl Progress {
     pub(crate) fn start() -> Self {
-        Self { timer: Box::pin(sleep(MEASUREMENT_INTERVAL)), acknowledged: None, advanced_at: Instant::now() }
+        Self {
+            timer: Box::pin(sleep(MEASUREMENT_INTERVAL)),
+            acknowledged: None,
+            advanced_at: Instant::now(),
+            is_reading: false,
+        }
     }
 
     /// Resolves when the next measurement is due.
@@ -41,7 +48,10 @@ impl Progress {
         let now = Instant::now();
         let delivery = socket_options::delivery(socket);
 
-        if self.acknowledged.replace(delivery.acknowledged).is_some_and(|before| before != delivery.acknowledged) {
+        let has_advanced =
+            self.acknowledged.replace(delivery.acknowledged).is_some_and(|before| before != delivery.acknowledged);
+        self.is_reading = has_advanced || delivery.is_sending;
+        if has_advanced {
             self.advanced_at = now;
         }
         self.timer.as_mut().reset(now + MEASUREMENT_INTERVAL);

@@ -301,7 +301,7 @@ impl Connection<'_, '_> {
         if self.is_denied || front.keepalive_requests.is_some_and(|max| self.accepted >= max) {
             self.send_goaway();
         }
-        let mut responder = Responder::new(respond);
+        let mut responder = Responder::new(respond, self.socket.total_sent());
         // A stream that the client has already reset must not cost a connection to a shard.
         if responder.closed().now_or_never().is_some() {
             return Ok(());

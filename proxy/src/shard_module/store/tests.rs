@@ -36,7 +36,7 @@ impl World {
             generation,
             rules: state.into(),
             protections: lobby(),
-            occupied: !state.is_empty(),
+            occupied: !["", "abandoned"].contains(&state),
             state: state.into(),
             ..Record::default()
         };
@@ -46,7 +46,7 @@ impl World {
     fn state_after(&mut self, seconds: u64) -> String {
         self.now += Duration::from_secs(seconds);
         self.store.sweep(self.now, |_, shard| shard.as_str() == self.home, |_| false);
-        self.store.record(ID).map(|record| record.state).unwrap_or_default()
+        self.store.record(ID, None).map(|record| record.state).unwrap_or_default()
     }
 
     fn loss_on_b(&self) -> Option<Loss> {
@@ -125,6 +125,25 @@ fn older_part_of_a_split_room_prevails_only_if_it_continues() {
     world.home = "a";
     assert_eq!(world.state_after(10), "restored");
     assert_eq!(world.state_after(30), "locked");
+}
+
+#[test]
+fn continuing_part_of_a_split_room_outranks_the_abandoned_part_at_the_next_move() {
+    let mut world = World::new();
+    world.report("b", 2, "open");
+    assert_eq!(world.loss_on_b(), Some(Loss::Occupied));
+
+    world.report("b", 2, "abandoned");
+    assert_eq!(world.loss_on_b(), None);
+
+    world.home = "b";
+    assert_eq!(world.state_after(1), "locked");
+    for (home, generation) in [(Some("b"), 3), (Some("a"), 1), (None, 1)] {
+        assert_eq!(world.store.record(ID, home.map(shard).as_ref()).unwrap().generation, generation, "{home:?}");
+    }
+
+    world.report("b", 2, "");
+    assert_eq!(world.state_after(1), "locked");
 }
 
 #[test]

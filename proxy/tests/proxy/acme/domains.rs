@@ -63,4 +63,7 @@ async fn certificate_is_reused_after_its_domain_or_authority_was_changed_and_cha
         until_next_order_is_after(&proxy, 60).await;
         assert_eq!(chain_for(&proxy, meet).await[0], original);
     }
+
+    let proxy = TestProxy::start(&config(meet, "https://127.0.0.1:1/unreachable")).await;
+    assert_eq!(chain_for(&proxy, meet).await[0], original, "the other authority's certificate stays retired");
 }

@@ -8,6 +8,10 @@ use crate::support::{
     until,
 };
 
+fn poll(session: char) -> String {
+    format!("POST /http-bind?room=polling HTTP/1.1\r\nHost: meet\r\nContent-Length: 15\r\n\r\n<body sid='{session}'/>")
+}
+
 #[tokio::test]
 async fn participant_of_a_cut_off_replica_joins_the_larger_call_unless_an_operator_moved_it() {
     let mut cluster = TestCluster::new(2).await;
@@ -24,10 +28,10 @@ async fn participant_of_a_cut_off_replica_joins_the_larger_call_unless_an_operat
     cluster.ready().await;
 
     let [main, remote] = [0, 1].map(|n| cluster.proxy(n));
-    for room in ["board", "ordered"] {
+    for room in ["board", "ordered", "polling"] {
         remote.put(room, "s0").await;
     }
-    until("both replicas have the pins", async || main.pins().await.len() == 2).await;
+    until("both replicas have the pins", async || main.pins().await.len() == 3).await;
     let mut board = [main.tunnel("board").await, main.tunnel("board").await];
     let mut ordered = main.tunnel("ordered").await;
 
@@ -37,6 +41,9 @@ async fn participant_of_a_cut_off_replica_joins_the_larger_call_unless_an_operat
     let mut latecomer = remote.tunnel("board").await;
     assert_eq!(latecomer.shard_name().await, "s1");
     remote.put("ordered", "s1").await;
+    for (proxy, session) in [(main, 'a'), (main, 'b'), (remote, 'c'), (remote, 'c'), (remote, 'c')] {
+        assert_eq!(proxy.send_raw(&poll(session)).await.status, 200);
+    }
 
     let _route = Relay::start_at(to_s0.address(), cluster.shards[0].addr).await;
     links.iter().for_each(|link| link.set(RelayState::Up));
@@ -45,6 +52,7 @@ async fn participant_of_a_cut_off_replica_joins_the_larger_call_unless_an_operat
 
     remote.until_state("s0", "ready").await;
     assert_eq!(remote.visit("board").await, "s0");
+    until("the larger BOSH call prevails", async || remote.visit("polling").await == "s0").await;
     for tunnel in &mut board {
         assert!(tunnel.is_open().await);
     }
@@ -69,8 +77,7 @@ async fn only_rooms_without_a_call_leave_a_shard_that_the_majority_cannot_reach(
         near.put(room, "s0").await;
     }
     let mut call = near.tunnel("busy").await;
-    let poll = "POST /http-bind?room=polling HTTP/1.1\r\nHost: meet\r\nContent-Length: 0\r\n\r\n";
-    assert_eq!(near.send_raw(poll).await.status, 200);
+    assert_eq!(near.send_raw(&poll('a')).await.status, 200);
 
     drop(route);
     for n in 0..3 {
@@ -85,4 +92,50 @@ async fn only_rooms_without_a_call_leave_a_shard_that_the_majority_cannot_reach(
 
     call.leave().await;
     until("the room moves", async || far.get("/_unlock?room=busy").await.status == 200).await;
+}
+
+#[tokio::test]
+async fn call_resumes_after_a_restart_of_the_only_replica_that_reaches_its_shard() {
+    let mut cluster = TestCluster::new(2).await;
+    let to_s0 = Port::reserve();
+    let route = Relay::start_at(to_s0.address(), cluster.shards[0].addr).await;
+    let through_relay = named(&[("s0", route.address), ("s1", cluster.shards[1].addr)]);
+    cluster
+        .start_replicas(3, |n, config| {
+            config.probes = "probes: {grace: 60s, tcp: {interval: 500ms, timeout: 500ms, rise: 1, fall: 3}}\n";
+            if n > 0 {
+                config.shards.clone_from(&through_relay);
+            }
+        })
+        .await;
+
+    cluster.proxy(0).put("busy", "s0").await;
+    let _call = cluster.proxy(0).tunnel("busy").await;
+    drop(route);
+    cluster.proxy(0).until_state("s0", "down").await;
+
+    cluster.replicas[0].proxy.restart().await;
+    cluster.proxy(0).until_state("s0", "down").await;
+    assert_eq!(cluster.proxy(0).tunnel("busy").await.shard_name().await, "s0");
+}
+
+#[tokio::test]
+async fn rooms_leave_a_shard_that_is_set_down_even_if_their_owner_has_not_discovered_it() {
+    let mut cluster = TestCluster::new(2).await;
+    let without_s0 = named(&[("s1", cluster.shards[1].addr)]);
+    cluster
+        .start_replicas(2, |n, config| {
+            if n > 0 {
+                config.shards.clone_from(&without_s0);
+            }
+        })
+        .await;
+
+    let rooms: Vec<_> = (0..16).map(|number| format!("room{number}")).collect();
+    for room in &rooms {
+        cluster.proxy(0).put(room, "s0").await;
+    }
+
+    cluster.proxy(0).admin_request("POST", "/v1/shards/s0/down").await;
+    assert!(cluster.proxy(0).visit_all(&rooms).await.values().all(|shard| shard == "s1"));
 }

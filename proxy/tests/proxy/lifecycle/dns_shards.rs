@@ -122,3 +122,20 @@ async fn call_outlasts_a_dns_outage_and_an_upgrade_before_its_shard_resolves_aga
     proxy.until_state("b", "ready").await;
     assert!(call.is_open().await);
 }
+
+#[tokio::test]
+async fn restarted_proxy_reaches_the_rooms_of_a_shard_that_dns_omits() {
+    let a = stub("a").await;
+    let b = stub("b").await;
+    let dns = DnsServer::start().await;
+    announce(&dns, &[&a, &b]);
+    let mut proxy =
+        TestProxy::start(&(config(&dns) + "snapshot: { path: pins }\nshutdown: { drain_delay: 0s }\n")).await;
+    proxy.put("call", "b").await;
+
+    announce(&dns, &[&a]);
+    proxy.process.signal("TERM");
+    assert!(proxy.process.wait(Duration::from_secs(30)).await.success());
+    proxy.restart().await;
+    assert_eq!(proxy.tunnel("call").await.shard_name().await, "b");
+}

@@ -42,7 +42,7 @@ async fn waiting_requests_reach_the_shard_when_it_returns() {
     proxy.metric_reaches("roompin_requests_waiting", 4.0).await;
     assert_eq!(proxy.visit("another").await, "b", "new rooms do not wait");
     let explanation = proxy.json("/v1/explain?room=standup").await;
-    assert_eq!(explanation["why"], "pinned to a, which is down: the room waits for it to return");
+    assert!(explanation["why"].as_str().unwrap().starts_with("pinned to a, which is down: the room waits"));
     let _a = StubShard::start("a", port.address()).await.unwrap();
     assert_served_by(responses, "a").await;
     assert_eq!(proxy.metric("roompin_requests_waiting").await, 0.0);

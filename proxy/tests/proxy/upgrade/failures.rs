@@ -160,3 +160,16 @@ async fn shard_that_is_down_stays_down_after_upgrade() {
         assert_eq!(proxy.visit(&format!("room{n}")).await, "a");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn upgrade_fails_if_it_would_swap_shards_with_calls() {
+    let a = stub("a").await;
+    let b = stub("b").await;
+    let called = |first, second| crate::support::shards::named(&[(first, a.addr), (second, b.addr)]) + UPGRADE_SOCKET;
+    let proxy = TestProxy::start(&called("a", "b")).await;
+    let _call = proxy.tunnel("room").await;
+
+    proxy.write(&called("b", "a"));
+    assert!(!run_upgrade(&proxy).await.status.success());
+    proxy.until_logged(&["has calls, but its address now belongs to"]).await;
+}

@@ -5,7 +5,7 @@ use std::{fs, os::unix::fs::symlink, time::Duration};
 use tokio::process::Command;
 
 use super::upgrades::{UPGRADE_SOCKET, Upgrades, generation};
-use crate::support::{TestProxy, proxy::config_for_shards, stub, until, wire::get};
+use crate::support::{TestProxy, proxy::config_for_shards, stub, until};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_roompin-proxy");
 
@@ -47,7 +47,7 @@ async fn process_is_replaced_only_for_a_fixed_setting_or_another_binary() {
 async fn single_proxy_exits_without_waiting_for_tunnels_or_long_polls() {
     let (mut proxy, shard) = TestProxy::with_stub("shutdown: {drain_delay: 0s}\n").await;
     let (mut tunnels, mut poll) = ([proxy.tunnel("a").await, proxy.tunnel("b").await], proxy.connect().await);
-    poll.send(get("/http-bind?room=a&hold=60")).await;
+    poll.send("POST /http-bind?room=a&hold=60 HTTP/1.1\r\nHost: meet\r\nContent-Length: 0\r\n\r\n").await;
     until("the poll to arrive", async || shard.hits() == 3).await;
     proxy.process.signal("TERM");
     assert!(proxy.process.wait(Duration::from_secs(9)).await.success());

@@ -139,7 +139,7 @@ impl Cluster {
         conflict.census.tunnels.retain(|(at, by), tunnels| *by == self.me.id || at == name && *tunnels > 0);
 
         for (_, replica) in conflict.census.tunnels.keys().filter(|(_, by)| *by != self.me.id) {
-            self.router.record_call(key, shard, Some(*replica), now);
+            self.router.record_call(key, shard, *replica, now);
         }
     }
 }

@@ -146,6 +146,7 @@ impl ShardRecord {
             _ => strictest.collect::<Vec<_>>().join("; "),
         };
         let awaited_until = match (&self.absence, votes) {
+            _ if operator == Some(ShardState::Down) => Timestamp(0),
             (Some(_), Some(votes)) if self.addresses.is_empty() && votes.say_down() => Timestamp(0),
             // Another replica has discovered the shard, so this replica is expected to discover it too. Rooms wait
             // without a deadline.

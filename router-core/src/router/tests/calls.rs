@@ -38,7 +38,7 @@ fn unlisted_shard_drains_until_its_last_tunnel_has_closed() {
 fn bosh_call_keeps_an_unlisted_shard() {
     let (mut fixture, b) = unlisted();
     for _ in 0..30 {
-        fixture.router.bosh_responded(key(1), b, fixture.now);
+        fixture.router.bosh_responded(key(1), b, None, fixture.now);
         tick(&mut fixture, 10);
     }
 

@@ -33,6 +33,7 @@ fn agent(fixture: &Fixture, reply: AgentReply) {
 const HEALTH_SOURCES: [fn(&Fixture, bool); 3] = [
     |fixture, up| probe(fixture, "a", up),
     |fixture, up| {
+        probe(fixture, "a", false);
         let votes = vec![(name("a"), Votes { down: if up { 1 } else { 2 }, voters: 3 })];
         fixture.router.handle(ShardInput::Voted { votes, replicas: 3 }, fixture.now);
     },

@@ -97,7 +97,8 @@ fn stalls_are_tolerated_less_as_excess_data_fills_the_memory() {
     let mut ledger = ledger();
     for (mebibytes, seconds) in [(0, 60), (256, 60), (320, 30), (384, 0)] {
         ledger.excess = mebibytes << 20;
-        assert_eq!(ledger.stall_timeout(), Duration::from_secs(seconds));
+        assert_eq!(ledger.stall_timeout(false), Duration::from_secs(seconds));
+        assert_eq!(ledger.stall_timeout(true), MAX_STALL, "readers are closed last");
         assert_eq!(ledger.check(from(1, Cost::upstream(SHARD, false, true))), Ok(()), "other work is unaffected");
     }
 }

@@ -41,7 +41,7 @@ impl<C: OverTcp, S: OverTcp> Relay<C, S> {
             let held = in_process + unread + u64::from(progress.measure(receiver));
 
             reservation.set_buffers(u32::try_from(held).unwrap_or(u32::MAX));
-            if reservation.check_stall(progress.stalled_for()).is_err() {
+            if reservation.check_stall(progress).is_err() {
                 return true;
             }
         }
