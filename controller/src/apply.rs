@@ -3,9 +3,10 @@
 //!
 //! An object is applied only if one of our fields differs, or if the desired object has changed since the last apply
 //! (its checksum is stored in an annotation). As a result, a repeated reconcile writes nothing, manual changes to our
-//! fields are reverted, and fields of other managers are preserved.
+//! fields are reverted, and fields of other managers are preserved. [`drift`] has the exceptions.
 
 mod contains;
+pub(crate) mod drift;
 mod live;
 pub(crate) mod ownership;
 mod refusals;
@@ -287,13 +288,31 @@ pub fn stamped(object: &Object) -> Value {
     document
 }
 
-/// Like [`stamped`], but without an owner if the `live` object must outlive it.
-fn document(object: &Object, live: Option<&DynamicObject>) -> Value {
-    let mut document = stamped(object);
-    if live.is_some_and(|live| ownership::is_released(&live.metadata)) {
-        document["metadata"].as_object_mut().map(|metadata| metadata.remove("ownerReferences"));
+/// An apply that is due.
+struct Change {
+    live: Value,
+    desired: Value,
+}
+
+impl Change {
+    /// Returns `None` if the object is already in effect.
+    fn of(object: &Object, all: &LiveObjects) -> Option<Self> {
+        let existing = all.get(&object.kind(), object.name());
+        let live = json!(existing);
+
+        let mut desired = stamped(object);
+        if existing.is_some_and(|existing| ownership::is_released(&existing.metadata)) {
+            desired["metadata"].as_object_mut().map(|metadata| metadata.remove("ownerReferences"));
+        }
+        if contains(&live, &desired) {
+            return None;
+        }
+
+        if all.has_calls {
+            drift::defer_repair(&live, &mut desired);
+        }
+        (!drift::is_in_effect(&live, &desired)).then_some(Self { live, desired })
     }
-    document
 }
 
 /// Returns whether the live object is missing or differs from the desired document.
@@ -317,11 +336,10 @@ pub async fn apply(
     let may_create = refusals.keep(ownership::check_names(client, live, objects).await)?.is_some();
     for object in objects {
         let (kind, name) = (object.gvk(), object.name());
-        let existing = live.get(&kind.kind, name);
-        let document = document(object, existing);
-        if !differs(existing, &document) || (existing.is_none() && !may_create) {
+        let Some(change) = Change::of(object, live).filter(|change| may_create || !change.live.is_null()) else {
             continue;
-        }
+        };
+
         let resource = ApiResource::from_gvk(&kind);
         let namespace = object.meta().namespace.as_deref().unwrap_or_default();
         let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, &resource);
@@ -331,14 +349,24 @@ pub async fn apply(
         };
         let what = format!("apply {} {name}", kind.kind);
         tracing::debug!(kind = kind.kind, name, "apply");
-        let patch = Patch::Apply(&document);
+
+        let body = drift::request_body(&change.live, &change.desired);
+        if live.has_calls && drift::would_admission_restart(&api, &change.live, &body).await {
+            tracing::info!(kind = kind.kind, name, "deferring a change, because admission would restart the pods");
+            continue;
+        }
+
+        let patch = Patch::Apply(body);
         let result = write(leadership, &what, api.patch(name, &params, &patch)).await;
         // A RoleBinding fails with "not found" if its Role was deleted after being listed, which happens when their
         // owner is deleted. If the owner still exists, the next reconcile recreates both objects.
         if matches!(object, Object::RoleBinding(_)) && result.as_ref().is_err_and(Error::is_not_found) {
             continue;
         }
-        written += usize::from(refusals.keep(result)?.is_some());
+        let Some(response) = refusals.keep(result)? else { continue };
+
+        written += 1;
+        refusals.keep(drift::accept(&api, leadership, &response, &change.desired).await)?;
     }
     refusals.end().map(|()| written)
 }
@@ -355,7 +383,7 @@ pub async fn prune(
     keep: &[&Object],
 ) -> Result<usize, Error> {
     let mut deleted = 0;
-    for ((kind, name), object) in &live.0 {
+    for ((kind, name), object) in &live.objects {
         let kept = keep.iter().any(|wanted| wanted.kind() == *kind && wanted.name() == name);
         let ours =
             object.owner_references().iter().any(|owner| owner.controller == Some(true) && owner.uid == owner_uid);

@@ -7,37 +7,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 pub(crate) use self::readiness::{Readiness, Rejection, new_stall};
 use crate::{plan::Note, validate::Problem};
+pub use controller_api::condition_types as kinds;
 
-/// Condition types, in the order in which they appear in a status.
-pub mod kinds {
-    /// The resource is in its desired state.
-    pub const READY: &str = "Ready";
-    /// The latest settings are being rolled out. This condition is present only while it is true.
-    pub const RECONCILING: &str = "Reconciling";
-    /// The latest settings cannot take effect without an operator. This condition is present only while it is true.
-    pub const STALLED: &str = "Stalled";
-    /// The resource accepts conferences, whether or not the latest settings are in effect.
-    pub const AVAILABLE: &str = "Available";
-    /// Web, Prosody and Jicofo are available, so participants can join conferences.
-    pub const SIGNALLING: &str = "SignallingAvailable";
-    /// At least one bridge is ready.
-    pub const BRIDGES: &str = "BridgesAvailable";
-    /// At least one recorder is ready, or recording is disabled.
-    pub const RECORDERS: &str = "RecordersAvailable";
-    /// All visitor nodes are ready. This condition is present only with `spec.visitors`.
-    pub const VISITORS: &str = "VisitorsAvailable";
-    /// A group is below its desired size and cannot grow.
-    pub const LIMITED: &str = "ScalingLimited";
-    /// Prosody or Jicofo of the shard runs on a cordoned node.
-    pub const CORDONED: &str = "OnCordonedNode";
-    /// A change is in progress.
-    pub const PROGRESSING: &str = "Progressing";
-    /// Reconciliation is paused by the spec.
-    pub const PAUSED: &str = "Paused";
-    /// The spec is valid, but part of it probably does not have the intended effect. This condition is present only
-    /// while it is true.
-    pub const WARNINGS: &str = "HasWarnings";
-}
+/// Reason of the condition `BridgesAvailable` if a bridge has a host port other than `jvb.ports.udp`.
+pub(crate) const ADDITIONAL_PORTS: &str = "AdditionalPorts";
 
 /// Current value of a condition, without its timestamp and generation.
 #[derive(Clone, Debug, PartialEq, Eq)]

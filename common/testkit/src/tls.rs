@@ -11,8 +11,13 @@ use rustls::{
 
 /// Returns a self-signed certificate and its key in PEM format.
 pub fn pem(name: &str, not_after_year: i32) -> [String; 2] {
+    pem_for_host(&format!("{name}.example"), not_after_year)
+}
+
+/// Like [`pem`], for a full host name or an IP address.
+pub fn pem_for_host(host: &str, not_after_year: i32) -> [String; 2] {
     let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
-    let mut params = rcgen::CertificateParams::new(vec![format!("{name}.example")]).unwrap();
+    let mut params = rcgen::CertificateParams::new(vec![host.to_owned()]).unwrap();
     params.not_after = rcgen::date_time_ymd(not_after_year, 1, 1);
     [params.self_signed(&key).unwrap().pem(), key.serialize_pem()]
 }

@@ -12,6 +12,7 @@
 
 mod autoscaling;
 mod component;
+pub mod condition_types;
 mod edge;
 mod login;
 mod media;

@@ -33,6 +33,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 pub use action::Action;
+pub use choose::NODE_DRAIN_BLOCKED;
 pub use input::{Bridge, BridgeDrainState, Obstacle, PodPhase, Rules, reason};
 pub use ports::{Port, Ports};
 pub use state::{BridgeStatus, Counts, MAX_REPORT_AGE, STUCK_TIMEOUT, State};

@@ -5,6 +5,10 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use jiff::Timestamp;
+
+use crate::elapsed;
+
 /// Time that an empty shard on a cordoned node waits for its replacement. After that, the shard's pods may be evicted,
 /// because the cluster may have capacity for those pods but not for a whole new shard.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(300);
@@ -16,6 +20,13 @@ const INTERRUPTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Returns the time for which a shard or bridge on a cordoned node may drain, if the node limits that time.
 pub fn node_deadline(interrupted: bool, configured: Option<Duration>) -> Option<Duration> {
     if interrupted { Some(INTERRUPTION_TIMEOUT) } else { configured }
+}
+
+/// Converts a node's `deadline`, which counts from the announcement of its removal, to the time that a drain may take.
+pub fn time_to_drain(deadline: Duration, announced: Timestamp, drain_started: Timestamp) -> Duration {
+    let remaining =
+        deadline.saturating_add(elapsed(drain_started, announced)).saturating_sub(elapsed(announced, drain_started));
+    remaining.max(deadline.min(INTERRUPTION_TIMEOUT))
 }
 
 /// The pods of a shard that run on cordoned nodes.

@@ -2,9 +2,9 @@
 //!
 //! A label on the shard's web Service announces the drain to the proxies. The shard is *quiet* when every proxy has
 //! seen the label and has no tunnel to it, and Jicofo has no conference. It is *drained* after two consecutive quiet
-//! observations at least [`QUIET_PERIOD`] apart. A component that does not respond never counts as quiet. At the
-//! deadline, the proxies move the remaining rooms. The shard is then deleted regardless, and an event reports what was
-//! interrupted.
+//! observations at least [`QUIET_PERIOD`] apart. A component that does not respond never counts as quiet, except
+//! for the Jicofo of a shard that all proxies treat as down. At the deadline, the proxies move the remaining rooms. The
+//! shard is then deleted regardless, and an event reports what was interrupted.
 //!
 //! Pins outlive their conferences by minutes, and a pinned room could still start on the shard. So if pins remain, the
 //! shard must be quiet for longer and is then marked `down`, which makes the proxies place those rooms again. It is
@@ -330,6 +330,8 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
             waiting.push(format!("{} to end", count(*number, "conference")));
             interrupted.push(count(*number, "conference"));
         }
+        // Nobody can reach the shard any longer, which the proxies confirm below.
+        Err(_) if reports.proxies_expected && is_down_everywhere(input) => {}
         Err(why) => {
             waiting.push(format!("jicofo to respond ({why})"));
             interrupted.push("an unknown number of conferences, as jicofo does not respond".to_owned());

@@ -244,15 +244,13 @@ pub fn state(view: &View) -> Option<ShardState> {
     if view.paused {
         return view.told;
     }
-    if view.draining {
-        return Some(ShardState::Draining);
-    }
-    let up = if view.standby { ShardState::Draining } else { ShardState::Ready };
+
+    let up = if view.draining || view.standby { ShardState::Draining } else { ShardState::Ready };
     if view.is_up() {
         return Some(up);
     }
     match view.told {
-        None => None,
+        None => view.draining.then_some(up),
         Some(ShardState::Down) => Some(ShardState::Down),
         // This is the only shard. Marking it down would give participants an error, even though the shard may recover.
         Some(_) if !view.elsewhere => Some(up),

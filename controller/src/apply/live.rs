@@ -17,7 +17,11 @@ const MAX_CONCURRENT_LISTS: usize = 6;
 
 /// The existing Kubernetes objects of one `Jitsi` or `JitsiShard`, indexed by kind and name.
 #[derive(Clone, Debug, Default)]
-pub struct LiveObjects(pub(super) BTreeMap<(String, String), DynamicObject>);
+pub struct LiveObjects {
+    pub(super) objects: BTreeMap<(String, String), DynamicObject>,
+    /// Whether the workloads may carry calls, so that a repair must not restart them.
+    pub(crate) has_calls: bool,
+}
 
 impl LiveObjects {
     /// Lists all objects of the given kinds that match the label selector, regardless of their owner.
@@ -46,13 +50,13 @@ impl LiveObjects {
         let objects = lists
             .into_iter()
             .flat_map(|(kind, list)| list.into_iter().map(move |object| ((kind.clone(), object.name_any()), object)));
-        Ok(Self(objects.collect()))
+        Ok(Self { objects: objects.collect(), has_calls: false })
     }
 
     /// Removes the lists of the fields that the controller owns. No reconcile reads them, and every comparison would
     /// copy them.
     pub(crate) fn trimmed(mut self) -> Self {
-        for entries in self.0.values_mut().filter_map(|object| object.metadata.managed_fields.as_mut()) {
+        for entries in self.objects.values_mut().filter_map(|object| object.metadata.managed_fields.as_mut()) {
             entries.retain(|entry| entry.manager.as_deref() != Some(MANAGER));
         }
         self
@@ -75,7 +79,7 @@ impl LiveObjects {
             }
             let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, &ApiResource::from_gvk(kind));
             if let Some(found) = read(&format!("get {} {name}", kind.kind), pass::get(&api, name)).await? {
-                self.0.insert((kind.kind.clone(), name.clone()), found);
+                self.objects.insert((kind.kind.clone(), name.clone()), found);
             }
         }
         Ok(())
@@ -83,24 +87,23 @@ impl LiveObjects {
 
     /// Removes the objects that are not this owner's, whatever their names and labels.
     pub(crate) fn retain_own(&mut self, owner: &Owner) {
-        self.0.retain(|_, object| ownership::belongs_to(&object.metadata, owner));
+        self.objects.retain(|_, object| ownership::belongs_to(&object.metadata, owner));
     }
 
     /// Returns all objects.
     pub(crate) fn all(&self) -> impl Iterator<Item = &DynamicObject> {
-        self.0.values()
+        self.objects.values()
     }
 
     /// Returns whether the object exists in its desired state.
     pub(crate) fn is_applied(&self, object: &Object) -> bool {
-        let live = self.get(&object.kind(), object.name());
-        !super::differs(live, &super::document(object, live))
+        super::Change::of(object, self).is_none()
     }
 
     /// Returns the object with this kind and name.
     #[must_use]
     pub fn get(&self, kind: &str, name: &str) -> Option<&DynamicObject> {
-        self.0.get(&(kind.to_owned(), name.to_owned()))
+        self.objects.get(&(kind.to_owned(), name.to_owned()))
     }
 
     /// Returns the object with this kind and name, deserialised as `K`.
@@ -111,6 +114,6 @@ impl LiveObjects {
 
     /// Returns all objects of a kind.
     pub fn of_kind<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a DynamicObject> {
-        self.0.iter().filter(move |((other, _), _)| other == kind).map(|(_, object)| object)
+        self.objects.iter().filter(move |((other, _), _)| other == kind).map(|(_, object)| object)
     }
 }

@@ -24,7 +24,7 @@ use crate::{
 
 /// Annotation on a generated object that a spec has named. Such an object has no owner and is never deleted.
 const RELEASED: &str = "apps.jit.si/keep";
-const COMPONENT: &str = "app.kubernetes.io/component";
+pub(super) const COMPONENT: &str = "app.kubernetes.io/component";
 
 fn label<'a>(meta: &'a ObjectMeta, key: &str) -> Option<&'a str> {
     meta.labels.as_ref()?.get(key).map(String::as_str)
@@ -102,7 +102,7 @@ pub(crate) async fn adopt_all(
     live: &LiveObjects,
     desired: &[&Object],
 ) -> Result<(), Error> {
-    for ((kind, name), object) in &live.0 {
+    for ((kind, name), object) in &live.objects {
         let meta = &object.metadata;
         let Some(resource) = resource_of(object).filter(|_| is_orphan(meta) && !is_released(meta)) else { continue };
         let component = label(meta, COMPONENT).unwrap_or_default();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::{
     ByteString,
-    api::core::v1::{EnvFromSource, LocalObjectReference, SecretKeySelector},
+    api::core::v1::{EnvFromSource, EnvVar, LocalObjectReference, SecretKeySelector},
 };
 
 use super::{problems::Problems, variables};
@@ -18,7 +18,7 @@ pub struct Existing {
     pub unfit: BTreeMap<String, BTreeSet<String>>,
     /// Keys of each ConfigMap that exists.
     pub config_maps: BTreeMap<String, BTreeSet<String>>,
-    /// Variables of each object in `prosody.envFrom`. Confidential values are replaced by a placeholder.
+    /// Variables of each object that Prosody reads. Confidential values are replaced by a placeholder.
     pub variables: BTreeMap<(DependencyKind, String), BTreeMap<String, String>>,
 }
 
@@ -39,18 +39,31 @@ pub struct Dependency {
 
 /// Path of the objects that are read only to learn which login they configure. They need not exist.
 const ENV_SOURCES: &str = "spec.prosody.envFrom";
+/// Paths of the Secrets whose keys must not be empty.
+const REQUIRED_VALUES: [&str; 3] = ["spec.existingSecret", "spec.jwt.secret", "spec.turn.secret"];
 
 impl Existing {
+    /// Returns the value of a key in a dependency's object, if it has been recorded.
+    pub(crate) fn value(&self, dependency: &Dependency, key: &str) -> Option<&str> {
+        self.variables.get(&(dependency.kind, dependency.name.clone()))?.get(key).map(String::as_str)
+    }
+
     /// Records that the object of a dependency exists and has this data.
     pub(crate) fn insert(&mut self, dependency: &Dependency, data: &BTreeMap<String, ByteString>) {
         let name = || dependency.name.clone();
         if dependency.path == ENV_SOURCES {
             let variable = |(name, value): (&String, &ByteString)| {
-                let hide = variables::is_confidential(name) && !value.0.is_empty();
+                let hide = variables::is_confidential(name) && !value.0.trim_ascii().is_empty();
                 (name.clone(), if hide { "hidden".to_owned() } else { String::from_utf8_lossy(&value.0).into_owned() })
             };
             self.variables.insert((dependency.kind, name()), data.iter().map(variable).collect());
         }
+        if REQUIRED_VALUES.contains(&&*dependency.path) {
+            for (key, _) in data.iter().filter(|(_, value)| value.0.trim_ascii().is_empty()) {
+                self.variables.entry((dependency.kind, name())).or_default().insert(key.clone(), String::new());
+            }
+        }
+
         let keys = data.keys().cloned().collect();
         match dependency.kind {
             DependencyKind::Secret => {
@@ -116,6 +129,17 @@ pub(crate) fn env_source(source: &EnvFromSource) -> Option<Dependency> {
     Some(Dependency { kind, ..secret(ENV_SOURCES, name, &[], "") })
 }
 
+/// Returns the object and the key from which one of Prosody's variables takes its value.
+pub(crate) fn value_source(variable: &EnvVar) -> Option<Dependency> {
+    let source = variable.value_from.as_ref()?;
+    if let Some(selector) = &source.secret_key_ref {
+        return Some(secret(ENV_SOURCES, &selector.name, &[&selector.key], ""));
+    }
+
+    let selector = source.config_map_key_ref.as_ref()?;
+    Some(config_map(ENV_SOURCES, &LocalObjectReference { name: selector.name.clone() }, &selector.key))
+}
+
 /// Checks that every dependency exists and has the required keys, and warns about unusable values.
 pub(crate) fn check(dependencies: &[Dependency], existing: &Existing, problems: &mut Problems) {
     for dependency in dependencies.iter().filter(|dependency| dependency.path != ENV_SOURCES) {
@@ -134,6 +158,16 @@ pub(crate) fn check(dependencies: &[Dependency], existing: &Existing, problems: 
                 }
             }
         }
+
+        let is_empty = |key| existing.value(dependency, key).is_some_and(|value| value.trim().is_empty());
+        let needs_values = REQUIRED_VALUES.contains(&&*dependency.path);
+        for key in dependency.keys.iter().filter(|key| needs_values && is_empty(key)) {
+            problems.add(
+                &dependency.path,
+                format!("the key '{key}' of {kind} '{}' is empty; set its value", dependency.name),
+            );
+        }
+
         let unusable =
             existing.unfit.get(&dependency.name).into_iter().flatten().filter(|key| dependency.keys.contains(key));
         let unusable: Vec<&str> = unusable.map(String::as_str).collect();

@@ -6,7 +6,7 @@
 
 pub(crate) mod common;
 pub(crate) mod objects;
-pub(super) mod sidecar;
+pub(crate) mod sidecar;
 mod validate;
 
 use super::definition::Definition;

@@ -17,6 +17,12 @@ use crate::{
 pub(crate) struct PodView<'a>(pub(crate) &'a Pod);
 
 impl<'a> PodView<'a> {
+    /// Returns the port of its node on which a bridge receives media.
+    pub(crate) fn media_host_port(self) -> Option<i32> {
+        let ports = main_container(self.0)?.ports.as_ref()?;
+        ports.iter().find(|port| port.name.as_deref() == Some("media"))?.host_port
+    }
+
     pub(crate) fn label(self, key: &str) -> Option<&'a str> {
         self.0.labels().get(key).map(String::as_str)
     }

@@ -144,13 +144,18 @@ pub(super) async fn read<K: Specified>(
         Err(error) => Err(Rejection::malformed(error)),
     };
     let (mut rejection, mut model) = (validated.as_ref().err().cloned(), validated.ok());
+    let mut has_usable_references = true;
     if let Some(rejection) = &mut rejection {
         // A shard in service keeps running if one of its Secrets is deleted.
         let in_service = (is_of_jitsi && object.data["status"]["state"].is_string()).then(|| spec.clone());
-        if let Some(earlier) = state.spec.clone().or(in_service).map(|earlier| with_controls(earlier, &spec))
+        if let Some(earlier) = state.spec.clone().or(in_service).map(|earlier| with_controls_of(earlier, &object.data))
             && let Ok(parsed) = with_spec::<K>(&object, &earlier)
             && let Ok(valid) = parsed.validate(&context.defaults, None)
         {
+            let existing =
+                observe::existing(&context.client, namespace, &validate::dependencies(parsed.template())).await?;
+            has_usable_references = parsed.validate(&context.defaults, Some(&existing)).is_ok();
+
             (spec, resource, model) = (earlier, Ok(parsed), Some(Box::new(valid)));
             rejection.text.push_str(" (the last valid spec stays in force)");
         }
@@ -167,7 +172,7 @@ pub(super) async fn read<K: Specified>(
     if let Some(model) = model.as_mut().filter(|_| !is_of_jitsi) {
         let references: Vec<_> = K::references(model).into_iter().collect();
         let mut warning = None;
-        if access == Access::ReadWrite && is_active {
+        if access == Access::ReadWrite && is_active && has_usable_references {
             warning = update(context, namespace, &owner, &mut state, &settings, &references).await?;
         }
         revisions = state.revisions(&references);
@@ -208,6 +213,20 @@ fn with_spec<K: DeserializeOwned>(object: &DynamicObject, spec: &Value) -> Resul
     let mut document = json!(object);
     document["spec"] = spec.clone();
     serde_json::from_value(document).map_err(|error| error.to_string())
+}
+
+/// Returns the last valid spec with the [`CONTROLS`] of the resource. `shards` has no meaning beside `autoscaling`.
+fn with_controls_of(valid: Value, resource: &Value) -> Value {
+    let mut current = resource["spec"].clone();
+
+    if valid["autoscaling"].is_object() {
+        current.as_object_mut().map(|fields| fields.remove("shards"));
+    } else if let Some(autoscaling) = resource["spec"].get("autoscaling")
+        && let Some(shards) = resource["status"].get("desiredShards").or(autoscaling.get("minShards"))
+    {
+        current["shards"] = shards.clone();
+    }
+    with_controls(valid, &current)
 }
 
 /// Returns `spec` with the [`CONTROLS`] of `current`.

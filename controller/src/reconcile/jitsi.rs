@@ -2,39 +2,42 @@
 
 mod act;
 mod outside;
+mod planning;
 mod reconciler;
 mod report;
 mod rollout;
 mod services;
+mod settings;
 mod shared_objects;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use kube::{Resource, ResourceExt, core::DeserializeGuard, runtime::controller::Action};
+use kube::{Resource, core::DeserializeGuard, runtime::controller::Action};
 use serde_json::json;
 
 use self::reconciler::JitsiReconciler;
 use super::{
     Context, Error, in_force,
     in_force::{Access, InForce},
-    nodes::INTERRUPTED,
     requeue::{GROUP_POLL_INTERVAL, RESYNC_INTERVAL},
     status,
     status::COUNTS_INTERVAL,
 };
 use crate::{
-    api::{DRAIN_FINALIZER, Jitsi, JitsiShardSpec, SIGNALLING_REVISION},
+    api::Jitsi,
     apply,
     apply::Refusals,
     build::JitsiObjects,
     plan::{
         Note,
         demand::Outcome,
-        shards,
-        shards::{Plan, Shard, Wanted},
+        shards::{Observed, Plan, Shard, Wanted},
     },
-    status::{find, holds, kinds, new_stall, new_warnings},
+    status::{new_stall, new_warnings},
 };
+
+/// Requeue interval while the plan depends on the time.
+const TIMER_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Reconciles one Jitsi resource.
 ///
@@ -61,46 +64,6 @@ pub async fn reconcile(object: Arc<DeserializeGuard<Jitsi>>, context: Arc<Contex
 }
 
 impl JitsiReconciler<'_> {
-    fn view(&self) -> Vec<Shard> {
-        let mut revisions: BTreeMap<Option<String>, (JitsiShardSpec, String)> = BTreeMap::new();
-        self.shards_in_namespace
-            .iter()
-            .filter(|shard| self.owns(shard))
-            .map(|shard| {
-                let region = self.region(shard).map(str::to_owned);
-                let (spec, revision) =
-                    revisions.entry(region.clone()).or_insert_with(|| self.desired_spec(region.as_deref())).clone();
-                let status = shard.status.clone().unwrap_or_default();
-                let wanted = self.document(&shard.name_any(), (spec, revision.clone()));
-                let found = serde_json::to_value(shard).unwrap_or_default();
-                let label = shard.labels().get(SIGNALLING_REVISION);
-                let running_revision = status.signalling_revision.as_ref().or(label);
-                let cordoned = holds(&status.conditions, kinds::CORDONED);
-                let interrupted =
-                    find(&status.conditions, kinds::CORDONED).is_some_and(|one| one.reason == INTERRUPTED);
-                Shard {
-                    name: shard.name_any(),
-                    ordinal: self.ordinal(shard),
-                    drain: shard.spec.drain,
-                    standby: shard.spec.standby,
-                    region,
-                    load: self.context.fleet.focus_watch.load(&shard.uid().unwrap_or_default()),
-                    retire: shard.spec.retire,
-                    deleting: shard.metadata.deletion_timestamp.is_some(),
-                    phase: status.phase.filter(|_| status.observed_generation == shard.metadata.generation),
-                    // A restored shard has its finalizer, but no status.
-                    announced: status.state.is_some() || shard.finalizers().iter().any(|one| one == DRAIN_FINALIZER),
-                    current: running_revision == Some(&revision),
-                    cordoned,
-                    urgent: interrupted || (cordoned && self.model.sample.node_drain_deadline.is_some()),
-                    interrupted,
-                    differs: !apply::contains(&found, &wanted),
-                    waiting_for: status.waiting_for,
-                }
-            })
-            .collect()
-    }
-
     /// Returns the autoscaler's decision, or `None` if autoscaling is disabled. A paused Jitsi keeps its previous
     /// decision.
     fn autoscale(&self, view: &[Shard]) -> Option<Outcome> {
@@ -120,6 +83,7 @@ impl JitsiReconciler<'_> {
         &mut self,
         objects: &JitsiObjects,
         plan: &Plan,
+        regions: Vec<Option<String>>,
         execute: bool,
         refusals: &mut Refusals,
     ) -> Result<(), apply::Error> {
@@ -129,7 +93,7 @@ impl JitsiReconciler<'_> {
                 self.defer_missing_services();
             }
             if execute {
-                refusals.keep(self.execute(plan).await)?;
+                refusals.keep(self.execute(plan, regions).await)?;
             }
         }
         Ok(())
@@ -142,39 +106,31 @@ impl JitsiReconciler<'_> {
             return Ok(Action::requeue(Duration::from_secs(1)));
         }
         self.fit_outside_ports();
-        let mut view = self.view();
-        let deferred = self.defer_new_services(&view);
+
+        let without_health = |all: &[Observed]| all.iter().map(|one| one.shard.clone()).collect::<Vec<_>>();
+        let mut observed = self.observe_shards();
+        let deferred = self.defer_new_services(&without_health(&observed));
         if !deferred.is_empty() {
-            view = self.view();
+            observed = self.observe_shards();
         }
+        let view = without_health(&observed);
+
         let scaled = self.autoscale(&view);
         if let Some(scaled) = &scaled {
             self.model.shards = usize::try_from(scaled.desired).unwrap_or_default();
         }
         let (spares, change) =
             (scaled.as_ref().map(|scaled| scaled.spares), scaled.as_ref().and_then(|scaled| scaled.note.clone()));
-        let mut plan = if self.model.paused {
-            Plan::default()
-        } else {
-            // An ordinal is also unavailable if a shard with a different owner uses it.
-            let foreign_ordinals = self
-                .shards_in_namespace
-                .iter()
-                .filter(|shard| !self.owns(shard))
-                .filter_map(|shard| self.ordinal(shard));
-            let foreign_ordinals =
-                foreign_ordinals.chain(self.reserved_names.iter().filter_map(|name| self.ordinal_in(name)));
-            shards::plan_beside(
-                Wanted { shards: self.model.shards, spares, at_once: !self.model.graceful_upgrade },
-                &view,
-                &foreign_ordinals.collect(),
-            )
-        };
+
+        let wanted = Wanted { shards: self.model.shards, spares, at_once: !self.model.graceful_upgrade };
+        let staying = observed.iter().filter(|one| !one.drains() && !one.standby && !one.needs_replacement(wanted));
+        let regions = staying.map(|shard| shard.region.clone()).collect();
+        let mut plan = self.plan(wanted, &observed).await?;
         self.defer_shards_with_turn(&mut plan, &view);
         let objects = self.shared_objects();
         // Persist a new desired count before acting on it, or the next leader would revert the change. The status write
         // triggers another reconcile.
-        let written = self.write_objects(&objects, &plan, change.is_none(), &mut refusals).await;
+        let written = self.write_objects(&objects, &plan, regions, change.is_none(), &mut refusals).await;
         // A conflict is retried immediately. After any other error the status is still written, because it must reflect
         // the current state of the shards.
         let failure = match written {
@@ -200,6 +156,9 @@ impl JitsiReconciler<'_> {
         context.events.publish(&jitsi.object_ref(&()), &notes).await;
         failure.map_or_else(|| refusals.end(), Err)?;
         let has_routers = self.release_routers().await?;
+        if observed.iter().any(Observed::has_timer) {
+            return Ok(Action::requeue(TIMER_INTERVAL));
+        }
         if status.autoscaling.is_some() || has_routers {
             return Ok(Action::requeue(GROUP_POLL_INTERVAL));
         }

@@ -36,8 +36,6 @@ const REMOVAL_TAINTS: [&str; 9] = [
     "remediator.kubernetes.azure.com/unschedulable",
     "node.kubernetes.io/out-of-service",
 ];
-/// Reason of the condition `OnCordonedNode` if the node is [interrupted](NodeState::interrupted).
-pub(super) const INTERRUPTED: &str = "Interrupted";
 const INTERRUPTION_TAINT: &str = "aws-node-termination-handler/spot-itn";
 
 /// Observed state of a node.
@@ -51,6 +49,14 @@ pub(super) struct NodeState {
     pub(super) gone: bool,
     /// Time at which the node became unreachable.
     pub(super) unreachable_since: Option<Timestamp>,
+    /// Time at which this process first saw the node cordoned. Most announcements have no timestamp.
+    pub(super) cordoned_since: Option<Timestamp>,
+}
+
+impl NodeState {
+    pub(super) fn is_unreachable(&self) -> bool {
+        self.gone || self.unreachable_since.is_some()
+    }
 }
 
 /// Cache of node states.
@@ -119,7 +125,11 @@ impl Nodes {
         for (name, result) in results {
             match result {
                 Ok(node) => {
-                    known.states.insert(name, (now, node_state(node.as_ref())));
+                    let mut state = node_state(node.as_ref());
+                    let earlier = known.states.get(&name).and_then(|(_, earlier)| earlier.cordoned_since);
+
+                    state.cordoned_since = state.cordoned.then(|| earlier.unwrap_or(now));
+                    known.states.insert(name, (now, state));
                 }
                 Err(error) if error.label() == "forbidden" => {
                     tracing::debug!("not permitted to read nodes, assuming that they are healthy");
@@ -145,8 +155,8 @@ fn node_state(node: Option<&Node>) -> NodeState {
     };
     let interrupted = has_taint(INTERRUPTION_TAINT)
         || conditions.iter().any(|one| match (&*one.type_, &*one.status) {
-            // AKS announces the eviction of a spot machine.
-            ("PreemptionScheduled", "True") => true,
+            // AKS announces the eviction of a spot machine. It uses the same condition for mere recommendations.
+            ("PreemptionScheduled", "True") => one.message.as_ref().is_some_and(|text| text.starts_with("Preempt")),
             // The kubelet announces a shutdown, as on GKE's spot machines.
             ("Ready", "False") => one.message.as_ref().is_some_and(|text| text.contains("node is shutting down")),
             _ => false,
@@ -159,6 +169,7 @@ fn node_state(node: Option<&Node>) -> NodeState {
             || REMOVAL_TAINTS.into_iter().any(has_taint),
         interrupted,
         gone: false,
+        cordoned_since: None,
         unreachable_since: unknown_condition.and_then(|one| Some(one.last_transition_time.as_ref()?.0)),
     }
 }
@@ -198,7 +209,8 @@ mod tests {
             (taint("eks.amazonaws.com/nodegroup", "unschedulable"), (true, false)),
             (taint("eks.amazonaws.com/nodegroup", "bridges"), (false, false)),
             (json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}), (true, false)),
-            (condition("PreemptionScheduled", "True", ""), (true, true)),
+            (condition("PreemptionScheduled", "True", "Preempt Scheduled: ."), (true, true)),
+            (condition("PreemptionScheduled", "True", "SpotRebalanceRecommendation Advisory: ."), (false, false)),
             (condition("Ready", "False", "node is shutting down"), (true, true)),
             (condition("Ready", "False", "PLEG is not healthy"), (false, false)),
         ] {

@@ -26,7 +26,7 @@ impl Refusals {
         let key = (shard.to_owned(), Some(kind));
         match result {
             Ok(()) => _ = all.remove(&key),
-            Err(Error::Apply(error)) if error.what().starts_with("create ") => {
+            Err(Error::Apply(error)) if !error.is_gone() => {
                 if let Some(refusal) = error.refusal() {
                     all.entry(key).or_insert_with(|| (now, explain(&refusal)));
                 }

@@ -21,6 +21,7 @@ mod web_scaling;
 
 use std::{sync::Arc, time::Duration};
 
+use jiff::Timestamp;
 use kube::{Resource, ResourceExt, core::DeserializeGuard, runtime::controller::Action};
 
 pub use self::finalizer::release_shards_if_terminating;
@@ -38,12 +39,14 @@ use crate::{
     observe::OwnerState,
     plan::{
         Note,
-        cordon::node_deadline,
+        cordon::{node_deadline, time_to_drain},
         drain,
         drain::{DrainState, Progress},
-        shard,
+        elapsed, shard,
         shard::{Change, Signalling, View},
+        shards::Health,
     },
+    status::{kinds, true_since},
 };
 
 /// Drain deadline for a shard whose spec is invalid.
@@ -101,7 +104,7 @@ impl ShardReconciler<'_> {
         let deleting = shard.metadata.deletion_timestamp.is_some();
         let paused = shard.spec.conduct.paused || shard.spec.conduct.suspend;
         let should_drain = !paused && (shard.spec.drain || deleting);
-        let announced = !self.is_lost() && (self.published_state.is_some() || self.status.state.is_some());
+        let announced = !self.is_dismantled() && (self.published_state.is_some() || self.status.state.is_some());
         let drain_state = DrainState {
             started: self.status.drain_started_at.as_ref().map(|time| time.0),
             quiet_since: self.status.empty_since.as_ref().map(|time| time.0),
@@ -111,7 +114,7 @@ impl ShardReconciler<'_> {
             wanted: should_drain,
             told: self.published_state,
             announced,
-            deadline: self.drain_deadline(),
+            deadline: self.drain_deadline(now),
             reports: self.observation.reports.as_ref(),
             now,
         };
@@ -145,7 +148,10 @@ impl ShardReconciler<'_> {
         if shard.spec.standby && !should_drain && !paused && view.is_up() {
             drain.progress = drain::standing_by(&drain_input, self.observation.shard_pods.recordings);
         }
-        if shard::state(&view) != shard::state(&View { elsewhere: false, ..view }) {
+        if should_drain {
+            // A shard that is down is deleted without Jicofo's confirmation, so a brief failure must not mark it down.
+            view.elsewhere = Health::of(shard, now) == Health::Lost;
+        } else if shard::state(&view) != shard::state(&View { elsewhere: false, ..view }) {
             view.elsewhere = observation::elsewhere(context, shard).await?;
         }
         // A shard that was never published to the proxies does not need a state label while it is being removed.
@@ -203,16 +209,23 @@ impl ShardReconciler<'_> {
 
     /// Returns whether the shard no longer runs and cannot be rebuilt from its spec, so that there is nothing to drain.
     /// This happens when deleting a namespace removes the Secret that the spec refers to.
-    fn is_lost(&self) -> bool {
+    fn is_dismantled(&self) -> bool {
         let service = name(&self.shard.name_any(), Component::Web);
         self.rejection.is_some() && self.observation.health.none() && self.live.get("Service", &service).is_none()
     }
 
-    fn drain_deadline(&self) -> Duration {
+    fn drain_deadline(&self, now: Timestamp) -> Duration {
         let Some(model) = &self.model else { return FALLBACK_DRAIN_DEADLINE };
         let cordoned = self.observation.cordoned.as_ref().filter(|cordoned| !cordoned.signalling_nodes.is_empty());
         let of_node = cordoned.and_then(|cordoned| node_deadline(cordoned.interrupted, model.node_drain_deadline));
-        model.drain_deadline.min(of_node.unwrap_or(Duration::MAX))
+        let Some(of_node) = of_node else { return model.drain_deadline };
+
+        let announced = true_since(&self.status.conditions, kinds::CORDONED).unwrap_or(now);
+        let started = self.status.drain_started_at.as_ref().map_or(now, |time| time.0);
+        // A deadline that moved into the past would leave no time to move the rooms.
+        let earliest = self.status.drain_deadline_at.as_ref().map_or(now, |time| time.0.min(now));
+
+        time_to_drain(of_node, announced, started).max(elapsed(started, earliest)).min(model.drain_deadline)
     }
 
     fn namespace(&self) -> String {

@@ -109,7 +109,9 @@ async fn eviction_protection_follows_participant_count() {
             async || fixture.pod("alone-jvb-0").await.metadata.labels.unwrap().contains_key("apps.jit.si/protected");
         fixture.eventually(what, async || is_protected().await == protected).await;
     };
-    wait_for_protection("an empty bridge is unprotected", false).await;
+    wait_for_protection("an empty bridge is protected until it has been replaced", true).await;
+    fixture.patch_jvb(json!({"scaling": {"enableLaunch": false}})).await;
+    wait_for_protection("an empty bridge that cannot be replaced is unprotected", false).await;
     fixture.instances.set("alone-jvb-0", |bridge| bridge.participants = 1);
     wait_for_protection("a bridge with one participant is protected", true).await;
     fixture.instances.set("alone-jvb-0", |bridge| bridge.participants = 0);

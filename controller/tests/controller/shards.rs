@@ -2,7 +2,9 @@
 
 mod access;
 mod api_faults;
+mod availability;
 mod cordon;
+mod drift;
 mod load;
 mod module;
 mod ownership;

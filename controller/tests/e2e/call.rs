@@ -8,10 +8,15 @@ mod session;
 use std::{
     net::SocketAddr,
     sync::atomic::{AtomicU32, Ordering::Relaxed},
+    time::Duration,
 };
+
+use tokio::time::{sleep, timeout};
 
 use self::participant::{Invite, Participant};
 use crate::{ingress::Ingress, site::Site};
+
+const NEW_ROOM_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A room with two participants.
 pub(crate) struct Call<'a> {
@@ -91,6 +96,33 @@ impl<'a> Call<'a> {
             ));
             participant.leave().await;
         }
+    }
+}
+
+/// Opens a new room every second while `work` runs. Each must be entered at the first attempt, and get a bridge.
+pub(crate) async fn with_new_rooms(site: &Site, work: impl Future<Output = ()>) {
+    let ingress = site.ingress().await;
+    let open_room = async || {
+        let room = unique("new");
+        let user = unique("user");
+        ingress.login(&room, &user).await.unwrap_or_else(|error| panic!("cannot open {room}: {error:#}"));
+
+        let participant = Participant::join(&ingress, &room, user, &site.fault);
+        while participant.status().invite.is_none() {
+            sleep(Duration::from_millis(100)).await;
+        }
+        participant.leave().await;
+    };
+    let open_rooms = async {
+        loop {
+            let (opened, ()) = tokio::join!(timeout(NEW_ROOM_TIMEOUT, open_room()), sleep(Duration::from_secs(1)));
+            assert!(opened.is_ok(), "a new room got no bridge: {:?}", site.fault.get());
+        }
+    };
+
+    tokio::select! {
+        () = work => {}
+        () = open_rooms => {}
     }
 }
 

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 
 use crate::{
-    call::Call,
+    call::{Call, with_new_rooms},
     site::{Site, name, repository},
 };
 
@@ -101,6 +101,25 @@ async fn change_image_tag() {
     let site = Site::install("image", exposure("hostPort", 13_000)).await;
     let old = Call::start(&site).await;
     assert_eq!(old.invite.tag, "1");
+
+    with_new_rooms(&site, async {
+        let edits = [
+            json!({"image": {"tag": "misspelt"}}),
+            json!({"paused": true}),
+            json!({"paused": false}),
+            json!({"drainDeadline": "8h"}),
+        ];
+        for spec in edits {
+            site.kubectl(&format!("patch jitsi meet --type=merge -p '{}'", json!({"spec": spec}))).await;
+            site.wait_until("the edit to be observed", async || {
+                let jitsi = site.list("apis/apps.jit.si/v1alpha1", "jitsis").await.remove(0);
+                jitsi["status"]["observedGeneration"] == jitsi["metadata"]["generation"]
+            })
+            .await;
+        }
+        site.observe().await;
+    })
+    .await;
 
     site.kubectl(r#"patch jitsi meet --type=merge -p '{"spec":{"image":{"tag":"2"}}}'"#).await;
     site.wait_until_draining(&old.invite.shard).await;

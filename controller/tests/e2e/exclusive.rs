@@ -1,7 +1,7 @@
 //! Scenarios that affect the whole cluster, and therefore run one at a time.
 
 use crate::{
-    call::Call,
+    call::{Call, with_new_rooms},
     cluster,
     concurrent::router_on_node_port,
     site::{Site, name, quick_start, repository},
@@ -50,7 +50,8 @@ async fn node_drain() {
     remove_node("drain", 30_000, async |site, node| {
         // The selector excludes the cluster's own pods, such as the ingress controller.
         let selector = "app.kubernetes.io/name in (jitsi, roompin)";
-        site.kubectl(&format!("drain {node} --delete-emptydir-data --pod-selector '{selector}'")).await;
+        let command = format!("drain {node} --delete-emptydir-data --pod-selector '{selector}'");
+        with_new_rooms(site, async { drop(site.kubectl(&command).await) }).await;
     })
     .await;
 }

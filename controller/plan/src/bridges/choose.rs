@@ -9,6 +9,9 @@ use super::{
 };
 use crate::{Note, elapsed, format_duration};
 
+/// Reason of the event for bridges on a cordoned node that cannot be replaced.
+pub const NODE_DRAIN_BLOCKED: &str = "NodeDrainBlocked";
+
 /// The decision for one bridge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BridgeDecision {
@@ -333,7 +336,7 @@ impl<'a> Chooser<'a> {
         };
         if cordoned > 0 {
             self.choice.lasting.push(Note::warning(
-                "NodeDrainBlocked",
+                NODE_DRAIN_BLOCKED,
                 format!("cannot replace {cordoned} pod(s) on a cordoned node ({cause}); keeping the last active pod"),
             ));
         }

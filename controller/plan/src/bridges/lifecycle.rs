@@ -125,11 +125,18 @@ impl Lifecycle<'_> {
     }
 
     /// Keeps a terminating bridge in drain mode while it has participants. Its preStop hook enables drain mode only
-    /// once, and a reconcile whose cache did not show the deletion yet may have disabled it again.
+    /// once, and a reconcile whose cache did not show the deletion yet may have disabled it again. The participants
+    /// move at the node's deadline, because a node autoscaler may delete the pod long before that.
     fn terminating(&mut self) {
         let accepts_conferences = self.status.fresh.is_some_and(|report| report.drain == Some(false));
         if accepts_conferences && self.status.people().is_some_and(|participants| participants > 0) {
             self.commands.push(Action::Drain { name: self.name() });
+        }
+
+        let Some(deadline) = self.status.bridge.node_deadline else { return };
+        let started = *self.drain_state.drain_since.get_or_insert(self.now);
+        if elapsed(started, self.now) >= deadline && !accepts_conferences {
+            self.move_participants();
         }
     }
 

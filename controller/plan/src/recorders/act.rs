@@ -124,6 +124,10 @@ pub fn deletion_event(recorder: &Recorder, why: DeleteReason) -> Option<Note> {
             "RecorderStuck",
             format!("Recorder {name} did not start or has stopped working. It is deleted."),
         ),
+        DeleteReason::Crashed if recorder.reports_outcome => Note::warning(
+            "RecordingLost",
+            format!("Recorder {name} crashed a day ago without storing its recording, and is deleted."),
+        ),
         DeleteReason::Crashed => {
             Note::normal("RecorderFinished", format!("Recorder {name} crashed a day ago and is deleted."))
         }

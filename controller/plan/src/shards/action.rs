@@ -31,6 +31,11 @@ pub struct Plan {
 }
 
 impl Plan {
+    pub(super) fn drain(&mut self, shard: &str, why: &str) {
+        self.actions.push(Action::Drain(shard.to_owned()));
+        self.add_event("ShardDraining", format!("Shard {shard} is draining: {why}."));
+    }
+
     /// Adds an event that is published once all actions planned so far have succeeded.
     pub(super) fn add_event(&mut self, reason: &'static str, text: String) {
         self.notes.push((self.actions.len(), Note::normal(reason, text)));

@@ -40,7 +40,7 @@ pub struct Shard {
     pub cordoned: bool,
     /// Whether that node has a deadline, so that the replacement cannot wait for other shards.
     pub urgent: bool,
-    /// Whether that node's machine is about to end, so that the drain cannot wait for the replacement.
+    /// Whether that node's machine is about to end or its deadline has passed, so that the drain cannot wait.
     pub interrupted: bool,
     /// Whether the shard's spec differs from the Jitsi's current template.
     pub differs: bool,
@@ -96,10 +96,4 @@ pub struct Wanted {
 /// upgrades are disabled.
 pub(super) fn updatable(shard: &Shard, wanted: Wanted) -> bool {
     shard.current || wanted.at_once || !shard.announced
-}
-
-/// Returns whether a new shard must replace this one. A shard that was never announced to the proxies can simply be
-/// updated or evicted.
-pub(super) fn needs_replacement(shard: &Shard, wanted: Wanted) -> bool {
-    !updatable(shard, wanted) || (shard.cordoned && shard.announced)
 }

@@ -6,34 +6,34 @@ use std::cmp::Reverse;
 
 use controller_api::Phase;
 
-use super::{Action, Plan, Shard, Wanted, input::needs_replacement};
+use super::{Observed, Plan, Shard, Wanted};
 
 /// Returns the sort key for choosing a shard to put on standby. The shard with the highest key is chosen first:
 /// starting shards, then failed shards, then the emptiest. The fullest shard of each region is chosen last.
-pub(super) fn rank(shard: &Shard, all: &[Shard]) -> impl Ord + use<> {
+pub(super) fn rank(shard: &Shard, all: &[Observed]) -> impl Ord + use<> {
     // A shard with unknown load may be full.
     let emptiness = |shard: &Shard| (shard.load.is_some(), Reverse(shard.load), shard.ordinal);
     let mut same_region = all.iter().filter(|other| other.active() && other.works() && other.region == shard.region);
     (!shard.announced, !shard.works(), same_region.any(|other| emptiness(other) < emptiness(shard)), emptiness(shard))
 }
 
-fn standing_by(shards: &[Shard]) -> impl Iterator<Item = &Shard> {
-    shards.iter().filter(|shard| shard.standby && !shard.is_leaving())
+fn stands_by(shard: &&Observed) -> bool {
+    shard.standby && !shard.is_leaving()
 }
 
 /// Returns the number of spares to create. A standby shard that still has conferences counts as a future spare.
-pub(super) fn missing(wanted: Wanted, shards: &[Shard]) -> usize {
-    wanted.spares.unwrap_or(0).saturating_sub(standing_by(shards).count())
+pub(super) fn missing(wanted: Wanted, shards: &[Observed]) -> usize {
+    wanted.spares.unwrap_or(0).saturating_sub(shards.iter().filter(stands_by).count())
 }
 
 /// Drains the standby shards that are no longer needed.
-pub(super) fn release(plan: &mut Plan, wanted: Wanted, shards: &[Shard]) {
-    let mut all: Vec<_> = standing_by(shards).collect();
-    all.retain(|shard| !plan.actions.contains(&Action::Undrain(shard.name.clone())));
+pub(super) fn release<'a>(plan: &mut Plan, wanted: Wanted, unselected: impl Iterator<Item = &'a Observed>) {
+    let mut all: Vec<_> = unselected.filter(stands_by).collect();
     all.sort_by_key(|shard| (!shard.announced, shard.ordinal));
+
     let mut spare_slots = wanted.spares.unwrap_or(0);
     for shard in all {
-        let why = if needs_replacement(shard, wanted) {
+        let why = if shard.needs_replacement(wanted) {
             "it is being replaced"
         } else if wanted.spares.is_none() {
             "there are more shards than desired"
@@ -45,7 +45,6 @@ pub(super) fn release(plan: &mut Plan, wanted: Wanted, shards: &[Shard]) {
         } else {
             "it is empty and not needed"
         };
-        plan.actions.push(Action::Drain(shard.name.clone()));
-        plan.add_event("ShardDraining", format!("Shard {} is draining: {why}.", shard.name));
+        plan.drain(&shard.name, why);
     }
 }

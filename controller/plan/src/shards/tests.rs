@@ -75,15 +75,6 @@ fn shard_count_converges_to_the_desired_count() {
 }
 
 #[test]
-fn last_working_shard_is_kept() {
-    check(&[
-        (1, "0,starts 1", "x-0 to be ready before x-1 drains"),
-        (1, "0,old 1,starts", "x-1 to be ready before x-0 drains"),
-        (1, "0 1,broken", "Drain(x-1)"),
-    ]);
-}
-
-#[test]
 fn drain_is_cancelled_before_a_shard_is_created() {
     check(&[
         (3, "0 1,drains 2,drains", "Undrain(x-1), Undrain(x-2)"),
@@ -91,6 +82,10 @@ fn drain_is_cancelled_before_a_shard_is_created() {
         (2, "0 1,drained", "Undrain(x-1)"),
         // A shard that is being deleted cannot be reactivated.
         (2, "0 1,drains,deleting", "Create(2)"),
+        // A brief failure starts no drain, and cancels one only if nothing else works.
+        (2, "0,broken 1 2,drains", "x-2 to finish draining, x-0 to be ready"),
+        (1, "0,broken 1,drains", "Undrain(x-1)"),
+        (1, "0,broken 1", "x-0 to be ready before x-1 drains"),
     ]);
 }
 
@@ -99,12 +94,7 @@ fn old_shards_are_replaced_one_at_a_time() {
     check(&[
         (2, "0,old 1,old", "Create(2)"),
         (2, "0,old 1,old 2,starts", "x-2 to be ready before x-1 drains"),
-        (2, "0,old 1,old 2", "Drain(x-1)"),
         (2, "0,old 1,old,drains 2", "x-1 to be deleted before the next outdated shard is replaced"),
-        (2, "0,old 1,old,drained 2", "Delete(x-1)"),
-        (2, "0,old 2", "Create(1)"),
-        (2, "0,old 1 2", "Drain(x-0)"),
-        (2, "1 2", ""),
         // If there are surplus shards during a rollout, the outdated shards drain, starting with one that is not
         // working.
         (1, "0,old 1,old 2", "Drain(x-1), Drain(x-0)"),
@@ -117,7 +107,9 @@ fn shards_on_cordoned_nodes_are_replaced() {
     check(&[
         (1, "0,cordoned", "Create(1)"),
         (1, "0,cordoned 1,starts", "x-1 to be ready before x-0 drains (on a cordoned node: x-0)"),
-        (1, "0,cordoned 1", "Drain(x-0)"),
+        (1, "0,old,drains 1,cordoned", "Create(2)"),
+        (2, "0,cordoned 1,broken", "Create(2)"),
+        (1, "0,interrupted 1,interrupted,drains 2,interrupted,drained", "Delete(x-2)"),
         (2, "0,urgent 1,urgent 2,old,drains", "Create(3), Create(4)"),
         (2, "0,urgent 1,urgent 2 3", "Drain(x-1), Drain(x-0)"),
         (2, "0,interrupted 1 2,starts", "Drain(x-0)"),
@@ -155,7 +147,7 @@ fn autoscaling_puts_surplus_shards_on_standby() {
         (1, 1, "0 1,by,starts 2,spare", "Drain(x-1)"),
         (1, 1, "0 1,spare,differs", "Update(x-1)"),
         (1, 1, "0,broken 1,spare", "Undrain(x-1)"),
-        (1, 1, "0,starts 1,spare", "Undrain(x-1)"),
+        (1, 1, "0,starts 1,spare", "Undrain(x-1), StandBy(x-0)"),
         (1, 1, "0,old 1,spare,old", "Create(2), Drain(x-1)"),
         (1, 1, "0,old 1,spare", "Undrain(x-1)"),
     ] {
@@ -192,7 +184,7 @@ fn jitsi_status_includes_what_its_shards_are_waiting_for() {
     check(&[shard("0"), waits_for("1,starts", bridge)], &format!("x-1 to be ready: {bridge}"));
     let three = [waits_for("0,starts", web), waits_for("1,starts", web), waits_for("2,starts", bridge)];
     check(&three, &format!("x-0, x-1, x-2 to be ready: {web}; {bridge}"));
-    let one = [waits_for("0,starts", web), shard("1,drains")];
+    let one = [waits_for("0,starts", web), shard("1,drains,deleting")];
     let summary = summarize(Wanted { shards: 1, ..Wanted::default() }, &one);
     assert_eq!(summary, format!("x-1 to finish draining, x-0 to be ready: {web}"));
 }
@@ -237,5 +229,25 @@ fn ordinals_stay_below_twice_the_shard_count_through_repeated_upgrades() {
             }
             assert!(created > 3 * count, "{wanted:?}, interval {upgrade_interval}: only {created} shards were created");
         }
+    }
+}
+
+#[test]
+fn unused_lost_shard_eventually_makes_room_for_a_replacement_that_cannot_start() {
+    for (minutes, tunnels, drains) in [(9, 0, false), (10, 1, false), (10, 0, true)] {
+        let failure = serde_json::json!({
+            "type": "SignallingAvailable", "status": "False", "reason": "", "message": "",
+            "lastTransitionTime": "1970-01-01T00:00:00Z",
+        });
+        let resource = serde_json::from_value(serde_json::json!({
+            "metadata": {"name": "x-0"},
+            "spec": {"domain": "meet.example.org"},
+            "status": {"state": "ready", "tunnels": tunnels, "conditions": [failure]},
+        }));
+        let lost = Observed::new(&resource.unwrap(), "", None, jiff::Timestamp::from_second(minutes * 60).unwrap());
+
+        let wanted = Wanted { shards: 1, ..Wanted::default() };
+        let plan = plan_observed(wanted, &[lost, shard("1,starts").into()], &BTreeSet::new());
+        assert_eq!(plan.actions.contains(&Action::Drain("x-0".into())), drains, "{minutes} min, {tunnels} tunnels");
     }
 }

@@ -3,10 +3,11 @@
 //! The check reads the variables that Prosody's container actually receives, whichever fields they come from.
 
 use k8s_openapi::api::core::v1::EnvVar;
+use serde_json::{Value, json};
 
 use super::objects;
 use crate::{
-    api::ShardTemplate,
+    api::{JitsiShardSpec, ShardTemplate},
     checks::{
         dependency,
         dependency::Existing,
@@ -51,7 +52,16 @@ impl Environment {
             custom.extend(found.into_iter().flatten().map(|(name, value)| (format!("{prefix}{name}"), value.clone())));
             has_unknown_sources |= found.is_none();
         }
-        Self { own: container.env.unwrap_or_default(), has_unknown_sources, custom, shared: shard.shared_env }
+
+        let mut own = container.env.unwrap_or_default();
+        for variable in &mut own {
+            let source = dependency::value_source(variable);
+            if let Some(value) = source.and_then(|source| existing?.value(&source, source.keys.first()?)) {
+                variable.value = Some(value.to_owned());
+                variable.value_from = None;
+            }
+        }
+        Self { own, has_unknown_sources, custom, shared: shard.shared_env }
     }
 
     /// Returns the value that the user gave to the variable itself, as opposed to a default or a field.
@@ -98,6 +108,25 @@ impl Field {
         };
         Some(Self { name, methods, admits_guests })
     }
+}
+
+/// Returns a spec without the parts that are known not to affect who is admitted.
+pub(crate) fn inputs(spec: &JitsiShardSpec) -> Value {
+    const OTHER_COMPONENTS: [&str; 8] = ["jvb", "media", "jibri", "sipJibri", "jigasi", "web", "subtitles", "turn"];
+    const DEPLOYMENT: [&str; 7] =
+        ["image", "imagePullSecrets", "region", "timezone", "commonLabels", "commonAnnotations", "metrics"];
+    const SCHEDULING: [&str; 4] = ["resources", "affinity", "nodeSelector", "tolerations"];
+
+    let without = |value: &Value, harmless: &[&str]| -> Value {
+        let fields = value.as_object().cloned().unwrap_or_default();
+        fields.into_iter().filter(|(name, _)| !harmless.contains(&name.as_str())).collect()
+    };
+
+    let mut template = without(&json!(spec.template), &[&OTHER_COMPONENTS[..], &DEPLOYMENT].concat());
+    for component in ["prosody", "jicofo"] {
+        template[component] = without(&template[component], &SCHEDULING);
+    }
+    json!([template, spec.reference_revisions])
 }
 
 /// Checks the login of a shard whose components have all been validated.
@@ -192,6 +221,10 @@ impl Check<'_> {
         if method == "ldap" && !(prosody.is_set("LDAP_URL") && ["ldap", UNKNOWN].contains(&prosody.get("AUTH_TYPE"))) {
             self.warnings
                 .push("the image needs AUTH_TYPE 'ldap' and LDAP_URL for an LDAP login; use 'ldap' instead".to_owned());
+        }
+        let has_no_key = prosody.explicit("JWT_APP_SECRET") == Some("") && !prosody.is_set("JWT_ASAP_KEYSERVER");
+        if method == "jwt" && has_no_key && self.field.is_none() {
+            self.errors.push("JWT_APP_SECRET is empty; set its value".to_owned());
         }
         if method == "jwt" && prosody.get("JWT_AUTH_TYPE").ends_with("anonymous") {
             self.errors.push("JWT_AUTH_TYPE turns the check of tokens off; remove it".to_owned());

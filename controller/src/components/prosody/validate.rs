@@ -29,6 +29,7 @@ pub(super) fn dependencies(spec: &ShardTemplate) -> Vec<Dependency> {
     .flatten()
     .chain(spec.ldap.as_deref().into_iter().flat_map(ldap::dependencies))
     .chain(spec.prosody.iter().flat_map(|prosody| &prosody.pod.env_from).filter_map(dependency::env_source))
+    .chain(spec.prosody.iter().flat_map(|prosody| &prosody.pod.env).filter_map(dependency::value_source))
     .collect()
 }
 

@@ -1,7 +1,7 @@
 //! The additions to a media router's pod: the coturn container, and the router's TLS listener in front of it.
 
 use k8s_openapi::api::core::v1::{
-    Container, ExecAction, Lifecycle, LifecycleHandler, PodTemplateSpec, Probe, Volume, VolumeMount,
+    Container, ExecAction, Lifecycle, LifecycleHandler, PodTemplateSpec, Probe, SecretKeySelector, Volume, VolumeMount,
 };
 use serde_json::{Value, json};
 
@@ -110,6 +110,22 @@ pub(crate) fn add_coturn(template: &mut PodTemplateSpec, server: &TurnServerMode
         security_context: Some(security_context),
         ..Default::default()
     });
+}
+
+/// Makes coturn also accept credentials that were derived from the entry in another Secret, if that exists.
+pub(crate) fn add_secret(template: &mut PodTemplateSpec, secret: &str) {
+    let containers = template.spec.iter_mut().flat_map(|spec| &mut spec.containers);
+
+    for coturn in containers.filter(|container| container.name == "coturn") {
+        let variables = coturn.env.get_or_insert_default();
+        let name = format!("{CREDENTIALS}_{}", variables.len());
+        let selector = SecretKeySelector { name: secret.to_owned(), key: CREDENTIALS.to_owned(), optional: Some(true) };
+        variables.push(env::from_secret(&name, selector));
+
+        if let Some(script) = coturn.command.iter_mut().flatten().find(|part| part.ends_with(START_SCRIPT)) {
+            script.insert_str(0, &format!("set -- \"$@\" ${{{name}:+\"static-auth-secret=${name}\"}}\n"));
+        }
+    }
 }
 
 /// Returns the lines of coturn's configuration file, except the secret.

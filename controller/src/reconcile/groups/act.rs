@@ -27,7 +27,7 @@ use crate::{
     observe::PodView,
     plan::{
         Note,
-        bridges::{Action, BridgeDrainState},
+        bridges::{Action, BridgeDrainState, NODE_DRAIN_BLOCKED},
     },
     reconcile::Error,
 };
@@ -83,8 +83,14 @@ pub(super) async fn execute(
     audit::record(ctx.context.audit_handles(), ctx.shard, group.kind, ctx.now, &entries).await;
     let deleted = group_plan.plan.actions.iter().filter(|action| matches!(action, Action::Delete { .. }));
     skipped.extend(deleted.filter_map(|action| action.name().map(str::to_owned)));
+
+    let fleet = &ctx.context.fleet;
+    let is_blocked = group_plan.plan.lasting.iter().any(|note| note.reason == NODE_DRAIN_BLOCKED)
+        || fleet.refusals.get(&ctx.model.owner.uid, group.kind).is_some();
+    let is_replaceable = group.scaling.launch && !is_blocked && !fleet.nodes.is_forbidden(ctx.now);
+
     for member in group_plan.members.iter().filter(|member| !skipped.contains(&member.bridge.name)) {
-        if let Err(error) = executor.publish_state(member).await {
+        if let Err(error) = executor.publish_state(member, is_replaceable).await {
             if is_leadership_lost(&error) {
                 return Err(error);
             }
@@ -160,7 +166,11 @@ pub(super) async fn move_participants(ctx: &GroupContext<'_>, pod: &Pod) -> Resu
         let what = format!("move participants off {name}");
         match response.map_err(|source| apply::Error::Refused { what, source })? {
             Ok(number) => tracing::info!(pod = name, number, "moving participants off the bridge"),
-            Err(why) => tracing::warn!(pod = name, why, "failed to move participants off the bridge"),
+            Err(why) => {
+                let note =
+                    Note::warning("MoveFailed", format!("Jicofo failed to move the participants off {name}: {why}."));
+                ctx.context.events.publish(&ctx.shard.object_ref(&()), &[note]).await;
+            }
         }
     }
     Ok(())
@@ -281,10 +291,11 @@ impl PlanExecutor<'_> {
         self.patch(name, uid, json!({"annotations": pod_state::drain_annotations(memory)})).await
     }
 
-    async fn publish_state(&mut self, member: &Member<'_>) -> Result<(), Error> {
+    async fn publish_state(&mut self, member: &Member<'_>, is_replaceable: bool) -> Result<(), Error> {
         let Member { pod, bridge, state, participants: people, polled_report: response } = member;
+        let protected = pod_state::is_protected(bridge, *state, *people, is_replaceable);
         let Some(metadata) =
-            pod_state::metadata_patch(pod, bridge, *state, *people, self.group.user_annotations, response.as_ref())
+            pod_state::metadata_patch(pod, protected, *state, *people, self.group.user_annotations, response.as_ref())
         else {
             return Ok(());
         };

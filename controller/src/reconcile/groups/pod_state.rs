@@ -1,6 +1,6 @@
 //! Converts a pod into the planner's [`Bridge`], and computes the labels and annotations that publish its state.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -15,17 +15,18 @@ use crate::{
     build::BalancerAddress,
     observe::PodView,
     plan::{
-        bridges::{Bridge, BridgeDrainState, Obstacle, PodPhase, Port, Ports, State},
-        cordon::node_deadline,
+        bridges::{Bridge, BridgeDrainState, Obstacle, PodPhase, Port, Ports, State, reason},
+        cordon::{node_deadline, time_to_drain},
         elapsed,
         report::Report,
     },
     reconcile::nodes::NodeState,
-    resources::pod::main_container,
 };
 
 /// Annotation that tells cluster autoscalers whether they may evict the pod.
 const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
+/// Time before the end of a bridge's grace period at which its participants are moved.
+const MOVE_TIME: Duration = Duration::from_secs(30);
 
 /// Desired state that a pod is compared with to determine whether the pod is outdated.
 pub(super) struct Desired<'a> {
@@ -34,7 +35,7 @@ pub(super) struct Desired<'a> {
     /// Range of host ports that bridges may use.
     pub(super) ports: Option<Ports>,
     pub(super) balancer: &'a BalancerAddress,
-    pub(super) node_drain_deadline: Option<std::time::Duration>,
+    pub(super) node_drain_deadline: Option<Duration>,
     /// If false, a change of the desired state is deferred and no pod counts as outdated.
     pub(super) settled: bool,
 }
@@ -67,9 +68,21 @@ fn obstacle(message: &str) -> Obstacle {
     }
 }
 
-fn media_port(pod: &Pod) -> Option<i32> {
-    let ports = main_container(pod)?.ports.as_ref()?;
-    ports.iter().find(|port| port.name.as_deref() == Some("media"))?.host_port
+/// Returns the time for which a bridge on a cordoned node may drain, if that time is limited.
+fn drain_time(pod: PodView<'_>, node: NodeState, configured: Option<Duration>) -> Option<Duration> {
+    let announced = node.cordoned_since?;
+    let started = pod.parsed_annotation(DRAIN_SINCE).unwrap_or(announced);
+
+    // A new leader sees the announcement late, but a drain that it caused shows that it came earlier.
+    let is_cause = pod.annotation(DRAIN_REASON).is_none_or(|why| why == reason::CORDONED);
+    let announced = if is_cause { announced.min(started) } else { announced };
+
+    let of_node = node_deadline(node.interrupted, configured).map(|time| time_to_drain(time, announced, started));
+    // Karpenter shortens the grace period to the time that the node has left.
+    let killed_at = pod.0.metadata.deletion_timestamp.as_ref();
+    let of_pod = killed_at.map(|killed_at| elapsed(started, killed_at.0).saturating_sub(MOVE_TIME));
+
+    of_node.into_iter().chain(of_pod).min()
 }
 
 /// Builds the planner's view of a pod from the pod, its node and its latest poll response.
@@ -90,7 +103,7 @@ pub(super) fn bridge(
         && desired.serves.iter().all(|shard| serves.contains(&shard.as_str()));
     // A bridge is outdated if clients cannot reach it: its port is outside the range that firewalls allow, or it
     // advertises an old address.
-    let taken = media_port(pod);
+    let taken = view.media_host_port();
     let port_in_range =
         desired.ports.is_none_or(|range| taken.is_none_or(|port| (range.first..=range.last).contains(&port)));
     let advertised = view.annotation(BALANCER).unwrap_or_default();
@@ -114,8 +127,7 @@ pub(super) fn bridge(
         deleting: view.is_deleting(),
         current: !desired.settled || (revision && port_in_range && address_current),
         cordoned: node_state.cordoned,
-        node_deadline: node_deadline(node_state.interrupted, desired.node_drain_deadline)
-            .filter(|_| node_state.cordoned),
+        node_deadline: drain_time(view, node_state, desired.node_drain_deadline),
         lost: if node_state.gone { Some(created) } else { node_state.unreachable_since },
         node,
         // Ignore a port that was allocated from a different range.
@@ -155,23 +167,25 @@ pub(super) fn drain_annotations(state: &BridgeDrainState) -> Value {
     })
 }
 
-/// Returns whether the bridge has or may have participants, whom an eviction would disconnect.
-pub(super) fn is_protected(bridge: &Bridge, state: State, participants: Option<u64>) -> bool {
+/// Returns whether evictions must be refused: the bridge may have participants, or new conferences need it until the
+/// controller has replaced it.
+pub(super) fn is_protected(bridge: &Bridge, state: State, participants: Option<u64>, is_replaceable: bool) -> bool {
     let over = matches!(state, State::Ended | State::Lost);
-    bridge.served && !over && participants != Some(0)
+    let is_needed = state == State::Active && is_replaceable;
+
+    is_needed || (bridge.served && !over && participants != Some(0))
 }
 
 /// Returns a merge patch for the labels and annotations that publish the pod's state, or `None` if they are up to date.
 pub(super) fn metadata_patch(
     pod: &Pod,
-    bridge: &Bridge,
+    protected: bool,
     state: State,
     participants: Option<u64>,
     user_annotations: &BTreeMap<String, String>,
     polled_report: Option<&Report>,
 ) -> Option<Value> {
     let view = PodView(pod);
-    let protected = is_protected(bridge, state, participants);
     let mut labels = Map::new();
     let mut set = |key: &str, value: Option<&str>| {
         if view.label(key) != value {
@@ -200,7 +214,7 @@ pub(super) fn metadata_patch(
 }
 
 /// Minimum interval between updates of the report annotation for minor changes.
-const REPORT_UPDATE_INTERVAL: std::time::Duration = std::time::Duration::from_secs(45);
+const REPORT_UPDATE_INTERVAL: Duration = Duration::from_secs(45);
 
 /// Returns whether the report annotation needs an update. The update is immediate if a flag has changed, the pod has
 /// become empty or occupied, or the stress has changed by at least 0.1. Other changes are written after

@@ -5,12 +5,12 @@ use kube::{
     Api, Resource, ResourceExt,
     api::{ApiResource, DeleteParams, PartialObjectMeta, Patch, PatchParams, Preconditions},
 };
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::reconciler::JitsiReconciler;
 use crate::{
     api::{JITSI_LABEL, JitsiShard, JitsiShardSpec, REGION_LABEL, SHARD_LABEL, SHARD_STATE_LABEL, SIGNALLING_REVISION},
-    apply::{self, MANAGER, Refusals, ownership, patching, write},
+    apply::{self, MANAGER, Refusals, drift, ownership, patching, write},
     build,
     kube_client::pass,
     plan::{
@@ -58,57 +58,21 @@ impl JitsiReconciler<'_> {
         Ok(written)
     }
 
-    /// Copies `paused` and the settings for drains to every shard, including those that keep their old template while
-    /// they are replaced.
-    pub(super) async fn propagate_settings(&self, plan: &Plan) -> Result<(), apply::Error> {
-        let desired = self.model.shard_spec(None).conduct;
-        let mut refusals = Refusals::default();
-        for shard in self.shards_in_namespace.iter().filter(|shard| self.owns(shard)) {
-            let (name, current) = (shard.name_any(), &shard.spec.conduct);
-            let mut spec = Map::new();
-            if current.paused != desired.paused {
-                spec.insert("paused".to_owned(), json!(desired.paused));
-            }
-            let is_updated = plan.actions.contains(&Action::Update(name.clone()));
-            if !is_updated && !desired.paused {
-                let (current, desired) = (json!(current), json!(desired));
-                let changed = ["drainDeadline", "nodeDrainDeadline", "disableDisruptionBudgets"]
-                    .into_iter()
-                    .filter(|field| current[field] != desired[field]);
-                spec.extend(changed.map(|field| (field.to_owned(), desired[field].clone())));
-            }
-            if spec.is_empty() {
-                continue;
-            }
-            let patch = Patch::Merge(json!({"metadata": {"resourceVersion": shard.resource_version()}, "spec": spec}));
-            let (shards, params) = (self.shards(), patching(MANAGER));
-            let patched = shards.patch(&name, &params, &patch);
-            refusals.keep(write(&self.context.leadership, &format!("patch JitsiShard {name}"), patched).await)?;
-        }
-        refusals.end()
-    }
-
     /// Executes the plan. Events for successful actions are published even if another action fails, because those
-    /// actions are not planned again.
-    pub(super) async fn execute(&self, plan: &Plan) -> Result<(), apply::Error> {
+    /// actions are not planned again. `regions` are those of the shards that stay.
+    pub(super) async fn execute(&self, plan: &Plan, regions: Vec<Option<String>>) -> Result<(), apply::Error> {
         let mut notes_to_publish = Vec::new();
-        let done = self.act_all(plan, &mut notes_to_publish).await;
+        let done = self.act_all(plan, regions, &mut notes_to_publish).await;
         self.context.events.publish(&self.jitsi.object_ref(&()), &notes_to_publish).await;
         done
     }
 
-    async fn act_all(&self, plan: &Plan, notes_to_publish: &mut Vec<Note>) -> Result<(), apply::Error> {
-        let mut present: Vec<_> = self
-            .shards_in_namespace
-            .iter()
-            .filter(|shard| {
-                self.owns(shard)
-                    && !shard.spec.drain
-                    && !shard.spec.standby
-                    && shard.metadata.deletion_timestamp.is_none()
-            })
-            .map(|shard| self.region(shard).map(str::to_owned))
-            .collect();
+    async fn act_all(
+        &self,
+        plan: &Plan,
+        mut present: Vec<Option<String>>,
+        notes_to_publish: &mut Vec<Note>,
+    ) -> Result<(), apply::Error> {
         let mut refusals = Refusals::default();
         for (number, action) in (1..).zip(&plan.actions) {
             if refusals.keep(self.act(action, &mut present).await)?.is_some() {
@@ -159,7 +123,7 @@ impl JitsiReconciler<'_> {
         Ok(())
     }
 
-    fn shards(&self) -> Api<JitsiShard> {
+    pub(super) fn shards(&self) -> Api<JitsiShard> {
         Api::namespaced(self.context.client.clone(), &self.model.namespace)
     }
 
@@ -203,14 +167,16 @@ impl JitsiReconciler<'_> {
         old: Option<&JitsiShard>,
         region: Option<&str>,
     ) -> Result<(), apply::Error> {
-        let mut document = self.document(name, self.desired_spec(region));
+        let desired = self.document(name, self.desired_spec(region));
+        let mut document = desired.clone();
         if let Some(old) = old {
             document["metadata"]["resourceVersion"] = json!(old.resource_version());
         }
         let params = PatchParams::apply(MANAGER).force();
         let what = format!("apply JitsiShard {name}");
         let patch = Patch::Apply(&document);
-        write(&self.context.leadership, &what, self.shards().patch(name, &params, &patch)).await?;
-        Ok(())
+        let response = write(&self.context.leadership, &what, self.shards().patch(name, &params, &patch)).await?;
+
+        drift::accept(&self.shards(), &self.context.leadership, &response, &desired).await
     }
 }

@@ -64,7 +64,21 @@ impl<'a> JitsiReconciler<'a> {
                 Err(invalid) => reserved_names.extend(invalid.metadata.name),
             }
         }
-        Ok(Self { context, jitsi, model, rejection, revision, kinds, live, shards_in_namespace: all, reserved_names })
+
+        let mut reconciler =
+            Self { context, jitsi, model, rejection, revision, kinds, live, shards_in_namespace: all, reserved_names };
+        reconciler.live.has_calls = reconciler.may_have_calls();
+        reconciler.model.warnings.extend(apply::drift::warnings(&reconciler.live));
+        Ok(reconciler)
+    }
+
+    fn may_have_calls(&self) -> bool {
+        let mut statuses = self.own_shards().filter_map(|shard| shard.status.as_ref());
+        statuses.any(|status| status.state.is_some() && status.conferences != Some(0))
+    }
+
+    pub(super) fn own_shards(&self) -> impl Iterator<Item = &JitsiShard> {
+        self.shards_in_namespace.iter().filter(|shard| self.owns(shard))
     }
 
     pub(super) fn owns(&self, shard: &JitsiShard) -> bool {

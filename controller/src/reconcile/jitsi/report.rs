@@ -11,7 +11,7 @@ use crate::{
     observe,
     observe::rollout::Rollout,
     plan::shards::{Plan, Shard},
-    status::{Fact, Readiness, false_since, find, holds, kinds, warnings},
+    status::{ADDITIONAL_PORTS, Fact, Readiness, false_since, find, holds, kinds, warnings},
 };
 
 impl JitsiReconciler<'_> {
@@ -28,7 +28,7 @@ impl JitsiReconciler<'_> {
         rollout: &Rollout,
     ) -> JitsiStatus {
         let old = self.jitsi.status.clone().unwrap_or_default();
-        let owned: Vec<_> = self.shards_in_namespace.iter().filter(|shard| self.owns(shard)).collect();
+        let owned: Vec<_> = self.own_shards().collect();
         let number = |pick: &dyn Fn(&Shard) -> bool| {
             i32::try_from(view.iter().filter(|shard| pick(shard)).count()).unwrap_or(i32::MAX)
         };
@@ -166,6 +166,9 @@ impl JitsiReconciler<'_> {
             if let Some(unreachable) = of_shards.find(|condition| condition.reason == "SiteUnreachable") {
                 text = format!("{text} {}", unreachable.message);
             }
+            if kind == kinds::BRIDGES {
+                text.extend(owned.iter().filter_map(|shard| additional_ports(shard)));
+            }
             Fact::new(kind, holds, reason, text)
         };
         let mut facts = vec![
@@ -195,6 +198,12 @@ impl JitsiReconciler<'_> {
         facts.extend(warnings(&self.model.warnings));
         facts
     }
+}
+
+/// Repeats a shard's message about the ports that its bridges have taken.
+fn additional_ports(shard: &JitsiShard) -> Option<String> {
+    let condition = find(&shard.status.as_ref()?.conditions, kinds::BRIDGES)?;
+    (condition.reason == ADDITIONAL_PORTS).then(|| format!(" {}: {}", shard.name_any(), condition.message))
 }
 
 /// Returns the `VisitorsAvailable` condition. It holds if a shard has visitor nodes and no shard has lost one. Nodes

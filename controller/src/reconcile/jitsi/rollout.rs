@@ -85,7 +85,7 @@ impl JitsiReconciler<'_> {
         let routers = self.live.get("Deployment", &build::name(&self.model.name, Component::Media));
         let has_service = self.live.get("Service", &build::name(&self.model.name, Component::Turn)).is_some();
         let is_running = has_service && routers.is_some_and(|routers| is_rolled_out("Deployment", routers));
-        let mut shards = self.shards_in_namespace.iter().filter(|shard| self.owns(shard));
+        let mut shards = self.own_shards();
         let is_new =
             self.model.sample.turn_server.is_some() && shards.all(|shard| shard.spec.template.turn_server().is_none());
         let has_enough = view.iter().filter(|shard| shard.phase == Some(Phase::Ready) && !shard.cordoned).count()

@@ -29,7 +29,10 @@ impl JitsiReconciler<'_> {
         )
         .keep_shard_key(shard_key.as_ref())
         .keep_turn_credentials(turn_secret.as_ref(), build::TURN_CREDENTIALS_KEY);
-        build::jitsi(JitsiInput { model: &self.model, secrets: &secrets, kinds: self.kinds })
+
+        let mut objects = build::jitsi(JitsiInput { model: &self.model, secrets: &secrets, kinds: self.kinds });
+        build::passwords::accept_earlier_turn_secrets(&mut objects.routers, &self.model, self.own_shards());
+        objects
     }
 
     pub(super) async fn apply_shared_objects(&self, objects: &JitsiObjects) -> Result<(), apply::Error> {

@@ -1,4 +1,4 @@
-//! Finds a shard's pods on cordoned nodes, and reports them in a condition.
+//! Finds a shard's pods on cordoned or unreachable nodes, and reports them in a condition.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -6,8 +6,8 @@ use k8s_openapi::api::core::v1::Pod;
 use crate::{
     build::Component,
     observe::PodView,
-    plan::cordon::Cordoned,
-    reconcile::{Context, nodes::INTERRUPTED},
+    plan::{cordon::Cordoned, shard::ComponentHealth, shards::NODE_INTERRUPTED},
+    reconcile::{Context, nodes::NodeState},
     status::{Fact, kinds},
 };
 
@@ -24,18 +24,35 @@ pub(super) async fn observe(context: &Context, pods: &[Pod], now: Timestamp) -> 
     let names: Vec<&str> = signalling().chain(scheduled(Component::Web)).collect();
     let nodes = context.fleet.nodes.states(&context.client, &names, now).await;
     let is_cordoned = |name: &&str| nodes.get(*name).is_some_and(|node| node.cordoned);
+    let is_unreachable = |name: &&str| nodes.get(*name).is_some_and(NodeState::is_unreachable);
+    // Kubernetes would replace a web pod on an unreachable node only after five minutes.
+    let web_pods = scheduled(Component::Web).filter(|name| is_cordoned(name) || is_unreachable(name)).count();
+
     (!context.fleet.nodes.is_forbidden(now)).then(|| Cordoned {
         signalling_nodes: signalling().filter(is_cordoned).map(str::to_owned).collect(),
         interrupted: signalling().any(|name| nodes.get(name).is_some_and(|node| node.interrupted)),
-        web_pods: scheduled(Component::Web).filter(is_cordoned).count().try_into().unwrap_or_default(),
+        web_pods: web_pods.try_into().unwrap_or_default(),
     })
+}
+
+/// Returns the unreachable node on which Prosody or Jicofo has failed. Terminating pods count too, because a StatefulSet
+/// does not replace them while their node exists.
+pub(super) async fn unreachable_node(context: &Context, pods: &[Pod], health: ComponentHealth) -> Option<String> {
+    let has_failed = |pod: &PodView<'_>| {
+        health.absent().any(|component| component != Component::Web.as_str() && pod.component() == Some(component))
+    };
+    let names: Vec<_> = pods.iter().map(PodView).filter(has_failed).filter_map(PodView::node_name).collect();
+
+    let nodes = context.fleet.nodes.states(&context.client, &names, context.now()).await;
+    nodes.into_iter().find_map(|(name, node)| node.is_unreachable().then_some(name))
 }
 
 /// Returns the `OnCordonedNode` condition. A Jitsi replaces each of its shards for which the condition is true.
 pub(super) fn condition(cordoned: Option<&Cordoned>) -> Fact {
     match cordoned.map(Cordoned::describe) {
         Some(Some(nodes)) => {
-            let reason = if cordoned.is_some_and(|cordoned| cordoned.interrupted) { INTERRUPTED } else { "Cordoned" };
+            let reason =
+                if cordoned.is_some_and(|cordoned| cordoned.interrupted) { NODE_INTERRUPTED } else { "Cordoned" };
             Fact::new(kinds::CORDONED, true, reason, format!("Prosody or Jicofo runs on {nodes}."))
         }
         Some(None) => {

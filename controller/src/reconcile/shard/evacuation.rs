@@ -1,14 +1,15 @@
 //! Asks a proxy to move the rooms of a shard whose drain deadline has passed.
 
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, ResourceExt};
+use kube::{Api, Resource, ResourceExt};
 
 use super::reconciler::ShardReconciler;
 use crate::{
     api::JITSI_LABEL,
-    apply::{Error, read},
+    apply::{Error, TIMEOUT, read},
     kube_client::pass,
     observe::{self, OwnerState, PodView},
+    plan::Note,
     resources::secrets::{ADMIN_TOKEN_KEY, admin_secret_name},
 };
 
@@ -28,11 +29,23 @@ impl ShardReconciler<'_> {
         let proxies = observe::pods(client, &namespace, &selector).await?;
         for ip in proxies.iter().filter(|pod| PodView(pod).is_ready()).filter_map(|pod| PodView(pod).assigned_address())
         {
-            match self.context.media.evacuate(ip, token.trim(), &shard, rate).await {
-                Ok(is_accepted) => return Ok(is_accepted),
-                Err(error) => tracing::warn!(namespace, shard, ip, error, "failed to start the evacuation"),
+            let request = self.context.media.evacuate(ip, token.trim(), &shard, rate);
+            let response = self.context.leadership.write(TIMEOUT, request).await;
+
+            match response.map_err(|source| Error::Refused { what: format!("evacuate {shard}"), source })? {
+                Ok(true) => return Ok(true),
+                Ok(false) => {
+                    self.report_failed_evacuation("the proxy refused the request").await;
+                    return Ok(false);
+                }
+                Err(error) => self.report_failed_evacuation(&format!("the proxy at {ip} failed: {error}")).await,
             }
         }
         Ok(true)
+    }
+
+    async fn report_failed_evacuation(&self, why: &str) {
+        let note = Note::warning("MoveFailed", format!("The rooms cannot be moved, because {why}."));
+        self.context.events.publish(&self.shard.object_ref(&()), &[note]).await;
     }
 }

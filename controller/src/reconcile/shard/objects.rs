@@ -31,6 +31,7 @@ impl ShardReconciler<'_> {
             build::shard(ShardInput { model, secrets: &secrets, state, in_use, running, kinds: self.kinds });
         if !model.secret_is_ours {
             objects.secret = build::passwords::copy(model, copy.as_ref(), self.passwords.as_ref());
+            self.read_passwords_from_copy(&mut objects, model);
         }
         if !model.web.external_scaling {
             let cordoned = self.observation.cordoned.as_ref().map_or(0, |cordoned| cordoned.web_pods);
@@ -38,6 +39,18 @@ impl ShardReconciler<'_> {
         }
         objects.bridges = objects.bridges.map(|desired| self.without_needless_restart(desired, model));
         Some(Box::new(objects))
+    }
+
+    fn read_passwords_from_copy(&self, objects: &mut ShardObjects, model: &ShardModel) {
+        let Some(build::Object::Secret(copy)) = &objects.secret else { return };
+
+        let workloads = [&mut objects.prosody, &mut objects.jicofo].into_iter().chain(&mut objects.bridges);
+        for workload in workloads.chain(&mut objects.others) {
+            let live = self.live.get(&workload.kind(), workload.name());
+            let running =
+                live.and_then(|live| serde_json::from_value(live.data["spec"]["template"]["spec"].clone()).ok());
+            build::passwords::redirect_workload(workload, running, model, copy);
+        }
     }
 
     pub(super) async fn write_objects(

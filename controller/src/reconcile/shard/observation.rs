@@ -32,6 +32,8 @@ pub(super) struct ShardObservation {
     pub(super) stopping_bridges: u64,
     /// The shard's pods on cordoned nodes, or `None` if the controller is not allowed to read nodes.
     pub(super) cordoned: Option<Cordoned>,
+    /// The unreachable node on which Prosody or Jicofo has failed.
+    pub(super) unreachable_node: Option<String>,
     /// Time at which a component became unavailable.
     pub(super) silent_since: Option<Timestamp>,
     /// Whether Jicofo may have conferences: it has reported some, and it has not been confirmed that they ended.
@@ -101,6 +103,7 @@ pub(super) async fn observe_shard(
     Ok(ShardObservation {
         stopping_bridges: shard_pods.stopping.max(reported_stopping),
         cordoned: cordon::observe(context, &pods, now).await,
+        unreachable_node: cordon::unreachable_node(context, &pods, health).await,
         pods,
         shard_pods,
         health,

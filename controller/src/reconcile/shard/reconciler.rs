@@ -66,6 +66,13 @@ impl<'a> ShardReconciler<'a> {
         let status = shard.status.clone().unwrap_or_default();
         let published_state = observe::published_state(&live, &name);
         let observation = observation::observe_shard(context, &shard, &owner, &live, published_state).await?;
+
+        // A failed poll does not show that the calls have ended, but a failed pod does.
+        let ready = observe::component_health(&live, &name);
+        let has_conferences =
+            observation.reports.as_ref().is_some_and(|reports| matches!(reports.conferences, Ok(1..)));
+        live.has_calls = has_conferences || observation.occupied && ready.jicofo && ready.prosody;
+
         Ok(Self {
             context,
             shard,

@@ -1,11 +1,14 @@
 //! Computes the status of a JitsiShard.
 
+use std::collections::BTreeSet;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
 use super::{cordon, observation, reconciler::ShardReconciler, visitors::VisitorNodes};
 use crate::{
     api::{Counts, GroupKind, Phase, ShardState, ShardStatus},
+    apply::drift,
     build,
     build::{Component, signalling_revision},
     observe,
@@ -21,8 +24,9 @@ use crate::{
         drain::Progress,
         shard,
         shard::{Signalling, View},
+        shards::NODE_UNREACHABLE,
     },
-    status::{Fact, Readiness, find, kinds, new_stall, new_warnings, warnings},
+    status::{ADDITIONAL_PORTS, Fact, Readiness, find, kinds, new_stall, new_warnings, warnings},
 };
 
 impl ShardReconciler<'_> {
@@ -153,6 +157,8 @@ impl ShardReconciler<'_> {
         };
         let signalling = if view.answers.signalling() {
             Fact::new(kinds::SIGNALLING, true, "Answers", "Web, Prosody and Jicofo have ready pods.")
+        } else if self.observation.unreachable_node.is_some() {
+            Fact::new(kinds::SIGNALLING, false, NODE_UNREACHABLE, waiting_message())
         } else {
             Fact::new(kinds::SIGNALLING, false, "NoAnswer", waiting_message())
         };
@@ -202,7 +208,8 @@ impl ShardReconciler<'_> {
             Fact::new(kinds::LIMITED, true, "Limited", format!("{}.", limits.join("; ")))
         };
         let bridges = self.bridges(bridges);
-        let warned = self.model.as_ref().and_then(|model| warnings(&model.warnings));
+        let of_spec = self.model.iter().flat_map(|model| model.warnings.clone());
+        let warned = warnings(&of_spec.chain(drift::warnings(&self.live)).collect::<Vec<_>>());
         let cordoned = cordon::condition(self.observation.cordoned.as_ref());
         [available, signalling, bridges, recorders, limited, cordoned, progressing, paused]
             .into_iter()
@@ -221,13 +228,31 @@ impl ShardReconciler<'_> {
             None => format!("{number}{of} bridges are ready"),
         };
         match (bridges.available(), counts) {
-            (true, _) => Fact::new(kinds::BRIDGES, true, "Available", format!("{text}.")),
+            (true, _) => match self.additional_ports() {
+                Some(ports) => Fact::new(
+                    kinds::BRIDGES,
+                    true,
+                    ADDITIONAL_PORTS,
+                    format!("{text}; firewalls must allow UDP {ports}."),
+                ),
+                None => Fact::new(kinds::BRIDGES, true, "Available", format!("{text}.")),
+            },
             (false, None) => Fact::new(kinds::BRIDGES, None, "Unknown", "The bridges do not exist yet."),
             (false, Some(_)) if wanted == 0 => Fact::new(kinds::BRIDGES, false, "None", "There are no bridges."),
             (false, Some(_)) => {
                 Fact::new(kinds::BRIDGES, false, "NoneReady", format!("{text}{}.", self.why_no_bridge()))
             }
         }
+    }
+
+    /// Lists the host ports of the bridges, unless they all have the configured port.
+    fn additional_ports(&self) -> Option<String> {
+        let configured = self.model.as_ref()?.bridges.port;
+        let scheduled = self.observation.pods.iter().map(PodView).filter(|pod| pod.node_name().is_some());
+        let ports: BTreeSet<_> = scheduled.filter_map(PodView::media_host_port).collect();
+
+        let names: Vec<_> = ports.iter().map(i32::to_string).collect();
+        ports.iter().any(|port| *port != configured).then(|| names.join(", "))
     }
 
     /// Describes the components that participants need and that are not ready, with the cause that Kubernetes reports.
@@ -238,6 +263,8 @@ impl ShardReconciler<'_> {
         }
         let mut why = if health.signalling() {
             self.why_no_bridge()
+        } else if let Some(node) = &self.observation.unreachable_node {
+            format!(" (the node {node} is unreachable)")
         } else {
             self.observation.shard_pods.reasons(health.absent())
         };
@@ -278,9 +305,8 @@ impl ShardReconciler<'_> {
                 .map(|one| &one.message)
         });
         notes.extend(now.filter(|_| now != before).map(|text| Note::warning("SiteUnreachable", text)));
-        if matches!(self.owner, OwnerState::None) {
-            // If a Jitsi resource owns the shard, the Jitsi reconciler publishes these warnings once for all of its
-            // shards.
+        if matches!(self.owner, OwnerState::None) || drift::warnings(&self.live).next().is_some() {
+            // A Jitsi publishes the warnings about its spec once for all of its shards.
             notes.extend(new_warnings(&self.status.conditions, &status.conditions));
         }
         if status.phase == self.status.phase {

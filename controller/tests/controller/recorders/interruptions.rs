@@ -38,7 +38,8 @@ async fn recorder_crash_emits_event_and_pod_is_not_reused() {
     assert_eq!(pod.labels()["apps.jit.si/protected"], "true", "the pod still holds the partial recording");
     assert!(pod.annotations().contains_key("apps.jit.si/recording-waits"));
     let reasons = kit.event_reasons().await;
-    assert_eq!(reasons.iter().filter(|reason| *reason == "RecordingLost").count(), 1, "{reasons:?}");
+    assert_eq!(reasons.iter().filter(|reason| *reason == "RecorderFailed").count(), 1, "{reasons:?}");
+    assert!(!reasons.contains(&"RecordingLost".to_owned()), "the recorded part may still be stored");
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,7 +4,7 @@ use controller::api::Phase;
 use k8s_openapi::api::{core::v1::Pod, policy::v1::PodDisruptionBudget};
 use kube::{
     ResourceExt,
-    api::{EvictParams, ListParams, PostParams},
+    api::{DeleteParams, EvictParams, ListParams, PostParams},
 };
 use serde_json::json;
 use testkit::{Fault, MERGE};
@@ -132,8 +132,14 @@ async fn rooms_and_participants_move_before_the_deadline_of_their_node() {
         taint(&kit, &node(&pods(&kit, "prosody").await[0]), key).await;
         kit.eventually("the rooms move", async || kit.event_reasons().await.contains(&"Evacuating".to_owned())).await;
         let status = kit.shards().get(OLD).await.unwrap().status.unwrap();
-        let allowed = status.drain_deadline_at.unwrap().0.duration_since(status.drain_started_at.unwrap().0);
-        assert_eq!(allowed.as_secs(), if deadline.is_some() { 180 } else { 10 });
+        let cordon = status.conditions.iter().find(|condition| condition.type_ == "OnCordonedNode").unwrap();
+        let at = status.drain_deadline_at.unwrap().0.as_second();
+        let of_node = cordon.last_transition_time.0.as_second() + if deadline.is_some() { 180 } else { 10 };
+        assert!(at.abs_diff(of_node.max(status.drain_started_at.unwrap().0.as_second() + 10)) <= 1);
+
+        kit.conferences.set_evacuation_response(Err("timed out".to_owned()));
+        kit.eventually("the failure is an event", async || kit.event_reasons().await.contains(&"MoveFailed".into()))
+            .await;
     }
     let kit = ShardFixture::bridges(1, json!({})).await;
     kit.patch_spec(json!({"nodeDrainDeadline": "1m"})).await;
@@ -168,4 +174,18 @@ async fn pods_that_cannot_be_replaced_are_left_to_karpenter_once_they_are_empty(
     kit.instances.set(&bridge, |bridge| bridge.participants = 5);
     taint(&kit, &node, KARPENTER).await;
     kit.eventually("the participants move", async || !kit.instances.move_requests().is_empty()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn participants_leave_a_bridge_that_karpenter_has_deleted_early() {
+    for (deadline, grace) in [(Some("1m"), 7200), (None, 300)] {
+        let kit = ShardFixture::bridges(2, json!({})).await;
+        kit.patch_spec(json!({"nodeDrainDeadline": deadline})).await;
+        kit.instances.set("alone-jvb-0", |bridge| bridge.participants = 5);
+        kit.nodes().stops_after("jvb", 120 * MINUTE);
+
+        kit.pods().delete("alone-jvb-0", &DeleteParams::default().grace_period(grace)).await.unwrap();
+        taint(&kit, &kit.node_of("alone-jvb-0").await, KARPENTER).await;
+        kit.eventually("the participants move", async || !kit.instances.move_requests().is_empty()).await;
+    }
 }

@@ -37,7 +37,7 @@ async fn health(kit: &TestController) -> String {
 }
 
 /// Waits until the latest generation is stalled with this text in the message. Returns the status.
-async fn wait_stalled(kit: &TestController, text: &str) -> JitsiStatus {
+pub(super) async fn wait_stalled(kit: &TestController, text: &str) -> JitsiStatus {
     kit.eventually(text, async || {
         let jitsi = kit.api().get(JITSI).await.ok();
         let status: JitsiStatus = serde_json::from_value(jitsi["status"].clone()).unwrap();
@@ -177,4 +177,52 @@ async fn shards_advertise_a_new_turn_server_only_once_it_runs() {
     );
     kit.patch_sample(json!({"spec": {"turn": {"server": {"image": null}}}})).await;
     kit.wait_for_phase("jitsi-sample-1", Phase::Ready).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn old_shard_keeps_its_passwords_and_its_turn_secret_during_a_rotation() {
+    let kit = TestController::start().await.with_leader().await;
+    let api = kit.api();
+    let secret = |value| json!({"stringData": {"TURN_CREDENTIALS": value, "tls.crt": "c", "tls.key": "k"}});
+    let uses_copy = async |workload| {
+        api.get(&format!("apps/v1/{workload}")).await.ok()["spec"].to_string().contains("sample-0-active-passwords")
+    };
+
+    kit.create_password_secret("keys", "any").await;
+    api.patch("v1/secrets/keys", MERGE, &secret("old")).await.ok();
+    let turn =
+        json!({"host": "turn.example.org", "server": {"tlsSecretName": "keys", "service": {"type": "ClusterIP"}}});
+    kit.create_jitsi(json!({"existingSecret": "keys", "turn": turn})).await;
+    kit.wait_ready(1).await;
+    assert!(uses_copy("deployments/jitsi-sample-0-jicofo").await);
+
+    kit.set_conferences("jitsi-sample-0", 1);
+    api.patch("v1/secrets/keys", MERGE, &secret("new")).await.ok();
+    kit.wait_for_phase("jitsi-sample-0", Phase::Draining).await;
+    let copy = kit.namespaced::<Secret>().get("jitsi-sample-0-active-passwords").await.unwrap();
+    assert_eq!(copy.data.unwrap()["TURN_CREDENTIALS"].0, b"old");
+    assert!(uses_copy("deployments/jitsi-sample-media").await);
+
+    kit.set_conferences("jitsi-sample-0", 0);
+    kit.eventually("the old secret is revoked", async || !uses_copy("deployments/jitsi-sample-media").await).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn daemon_set_reads_the_copy_of_its_passwords_and_its_next_port_is_reported() {
+    let kit = TestController::start().await.with_leader().await;
+    let api = kit.api();
+    let own_nodes = json!({"roompin-test": kit.namespace()});
+    let bridges = json!({"strategy": {"type": "daemonset"}, "ports": {"perNode": 2}, "nodeSelector": own_nodes});
+    kit.create_password_secret("keys", "any").await;
+    kit.create_jitsi(json!({"existingSecret": "keys", "jvb": bridges})).await;
+    kit.wait_ready(1).await;
+
+    let daemon_set = api.get("apps/v1/daemonsets/jitsi-sample-0-jvb").await.ok();
+    assert!(daemon_set["spec"].to_string().contains("sample-0-active-passwords"));
+
+    api.patch("v1/secrets/keys", MERGE, &json!({"stringData": {"JVB_AUTH_PASSWORD": "new"}})).await.ok();
+    kit.eventually("the status names the new bridges' port", async || {
+        api.get(JITSI).await.ok()["status"]["conditions"].to_string().contains("must allow UDP 10001")
+    })
+    .await;
 }

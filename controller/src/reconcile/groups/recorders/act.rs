@@ -144,6 +144,11 @@ async fn mark_all(
                 tracing::info!(recorder = one.name, ?before, "recorder became busy");
                 notes.push(isolated_event(&one.name));
             }
+            Ok(_) if busy == Some(Busy::Expired) && one.reports_outcome => {
+                let text =
+                    format!("Recorder {} crashed while recording, and tries to store the recorded part.", one.name);
+                notes.push(Note::warning("RecorderFailed", text));
+            }
             Ok(_) if busy == Some(Busy::Expired) => notes.push(crashed_event(&one.name)),
             Ok(_) => {}
             Err(error) if error.is_gone() => {}

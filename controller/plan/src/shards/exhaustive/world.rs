@@ -1,0 +1,234 @@
+//! A finite model of a Jitsi, its shards and their reconciler.
+
+use crate::shards::{Action, Wanted};
+
+const MAX_DESIRED: u8 = 3;
+const MAX_SHARDS: usize = 9;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) enum Template {
+    #[default]
+    First,
+    Second,
+    /// Shards with this template never start.
+    Broken,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) enum Pods {
+    #[default]
+    Starting,
+    Up,
+    Failing,
+    Lost,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) enum Node {
+    #[default]
+    Ready,
+    Cordoned,
+    Interrupted,
+}
+
+/// The state that the shard's reconciler last observed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Status {
+    pub(super) pods: Pods,
+    pub(super) node: Node,
+    pub(super) was_active: bool,
+    /// Whether the spec has changed since.
+    pub(super) is_stale: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Shard {
+    pub(super) template: Template,
+    pub(super) pods: Pods,
+    pub(super) node: Node,
+    pub(super) drain: bool,
+    pub(super) standby: bool,
+    pub(super) deleting: bool,
+    pub(super) announced: bool,
+    pub(super) drained: bool,
+    pub(super) status: Option<Status>,
+}
+
+impl Shard {
+    pub(super) fn is_active(self) -> bool {
+        !self.drain && !self.standby && !self.deleting
+    }
+
+    pub(super) fn reported(self) -> Status {
+        self.status.unwrap_or_default()
+    }
+
+    pub(super) fn is_reported_serving(self) -> bool {
+        self.reported().was_active && self.reported().pods == Pods::Up
+    }
+
+    pub(super) fn has_current_status(self) -> bool {
+        self == self.reconciled()
+    }
+
+    fn reconciled(self) -> Self {
+        Self {
+            announced: self.announced || (self.pods == Pods::Up && !self.drain && !self.deleting),
+            drained: self.drained && self.drain,
+            status: Some(Status { pods: self.pods, node: self.node, was_active: self.is_active(), is_stale: false }),
+            ..self
+        }
+    }
+
+    fn edited(self) -> Self {
+        Self { status: self.status.map(|status| Status { is_stale: true, ..status }), ..self }
+    }
+}
+
+/// A transition. The numbers are ordinals, except in `Scale`.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Step {
+    Create(u8),
+    Update(u8),
+    Drain(u8),
+    StandBy(u8),
+    Undrain(u8),
+    Delete(u8),
+    Reconcile(u8),
+    Start(u8),
+    FinishDrain(u8),
+    SetPods(u8, Pods),
+    SetNode(u8, Node),
+    DeleteByHand(u8),
+    EditInPlace(u8),
+    LoseStatus(u8),
+    Scale(u8),
+    SetTemplate(Template),
+}
+
+impl From<&Action> for Step {
+    fn from(action: &Action) -> Self {
+        match action {
+            Action::Create(ordinal) => Self::Create((*ordinal).try_into().unwrap()),
+            Action::Update(name) => Self::Update(name.parse().unwrap()),
+            Action::Drain(name) => Self::Drain(name.parse().unwrap()),
+            Action::StandBy(name) => Self::StandBy(name.parse().unwrap()),
+            Action::Undrain(name) => Self::Undrain(name.parse().unwrap()),
+            Action::Delete(name) => Self::Delete(name.parse().unwrap()),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct World {
+    pub(super) desired: u8,
+    pub(super) spares: Option<u8>,
+    pub(super) template: Template,
+    shards: [Option<Shard>; MAX_SHARDS],
+}
+
+impl World {
+    pub(super) fn settled(desired: u8, spares: Option<u8>) -> Self {
+        (0..desired + spares.unwrap_or(0)).fold(Self { desired, spares, ..Self::default() }, |world, ordinal| {
+            world.with(ordinal, |new| Shard { pods: Pods::Up, standby: ordinal >= desired, ..new }.reconciled())
+        })
+    }
+
+    pub(super) fn wanted(self) -> Wanted {
+        Wanted { shards: self.desired.into(), spares: self.spares.map(usize::from), at_once: false }
+    }
+
+    pub(super) fn shards(self) -> impl Iterator<Item = (u8, Shard)> {
+        (0..).zip(self.shards).filter_map(|(ordinal, shard)| Some((ordinal, shard?)))
+    }
+
+    pub(super) fn shard(&self, ordinal: u8) -> Shard {
+        self.shards[usize::from(ordinal)].unwrap()
+    }
+
+    pub(super) fn count(&self, predicate: impl Fn(Shard) -> bool) -> usize {
+        self.shards.iter().flatten().filter(|shard| predicate(**shard)).count()
+    }
+
+    pub(super) fn serving(&self) -> usize {
+        self.count(|shard| shard.is_active() && shard.pods == Pods::Up)
+    }
+
+    /// Returns the ordinary steps. A leader can stop or be refused at any write, so each action is a step of its own.
+    pub(super) fn steps(self, actions: &[Action]) -> Vec<Step> {
+        let mut steps: Vec<_> = actions.iter().map(Step::from).collect();
+        steps.dedup_by(|next, first| matches!((first, next), (Step::Create(_), Step::Create(_))));
+
+        for (ordinal, shard) in self.shards() {
+            if !shard.has_current_status() {
+                steps.push(Step::Reconcile(ordinal));
+            } else if shard.deleting || (shard.drain && !shard.drained) {
+                steps.push(Step::FinishDrain(ordinal));
+            }
+
+            match shard.pods {
+                Pods::Starting if shard.template != Template::Broken => steps.push(Step::Start(ordinal)),
+                Pods::Failing => steps.extend([Pods::Up, Pods::Lost].map(|pods| Step::SetPods(ordinal, pods))),
+                _ => {}
+            }
+        }
+        steps
+    }
+
+    pub(super) fn disturbances(self) -> Vec<Step> {
+        let mut steps: Vec<_> = (1..=MAX_DESIRED).map(Step::Scale).collect();
+        steps.extend([Template::First, Template::Second, Template::Broken].map(Step::SetTemplate));
+
+        for (ordinal, shard) in self.shards() {
+            let pods = match shard.pods {
+                Pods::Up if shard.announced => Pods::Failing,
+                Pods::Lost if shard.announced => Pods::Up,
+                _ => Pods::Lost,
+            };
+
+            steps.push(Step::SetPods(ordinal, pods));
+            steps.extend([Node::Ready, Node::Cordoned, Node::Interrupted].map(|node| Step::SetNode(ordinal, node)));
+            steps.extend([Step::DeleteByHand(ordinal), Step::EditInPlace(ordinal), Step::LoseStatus(ordinal)]);
+        }
+        steps
+    }
+
+    pub(super) fn after(self, step: Step) -> Self {
+        let template = self.template;
+
+        match step {
+            Step::Create(n) => self.with(n, |new| Shard { template, ..new }.reconciled()),
+            Step::Update(n) if self.shard(n).pods == Pods::Lost => {
+                self.with(n, |old| Shard { template, ..old }.edited())
+            }
+            Step::Update(n) => self.with(n, |old| Shard { template, pods: Pods::Starting, ..old }.edited()),
+            Step::Drain(n) => self.with(n, |old| Shard { drain: true, standby: false, ..old }.edited()),
+            Step::StandBy(n) => self.with(n, |old| Shard { drain: false, standby: true, ..old }.edited()),
+            Step::Undrain(n) => self.with(n, |old| Shard { drain: false, standby: false, ..old }.edited()),
+            Step::DeleteByHand(n) if self.shard(n).announced => {
+                self.with(n, |old| Shard { deleting: true, ..old }.edited())
+            }
+            Step::FinishDrain(n) if !self.shard(n).deleting => self.with(n, |old| Shard { drained: true, ..old }),
+            Step::Delete(n) | Step::DeleteByHand(n) | Step::FinishDrain(n) => self.without(n),
+            Step::Reconcile(n) => self.with(n, Shard::reconciled),
+            Step::Start(n) => self.with(n, |old| Shard { pods: Pods::Up, ..old }.reconciled()),
+            Step::SetPods(n, pods) => self.with(n, |old| Shard { pods, ..old }),
+            Step::SetNode(n, node) => self.with(n, |old| Shard { node, ..old }),
+            Step::EditInPlace(n) => self.with(n, Shard::edited),
+            Step::LoseStatus(n) => self.with(n, |old| Shard { status: None, drained: false, ..old }),
+            Step::Scale(desired) => Self { desired, ..self },
+            Step::SetTemplate(template) => Self { template, ..self },
+        }
+    }
+
+    fn with(mut self, ordinal: u8, change: impl FnOnce(Shard) -> Shard) -> Self {
+        let slot = &mut self.shards[usize::from(ordinal)];
+        *slot = Some(change(slot.unwrap_or_default()));
+        self
+    }
+
+    fn without(mut self, ordinal: u8) -> Self {
+        self.shards[usize::from(ordinal)] = None;
+        self
+    }
+}

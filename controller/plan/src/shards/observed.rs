@@ -1,0 +1,195 @@
+//! Turns a JitsiShard into the planner's input.
+
+use std::{ops::Deref, time::Duration};
+
+use controller_api::{DRAIN_FINALIZER, JitsiShard, Phase, SIGNALLING_REVISION, condition_types as types};
+use jiff::Timestamp;
+
+use super::{Shard, Wanted, input::updatable};
+use crate::elapsed;
+
+/// Reason of the condition `SignallingAvailable` if Prosody or Jicofo has failed on an unreachable node.
+pub const NODE_UNREACHABLE: &str = "NodeUnreachable";
+/// Reason of the condition `OnCordonedNode` if the node's machine is about to end.
+pub const NODE_INTERRUPTED: &str = "Interrupted";
+
+/// Time after which a failing shard is replaced. Restarts of containers and the replacement of bridges take less.
+const LOST_TIMEOUT: Duration = Duration::from_secs(300);
+/// Time after which a failing shard without participants is removed, even if its replacement has not started.
+const ABANDON_TIMEOUT: Duration = Duration::from_secs(600);
+/// Time that the proxies get to discover and check a shard before another shard drains in its favour.
+const MIN_READY_TIME: Duration = Duration::from_secs(5);
+
+/// The ability of a shard to host meetings, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Health {
+    /// The shard's current status confirms that it takes new rooms.
+    Serving,
+    /// All components worked at the last observation, but the shard is not known to take new rooms.
+    Working,
+    /// The shard has been in service, but has no status, as after a restore.
+    Unknown,
+    /// A component has failed, and may recover soon.
+    Failing,
+    /// The shard has never been in service.
+    Starting,
+    /// The shard is not expected to recover: it has been failing for too long, or its node is unreachable.
+    Lost,
+}
+
+impl Health {
+    /// Derives the health from the shard's conditions. Unlike the phase, they remain meaningful when the spec changes.
+    #[must_use]
+    pub fn of(resource: &JitsiShard, now: Timestamp) -> Self {
+        let awaits_foreign_finalizer = resource.metadata.deletion_timestamp.is_some() && !has_finalizer(resource);
+        if awaits_foreign_finalizer || failures(resource, now).any(|failure| failure.reason == NODE_UNREACHABLE) {
+            return Self::Lost;
+        }
+        if !is_announced(resource) {
+            return Self::Starting;
+        }
+
+        let is_active =
+            !resource.spec.drain && !resource.spec.standby && resource.metadata.deletion_timestamp.is_none();
+        let is_ready = is_active && current_phase(resource) == Some(Phase::Ready);
+        let is_available = condition(resource, types::AVAILABLE, now).is_some_and(|one| one.age >= MIN_READY_TIME);
+
+        // The finalizer is added before the first status of a shard in service is written.
+        let has_state = resource.status.as_ref().is_some_and(|status| status.state.is_some());
+        match failures(resource, now).map(|failure| failure.age).max() {
+            _ if !has_state => Self::Unknown,
+            Some(age) if age >= LOST_TIMEOUT => Self::Lost,
+            Some(_) => Self::Failing,
+            None if is_ready && is_available => Self::Serving,
+            None => Self::Working,
+        }
+    }
+
+    pub(super) fn works(self) -> bool {
+        matches!(self, Self::Serving | Self::Working)
+    }
+}
+
+/// A shard together with its health.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Observed {
+    /// The shard's spec and status.
+    pub shard: Shard,
+    /// The shard's ability to host meetings.
+    pub health: Health,
+    /// Whether the shard may admit people whom the current spec refuses. Its drain is then never cancelled.
+    pub has_outdated_login: bool,
+    /// Whether the shard is unused and has been lost for long. It may hold resources that its replacement needs.
+    pub(super) is_abandoned: bool,
+}
+
+impl Observed {
+    /// Reads a resource. `revision` is the desired signalling revision, and `node_deadline` is `nodeDrainDeadline`. The
+    /// caller sets the remaining fields: `ordinal`, `region`, `load`, `differs` and `has_outdated_login`.
+    #[must_use]
+    pub fn new(resource: &JitsiShard, revision: &str, node_deadline: Option<Duration>, now: Timestamp) -> Self {
+        let status = resource.status.as_ref();
+        let label = resource.metadata.labels.as_ref().and_then(|labels| labels.get(SIGNALLING_REVISION));
+        let running_revision = status.and_then(|status| status.signalling_revision.as_ref()).or(label);
+
+        let cordon = condition(resource, types::CORDONED, now).filter(|cordon| cordon.is_true);
+        let interrupted = cordon.is_some_and(|cordon| {
+            cordon.reason == NODE_INTERRUPTED || node_deadline.is_some_and(|deadline| cordon.age >= deadline)
+        });
+
+        let shard = Shard {
+            name: resource.metadata.name.clone().unwrap_or_default(),
+            drain: resource.spec.drain,
+            standby: resource.spec.standby,
+            retire: resource.spec.retire,
+            deleting: resource.metadata.deletion_timestamp.is_some(),
+            phase: current_phase(resource),
+            announced: is_announced(resource),
+            current: running_revision.is_some_and(|running| running == revision),
+            cordoned: cordon.is_some(),
+            urgent: interrupted || (cordon.is_some() && node_deadline.is_some()),
+            interrupted,
+            waiting_for: status.and_then(|status| status.waiting_for.clone()),
+            ..Shard::default()
+        };
+
+        let is_used = status.is_some_and(|status| status.tunnels.max(status.conferences) > Some(0));
+        let is_abandoned = !is_used && failures(resource, now).any(|failure| failure.age >= ABANDON_TIMEOUT);
+        Self { shard, health: Health::of(resource, now), has_outdated_login: false, is_abandoned }
+    }
+
+    /// Returns whether a new shard must replace this one. A shard that was never announced to the proxies can simply be
+    /// updated or evicted.
+    #[must_use]
+    pub fn needs_replacement(&self, wanted: Wanted) -> bool {
+        !updatable(self, wanted) || (self.cordoned && self.announced) || self.health == Health::Lost
+    }
+
+    /// Returns whether the plan can change merely because time passes.
+    #[must_use]
+    pub fn has_timer(&self) -> bool {
+        let is_newly_ready = self.ready() && self.health == Health::Working;
+        is_newly_ready || matches!(self.health, Health::Failing | Health::Lost) || (self.urgent && !self.interrupted)
+    }
+
+    /// Returns whether the shard's replacement cannot wait for that of other shards.
+    pub(super) fn is_urgent(&self) -> bool {
+        self.health == Health::Lost || (self.urgent && self.announced)
+    }
+}
+
+impl Deref for Observed {
+    type Target = Shard;
+
+    fn deref(&self) -> &Shard {
+        &self.shard
+    }
+}
+
+impl From<Shard> for Observed {
+    fn from(shard: Shard) -> Self {
+        let health = match shard.phase {
+            _ if !shard.announced => Health::Starting,
+            _ if shard.ready() => Health::Serving,
+            Some(Phase::Ready | Phase::Spare | Phase::Draining | Phase::Drained) => Health::Working,
+            Some(Phase::Degraded) => Health::Failing,
+            _ => Health::Unknown,
+        };
+        Self { has_outdated_login: !shard.current, shard, health, is_abandoned: false }
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Condition<'a> {
+    is_true: bool,
+    reason: &'a str,
+    age: Duration,
+}
+
+fn condition<'a>(resource: &'a JitsiShard, kind: &str, now: Timestamp) -> Option<Condition<'a>> {
+    let found = resource.status.as_ref()?.conditions.iter().find(|condition| condition.type_ == kind)?;
+    let age = elapsed(found.last_transition_time.0, now);
+
+    Some(Condition { is_true: found.status == "True", reason: &found.reason, age })
+}
+
+/// Returns the conditions of the components that have failed.
+fn failures(resource: &JitsiShard, now: Timestamp) -> impl Iterator<Item = Condition<'_>> {
+    let components = [types::SIGNALLING, types::BRIDGES].map(|kind| condition(resource, kind, now));
+    components.into_iter().flatten().filter(|component| !component.is_true)
+}
+
+fn current_phase(resource: &JitsiShard) -> Option<Phase> {
+    resource.status.as_ref().filter(|status| status.observed_generation == resource.metadata.generation)?.phase
+}
+
+fn has_finalizer(resource: &JitsiShard) -> bool {
+    resource.metadata.finalizers.iter().flatten().any(|finalizer| finalizer == DRAIN_FINALIZER)
+}
+
+/// A restored shard has its finalizer, but no status.
+fn is_announced(resource: &JitsiShard) -> bool {
+    has_finalizer(resource) || resource.status.as_ref().is_some_and(|status| status.state.is_some())
+}

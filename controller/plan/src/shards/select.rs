@@ -1,0 +1,122 @@
+//! Selects the shards that are to be active, by the [planner's rules](super).
+
+use super::{Health, Observed, Wanted, standby};
+
+/// The role of each shard in one plan. Shards without a role continue to drain or to stand by.
+#[derive(Default)]
+pub(super) struct Selection<'a> {
+    /// The shards that are meant to stay.
+    pub(super) targets: Vec<&'a Observed>,
+    /// Active shards that stay until enough other shards are serving.
+    pub(super) interim: Vec<&'a Observed>,
+    /// Whether none of those shards works.
+    pub(super) needs_fallback: bool,
+    fallback: Option<&'a Observed>,
+    /// Active shards that are not needed, with the least useful last.
+    pub(super) surplus: Vec<&'a Observed>,
+    pub(super) to_create: usize,
+}
+
+impl<'a> Selection<'a> {
+    pub(super) fn new(wanted: Wanted, shards: &'a [Observed]) -> Self {
+        let mut ranked: Vec<_> = shards.iter().filter(|shard| !shard.deleting).collect();
+        ranked.sort_by_cached_key(|shard| target_rank(shard, wanted, shards));
+
+        let targets = ranked.iter().filter(|shard| !shard.needs_replacement(wanted)).take(wanted.shards);
+        let mut selection = Self { targets: targets.copied().collect(), ..Self::default() };
+
+        ranked.retain(|shard| !selection.keeps(shard));
+        ranked.sort_by_key(|shard| interim_rank(shard, wanted));
+        for shard in ranked.iter().filter(|shard| shard.active()) {
+            if selection.still_needs(shard, wanted) {
+                selection.interim.push(shard);
+            } else {
+                selection.surplus.push(shard);
+            }
+        }
+
+        selection.needs_fallback = wanted.shards > 0 && !selection.kept().any(|shard| shard.health.works());
+        if selection.needs_fallback {
+            selection.fallback = ranked.into_iter().find(|shard| shard.health.works() && !shard.has_outdated_login);
+        }
+
+        selection.to_create = selection.missing(wanted, shards).min(selection.surge_left(wanted, shards));
+        selection
+    }
+
+    /// Returns the shards that are active once the plan has been executed.
+    pub(super) fn kept(&self) -> impl Iterator<Item = &'a Observed> {
+        self.targets.iter().chain(&self.interim).chain(&self.fallback).copied()
+    }
+
+    pub(super) fn keeps(&self, shard: &Observed) -> bool {
+        self.kept().any(|kept| kept.name == shard.name)
+    }
+
+    /// Returns whether an active shard is needed in addition to the better shards that have been selected so far.
+    fn still_needs(&self, shard: &Observed, wanted: Wanted) -> bool {
+        let serving = || self.kept().filter(|kept| kept.health == Health::Serving);
+        let must_leave_node = shard.interrupted && serving().any(|kept| !kept.urgent);
+        if !shard.announced || shard.is_abandoned || must_leave_node {
+            return false;
+        }
+
+        // A lost shard may return before its replacement works, but must not use up the surge.
+        let alternatives = match shard.health {
+            Health::Lost => self.kept().filter(|kept| kept.announced).count(),
+            _ => serving().count(),
+        };
+        alternatives < wanted.shards
+    }
+
+    /// Returns the number of shards that are missing, without the replacements that must wait for their turn.
+    fn missing(&self, wanted: Wanted, shards: &[Observed]) -> usize {
+        let missing_targets = wanted.shards - self.targets.len();
+        if missing_targets == 0 {
+            // A spare is created as an active shard, and is put on standby as surplus long before it is ready.
+            let has_only_targets =
+                shards.iter().all(|shard| shard.active() == self.keeps(shard)) && self.interim.is_empty();
+            return if has_only_targets { standby::missing(wanted, shards) } else { 0 };
+        }
+
+        let staying = self.kept().filter(|shard| !shard.is_urgent()).count();
+
+        // A node's drain does not wait for the calls of shards on other nodes.
+        let has_cordon = self.kept().any(|shard| shard.cordoned);
+        let occupies_surge = |shard: &Observed| self.keeps(shard) || !shard.standby && (shard.cordoned || !has_cordon);
+        let existing = shards.iter().filter(|shard| !shard.is_urgent() && occupies_surge(shard)).count();
+
+        let shortage = wanted.shards.saturating_sub(staying);
+        let surge = (wanted.shards + 1).saturating_sub(existing);
+        missing_targets.min(shortage.max(surge))
+    }
+
+    /// Limits urgent replacements, which may land on nodes that fail too. Ordinary drains are not counted, because they
+    /// can last for hours.
+    fn surge_left(&self, wanted: Wanted, shards: &[Observed]) -> usize {
+        let limit = 2 * (wanted.shards + wanted.spares.unwrap_or(0)) + 1;
+        let counted = shards.iter().filter(|shard| shard.active() || shard.is_urgent() || self.keeps(shard));
+
+        limit.saturating_sub(counted.count())
+    }
+}
+
+/// Returns a sort key that puts the shards most worth keeping first.
+fn target_rank(shard: &Observed, wanted: Wanted, all: &[Observed]) -> impl Ord + use<> {
+    let tier = match (shard.active(), shard.health) {
+        (false, health) if health.works() => 1,
+        // A drain has a deadline, so a brief failure must not start one. Standby has no deadline.
+        (true, Health::Failing) if wanted.spares.is_some() => 2,
+        (true, Health::Starting) => 3,
+        (false, _) => 4,
+        (true, _) => 0,
+    };
+    let by_load = wanted.spares.map(|_| standby::rank(shard, all));
+
+    (shard.retire, tier, shard.drain, by_load, shard.ordinal.is_none(), shard.ordinal)
+}
+
+/// Returns a sort key that puts the shards first that can serve best until the targets do.
+fn interim_rank(shard: &Observed, wanted: Wanted) -> impl Ord + use<> {
+    (shard.health, shard.interrupted, shard.urgent, shard.retire, shard.cordoned, shard.needs_replacement(wanted))
+}

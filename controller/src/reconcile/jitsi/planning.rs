@@ -1,0 +1,104 @@
+//! Collects the input of the shard planner, and calls it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kube::ResourceExt;
+use serde_json::json;
+
+use super::reconciler::JitsiReconciler;
+use crate::{
+    api::{JITSI_LABEL, JitsiShard, SHARD_LABEL},
+    apply::{self, drift},
+    components::prosody::login,
+    model::Strategy,
+    observe::{self, PodView},
+    plan::shards::{Action, Observed, Plan, Wanted, plan_observed},
+};
+
+impl JitsiReconciler<'_> {
+    pub(super) fn observe_shards(&self) -> Vec<Observed> {
+        let mut by_region = BTreeMap::new();
+
+        let observe = |resource| {
+            let resource: &JitsiShard = resource;
+            let region = self.region(resource);
+            let (spec, revision) = by_region.entry(region).or_insert_with(|| self.desired_spec(region)).clone();
+
+            let mut observed =
+                Observed::new(resource, &revision, self.model.sample.node_drain_deadline, self.context.now());
+            observed.has_outdated_login = !observed.current && login::inputs(&resource.spec) != login::inputs(&spec);
+
+            let shard = &mut observed.shard;
+            shard.ordinal = self.ordinal(resource);
+            shard.region = region.map(str::to_owned);
+            shard.load = self.context.fleet.focus_watch.load(&resource.uid().unwrap_or_default());
+            shard.differs = !drift::is_in_effect(&json!(resource), &self.document(&shard.name, (spec, revision)));
+            observed
+        };
+        self.own_shards().map(observe).collect()
+    }
+
+    pub(super) async fn plan(&self, wanted: Wanted, shards: &[Observed]) -> Result<Plan, apply::Error> {
+        if self.model.paused {
+            return Ok(Plan::default());
+        }
+
+        let plan = plan_observed(wanted, shards, &BTreeSet::new());
+        if !plan.actions.iter().any(|action| matches!(action, Action::Create(_))) {
+            return Ok(plan);
+        }
+
+        let mut reserved = self.reserved_ordinals().await?;
+        let bridges = &self.model.sample.bridges;
+        if let Some(ports) = bridges.per_node.filter(|_| bridges.strategy == Strategy::Daemonset) {
+            reserve_colliding(&mut reserved, shards.iter().filter_map(|shard| shard.ordinal), ports.unsigned_abs());
+        }
+        Ok(plan_observed(wanted, shards, &reserved))
+    }
+
+    /// Returns the ordinals of all shards in the namespace, and of deleted shards whose pods cannot terminate. Such a pod
+    /// blocks its name, and would join the new shard if its node returned.
+    async fn reserved_ordinals(&self) -> Result<BTreeSet<u32>, apply::Error> {
+        let context = self.context;
+        let now = context.now();
+
+        let selector = format!("{JITSI_LABEL}={},{SHARD_LABEL}", self.model.name);
+        let pods = observe::pods(&context.client, &self.model.namespace, &selector).await?;
+        let names: Vec<_> = pods.iter().map(PodView).filter_map(PodView::node_name).collect();
+        let nodes = context.fleet.nodes.states(&context.client, &names, now).await;
+
+        let is_stuck = |pod: &PodView<'_>| match pod.node_name().and_then(|name| nodes.get(name)) {
+            Some(node) => node.is_unreachable(),
+            None => pod.0.metadata.deletion_timestamp.as_ref().is_some_and(|deadline| deadline.0 < now),
+        };
+        let stuck = pods.iter().map(PodView).filter(is_stuck).filter_map(|pod| pod.label(SHARD_LABEL));
+
+        let existing = self.shards_in_namespace.iter().filter_map(|shard| shard.metadata.name.as_deref());
+        let reserved = self.reserved_names.iter().map(String::as_str);
+        Ok(existing.chain(reserved).chain(stuck).filter_map(|name| self.ordinal_in(name)).collect())
+    }
+}
+
+/// Reserves ordinals so that the next shards get the free host ports of a DaemonSet. A shard's port follows from its
+/// ordinal modulo the number of `ports`.
+fn reserve_colliding(reserved: &mut BTreeSet<u32>, existing: impl Iterator<Item = u32>, ports: u32) {
+    let mut taken: BTreeSet<_> = existing.filter_map(|ordinal| ordinal.checked_rem(ports)).collect();
+
+    let mut ordinal = 0;
+    while taken.len() < ports as usize {
+        if !reserved.contains(&ordinal) && !taken.insert(ordinal % ports) {
+            reserved.insert(ordinal);
+        }
+        ordinal += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn ordinal_with_the_port_of_a_running_shard_is_skipped() {
+        let mut reserved = [0, 1].into();
+        super::reserve_colliding(&mut reserved, [0].into_iter(), 2);
+        assert_eq!(reserved, [0, 1, 2].into());
+    }
+}

@@ -1,0 +1,96 @@
+//! Copies the settings that restart nothing to every shard, including those that keep an old template until they have
+//! been replaced.
+
+use kube::{ResourceExt, api::Patch};
+use serde_json::{Map, Value, json};
+
+use super::reconciler::JitsiReconciler;
+use crate::{
+    api::{JitsiShard, JitsiShardSpec},
+    apply::{self, MANAGER, Refusals, patching, write},
+    build::signalling_revision,
+    plan::shards::{Action, Plan},
+    validate,
+};
+
+const DRAIN_SETTINGS: [&str; 3] = ["drainDeadline", "nodeDrainDeadline", "disableDisruptionBudgets"];
+const SCALED_COMPONENTS: [&str; 5] = ["jvb", "jibri", "sipJibri", "jigasi", "web"];
+const SCALING_SETTINGS: [&str; 4] = ["strategy", "replicas", "maxReplicas", "scaling"];
+
+impl JitsiReconciler<'_> {
+    pub(super) async fn propagate_settings(&self, plan: &Plan) -> Result<(), apply::Error> {
+        let desired = json!(self.model.shard_spec(None));
+        let mut refusals = Refusals::default();
+
+        for shard in self.own_shards() {
+            let name = shard.name_any();
+            let current = json!(shard.spec);
+
+            let mut next = current.clone();
+            copy(&["paused"], &desired, &mut next);
+            if !self.model.paused && !plan.actions.contains(&Action::Update(name.clone())) {
+                copy(&DRAIN_SETTINGS, &desired, &mut next);
+                self.copy_scaling(shard, &desired, &mut next);
+            }
+            if next == current {
+                continue;
+            }
+
+            let spec = merge_patch(&current, &next);
+            let patch = Patch::Merge(json!({"metadata": {"resourceVersion": shard.resource_version()}, "spec": spec}));
+            let patched = async { self.shards().patch(&name, &patching(MANAGER), &patch).await };
+            refusals.keep(write(&self.context.leadership, &format!("patch JitsiShard {name}"), patched).await)?;
+        }
+        refusals.end()
+    }
+
+    /// Copies the scaling settings of each component, unless they only make sense with the rest of the new template.
+    fn copy_scaling(&self, shard: &JitsiShard, desired: &Value, spec: &mut Value) {
+        for component in SCALED_COMPONENTS {
+            let old = &spec[component];
+            let new = &desired[component];
+
+            let differs = SCALING_SETTINGS.iter().any(|field| old[field] != new[field]);
+            let has_daemon_set = [old, new].iter().any(|settings| settings["strategy"]["type"] == "daemonset");
+            // The new template may get its bridges from somewhere else.
+            let removes_all_pods = new["strategy"]["replicas"] == 0;
+            if !differs || shard.spec.drain || old["enabled"] != new["enabled"] || has_daemon_set || removes_all_pods {
+                continue;
+            }
+
+            let mut candidate = spec.clone();
+            copy(&SCALING_SETTINGS, new, &mut candidate[component]);
+            if self.revision_with(shard, &candidate) == self.revision_with(shard, spec) {
+                *spec = candidate;
+            }
+        }
+    }
+
+    /// Returns the signalling revision that a shard would have with another spec, if that spec is valid.
+    fn revision_with(&self, shard: &JitsiShard, spec: &Value) -> Option<String> {
+        let spec: JitsiShardSpec = serde_json::from_value(spec.clone()).ok()?;
+        let shard = JitsiShard { metadata: shard.metadata.clone(), spec, status: None };
+
+        validate::shard(&shard, &self.context.defaults, None).ok().as_ref().map(signalling_revision)
+    }
+}
+
+fn copy(fields: &[&str], from: &Value, to: &mut Value) {
+    for field in fields {
+        match from.get(field) {
+            Some(value) => to[field] = value.clone(),
+            None => _ = to.as_object_mut().map(|to| to.remove(*field)),
+        }
+    }
+}
+
+/// Returns the JSON merge patch (RFC 7386) that turns `old` into `new`.
+fn merge_patch(old: &Value, new: &Value) -> Value {
+    if !old.is_object() || !new.is_object() {
+        return new.clone();
+    }
+
+    let fields = [old, new].into_iter().filter_map(Value::as_object).flat_map(Map::keys);
+    let changed = fields.filter(|field| old[field] != new[field]);
+    changed.map(|field| (field.clone(), merge_patch(&old[field], &new[field]))).collect()
+}
