@@ -119,12 +119,7 @@ impl Metrics {
             "Reconciliations, by kind (Jitsi, JitsiShard or Fleet) and result. Fleet means a shard's scaling groups.",
             &["kind", "result"],
         );
-        let warnings = counters(
-            &registry,
-            "roompin_controller_warnings_total",
-            "Kubernetes Warning events that the controller emitted, by reason.",
-            &["reason"],
-        );
+        let warnings = warning_counters(&registry);
         for kind in KINDS {
             for result in ["ok", "error"] {
                 reconciles.with_label_values(&[kind, result]);
@@ -292,6 +287,12 @@ pub use self::{
     GroupSample as GroupSeen, LoadSample as LoadSeen, ScalingCounts as Moved, ShardSample as Seen,
     SidecarOutcome as Heard,
 };
+
+/// Registers the counters of warnings, which pods and machines share.
+pub(crate) fn warning_counters(registry: &Registry) -> IntCounterVec {
+    let help = "Warnings that the controller emitted, by reason. On Kubernetes, each is an event.";
+    counters(registry, "roompin_controller_warnings_total", help, &["reason"])
+}
 
 #[cfg(test)]
 mod tests {

@@ -309,7 +309,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: A shard or bridge of {{ $labels.job }} was removed at its drain deadline while it was in use.
-            description: Its participants were disconnected. The event DrainDeadlineExceeded gives their number.
+            description: Its participants were disconnected. The event DrainDeadlineExceeded, or the log for machines, gives their number.
             runbook: docs/alerts.md#roompincallscut
 
         - alert: RoompinRecorderSparesShort
@@ -320,7 +320,7 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
-            summary: "Shard {{ $labels.shard }} has too few idle recorders ({{ $labels.kind }}): {{ $value }}."
+            summary: "{{ $labels.shard }} has too few idle recorders ({{ $labels.kind }}): {{ $value }}."
             description: Requests to start a recording may be refused.
             runbook: docs/alerts.md#roompinrecordersparesshort
 
@@ -369,19 +369,23 @@ spec:
 
         - alert: RoompinBridgesAtMost
           expr: >-
-            roompin_controller_group_instances{kind="jvb"} >= roompin_controller_group_max{kind="jvb"}
+            (roompin_controller_group_instances + roompin_controller_group_draining or roompin_controller_group_instances)
+            >= roompin_controller_group_max{kind="jvb"}
             and roompin_controller_group_stress{kind="jvb"} > 0.6
           for: 10m
           labels: {severity: warning}
           annotations:
-            summary: Shard {{ $labels.shard }} has reached its maximum number of bridges, and they are under high load.
+            summary: The bridges of {{ $labels.shard }} have reached their maximum number, and are under high load.
             description: Video quality may degrade if more participants join.
             runbook: docs/alerts.md#roompinbridgesatmost
 
     - name: roompin-machines
       rules:
         - alert: RoompinMachinesDown
-          expr: count by (job) (max_over_time(roompin_machines_limit[1d])) unless count by (job) (roompin_machines_limit)
+          expr: >-
+            (count by (job) (max_over_time(roompin_machines_limit[1d]))
+            or count by (job) (ALERTS{alertname="RoompinMachinesDown"} and on (job) up == 0))
+            unless count by (job) (roompin_machines_limit)
           for: 10m
           labels: {severity: critical}
           annotations:
@@ -393,8 +397,8 @@ spec:
           expr: roompin_machines_group_failed_starts >= 3
           labels: {severity: critical}
           annotations:
-            summary: New machines of group {{ $labels.group }} do not report.
-            description: Machines are launched one at a time, at growing intervals, until one of them reports.
+            summary: New machines of group {{ $labels.group }} do not work.
+            description: Machines are launched one at a time, at growing intervals, until one of them works.
             runbook: docs/alerts.md#roompinmachinesfailtostart
 
         - alert: RoompinMachineLaunchesFail
@@ -424,6 +428,24 @@ spec:
             description: Silent machines are kept, because they may be in use.
             runbook: docs/alerts.md#roompinsidecarssilent
 
+        - alert: RoompinMachinesUnreachable
+          expr: roompin_machines_group_unreachable > 0
+          for: 5m
+          labels: {severity: critical}
+          annotations:
+            summary: Machines of group {{ $labels.group }} do not report, but may carry calls.
+            description: They cannot be shut down gracefully, and are deleted at their drain deadline.
+            runbook: docs/alerts.md#roompinmachinesunreachable
+
+        - alert: RoompinBridgesNotJoined
+          expr: roompin_machines_group_not_joined > 0
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: Bridges of group {{ $labels.group }} have not joined all of their shards.
+            description: The other shards cannot use them.
+            runbook: docs/alerts.md#roompinbridgesnotjoined
+
         - alert: RoompinSidecarsUnmatched
           expr: roompin_machines_group_unmatched_sidecars > 0
           for: 15m
@@ -452,7 +474,9 @@ spec:
             runbook: docs/alerts.md#roompinmachineinstancesfailed
 
         - alert: RoompinMachinesLeftOver
-          expr: roompin_machines_orphans > 0 or roompin_machines_group_undeletable > 0
+          expr: >-
+            roompin_machines_orphans > 0
+            or (roompin_machines_group_undeletable - roompin_machines_group_unreachable or roompin_machines_group_undeletable) > 0
           for: 30m
           labels: {severity: warning}
           annotations:

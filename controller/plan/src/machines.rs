@@ -10,7 +10,7 @@
 //! The caller must store the changed [`GroupState`] before it executes the plan. `simulation` checks these invariants:
 //!
 //! 1. A launch never takes a group above its maximum. Stopped machines and launches with an unknown result count.
-//! 2. A machine that may have participants is not deleted before its deadline.
+//! 2. A machine that may have participants is not deleted before its deadline, nor without a report.
 //! 3. Only machines of this installation are deleted, and only while the provider's list is current.
 //! 4. Once the faults have ended, every machine has a record and no surplus machine remains.
 //! 5. A scale-down leaves a working instance, and a group without one gets one as soon as its limits allow.
@@ -19,8 +19,10 @@ mod forget;
 mod input;
 mod inventory;
 mod launch;
+mod membership;
 mod observed;
 mod remove;
+mod replace;
 mod scale;
 mod sidecar;
 #[cfg(test)]
@@ -34,6 +36,7 @@ pub use self::{
     input::{Input, Provider, Timeouts},
     inventory::Event,
     launch::Limit,
+    membership::Membership,
     observed::{List, Listed, Observed, Outcome, Power},
     sidecar::Identity,
     state::{GroupState, Origin, Reason},
@@ -53,6 +56,8 @@ pub struct Plan {
     pub repeat: Vec<String>,
     /// IDs of the machines to delete.
     pub delete: Vec<String>,
+    /// IDs of the machines among them that may still be in use.
+    pub cut: Vec<String>,
     pub events: Vec<Event>,
     /// The change of the desired count, if any.
     pub change: Option<Change>,
@@ -66,6 +71,8 @@ pub struct Summary {
     pub options: Option<Options>,
     /// Number of machines and launches that count towards the desired number.
     pub count: i32,
+    /// Whether the group still needs a new machine to work.
+    pub is_short: bool,
     pub idle: i32,
     pub busy: i32,
     /// Mean stress of the machines that stay.
@@ -78,6 +85,10 @@ pub struct Summary {
     pub outage: bool,
     /// IDs of the machines that should be gone, but that this process must not or cannot delete.
     pub undeletable: Vec<String>,
+    /// IDs of the machines among them that may be in use, but cannot receive the shutdown command.
+    pub unreachable: Vec<String>,
+    /// IDs of the bridges that have long been missing from some of their shards.
+    pub not_joined: Vec<String>,
     /// IDs of the machines that may exist, although the provider's list does not show them.
     pub unlisted: Vec<String>,
     /// IDs under which sidecars have reported for some time, although the provider's list has no such machine.
@@ -101,6 +112,7 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
     let paused = observed.detect_pause(input.timeouts, input.now);
     state.clamp_times(input.model.grace, input.now);
     observed.prune(state, input.timeouts, input.now);
+    observed.compare_memberships(input.timeouts, input.now);
     let wait = input.timeouts.initial_wait.saturating_sub(elapsed(observed.waiting_since, input.now));
     let mut plan = Plan { events: inventory::add(input, state, observed), ..Plan::default() };
     plan.events.extend(paused.then_some(Event::Paused));
@@ -129,7 +141,7 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
     let mut retire = remove::unusable(input, &snapshot);
     let scaled = scale::scale(input, &snapshot, &retire);
     let finished = remove::finished(input, &snapshot);
-    let missing = usize::try_from(scaled.decision.desired - scaled.count).unwrap_or(0);
+    let missing = usize::try_from(scaled.target - scaled.count).unwrap_or(0);
     let needs_probe = plan.summary.outage && scaled.decision.desired > 0 && launch::needs_probe(input, &snapshot);
     let missing = missing.max(needs_probe.into());
     let (launch, limit) = launch::allowed(input, &snapshot, missing, scaled.decision.options.max);
@@ -140,16 +152,22 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
     let unmatched = snapshot
         .unmatched_sidecars()
         .filter(|(_, since, _)| input.provider.list && elapsed(*since, input.now) >= input.timeouts.launch);
+    let is_not_joined =
+        |one: &&Machine<'_>| one.has_long_lacked_shards(input.allows_unused_shards) && !one.is_leaving();
+
     plan.change = scaled.decision.change;
     plan.summary = Summary {
         options: Some(scaled.decision.options),
         count: scaled.count,
+        is_short: scaled.working < scaled.target,
         idle: scaled.idle,
         busy: scaled.busy,
         stress: scaled.stress,
         why: scaled.decision.why.replace(" pods ", " machines "),
         limit,
         undeletable: finished.undeletable,
+        unreachable: finished.unreachable,
+        not_joined: snapshot.machines.iter().filter(is_not_joined).map(id).collect(),
         unlisted: snapshot.unlisted(input.provider).map(id).collect(),
         unmatched: unmatched.map(|(id, ..)| id.to_owned()).collect(),
         failed: snapshot.machines.iter().filter(|one| one.has_failed() && !one.is_leaving()).map(id).collect(),
@@ -159,7 +177,7 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
     state.keep_existing &= input.dry_run && state.scaling.heard == scaled.decision.memory.heard;
     (state.scaling, state.outdated_max) = (scaled.decision.memory, scaled.outdated_max);
     if !input.model.launch {
-        plan.summary.limit = (scaled.count != scaled.decision.desired).then_some(Limit::Disabled);
+        plan.summary.limit = (scaled.count != scaled.target).then_some(Limit::Disabled);
         return plan;
     }
     if input.dry_run {
@@ -182,6 +200,7 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
     plan.repeat = repeat.into_iter().take(requests).collect();
     requests -= plan.repeat.len();
     plan.delete = finished.delete.into_iter().take(requests).collect();
+    plan.cut = finished.in_use.into_iter().filter(|id| plan.delete.contains(id)).collect();
 
     for id in plan.delete.iter().filter(|id| finished.confirmed.contains(id)) {
         state.accept_confirmation(id);

@@ -84,6 +84,10 @@ pub(crate) struct Machines {
     #[arg(long, value_enum, value_name = "BOOL", env = "SCHEDULED_SCALING_ENABLED", default_value_t = Switch::On,
         ignore_case = true)]
     scheduled_scaling: Switch,
+    /// Accept bridges that are configured with more shards than exist, as with a Jitsi's `outside` ports.
+    #[arg(long, value_enum, value_name = "BOOL", env = "ROOMPIN_ALLOW_UNUSED_SHARDS", default_value_t = Switch::Off,
+        ignore_case = true)]
+    allow_unused_shards: Switch,
     #[command(flatten)]
     defaults: GroupDefaults,
     /// Log level (error, warn, info, debug), or a filter such as controller=debug,warn. Defaults to info.
@@ -212,6 +216,7 @@ impl Machines {
             list_interval: seconds(timing.list_interval),
             max_machines: self.max_machines,
             max_untracked: self.max_untracked,
+            allows_unused_shards: self.allow_unused_shards == Switch::On,
             scheduled_scaling: self.scheduled_scaling == Switch::On,
             dry_run: self.dry_run == Switch::On,
         })

@@ -116,13 +116,16 @@ impl Group {
 
     /// Returns the group's status in the form that is used for groups of pods.
     pub(crate) fn status(&self, timeouts: &Timeouts, now: Timestamp) -> GroupStatus {
-        let [starting, active, _, stopping, ended] =
+        let [starting, _, _, stopping, ended] =
             self.phases(timeouts, now).map(|number| i32::try_from(number).unwrap_or(i32::MAX));
+        let machines = self.snapshot(timeouts, now).machines;
+        let working = machines.iter().filter(|machine| machine.phase() == Phase::Active && machine.works()).count();
+
         let summary = &self.summary;
         let mut status = GroupStatus {
             kind: self.stored.definition.kind(),
             count: summary.count,
-            ready: active,
+            ready: i32::try_from(working).unwrap_or(i32::MAX),
             starting,
             draining: stopping + ended,
             idle: summary.idle,

@@ -42,6 +42,7 @@ pub(crate) struct Settings {
     pub(crate) list_interval: Duration,
     pub(crate) max_machines: usize,
     pub(crate) max_untracked: usize,
+    pub(crate) allows_unused_shards: bool,
     pub(crate) scheduled_scaling: bool,
     pub(crate) dry_run: bool,
 }
@@ -246,17 +247,25 @@ impl Groups {
     ) -> Result<T, E> {
         let permit = self.lock().await;
         let shared = self.get(name).ok_or(Error::NotFound)?;
-        let (value, stored, previous) = {
+        let (value, stored, previous, is_changed) = {
             let mut group = shared.lock();
             let mut stored = group.stored.clone();
             let value = change(&mut stored, &mut group)?;
-            if stored == group.stored {
+
+            // After a failure, only a write can show that the disk works again.
+            let is_changed = stored != group.stored;
+            if !is_changed && !self.is_unwritable() {
                 return Ok(value);
             }
             let previous = &group.stored.definition;
             let previous = (stored.definition != *previous).then(|| previous.clone());
-            (value, stored, previous)
+            (value, stored, previous, is_changed)
         };
+        if !is_changed {
+            let _ = self.write(permit, move |groups| groups.store.save(&stored)).await;
+            return Ok(value);
+        }
+
         let mut moved = false;
         if let Some(previous) = previous {
             let definition = &stored.definition;

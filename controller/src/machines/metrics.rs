@@ -8,11 +8,12 @@ use prometheus::{Encoder, Gauge, GaugeVec, IntCounter, IntCounterVec, Registry, 
 
 use crate::{
     api::GroupKind,
-    metrics::{GroupSample, RestMetrics, ScalingCounters, ScalingCounts},
+    metrics::{GroupSample, RestMetrics, ScalingCounters, ScalingCounts, warning_counters},
 };
 
-/// Identifies the families that describe groups of pods. They are registered together with the shared families.
-const POD_GROUP_INFIX: &str = "_controller_group_";
+/// Reasons of the warnings that pods have too, so that the same alerts apply.
+const CALLS_CUT: &str = "DrainDeadlineExceeded";
+const RECORDING_LOST: &str = "RecordingLost";
 
 /// State of a group of machines, as reported in metrics.
 pub(crate) struct MachineGroupSample {
@@ -23,6 +24,8 @@ pub(crate) struct MachineGroupSample {
     pub(crate) failed_launches: u32,
     pub(crate) outage: bool,
     pub(crate) undeletable: usize,
+    pub(crate) unreachable: usize,
+    pub(crate) not_joined: usize,
     pub(crate) unlisted: usize,
     pub(crate) failed: usize,
     pub(crate) untracked: usize,
@@ -43,7 +46,7 @@ type GroupValue = fn(&MachineGroupSample) -> Option<f64>;
 type ProcessValue = fn(&MachinesSample) -> f64;
 
 /// Name, help and value of each gauge with the label `group`.
-const GROUP_GAUGES: [(&str, &str, GroupValue); 14] = [
+const GROUP_GAUGES: [(&str, &str, GroupValue); 16] = [
     ("roompin_machines_group_desired", "Desired number of machines.", |one| Some(one.group.status.desired.into())),
     ("roompin_machines_group_min", "Minimum number of machines.", |one| Some(one.group.min.into())),
     ("roompin_machines_group_max", "Maximum number of machines.", |one| Some(one.group.max.into())),
@@ -58,12 +61,14 @@ const GROUP_GAUGES: [(&str, &str, GroupValue); 14] = [
     }),
     (
         "roompin_machines_group_failed_starts",
-        "Consecutive launches whose machine never reported or did not work. From 3 on, machines are launched one at a time.",
+        "Consecutive launches whose machine never reported or did not work, while the group lacks a machine. From 3 on, machines are launched one at a time.",
         |one| Some(one.failed_starts.into()),
     ),
-    ("roompin_machines_group_failed_launches", "Consecutive rounds of launch calls that failed.", |one| {
-        Some(one.failed_launches.into())
-    }),
+    (
+        "roompin_machines_group_failed_launches",
+        "Consecutive rounds of launch calls that failed, while the group lacks a machine.",
+        |one| Some(one.failed_launches.into()),
+    ),
     ("roompin_machines_group_sidecar_outage", "1 if fewer than half of the group's sidecars report.", |one| {
         Some(one.outage.into())
     }),
@@ -72,6 +77,14 @@ const GROUP_GAUGES: [(&str, &str, GroupValue); 14] = [
         "Machines that have shut down or failed and still exist, but that this process must not or cannot delete.",
         |one| Some(float(one.undeletable)),
     ),
+    (
+        "roompin_machines_group_unreachable",
+        "Undeletable machines that do not report and may be in use. They are deleted at their deadline.",
+        |one| Some(float(one.unreachable)),
+    ),
+    ("roompin_machines_group_not_joined", "Bridges that have not joined all of their shards.", |one| {
+        Some(float(one.not_joined))
+    }),
     ("roompin_machines_group_unlisted", "Machines that may exist, but that the cloud's list does not show.", |one| {
         Some(float(one.unlisted))
     }),
@@ -127,6 +140,7 @@ pub(crate) struct MachineMetrics {
     calls: IntCounterVec,
     retired: IntCounterVec,
     lost: IntCounter,
+    warnings: IntCounterVec,
     /// Counters under jitsi-autoscaler's names.
     scaling: Option<ScalingCounters>,
     /// Whether lists fail, and the number of orphans, by provider. A scrape holds the lock while it replaces series.
@@ -145,7 +159,14 @@ impl MachineMetrics {
         for reason in reasons {
             retired.with_label_values(&[reason]);
         }
+
+        let warnings = warning_counters(&registry);
+        for reason in [CALLS_CUT, RECORDING_LOST] {
+            warnings.with_label_values(&[reason]);
+        }
+
         Self {
+            warnings,
             rest: RestMetrics::new(&registry, autoscaler_names),
             groups: GROUP_GAUGES.map(|(name, help, value)| (float_gauges(&registry, name, help, &["group"]), value)),
             process: PROCESS_GAUGES.map(|(name, help, value)| (float_gauge(&registry, name, help), value)),
@@ -193,6 +214,11 @@ impl MachineMetrics {
         self.retired.with_label_values(&[reason]).inc();
     }
 
+    /// Counts a machine that was deleted while it may have been in use.
+    pub(crate) fn count_cut(&self, was_recording: bool) {
+        self.warnings.with_label_values(&[if was_recording { RECORDING_LOST } else { CALLS_CUT }]).inc();
+    }
+
     pub(crate) fn count_lost(&self) {
         self.lost.inc();
     }
@@ -235,15 +261,16 @@ impl MachineMetrics {
                 self.phases.with_label_values(&[name, phase]).set(float(*number));
             }
         }
+
+        let groups: Vec<_> = sample.groups.iter().map(|one| one.group.clone()).collect();
+        self.rest.update(&groups);
         if let Some(scaling) = &self.scaling {
-            let groups: Vec<_> = sample.groups.iter().map(|one| one.group.clone()).collect();
-            self.rest.update(&groups);
             scaling.update(&groups);
         }
         let mut families = self.registry.gather();
         drop(clouds);
         // Encoding into memory fails only for a family without samples.
-        families.retain(|family| !family.get_metric().is_empty() && !family.name().contains(POD_GROUP_INFIX));
+        families.retain(|family| !family.get_metric().is_empty());
         let mut text = Vec::new();
         let _ = TextEncoder::new().encode(&families, &mut text);
         String::from_utf8_lossy(&text).into_owned()

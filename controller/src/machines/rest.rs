@@ -161,7 +161,10 @@ impl MachineBackend {
                     && !matches!(machine.phase(), Phase::Stopping | Phase::Ended)
                 {
                     record.reconfigure = Some(iso(now));
-                    notified.push(InstanceState { reconfigure: Some(iso(now)), ..instances::one(group, machine, now) });
+                    notified.push(InstanceState {
+                        reconfigure: Some(iso(now)),
+                        ..instances::one(group, machine, settings, now)
+                    });
                 }
             }
             if !notified.is_empty() {
@@ -224,8 +227,8 @@ impl Backend for MachineBackend {
     }
 
     fn instances<'a>(&'a self, name: &'a str) -> Pending<'a, (ScalingGroup, Vec<InstanceState>)> {
-        let timeouts = &self.groups.settings.timeouts;
-        self.read(name, |group| (self.scaling_group(group), instances::all(group, timeouts, self.now())))
+        let settings = &self.groups.settings;
+        self.read(name, |group| (self.scaling_group(group), instances::all(group, settings, self.now())))
     }
 
     fn audit<'a>(&'a self, name: &'a str) -> Pending<'a, Vec<Item>> {
@@ -278,6 +281,19 @@ impl Backend for MachineBackend {
 
     fn reconfigure<'a>(&'a self, name: &'a str) -> Pending<'a, Vec<InstanceState>> {
         Box::pin(self.request_reconfiguration(name))
+    }
+
+    fn replace<'a>(&'a self, name: &'a str) -> Pending<'a, ()> {
+        Box::pin(async move {
+            let update = self.groups.update(name, |stored, _| {
+                stored.state.replace_all();
+                Ok::<_, Refusal>(stored.state.size())
+            });
+            let machines = update.await?;
+
+            tracing::info!(group = name, machines, "replacing all machines");
+            Ok(())
+        })
     }
 
     fn sidecar<'a>(&'a self, message: &'a SidecarMessage, _: &'a Caller) -> Pending<'a, SidecarReply> {

@@ -33,6 +33,7 @@ pub(super) fn settings(directory: &Path) -> Settings {
         list_interval: Duration::from_secs(240),
         max_machines: 200,
         max_untracked: 40,
+        allows_unused_shards: false,
         scheduled_scaling: true,
         dry_run: false,
     }

@@ -24,6 +24,9 @@ impl Groups {
             let options = group.summary.options.unwrap_or(model.options);
             let snapshot = group.snapshot(timeouts, now);
             let periods = model.schedule.iter().flat_map(|schedule| &schedule.periods);
+
+            // Past failures stop mattering when no launch is needed, and no later launch would clear them.
+            let while_short = |failures| if group.summary.is_short { failures } else { 0 };
             MachineGroupSample {
                 group: GroupSample {
                     namespace: String::new(),
@@ -36,10 +39,12 @@ impl Groups {
                     periods: periods.map(|period| period.name.clone()).collect(),
                 },
                 phases: Phase::ALL.map(Phase::label).into_iter().zip(group.phases(timeouts, now)).collect(),
-                failed_starts: state.failed_starts.as_ref().map_or(0, |failed| failed.count),
-                failed_launches: group.observed.failed_launch_rounds(),
+                failed_starts: state.failed_starts.as_ref().map_or(0, |failed| while_short(failed.count)),
+                failed_launches: while_short(group.observed.failed_launch_rounds()),
                 outage: group.summary.outage,
                 undeletable: group.summary.undeletable.len(),
+                unreachable: group.summary.unreachable.len(),
+                not_joined: group.summary.not_joined.len(),
                 unlisted: group.summary.unlisted.len(),
                 failed: group.summary.failed.len(),
                 untracked: snapshot.untracked(),

@@ -9,7 +9,7 @@ use crate::{
     machines::{Group, Groups},
     plan::{
         count,
-        machines::{Phase, Reason, Timeouts},
+        machines::{Machine, Phase, Reason, Snapshot},
         report::Busy,
     },
 };
@@ -34,7 +34,8 @@ pub(super) fn view(name: &str, groups: &Groups, now: Timestamp) -> PageView {
             group.summary.options.unwrap_or_else(|| group.stored.definition.model(&settings.defaults).options);
         status.why = status.why.map(|why| format!("{} to {} machines; {why}", options.min, options.max));
         view.groups.push(GroupRow::named(group.stored.definition.name.clone(), status));
-        view.instances.extend(rows(&group, &settings.timeouts, now));
+        view.instances.extend(rows(&group, groups, now));
+        problems.extend(problems_of(&group));
     }
     let conferences = view.instances.iter().filter(|row| row.kind == "bridge").filter_map(|row| row.conferences).sum();
     view.machines =
@@ -43,7 +44,42 @@ pub(super) fn view(name: &str, groups: &Groups, now: Timestamp) -> PageView {
     view
 }
 
-fn rows(group: &Group, timeouts: &Timeouts, now: Timestamp) -> Vec<InstanceRow> {
+fn problems_of(group: &Group) -> impl Iterator<Item = String> {
+    let summary = &group.summary;
+    let faults = [
+        (&summary.not_joined, "not logged in to all shards"),
+        (&summary.unreachable, "silent and possibly in use, to be deleted at the deadline"),
+        (&summary.failed, "failed"),
+        (&summary.unlisted, "missing from the cloud's list"),
+    ];
+
+    let found = faults.into_iter().filter(|(ids, _)| !ids.is_empty());
+    found.map(|(ids, fault)| {
+        format!("{}: {} {fault}.", group.stored.definition.name, count(ids.len() as u64, "machine"))
+    })
+}
+
+/// Returns the remarks beside a machine's name.
+fn remarks(machine: &Machine<'_>, snapshot: &Snapshot<'_>, is_recorder: bool, image: &str) -> Option<String> {
+    let mut remarks = Vec::new();
+    if let Some(shards) = machine.membership() {
+        remarks.push(format!("joined {} of {}", shards.joined, count(shards.configured, "shard")));
+    }
+    if machine.record.is_outdated(image) {
+        remarks.push("outdated".to_owned());
+    }
+
+    let is_unhealthy = !machine.works() && machine.report().is_none_or(|report| report.healthy == Some(false));
+    if let Some((shutdown, deadline)) = machine.record.shutdown.zip(snapshot.deadline(machine, is_recorder)) {
+        remarks.push(format!("{}; deadline {}", describe(shutdown.reason), deadline.strftime("%F %R UTC")));
+    } else if machine.reporting && is_unhealthy {
+        remarks.push("unhealthy or without statistics".to_owned());
+    }
+    (!remarks.is_empty()).then(|| remarks.join("; "))
+}
+
+fn rows(group: &Group, groups: &Groups, now: Timestamp) -> Vec<InstanceRow> {
+    let image = group.stored.definition.instance_configuration_id(&groups.settings.defaults);
     let (group_name, kind) = (&group.stored.definition.name, group.stored.definition.kind());
     let blank = InstanceRow { kind: display_name(kind), shard: group_name.clone(), ..InstanceRow::default() };
     let launches = group.stored.state.launches.keys();
@@ -51,14 +87,8 @@ fn rows(group: &Group, timeouts: &Timeouts, now: Timestamp) -> Vec<InstanceRow> 
         .map(|name| InstanceRow { key: format!("{group_name}/{name}"), state: "starting", ..blank.clone() })
         .collect();
     let mut names = BTreeSet::new();
-    let snapshot = group.snapshot(timeouts, now);
+    let snapshot = group.snapshot(&groups.settings.timeouts, now);
     for machine in &snapshot.machines {
-        let why = match machine.record.shutdown.zip(snapshot.deadline(machine, kind.is_recorder())) {
-            Some((shutdown, deadline)) => {
-                Some(format!("{}; deadline {}", describe(shutdown.reason), deadline.strftime("%F %R UTC")))
-            }
-            None => (machine.reporting && !machine.works()).then(|| "unhealthy or without statistics".to_owned()),
-        };
         let (name, report) = (&machine.record.name, machine.report());
         rows.push(InstanceRow {
             // Names of machines are not always unique.
@@ -69,11 +99,12 @@ fn rows(group: &Group, timeouts: &Timeouts, now: Timestamp) -> Vec<InstanceRow> 
             },
             state: match (machine.phase(), report.and_then(|report| report.busy)) {
                 (Phase::Active, Some(Busy::Busy)) => "recording",
+                (Phase::Active, _) if !machine.works() => "degraded",
                 (Phase::Active, Some(Busy::Idle)) => "spare",
                 (Phase::Active, Some(Busy::Expired)) => "done",
                 (phase, _) => phase.label(),
             },
-            why,
+            why: remarks(machine, &snapshot, kind.is_recorder(), image),
             stress: report.and_then(|report| report.stress),
             endpoints: report.and_then(|report| report.endpoints),
             conferences: report.and_then(|report| report.conferences),
@@ -93,6 +124,6 @@ fn describe(reason: Reason) -> &'static str {
         Reason::PoweredOff => "powered off",
         Reason::External => "shut down by the machine or an operator",
         Reason::Expired => "accepts no further recordings",
-        Reason::Unhealthy => "unhealthy or without statistics for too long",
+        Reason::Unhealthy => "has not worked for too long",
     }
 }

@@ -18,7 +18,7 @@ use crate::{
     api::GroupSpec,
     audit::Item,
     metrics::{RestMetrics, SidecarOutcome},
-    plan::report::Report,
+    plan::{machines::Membership, report::Report},
 };
 
 /// Result of a backend operation.
@@ -76,6 +76,10 @@ pub(crate) trait Backend: Send + Sync {
     fn reset(&self) -> Pending<'_, ()>;
     /// Requests a reconfiguration of a group's instances, and returns those instances.
     fn reconfigure<'a>(&'a self, name: &'a str) -> Pending<'a, Vec<InstanceState>>;
+    /// Starts the gradual replacement of a group's instances.
+    fn replace<'a>(&'a self, _name: &'a str) -> Pending<'a, ()> {
+        Box::pin(async { Err(Refusal::Disabled("pods are replaced automatically when their spec changes".to_owned())) })
+    }
 
     /// Handles a message from a sidecar. Fails only if the client may not report for the instance.
     fn sidecar<'a>(&'a self, message: &'a SidecarMessage, caller: &'a Caller) -> Pending<'a, SidecarReply>;
@@ -108,6 +112,10 @@ pub(crate) struct InstanceState {
     pub(crate) protected: bool,
     /// Time of the pending reconfiguration request.
     pub(crate) reconfigure: Option<String>,
+    /// The shards that a machine's bridge has joined.
+    pub(crate) membership: Option<Membership>,
+    /// Whether a machine was launched with an earlier configuration.
+    pub(crate) is_outdated: bool,
 }
 
 /// Warning for an instance whose sidecar reports a failed reconfiguration. The sidecar sends the same report for a

@@ -40,6 +40,7 @@ pub(super) fn router() -> Router<Arc<dyn Backend>> {
         .route("/groups/{name}/instance-audit", get(instance_audit))
         .route("/groups/{name}/actions/launch-protected", post(actions::launch_protected))
         .route("/groups/{name}/actions/reconfigure-instances", post(actions::reconfigure))
+        .route("/groups/{name}/actions/replace-instances", post(actions::replace))
         .route("/groups/{name}/reservations", get(reservations).post(reservations))
         .route("/groups/{name}/reservations/{id}", get(reservations).put(reservations).delete(reservations))
 }
@@ -117,7 +118,7 @@ async fn drop_schedule(State(backend): Api, Path(name): Name) -> JsonResult {
 
 async fn group_report(State(backend): Api, Path(name): Name) -> JsonResult {
     let (group, instances) = backend.instances(&name).await?;
-    Ok(Json(json!({ "groupReport": report::group_report(&group, &instances) })))
+    Ok(Json(json!({ "groupReport": report::extended_report(&group, &instances) })))
 }
 
 async fn group_audit(State(backend): Api, Path(name): Name) -> JsonResult {

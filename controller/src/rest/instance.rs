@@ -148,6 +148,8 @@ impl<'a> Instance<'a> {
             terminated: self.ended(),
             terminated_at: self.ended().then(|| self.ended_at()).flatten(),
             protected: self.protected(now),
+            membership: None,
+            is_outdated: false,
             reconfigure: self.reconfigure().map(str::to_owned),
         }
     }

@@ -77,6 +77,7 @@ routes! {
     get "/groups/{name}/instance-audit" None, InstanceAudit, "Get the audit log of the group's instances.";
     post "/groups/{name}/actions/launch-protected" Some(bodies::launch), Launched, "Launch instances protected from scale-down.";
     post "/groups/{name}/actions/reconfigure-instances" None, Reconfigured, "Request a reconfiguration of every instance.";
+    post "/groups/{name}/actions/replace-instances" None, Saved, "Replace all machines gradually. Fails for pods.";
     post "/groups/actions/reset" None, Reset, "Revert the changes made through this API in all groups.";
     put "/groups/options/full-scaling" Some(bodies::full), Full, "Update all groups of one type in a region.";
     get "/groups/{name}/reservations" None, NotHere, "Not implemented.";
@@ -244,7 +245,7 @@ fn responses(route: &Route, platform: Platform, generator: &mut SchemaGenerator)
     add("401", as_text("The token is missing or invalid."));
     add("413", as_text("The request body is too large."));
     let sidecar = route.path.starts_with("/sidecar");
-    if sidecar || route.success == Success::Reconfigured || platform == Platform::Machines {
+    if sidecar || route.path.ends_with("-instances") || platform == Platform::Machines {
         add("403", as_json("The action is disabled, or forbidden for this client.", error.clone()));
     }
     if !sidecar && route.path.contains('{') && route.success != Success::NotHere {

@@ -1,7 +1,7 @@
 //! Builds the response of `GET /groups/:name/report`. No I/O.
 
 use jiff::Timestamp;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{
     backend::InstanceState,
@@ -42,6 +42,24 @@ pub(crate) fn group_report(group: &ScalingGroup, instances: &[InstanceState]) ->
         report.instances.push(entry);
     }
     report.instances.sort_by(|a, b| a.instance_id.cmp(&b.instance_id));
+    report
+}
+
+/// Like [`group_report`], with the fields that only machines have.
+pub(super) fn extended_report(group: &ScalingGroup, instances: &[InstanceState]) -> Value {
+    let mut report = json!(group_report(group, instances));
+    let mut sorted: Vec<_> = instances.iter().collect();
+    sorted.sort_by_key(|instance| &instance.id);
+
+    for (entry, instance) in report["instances"].as_array_mut().into_iter().flatten().zip(sorted) {
+        if let Some(shards) = instance.membership {
+            entry["shardsJoined"] = shards.joined.into();
+            entry["shardsConfigured"] = shards.configured.into();
+        }
+        if instance.is_outdated {
+            entry["isOutdated"] = true.into();
+        }
+    }
     report
 }
 
@@ -90,11 +108,13 @@ fn scale_status(kind: GroupKind, instance: &InstanceState) -> &'static str {
     let is_graceful = report.is_some_and(|report| report.graceful_shutdown == Some(true));
     // A sidecar's ID is stored with its first report. Polls do not end the provisioning.
     let has_reported = report.is_some() || sidecar.is_some_and(|sidecar| sidecar.instance_id.is_some());
+    let is_logged_out = instance.membership.is_some_and(|shards| shards.joined == 0);
     match sidecar {
         Some(sidecar) if sidecar.shutdown_status => "SHUTDOWN",
         // After a requested shutdown, jitsi-autoscaler continues to show what the sidecar last reported.
         _ if instance.terminated && (sidecar.is_none() || !instance.shutdown_requested) => "SHUTDOWN COMPLETE",
         _ if instance.starting && !has_reported => "PROVISIONING",
+        _ if is_logged_out && !is_graceful && report.is_some_and(Report::is_idle) => load_status(kind, None),
         // A pod keeps its last statistics after its process has died.
         Some(sidecar) => load_status(kind, report.filter(|_| !sidecar.stats_error)),
         None if !has_reported => UNKNOWN,

@@ -161,7 +161,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: c, instance: a, namespace: jitsi, shard: s, kind: jibri, severity: warning}
             exp_annotations:
-              summary: "Shard s has too few idle recorders (jibri): 1."
+              summary: "s has too few idle recorders (jibri): 1."
               description: Requests to start a recording may be refused.
               runbook: docs/alerts.md#roompinrecordersparesshort
     promql_expr_test:

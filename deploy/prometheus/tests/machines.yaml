@@ -124,3 +124,48 @@ tests:
       - eval_time: 55m
         expr: count by (alertname) (ALERTS{alertstate="firing"})
         exp_samples: [{labels: '{alertname="RoompinMachineInstancesFailed"}', value: 1}]
+
+  - name: RoompinMachinesUnreachable
+    interval: 1m
+    input_series:
+      - {series: 'roompin_machines_group_unreachable{job="m", instance="a", group="g"}', values: 3x60 0x10}
+      - {series: 'roompin_machines_group_undeletable{job="m", instance="a", group="g"}', values: 3x60 0x10}
+    promql_expr_test:
+      - eval_time: 55m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{alertname="RoompinMachinesUnreachable"}', value: 1}]
+      - {eval_time: 65m, expr: 'count by (alertname) (ALERTS{alertstate="firing"})', exp_samples: []}
+
+  - name: RoompinBridgesNotJoined
+    interval: 1m
+    input_series:
+      - {series: 'roompin_machines_group_not_joined{job="m", instance="a", group="g"}', values: 1x60 0x10}
+    promql_expr_test:
+      - eval_time: 55m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{alertname="RoompinBridgesNotJoined"}', value: 1}]
+      - {eval_time: 65m, expr: 'count by (alertname) (ALERTS{alertstate="firing"})', exp_samples: []}
+
+  - name: A machine that is shutting down counts towards the maximum
+    interval: 1m
+    input_series:
+      - {series: 'roompin_controller_group_instances{job="m", shard="g", kind="jvb"}', values: 2x70}
+      - {series: 'roompin_controller_group_draining{job="m", shard="g", kind="jvb"}', values: 1x60 0x10}
+      - {series: 'roompin_controller_group_max{job="m", shard="g", kind="jvb"}', values: 3x70}
+      - {series: 'roompin_controller_group_stress{job="m", shard="g", kind="jvb"}', values: 1.2x70}
+    promql_expr_test:
+      - eval_time: 55m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{alertname="RoompinBridgesAtMost"}', value: 1}]
+      - {eval_time: 65m, expr: 'count by (alertname) (ALERTS{alertstate="firing"})', exp_samples: []}
+
+  - name: The process is reported as down for as long as it is a target
+    interval: 1m
+    input_series:
+      - {series: 'roompin_machines_limit{job="m"}', values: 200x5 stale}
+      - {series: 'up{job="m"}', values: 1x5 0x1500 stale}
+    promql_expr_test:
+      - eval_time: 25h
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{alertname="RoompinMachinesDown"}', value: 1}]
+      - {eval_time: 26h, expr: 'count by (alertname) (ALERTS{alertstate="firing"})', exp_samples: []}

@@ -64,8 +64,10 @@ pub struct Input<'a> {
     pub model: &'a GroupModel,
     pub provider: Provider,
     pub timeouts: &'a Timeouts,
-    /// The group's instance configuration. Changing it ends the backoff after failed starts.
+    /// The group's instance configuration. Changing it outdates the machines, and ends the backoff after failed starts.
     pub image: &'a str,
+    /// Whether bridges are configured with addresses at which no shard is expected.
+    pub allows_unused_shards: bool,
     /// Number of machines without a sidecar at which launches pause, or `None` if they never do.
     pub max_untracked: Option<usize>,
     /// Number of machines that may still be added to all groups together.

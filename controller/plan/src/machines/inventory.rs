@@ -48,6 +48,12 @@ pub(super) fn add(input: &Input<'_>, state: &mut GroupState, observed: &Observed
             events.extend(adopt(input, state, id, sidecar));
         }
     }
+
+    // An unknown configuration is assumed to be the current one, so that only a later change outdates the machine.
+    for record in state.machines.values_mut() {
+        record.configuration.get_or_insert_with(|| input.image.to_owned());
+    }
+
     state.failed_starts.take_if(|failed| failed.image != input.image);
     apply_reports(input, state, observed, &mut events);
     note_doubts(input, state, observed);
@@ -67,7 +73,7 @@ fn apply_reports(input: &Input<'_>, state: &mut GroupState, observed: &Observed,
         // A sidecar can report before its instance has started, so only statistics show that the image works. Some
         // sidecars never send any.
         let has_started = sidecar.report.is_some() || elapsed(record.created, input.now) >= input.timeouts.startup;
-        let works = has_started && sidecar.failing_since.is_none();
+        let works = has_started && sidecar.works();
         state.failed_starts.take_if(|failed| works && record.origin != Origin::Listed && record.created >= failed.last);
         if sidecar.stopping_since.is_some() {
             if let Some(shutdown) = &mut record.shutdown {
@@ -149,6 +155,8 @@ fn complete_launch(state: &mut GroupState, name: &str, id: &str, origin: Origin,
     let record = state.machines.entry(id.to_owned()).or_insert_with(|| Record::new(name, origin, at));
     (record.name, record.origin) = (name.to_owned(), origin);
     (record.created, record.requested, record.protected_until) = (at, Some(launch.started), launch.protected_until);
+    record.configuration = launch.configuration;
+    record.replace = launch.replace;
     record.unlisted = (origin == Origin::Launched).then_some(Unlisted::Never);
     Some(Event::Launched { id: id.to_owned() })
 }

@@ -1,11 +1,15 @@
 //! The state of a group of machines that is kept only in memory: lists, reports and the results of calls.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use jiff::Timestamp;
 
 use super::{
     input::Timeouts,
+    membership::Membership,
     sidecar::{Identity, Sidecar},
     state::GroupState,
 };
@@ -171,6 +175,24 @@ impl Observed {
     pub fn record_report(&mut self, id: &str, report: Option<Report>, shutdown_status: bool, now: Timestamp) {
         if let Some(sidecar) = self.sidecars.get_mut(id) {
             sidecar.record_report(report, shutdown_status, now);
+        }
+    }
+
+    /// Records the shards that a bridge has joined, from the same request as [`Self::record_report`].
+    pub fn record_membership(&mut self, id: &str, membership: Membership, now: Timestamp) {
+        if let Some(sidecar) = self.sidecars.get_mut(id) {
+            sidecar.record_membership(membership, now);
+        }
+    }
+
+    /// Finds the bridges that have failed to join shards which other bridges have joined.
+    pub(super) fn compare_memberships(&mut self, timeouts: &Timeouts, now: Timestamp) {
+        let current = |sidecar: &Sidecar| sidecar.membership().filter(|_| sidecar.is_reporting(timeouts, now));
+        let all: BTreeSet<_> = self.sidecars.values().filter_map(current).collect();
+
+        for sidecar in self.sidecars.values_mut() {
+            let lags = current(sidecar).is_some_and(|own| all.iter().any(|other| own.lags_behind(*other)));
+            sidecar.lagging_since = lags.then(|| sidecar.lagging_since.unwrap_or(now));
         }
     }
 

@@ -59,6 +59,10 @@ pub(super) struct Finished {
     pub(super) confirmed: Vec<String>,
     /// IDs of the machines that should be gone, but cannot be deleted.
     pub(super) undeletable: Vec<String>,
+    /// IDs of the undeletable machines that are kept because they may be in service.
+    pub(super) unreachable: Vec<String>,
+    /// IDs of the machines that may still be in use, and whose deletion has not been attempted before.
+    pub(super) in_use: Vec<String>,
 }
 
 /// Advances the machines that are shutting down.
@@ -91,10 +95,20 @@ pub(super) fn finished(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Finished {
             snapshot.trusts_silence() && (is_overdue || (machine.record.failed_to_start() && is_current))
         };
         if !is_due {
+            if machine.is_unreachable() {
+                finished.undeletable.push(id.clone());
+                finished.unreachable.push(id);
+            }
             continue;
         }
         if machine.is_deletable(input.provider) {
             finished.undeletable.extend(snapshot.observed.deletion_is_failing(&id).then(|| id.clone()));
+
+            let may_be_used = !machine.has_ended() && (machine.last_showed_use() || machine.is_unreachable());
+            if may_be_used && !snapshot.observed.deletions.contains_key(&id) {
+                finished.in_use.push(id.clone());
+            }
+
             finished.confirmed.extend(machine.has_confirmed_end().then(|| id.clone()));
             finished.delete.extend(is_call_due(machine, snapshot.observed, input.now).then_some(id));
         } else if machine.listed.is_some() || machine.record.unlisted.is_some() || !machine.follows_list(input.provider)

@@ -7,13 +7,14 @@ use std::cmp::Reverse;
 use super::{
     input::Input,
     observed::Observed,
-    sidecar::users,
+    replace,
+    sidecar::{Sidecar, users},
     state::{GroupState, Reason},
     status::{Machine, Phase, Snapshot},
 };
 use crate::{
     report::Busy,
-    scaling::{Basis, Decision, Sample, ScalingInput, decide_with_guard, retention},
+    scaling::{Basis, Decision, GroupModel, Sample, ScalingInput, ScalingState, decide_with_guard, retention},
 };
 
 /// Result of scaling one group.
@@ -21,6 +22,9 @@ pub(super) struct Scaled {
     pub(super) decision: Decision,
     /// Number of machines and launches that count towards the desired number.
     pub(super) count: i32,
+    /// The desired number, plus one during a replacement.
+    pub(super) target: i32,
+    pub(super) working: i32,
     pub(super) idle: i32,
     pub(super) busy: i32,
     pub(super) stress: Option<f64>,
@@ -33,7 +37,9 @@ pub(super) fn record_samples(input: &Input<'_>, state: &GroupState, observed: &m
     let mut samples = std::mem::take(&mut observed.samples);
     let snapshot = Snapshot::new(state, observed, input.timeouts, input.now);
     for machine in snapshot.machines.iter().filter(|machine| !machine.is_leaving()) {
-        let Some(report) = machine.report() else { continue };
+        let Some(report) = machine.report().filter(|_| machine.sidecar.is_some_and(Sidecar::serves_shards)) else {
+            continue;
+        };
         let value = match input.model.basis {
             Basis::Stress => report.stress,
             Basis::Availability => {
@@ -66,13 +72,23 @@ pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(Str
     let keeps_existing = snapshot.state.keep_existing && !snapshot.observed.decided;
     if keeps_existing {
         let exists = |one: &&&Machine<'_>| one.reporting || (one.listed.is_some() && !one.record.is_starting());
-        memory.desired = memory.desired.max(Some(to_i32(staying.iter().filter(exists).count())));
+        memory = keep_existing(input, memory, to_i32(staying.iter().filter(exists).count()));
     }
+
+    // The decision waits while the count differs from the desired one, so it must not see the additional machine.
+    let to_replace = staying.iter().filter(|machine| replace::is_due(input, machine)).count();
+    let regular = count - i32::from(to_replace > 0 && Some(count) > memory.desired);
     let (model, samples) = (input.model, &snapshot.observed.samples.list());
     let mut decision =
-        decide_with_guard(&ScalingInput { model, memory: &memory, count, busy, samples, now: input.now });
+        decide_with_guard(&ScalingInput { model, memory: &memory, count: regular, busy, samples, now: input.now });
 
     let max = decision.options.max;
+    let target = decision.desired + i32::from(to_replace > 0 && decision.desired > 0);
+    if target > decision.desired {
+        let advice = if target > max { ", which needs a higher maxDesired" } else { "" };
+        decision.why = format!("{}; {} to replace{advice}", decision.why, crate::count(to_replace as u64, "machine"));
+    }
+
     let outdated_max = (count > max && (keeps_existing || snapshot.state.outdated_max == Some(max))).then_some(max);
     if outdated_max.is_some() {
         decision.why = format!("found more machines than maxDesired ({max}); those in use stay until it is changed");
@@ -80,12 +96,42 @@ pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(Str
     let surplus = surplus(input, snapshot, &staying, decision.desired, outdated_max.is_some())
         .into_iter()
         .map(|one| (one.id.to_owned(), Reason::ScaleDown));
+    let working = to_i32(staying.iter().filter(|machine| machine.works()).count());
     let replaced =
-        replaced(snapshot, failed, &staying, &decision).into_iter().map(|one| (one.id.to_owned(), Reason::Unhealthy));
+        replaced(snapshot, failed, working, &decision).into_iter().map(|one| (one.id.to_owned(), Reason::Unhealthy));
     let retire = surplus.chain(replaced).collect();
     let (sum, number) =
         reports().filter_map(|one| one.stress).fold((0.0, 0.0), |(sum, number), stress| (sum + stress, number + 1.0));
-    Scaled { decision, count, idle, busy, stress: (number > 0.0).then(|| sum / number), outdated_max, retire }
+    Scaled {
+        decision,
+        count,
+        target,
+        working,
+        idle,
+        busy,
+        stress: (number > 0.0).then(|| sum / number),
+        outdated_max,
+        retire,
+    }
+}
+
+/// Raises the desired count to the number of `existing` machines. The current scheduled period starts first, because its
+/// start would reset the count.
+fn keep_existing(input: &Input<'_>, memory: ScalingState, existing: i32) -> ScalingState {
+    let model = GroupModel { word: None, ..input.model.clone() };
+    let scheduled = decide_with_guard(&ScalingInput {
+        model: &model,
+        memory: &memory,
+        count: existing,
+        busy: 0,
+        samples: &[],
+        now: input.now,
+    });
+    if existing < scheduled.desired {
+        return memory;
+    }
+
+    ScalingState { desired: Some(existing), edge: None, grace_until: memory.grace_until, ..scheduled.memory }
 }
 
 fn to_i32(number: usize) -> i32 {
@@ -112,10 +158,14 @@ fn surplus<'a>(
         machine.phase() != Phase::Silent && !has_failed_once
     };
     let mut present: Vec<_> = staying.iter().copied().filter(is_known).collect();
+    let additional = replace::additional(input, &present, is_removable).filter(|_| desired > 0);
+    present.retain(|machine| Some(machine.id) != additional);
+
     present.sort_by_key(|machine| {
+        let is_current = [!machine.record.replace, !machine.record.is_outdated(input.image)];
         let report = machine.report();
         let stress = report.and_then(|report| report.stress).map(f64::to_bits);
-        (!machine.reporting, report.and_then(users), stress, Reverse(machine.record.created))
+        (!machine.reporting, is_current, report.and_then(users), stress, Reverse(machine.record.created))
     });
     let (working, others): (Vec<&Machine<'_>>, Vec<_>) = present.into_iter().partition(|machine| machine.works());
     let spare_others = (working.len().min(desired) + others.len()).saturating_sub(desired);
@@ -132,10 +182,9 @@ fn surplus<'a>(
 fn replaced<'a>(
     snapshot: &Snapshot<'_>,
     mut failed: Vec<&'a Machine<'a>>,
-    staying: &[&Machine<'_>],
+    working: i32,
     decision: &Decision,
 ) -> Vec<&'a Machine<'a>> {
-    let working = to_i32(staying.iter().filter(|machine| machine.works()).count());
     let takes_room = |one: &&Machine<'_>| one.record.shutdown.is_some_and(|one| one.reason != Reason::Unhealthy);
     let room = decision.options.max - to_i32(snapshot.machines.iter().filter(takes_room).count());
     let kept = usize::try_from(decision.desired.min(room - 1) - working).unwrap_or(0);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::input::Timeouts;
+use super::{input::Timeouts, membership::Membership};
 use crate::{
     elapsed,
     report::{Busy, Report},
@@ -35,6 +35,7 @@ struct Sender {
     /// The latest statistics that it could read, and whether its latest report had them.
     statistics: Option<Report>,
     is_readable: bool,
+    membership: Option<Membership>,
     /// Number of consecutive reports that have lacked statistics or shown an unhealthy instance.
     failures: u32,
 }
@@ -66,6 +67,10 @@ pub struct Sidecar {
     pub(super) stopping_since: Option<Timestamp>,
     /// Start of the period in which the reports of an instance have lacked statistics or shown it as unhealthy.
     pub(super) failing_since: Option<Timestamp>,
+    /// Start of the period in which a bridge has not been in all of its shards.
+    pub(super) incomplete_since: Option<Timestamp>,
+    /// Start of the period in which it has [lagged behind](Membership::lags_behind) another bridge.
+    pub(super) lagging_since: Option<Timestamp>,
     /// The sidecars that report, oldest first.
     senders: Vec<Sender>,
     /// The sidecars that fell silent during a recording. They are awaited for as long as a shutdown may take.
@@ -127,6 +132,32 @@ impl Sidecar {
             busiest(senders().filter_map(|one| one.statistics.as_ref())).or(self.last_statistics.take());
     }
 
+    pub(super) fn record_membership(&mut self, membership: Membership, now: Timestamp) {
+        if let Some(sender) = self.senders.get_mut(self.latest) {
+            sender.membership = Some(membership);
+        }
+
+        let is_complete = self.membership().is_none_or(Membership::is_complete);
+        self.incomplete_since = (!is_complete).then(|| self.incomplete_since.unwrap_or(now));
+    }
+
+    /// Returns the membership of the machine's bridge that has joined the fewest shards. It outlasts one report without
+    /// statistics.
+    pub(super) fn membership(&self) -> Option<Membership> {
+        let known = self.senders.iter().filter(|sender| sender.is_readable || sender.failures <= 1);
+        known.filter_map(|sender| sender.membership).min()
+    }
+
+    /// Returns whether conferences can be assigned to the machine, as far as its reports tell.
+    pub(super) fn serves_shards(&self) -> bool {
+        self.lagging_since.is_none() && self.membership().is_none_or(|shards| shards.joined > 0)
+    }
+
+    /// Returns whether the latest messages give no reason to doubt that the instance works.
+    pub(super) fn works(&self) -> bool {
+        self.failing_since.is_none() && self.serves_shards()
+    }
+
     /// Records a confirmation, and returns whether all sidecars of the machine have sent one.
     pub(super) fn record_confirmation(&mut self, identity: &Identity, timeouts: &Timeouts, now: Timestamp) -> bool {
         // An operator's confirmation, for a machine that was deleted by hand, names no particular sidecar.
@@ -179,7 +210,15 @@ impl Sidecar {
 
     /// Returns the timestamps from which timeouts count.
     pub(super) fn times(&mut self) -> impl Iterator<Item = &mut Timestamp> {
-        let periods = [&mut self.used, &mut self.stopping_since, &mut self.failing_since].into_iter().flatten();
+        let periods = [
+            &mut self.used,
+            &mut self.stopping_since,
+            &mut self.failing_since,
+            &mut self.incomplete_since,
+            &mut self.lagging_since,
+        ]
+        .into_iter()
+        .flatten();
         self.senders
             .iter_mut()
             .chain(&mut self.silent)

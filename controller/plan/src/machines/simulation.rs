@@ -3,7 +3,8 @@
 //! The cloud refuses calls, loses responses, lags, skips entries and lists the wrong region. Machines hang, power off
 //! and disappear, and instances die behind their sidecars. Images are broken or report wrong IDs, sidecars share
 //! machines or are cut off, and confirmations are false. The controller crashes, its clock jumps, and its disk fills
-//! up, is lost or is restored from a backup.
+//! up, is lost or is restored from a backup. Bridges cannot log in, or serve without reporting. The operator replaces
+//! all machines at random times.
 
 mod checks;
 mod cloud;
@@ -15,7 +16,9 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use testkit::simulation::{Counts, run_seeds_with_default};
 
 use self::cloud::{Cloud, Faults};
-use super::{Event, GroupState, Input, Observed, Outcome, Plan, Provider, Reason, Snapshot, Timeouts, plan};
+use super::{
+    Event, GroupState, Input, Membership, Observed, Outcome, Plan, Provider, Reason, Snapshot, Timeouts, plan,
+};
 use crate::scaling::{Basis, GroupModel, testing::bridges};
 
 const DAY: i64 = 24 * 60;
@@ -143,6 +146,10 @@ impl World {
             self.clock_error = self.rng.random_range(-600..600);
             self.counts.add("clock step", 1);
         }
+        if faulty && self.rng.random_ratio(1, 3000) {
+            self.disk.replace_all();
+            self.counts.add("replacement", 1);
+        }
         let (minute, now) = (self.minute, self.now());
         if faulty {
             self.faults.advance(&mut self.rng, minute);
@@ -162,6 +169,7 @@ impl World {
             provider: self.provider,
             timeouts: &self.timeouts,
             image: "",
+            allows_unused_shards: false,
             max_untracked: Some(40),
             free_machines: usize::MAX,
             free_requests: usize::MAX,
@@ -173,7 +181,7 @@ impl World {
         let names: Vec<_> = (self.launches..).take(plan.launch).map(|number| format!("name-{number}")).collect();
         self.launches += names.len() as u64;
         for name in &names {
-            state.begin_launch(name, None, now);
+            state.begin_launch(name, "", None, now);
         }
         let is_write = state != self.disk;
         if is_write && self.faults.disk_full {
@@ -235,7 +243,12 @@ impl World {
                 let id = &identity.instance_id;
                 process.observed.record_poll(id, &identity, &self.timeouts, now);
                 let report = machine.report(index, is_recorder).filter(|_| !self.rng.random_ratio(1, 50));
+                let joined = (!machine.logged_out && !self.faults.shard_down).into();
+                let has_membership = report.is_some() && !is_recorder;
                 process.observed.record_report(id, report, machine.instances[index].stopping, now);
+                if has_membership {
+                    process.observed.record_membership(id, Membership { joined, configured: 1 }, now);
+                }
                 if self.disk.machines.get(id).is_some_and(|record| record.shutdown.is_some()) {
                     let snapshot = Snapshot::new(&self.disk, &process.observed, &self.timeouts, now);
                     if snapshot.machine(id).unwrap().gets_shutdown_command(is_recorder) {
@@ -274,6 +287,9 @@ impl World {
                     if *reason == Reason::ScaleDown {
                         self.check_scale_down(id)?;
                     }
+                    if *reason == Reason::Unhealthy {
+                        self.check_unhealthy(id)?;
+                    }
                     reason.label()
                 }
                 Event::LaunchExpired { .. } => "expired",
@@ -301,7 +317,7 @@ impl World {
             process.responses.push((Call::Launch(name.clone()), outcome));
         }
         for id in &plan.delete {
-            self.check_deletion(id)?;
+            self.check_deletion(id, plan, &process.observed)?;
             process.observed.deletion_started(id);
             let outcome = self.cloud.delete(&mut self.rng, self.minute, id, self.faults);
             process.responses.push((Call::Delete(id.clone()), outcome));
@@ -353,6 +369,9 @@ fn weeks_with_faults_uphold_the_invariants() {
         ("clock step", 200),
         ("unhealthy", 100),
         ("write failed", 100),
+        ("replacement", 100),
+        ("not logged in", 10),
+        ("deleted in service", 10),
     ];
     run_seeds_with_default(40, run, &minimums);
 }

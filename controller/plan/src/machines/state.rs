@@ -83,6 +83,12 @@ pub struct Record {
     /// Start of the launch, if the machine is the result of one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) requested: Option<Timestamp>,
+    /// The instance configuration with which the machine was launched.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) configuration: Option<String>,
+    /// Whether an operator has asked for the machine to be replaced.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) replace: bool,
     /// Whether the machine's sidecar has ever reported.
     pub reported: bool,
     /// Set while the machine's absence from the provider's list proves nothing.
@@ -113,6 +119,8 @@ impl Record {
             origin,
             created,
             requested: None,
+            configuration: None,
+            replace: false,
             reported: false,
             unlisted: None,
             possibly_reported: None,
@@ -132,6 +140,11 @@ impl Record {
     /// Returns whether the machine's launch had begun at `time`.
     pub(super) fn may_have_started_by(&self, time: Timestamp) -> bool {
         self.requested.unwrap_or(self.created) <= time
+    }
+
+    /// Returns whether a machine that is launched now, with the instance configuration `image`, may differ.
+    pub fn is_outdated(&self, image: &str) -> bool {
+        self.replace || self.configuration.as_ref().is_some_and(|own| own != image)
     }
 
     /// Returns whether the machine is exempt from scale-down.
@@ -174,7 +187,7 @@ pub enum Reason {
     External,
     /// The recorder accepts no further recordings.
     Expired,
-    /// The instance has been unhealthy or without statistics for too long.
+    /// The instance has been unhealthy, without statistics or missing from its shards for too long.
     Unhealthy,
 }
 
@@ -214,10 +227,16 @@ impl Reason {
 }
 
 /// A launch that is in progress, or whose result is unknown.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PendingLaunch {
     pub started: Timestamp,
+    /// The instance configuration with which the machine was launched.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) configuration: Option<String>,
+    /// Whether an operator has asked for the machine to be replaced.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) replace: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protected_until: Option<Timestamp>,
 }
@@ -261,8 +280,17 @@ impl GroupState {
     }
 
     /// Records a launch. The state must be stored before the provider is called.
-    pub fn begin_launch(&mut self, name: &str, protected_until: Option<Timestamp>, now: Timestamp) {
-        self.launches.insert(name.to_owned(), PendingLaunch { started: now, protected_until });
+    pub fn begin_launch(&mut self, name: &str, image: &str, protected_until: Option<Timestamp>, now: Timestamp) {
+        let launch =
+            PendingLaunch { started: now, configuration: Some(image.to_owned()), replace: false, protected_until };
+        self.launches.insert(name.to_owned(), launch);
+    }
+
+    /// Marks all machines and launches for replacement, and ends the backoff after failed starts.
+    pub fn replace_all(&mut self) {
+        self.machines.values_mut().for_each(|record| record.replace = true);
+        self.launches.values_mut().for_each(|launch| launch.replace = true);
+        self.failed_starts = None;
     }
 
     /// Records that a machine has shut down. Returns whether the machine is known.

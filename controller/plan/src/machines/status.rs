@@ -6,6 +6,7 @@ use jiff::Timestamp;
 
 use super::{
     input::{Provider, Timeouts},
+    membership::Membership,
     observed::{Listed, Observed, Power},
     sidecar::{Sidecar, users},
     state::{GroupState, Origin, Record, Unlisted},
@@ -70,6 +71,23 @@ impl<'a> Machine<'a> {
         self.sidecar.filter(|_| self.reporting)?.report.as_ref()
     }
 
+    /// Returns the shards that a reporting bridge has joined.
+    pub fn membership(&self) -> Option<Membership> {
+        self.sidecar.filter(|_| self.reporting)?.membership()
+    }
+
+    /// Returns whether the machine is a bridge that has not joined all the shards that it should have.
+    pub(super) fn lacks_shards(&self, allows_unused: bool) -> bool {
+        let is_excused = allows_unused && self.sidecar.is_some_and(Sidecar::serves_shards);
+        self.membership().is_some_and(|shards| !shards.is_complete()) && !is_excused
+    }
+
+    /// Like [`Self::lacks_shards`], but allows time to log in.
+    pub(super) fn has_long_lacked_shards(&self, allows_unused: bool) -> bool {
+        let has_lasted = self.sidecar.is_some_and(|one| one.has_lasted(one.incomplete_since, self.timeouts.report()));
+        has_lasted && self.lacks_shards(allows_unused)
+    }
+
     pub fn phase(&self) -> Phase {
         if self.has_ended() {
             Phase::Ended
@@ -106,12 +124,15 @@ impl<'a> Machine<'a> {
 
     /// Returns whether the latest message gives no reason to doubt that the instance works.
     pub fn works(&self) -> bool {
-        self.reporting && self.sidecar.is_some_and(|sidecar| sidecar.failing_since.is_none())
+        self.reporting && self.sidecar.is_some_and(Sidecar::works)
     }
 
     /// Returns whether the sidecar has reported for the silence timeout that its instance does not work.
     fn is_down(&self) -> bool {
-        self.reporting && self.sidecar.is_some_and(|one| one.has_lasted(one.failing_since, self.timeouts.silence))
+        let Some(sidecar) = self.sidecar.filter(|_| self.reporting) else { return false };
+        let faults = [sidecar.failing_since, sidecar.lagging_since];
+
+        faults.into_iter().any(|since| sidecar.has_lasted(since, self.timeouts.silence))
     }
 
     /// Returns whether the instance is down, and cannot merely be starting.
@@ -172,6 +193,11 @@ impl<'a> Machine<'a> {
         self.record.shutdown.is_some_and(|shutdown| {
             shutdown.acknowledged.is_some() || last.is_some_and(|report| report.at > Some(shutdown.requested))
         })
+    }
+
+    /// Returns whether the machine has been in service and may still be, because no shutdown command reaches it.
+    pub(super) fn is_unreachable(&self) -> bool {
+        !self.reporting && !self.record.is_starting() && !self.has_ended() && !self.received_command()
     }
 
     /// Returns whether the provider's list determines whether the machine exists.

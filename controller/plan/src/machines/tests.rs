@@ -2,6 +2,7 @@
 
 mod evidence;
 mod faults;
+mod service;
 
 use std::collections::BTreeMap;
 
@@ -24,6 +25,10 @@ struct Group {
     observed: Observed,
     minute: i64,
     dry_run: bool,
+    image: &'static str,
+    allows_unused_shards: bool,
+    memberships: BTreeMap<String, Membership>,
+    cut: Vec<String>,
     /// Whether the list is always empty.
     wrong_list: bool,
     /// Whether some sidecar is refused, or names another group.
@@ -71,6 +76,10 @@ impl Group {
             observed: Observed::new(time(0), time(0)),
             minute: 0,
             dry_run: false,
+            image: "",
+            allows_unused_shards: false,
+            memberships: BTreeMap::new(),
+            cut: Vec::new(),
             wrong_list: false,
             unattributed: false,
             cloud: BTreeMap::new(),
@@ -140,6 +149,9 @@ impl Group {
                 *stopping,
                 now,
             );
+            if let Some(membership) = self.memberships.get(id) {
+                self.observed.record_membership(id, *membership, now);
+            }
             let snapshot = Snapshot::new(&self.state, &self.observed, &timeouts, now);
             *stopping |=
                 snapshot.machine(id).is_some_and(|one| one.gets_shutdown_command(self.model.kind.is_recorder()));
@@ -148,7 +160,8 @@ impl Group {
             model: &self.model,
             provider: self.provider,
             timeouts: &timeouts,
-            image: "",
+            image: self.image,
+            allows_unused_shards: self.allows_unused_shards,
             max_untracked: Some(40),
             free_machines: usize::MAX,
             free_requests: usize::MAX,
@@ -161,7 +174,7 @@ impl Group {
         for _ in 0..plan.launch {
             let (id, name) = (format!("id-{}", self.launches.len()), format!("name-{}", self.launches.len()));
             self.launches.push(self.minute);
-            self.state.begin_launch(&name, None, now);
+            self.state.begin_launch(&name, self.image, None, now);
             self.observed.launch_started(&name, false);
             self.observed.launch_finished(&name, self.outcome.clone().unwrap_or(Outcome::Done(id.clone())), now);
             self.cloud.insert(id, Listed { name, ours: true, power: Power::Running });
@@ -173,6 +186,7 @@ impl Group {
             self.sidecars.remove(&id);
             self.deleted.insert(id, self.minute);
         }
+        self.cut.extend(plan.cut);
         self.events.extend(plan.events);
         plan.summary
     }

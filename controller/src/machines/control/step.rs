@@ -15,6 +15,7 @@ use crate::{
     metrics::ScalingCounts,
     plan::{
         machines::{self, Event, Input, Limit, Plan, Provider, Reason, Summary},
+        report::Busy,
         scaling::GroupModel,
     },
     random,
@@ -75,6 +76,7 @@ pub(super) fn plan(groups: &Groups, stored: &mut StoredGroup, group: &mut Group,
         provider: Provider { list, delete, repeat_launch, adopts: cloud == "custom" },
         timeouts: &settings.timeouts,
         image: &target.instance_configuration_id,
+        allows_unused_shards: settings.allows_unused_shards,
         max_untracked: stored.definition.throttles_untracked().then_some(settings.max_untracked),
         free_machines: allowance.machines,
         free_requests: allowance.requests,
@@ -97,7 +99,7 @@ pub(super) fn plan(groups: &Groups, stored: &mut StoredGroup, group: &mut Group,
             sequence: stored.launch_sequence,
         };
         stored.launch_sequence = stored.launch_sequence.wrapping_add(1);
-        stored.state.begin_launch(&launch.name, protected_until(&model, now), now);
+        stored.state.begin_launch(&launch.name, input.image, protected_until(&model, now), now);
         stored.launch_requests.push(launch.clone());
         launches.push(launch);
     }
@@ -150,7 +152,7 @@ impl Step {
     pub(super) fn commit(self, groups: &Groups, name: &str) -> Option<Calls> {
         let shared = groups.get(name)?;
         let mut group = shared.lock();
-        let Plan { events, change, summary, repeat, .. } = self.plan;
+        let Plan { events, change, summary, repeat, cut, .. } = self.plan;
         if let Some(change) = change {
             tracing::info!(
                 group = name,
@@ -194,6 +196,18 @@ impl Step {
             tracing::info!(group = name, machine = launch.name, repeated, "launching machine");
             group.observed.launch_started(&launch.name, repeated);
         }
+        for id in &cut {
+            let last = group.observed.sidecar(id).and_then(|sidecar| sidecar.last_statistics.as_ref());
+            let participants = last.and_then(|last| last.endpoints);
+
+            tracing::warn!(
+                group = name,
+                id,
+                participants,
+                "the drain deadline has passed; deleting a machine that may be in use"
+            );
+            groups.metrics.count_cut(last.is_some_and(|last| last.busy == Some(Busy::Busy)));
+        }
         for id in &calls.deletions {
             tracing::info!(group = name, id, "deleting machine");
             group.observed.deletion_started(id);
@@ -205,7 +219,17 @@ impl Step {
 /// Logs each problem of a machine when it first appears.
 fn log_new_problems(group: &str, before: &Summary, after: &Summary) {
     let new = |list: fn(&Summary) -> &Vec<String>| list(after).iter().filter(move |id| !list(before).contains(id));
-    for id in new(|summary| &summary.undeletable) {
+    for id in new(|summary| &summary.unreachable) {
+        tracing::warn!(group, id, "machine does not report, and is deleted at its deadline although it may be in use");
+    }
+    for id in new(|summary| &summary.not_joined) {
+        tracing::warn!(
+            group,
+            id,
+            "bridge has not joined all of its shards; check Prosody, its address and the password"
+        );
+    }
+    for id in new(|summary| &summary.undeletable).filter(|id| !after.unreachable.contains(id)) {
         tracing::info!(group, id, "machine has shut down or failed, but this process must not or cannot delete it");
     }
     for id in new(|summary| &summary.unlisted) {
@@ -215,7 +239,11 @@ fn log_new_problems(group: &str, before: &Summary, after: &Summary) {
         tracing::warn!(group, id, advice = IDENTITY_ADVICE, "a sidecar matches no machine in the cloud's list");
     }
     for id in new(|summary| &summary.failed) {
-        tracing::warn!(group, id, "instance is unhealthy, or its sidecar cannot read its statistics");
+        tracing::warn!(
+            group,
+            id,
+            "instance is unhealthy or missing from its shards, or its sidecar cannot read its statistics"
+        );
     }
 }
 

@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 
 use crate::{
-    machines::group::Group,
-    plan::machines::{Machine, Phase, Power, Reason, Timeouts},
+    machines::{group::Group, groups::Settings},
+    plan::machines::{Machine, Phase, Power, Reason},
     rest::backend::InstanceState,
 };
 
@@ -12,7 +12,7 @@ use crate::{
 const UNLISTED: &str = "unknown";
 
 /// Returns the group's machines and its pending launches. A launch has no ID yet, so its name is used instead.
-pub(super) fn all(group: &Group, timeouts: &Timeouts, now: Timestamp) -> Vec<InstanceState> {
+pub(super) fn all(group: &Group, settings: &Settings, now: Timestamp) -> Vec<InstanceState> {
     let launches = group.stored.state.launches.iter().map(|(name, launch)| InstanceState {
         id: name.clone(),
         name: name.clone(),
@@ -22,10 +22,16 @@ pub(super) fn all(group: &Group, timeouts: &Timeouts, now: Timestamp) -> Vec<Ins
         protected: launch.protected_until.is_some_and(|until| until > now),
         ..InstanceState::default()
     });
-    group.snapshot(timeouts, now).machines.iter().map(|machine| one(group, machine, now)).chain(launches).collect()
+    group
+        .snapshot(&settings.timeouts, now)
+        .machines
+        .iter()
+        .map(|machine| one(group, machine, settings, now))
+        .chain(launches)
+        .collect()
 }
 
-pub(super) fn one(group: &Group, machine: &Machine<'_>, now: Timestamp) -> InstanceState {
+pub(super) fn one(group: &Group, machine: &Machine<'_>, settings: &Settings, now: Timestamp) -> InstanceState {
     let (record, details) = (machine.record, group.details.get(machine.id));
     let timed_out = record.shutdown.is_some_and(|shutdown| shutdown.reason == Reason::NeverReported);
     let sidecar = details.map(|details| &details.state);
@@ -54,5 +60,7 @@ pub(super) fn one(group: &Group, machine: &Machine<'_>, now: Timestamp) -> Insta
         terminated_at: record.confirmed.or(record.deleted),
         protected: record.is_protected(now),
         reconfigure: record.reconfigure.clone(),
+        membership: machine.membership(),
+        is_outdated: record.is_outdated(group.stored.definition.instance_configuration_id(&settings.defaults)),
     }
 }

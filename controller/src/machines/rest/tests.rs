@@ -87,6 +87,7 @@ impl Fixture {
             list_interval: Duration::from_secs(240),
             max_machines: 5,
             max_untracked: 40,
+            allows_unused_shards: false,
             scheduled_scaling: true,
             dry_run: false,
         };

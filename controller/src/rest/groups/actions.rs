@@ -20,6 +20,11 @@ pub(super) async fn reset(State(backend): Api) -> JsonResult {
     Ok(Json(json!({"reset": "OK"})))
 }
 
+pub(super) async fn replace(State(backend): Api, Path(name): Name) -> JsonResult {
+    backend.replace(&name).await?;
+    Ok(Json(json!({"save": "OK"})))
+}
+
 /// Requests a reconfiguration of every instance in the group, and names the instances on which it may have no effect.
 pub(super) async fn reconfigure(State(backend): Api, Path(name): Name) -> JsonResult {
     let group = backend.group(&name).await?;

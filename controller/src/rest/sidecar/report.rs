@@ -5,7 +5,10 @@ use serde_json::Value;
 
 use super::state::sanitize;
 use crate::{
-    plan::report::{Busy, Report},
+    plan::{
+        machines::Membership,
+        report::{Busy, Report},
+    },
     rest::{
         instance::{SidecarState, sanitize_text},
         refusal::Problem,
@@ -74,6 +77,7 @@ pub struct StatsReport {
     pub details: Details,
     /// Statistics of the instance, or `None` if the sidecar could not read them.
     pub stats: Option<Report>,
+    pub(crate) membership: Option<Membership>,
     shutdown_status: bool,
     shutdown_error: bool,
     reconfigure_error: bool,
@@ -93,6 +97,7 @@ impl StatsReport {
         Ok(Self {
             details: Details::at(instance, "instance.instanceId")?,
             stats: body.get("stats").filter(|_| !stats_error).and_then(stats),
+            membership: membership(&body["stats"]).filter(|_| !stats_error),
             shutdown_status: switch("shutdownStatus"),
             shutdown_error: switch("shutdownError"),
             reconfigure_error: switch("reconfigureError"),
@@ -142,6 +147,12 @@ impl StatsReport {
             reconfigured: self.reconfigure_complete.clone().or_else(|| before.reconfigured.clone()),
         }
     }
+}
+
+/// Parses the numbers of shards in a bridge's statistics.
+fn membership(stats: &Value) -> Option<Membership> {
+    let number = |name: &str| stats[name].as_f64().map(truncate);
+    Some(Membership { joined: number("mucs_joined")?, configured: number("mucs_configured")? })
 }
 
 /// Parses the statistics of a bridge, recorder or Jigasi, whose formats differ. Returns `None` if no field is

@@ -1,6 +1,6 @@
 //! The invariants, judged by what happens in the simulated world rather than by the planner's records.
 
-use super::{World, cloud::Faults, machine::Machine};
+use super::{Observed, Plan, World, cloud::Faults, machine::Machine};
 
 const STARTUP_MINUTES: i64 = 15;
 const DRAIN_MINUTES: i64 = 240;
@@ -10,7 +10,7 @@ const REPLACEMENT_MINUTES: i64 = STARTUP_MINUTES + 8;
 const BACKOFF_MINUTES: i64 = STARTUP_MINUTES + 60;
 
 impl World {
-    pub(super) fn check_deletion(&mut self, id: &str) -> Result<(), String> {
+    pub(super) fn check_deletion(&mut self, id: &str, plan: &Plan, observed: &Observed) -> Result<(), String> {
         let Some(machine) = self.cloud.existing().find(|machine| machine.id == id) else { return Ok(()) };
         if !machine.ours {
             return Err(format!("deleted {id}, which is not ours"));
@@ -18,6 +18,15 @@ impl World {
         if !machine.is_busy() {
             return Ok(());
         }
+
+        // A machine that has never reported is assumed to be unused.
+        if machine.works(self.minute) && self.disk.machines[id].reported && !observed.deletions.contains_key(id) {
+            if !plan.cut.contains(&machine.id) {
+                return Err(format!("deleted {machine:?} in service, without a report"));
+            }
+            self.counts.add("deleted in service", 1);
+        }
+
         let deadline = match (machine.commanded, machine.last_message) {
             (_, Some(last)) if self.model.kind.is_recorder() && last == self.minute => i64::MAX,
             (Some(start), _) | (None, Some(start)) => start + DRAIN_MINUTES - 1,
@@ -63,6 +72,17 @@ impl World {
         {
             return Err(format!("shut down {id}, the only machine that works"));
         }
+        Ok(())
+    }
+
+    /// Checks that a machine is replaced for a fault of its own, and not for an outage of its shard.
+    pub(super) fn check_unhealthy(&mut self, id: &str) -> Result<(), String> {
+        let Some(machine) = self.cloud.existing().find(|machine| machine.id == id) else { return Ok(()) };
+        if machine.works(self.minute) {
+            return Err(format!("replaced {machine:?}, which works"));
+        }
+
+        self.counts.add("not logged in", machine.logged_out.into());
         Ok(())
     }
 

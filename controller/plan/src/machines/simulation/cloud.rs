@@ -23,7 +23,9 @@ pub(super) struct Faults {
     pub(super) disk_full: bool,
     /// The list succeeds, but looks in the wrong place.
     pub(super) wrong_list: bool,
-    /// New machines never start, run only their sidecars, or report another ID.
+    /// No bridge can log in.
+    pub(super) shard_down: bool,
+    /// New machines never start, run only their sidecars, cannot log in, or report another ID.
     broken_image: bool,
     calls_fail: bool,
 }
@@ -34,12 +36,13 @@ impl Faults {
         if minute % 10 != 9 {
             return;
         }
-        let Self { list_fails, cut_off, disk_full, wrong_list, broken_image, calls_fail } = self;
+        let Self { list_fails, cut_off, disk_full, wrong_list, shard_down, broken_image, calls_fail } = self;
         for (active, mean_on, mean_off) in [
             (list_fails, 3, 100),
             (cut_off, 6, 200),
             (disk_full, 3, 100),
             (wrong_list, 12, 300),
+            (shard_down, 6, 200),
             (broken_image, 12, 100),
             (calls_fail, 20, 60),
         ] {
@@ -126,7 +129,7 @@ impl Cloud {
             for index in 0..machine.instances.len() {
                 let instance = &mut machine.instances[index];
                 let mut confirms = false;
-                if !instance.stopping && !machine.dead {
+                if !instance.stopping && !machine.dead && !machine.logged_out {
                     // Some recordings end by themselves, so that no recorder is busy for ever.
                     let records = recordings > 0 && minute % 45 > 3;
                     instance.users = if self.is_recorder { records.into() } else { share };
@@ -211,7 +214,7 @@ impl Cloud {
             return Err(format!("launched {name} twice"));
         }
         if takes_effect && self.names.insert(name.to_owned()) {
-            let defect = if faults.broken_image { rng.random_range(0..8) } else { 8 };
+            let defect = if faults.broken_image { rng.random_range(0..10) } else { 10 };
             let instances = if self.is_recorder { rng.random_range(1..=2) } else { 1 };
             let instance = |_| Instance {
                 upload: if self.is_recorder { rng.random_range(0..12) } else { 0 },
@@ -220,6 +223,7 @@ impl Cloud {
             self.machines.push(Machine {
                 instances: (0..instances).map(instance).collect(),
                 dead: matches!(defect, 4 | 5),
+                logged_out: matches!(defect, 8 | 9) && !self.is_recorder,
                 wrong_id: match defect {
                     6 => Some(name.replace("name", "random")),
                     7 => Some("fixed".to_owned()),

@@ -34,6 +34,8 @@ pub(super) struct Machine {
     pub(super) off: bool,
     /// Whether the instances have died, while their sidecars keep reporting.
     pub(super) dead: bool,
+    /// Whether the bridge is healthy, but cannot log in to its shard.
+    pub(super) logged_out: bool,
     /// Minute until which the sidecars hang, while the instances keep working.
     pub(super) hangs_until: i64,
     /// Whether a participant never leaves.
@@ -77,7 +79,7 @@ impl Machine {
 
     /// Returns whether the machine accepts new participants or recordings.
     pub(super) fn works(&self, minute: i64) -> bool {
-        self.runs(minute) && !self.dead && self.commanded.is_none()
+        self.runs(minute) && !self.dead && !self.logged_out && self.commanded.is_none()
     }
 
     pub(super) fn is_busy(&self) -> bool {
@@ -94,6 +96,11 @@ impl Machine {
             9..=10 => self.ready = i64::MAX,
             11..=16 => {
                 self.hangs_until = minute + rng.random_range(1..600);
+                return false;
+            }
+            // The controller has moved to an address that the machine does not know.
+            17 => {
+                self.hangs_until = i64::MAX;
                 return false;
             }
             _ => return false,

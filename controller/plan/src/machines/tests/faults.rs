@@ -106,7 +106,7 @@ fn timeouts_start_again_if_the_clock_is_set_back() {
 #[test]
 fn lists_from_before_the_end_of_a_slow_launch_do_not_remove_its_machine() {
     let mut group = Group::new(CLOUD, 1);
-    group.state.begin_launch("slow", None, time(0));
+    group.state.begin_launch("slow", "", None, time(0));
     group.observed.launch_started("slow", false);
     group.run(20);
     group.observed.launch_finished("slow", Outcome::Done("a".to_owned()), time(group.minute));

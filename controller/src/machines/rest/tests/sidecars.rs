@@ -166,3 +166,26 @@ async fn second_sender_cannot_change_the_address_of_a_bridge() {
     }
     assert_contains(&json!(api.groups.bridges()), &json!([{"name": "first", "address": "10.0.0.1"}]));
 }
+
+#[tokio::test]
+async fn report_shows_joined_shards_and_outdated_machines() {
+    let api = Fixture::new();
+    for (id, joined) in [("a", 0), ("b", 2)] {
+        api.ok("POST /groups/bridges/actions/replace-instances", &json!({})).await;
+        api.set_machine("bridges", id, &json!({})).await;
+        api.ok(
+            STATUS,
+            &report("bridges", id, &json!({"participants": 0, "mucs_joined": joined, "mucs_configured": 2})),
+        )
+        .await;
+    }
+
+    let expected = json!({"availableCount": 1, "instances": [
+        {"shardsJoined": 0, "shardsConfigured": 2, "isOutdated": true},
+        {"shardsJoined": 2, "isOutdated": null},
+    ]});
+    assert_contains(&api.get("/groups/bridges/report").await["groupReport"], &expected);
+
+    let ready = r#"roompin_controller_group_ready{kind="jvb",namespace="",shard="bridges"} 1"#;
+    assert!(api.groups.metrics_text().contains(ready));
+}

@@ -1,0 +1,33 @@
+//! Replaces a group's machines one at a time, at an operator's request.
+//!
+//! The group launches one machine more than it needs. Once that machine has proved itself, it makes an outdated machine
+//! surplus, and the ordinary scale-down removes that one.
+
+use super::{input::Input, status::Machine};
+
+/// Returns whether a machine is to be replaced now.
+pub(super) fn is_due(input: &Input<'_>, machine: &Machine<'_>) -> bool {
+    machine.record.replace && !machine.record.is_protected(input.now)
+}
+
+/// Returns the additional machine, for as long as it must neither be removed nor cause a removal.
+pub(super) fn additional<'a>(
+    input: &Input<'_>,
+    staying: &[&'a Machine<'a>],
+    is_removable: impl Fn(&&Machine<'_>) -> bool,
+) -> Option<&'a str> {
+    let due = || staying.iter().filter(|machine| is_due(input, machine));
+    due().next()?;
+
+    let can_remove = due().any(is_removable);
+    let new = staying.iter().filter(|machine| !machine.record.replace);
+    let weakest = new.min_by_key(|machine| (machine.works(), is_proven(input, machine)))?;
+
+    (!can_remove || !is_proven(input, weakest)).then_some(weakest.id)
+}
+
+fn is_proven(input: &Input<'_>, machine: &Machine<'_>) -> bool {
+    // Some sidecars never send statistics.
+    let has_started = machine.report().is_some() || machine.age >= input.timeouts.startup;
+    has_started && machine.works() && !machine.lacks_shards(input.allows_unused_shards)
+}
