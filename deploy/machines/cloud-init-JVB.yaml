@@ -1,8 +1,6 @@
 #cloud-config
 # Starts Jitsi's container image, which contains a bridge and its sidecar, on Debian or Ubuntu.
-# Edit the first three settings. The launch script replaces the names between @ signs.
-package_update: true
-packages: [docker.io]
+# Edit the first five settings. The launch script replaces the names between @ signs.
 
 # The container's user must be able to read the mounted key, so the directory protects it from the machine's users.
 bootcmd:
@@ -15,13 +13,19 @@ write_files:
       # Do not quote values in this file.
       # Roompin's REST API, such as http://10.0.0.2:3000, without a trailing slash.
       AUTOSCALER_URL=CHANGE_ME
-      # The Prosody of every shard, as HOST or HOST:PORT, separated by commas.
+      # The Prosody of every shard, as HOST or HOST:PORT, separated by commas without spaces.
       XMPP_SERVER=CHANGE_ME
+      # The password of the account jvb. It must be the same on all shards, and must not contain " or \.
       JVB_AUTH_PASSWORD=CHANGE_ME
-      # With Jitsi's Debian packages, these domains are auth.DOMAIN and internal.auth.DOMAIN.
-      XMPP_AUTH_DOMAIN=auth.meet.jitsi
-      XMPP_INTERNAL_MUC_DOMAIN=internal-muc.meet.jitsi
+      # auth.DOMAIN with Jitsi's Debian packages, or auth.meet.jitsi with its containers.
+      XMPP_AUTH_DOMAIN=CHANGE_ME
+      # internal.auth.DOMAIN with Jitsi's Debian packages, or internal-muc.meet.jitsi with its containers.
+      XMPP_INTERNAL_MUC_DOMAIN=CHANGE_ME
 
+      # The room in which Jicofo looks for bridges.
+      JVB_BREWERY_MUC=jvbbrewery
+      # Without this, the image ignores the relay ID and the region. Jicofo decides whether relays are used.
+      ENABLE_OCTO=true
       COLIBRI_REST_ENABLED=true
       SHUTDOWN_REST_ENABLED=true
       JVB_INSTANCE_ID=@MACHINE_NAME@
@@ -38,15 +42,52 @@ write_files:
     encoding: b64
     content: "@SIDECAR_KEY@"
 
+  # A busy bridge drops packets with the default buffers, and a container cannot raise them.
+  - path: /etc/sysctl.d/20-jvb.conf
+    content: |
+      net.core.rmem_max = 10485760
+      net.core.netdev_max_backlog = 100000
+
+  # If this script fails, `cloud-init status` reports an error, and /var/log/cloud-init-output.log has the reason.
   - path: /etc/bridge/start
     permissions: "0755"
     content: |
       #!/bin/sh
       set -eu
+      # Images before stable-11146 do not work with this file.
       image=ghcr.io/jitsi/jvb:stable-11146-2
+
+      # retry ACTION COMMAND...: gives up after about three minutes, before Roompin deletes the machine and its logs.
+      retry() {
+        action=$1
+        shift
+        deadline=$(($(date +%s) + 180))
+        until "$@"; do
+          if [ "$(date +%s)" -ge "$deadline" ]; then
+            echo "cannot $action" >&2
+            exit 1
+          fi
+          sleep 10
+        done
+      }
+
+      install_packages() {
+        apt-get update --quiet &&
+          DEBIAN_FRONTEND=noninteractive apt-get install --quiet --yes --no-install-recommends "$@"
+      }
+
+      is_running() {
+        docker exec bridge curl --silent --show-error --fail --max-time 10 --output /dev/null "$1"
+      }
+
       # This is the ID that the launch script has printed.
       id=$(cloud-init query instance_id)
-      until docker pull --quiet "$image"; do sleep 10; done
+      sysctl --load=/etc/sysctl.d/20-jvb.conf
+      # docker.io only recommends the other two, but needs them to start containers and to pull images.
+      retry "install Docker" install_packages docker.io apparmor ca-certificates
+      # Debian 13 has the command in a separate package, which Debian 12 and Ubuntu lack.
+      command -v docker >/dev/null || retry "install the docker command" install_packages docker-cli
+      retry "pull $image" docker pull --quiet "$image"
       # Only the media port is published, because ports 6000 and 8080 accept shutdown requests from anyone.
       docker run --detach --name bridge --restart unless-stopped --log-driver journald --publish 10000:10000/udp \
         --read-only --tmpfs /run:size=16M,mode=1750,exec --tmpfs /tmp:size=16M,mode=1777,noexec \
@@ -55,6 +96,8 @@ write_files:
         --volume /etc/bridge/graceful:/usr/share/jitsi-videobridge/graceful_shutdown.sh:ro \
         --volume /etc/bridge/terminate:/opt/jitsi/shutdown.sh:ro \
         "$image"
+      retry "start the bridge; see docker logs bridge" is_running http://localhost:8080/colibri/stats
+      retry "start the sidecar; see docker logs bridge" is_running http://localhost:6000/health
 
   # The next two scripts run in the container. They replace the image's scripts, which give up after one failed request.
   - path: /etc/bridge/graceful

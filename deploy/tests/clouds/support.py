@@ -15,6 +15,8 @@ from wsgiref.types import WSGIApplication
 ROOT = Path(__file__).resolve().parents[3]
 FILES = ROOT / "deploy/machines"
 KEY = b"the sidecars' private key\n"
+# Debian's Python has the dependencies of cloud-init.
+PYTHON = "/usr/bin/python3"
 
 
 class QuietHandler(WSGIRequestHandler):
@@ -43,6 +45,12 @@ class Case(unittest.TestCase):
             "ROOMPIN_MACHINE_NAME": "bridges-a",
             "ROOMPIN_LAUNCH_TOKEN": "token1",
         } | variables
+
+    def render(self) -> dict[str, str]:
+        """Writes a machine's user data to `rendered`, and returns the contents of its files by path."""
+        self.expect(0, "bash", "-c", 'source "$0" && render_user_data >rendered', FILES / "common.sh", ROOMPIN_REGION="fsn1")
+        config = self.parse(PYTHON, "-c", "import json, yaml; print(json.dumps(yaml.safe_load(open('rendered'))))")
+        return {file["path"]: file["content"] for file in config["write_files"]}
 
     def serve(self, application: WSGIApplication) -> str:
         server = self.enterContext(make_server("127.0.0.1", 0, application, handler_class=QuietHandler))
