@@ -88,6 +88,10 @@ write_files:
       # Debian 13 has the command in a separate package, which Debian 12 and Ubuntu lack.
       command -v docker >/dev/null || retry "install the docker command" install_packages docker-cli
       retry "pull $image" docker pull --quiet "$image"
+      # Roompin deletes a machine that never reports, so a bridge that cannot reach it must not take calls.
+      # shellcheck disable=SC2016 # The container's shell expands the variable.
+      retry "reach Roompin; check AUTOSCALER_URL" docker run --rm --env-file /etc/bridge/environment --entrypoint sh \
+        "$image" -c 'curl --silent --show-error --fail --max-time 10 --output /dev/null "$AUTOSCALER_URL/health"'
       # Only the media port is published, because ports 6000 and 8080 accept shutdown requests from anyone.
       docker run --detach --name bridge --restart unless-stopped --log-driver journald --publish 10000:10000/udp \
         --read-only --tmpfs /run:size=16M,mode=1750,exec --tmpfs /tmp:size=16M,mode=1777,noexec \

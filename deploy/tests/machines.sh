@@ -104,3 +104,5 @@ follow start
 eventually has_launched 2
 follow scale
 eventually has_launched 3
+follow replace
+eventually has_launched 4

@@ -78,7 +78,7 @@ class Start(Case):
 
     def test_bridge_starts_where_that_package_does_not_exist(self) -> None:
         self.start(0, CLI_PACKAGE="docker.io", FAILING="docker-cli")
-        self.assertIn("docker run", self.commands())
+        self.assertIn("docker run --detach", self.commands())
 
     def test_recommended_packages_that_docker_needs_are_installed(self) -> None:
         self.start(0)
@@ -89,11 +89,15 @@ class Start(Case):
         self.start(0)
         self.assertRegex(self.commands(), "(?s)sysctl --load=/etc/sysctl.d/20-jvb.conf.*docker run")
 
+    def test_bridge_does_not_start_if_it_could_not_report(self) -> None:
+        self.assertIn("cannot reach Roompin", self.start(1, FAILING="AUTOSCALER_URL"))
+        self.assertNotIn("--detach", self.commands())
+
     def test_temporary_failures_are_retried(self) -> None:
         for command in ("apt-get update", "docker.io", "docker-cli", "docker pull", ":8080", ":6000"):
             with self.subTest(command):
                 self.start(0, FAILING=command, UNTIL="120")
-                self.assertEqual(self.commands().count("docker run"), 1)
+                self.assertEqual(self.commands().count("docker run --detach"), 1)
 
     def test_permanent_failure_is_reported_long_before_the_machine_is_deleted(self) -> None:
         for command, message in {
@@ -106,5 +110,5 @@ class Start(Case):
             with self.subTest(command):
                 self.assertIn(message, self.start(1, FAILING=command))
                 self.assertLess(int((self.directory / "clock").read_text()), 300)
-        for command in ("sysctl", "docker run"):
+        for command in ("sysctl", "docker run --detach"):
             self.start(1, FAILING=command)
