@@ -66,8 +66,15 @@ struct Meeting {
     current: Option<Current>,
     /// Whether a later record did not fit.
     is_outdated: bool,
-    /// The highest generation that any shard has reported.
-    latest_generation: u64,
+    newest: Option<NewestPart>,
+}
+
+/// The last known state of the part with the highest generation that any shard has reported.
+struct NewestPart {
+    generation: u64,
+    protections: Protections,
+    is_occupied: bool,
+    seen: Instant,
 }
 
 struct Current {
@@ -124,7 +131,9 @@ impl Store {
         let mut meeting = self.meetings.remove(&id).unwrap_or_default();
         self.bytes -= meeting.bytes();
         meeting.reports.retain(|(from, _)| from != shard);
-        meeting.latest_generation = meeting.latest_generation.max(record.generation);
+        if meeting.newest.as_ref().is_none_or(|newest| newest.generation <= record.generation) {
+            meeting.newest = Some(NewestPart::new(&record, now));
+        }
         meeting.is_outdated &= !is_home(id.room, shard);
 
         if has_ended {
@@ -151,6 +160,7 @@ impl Store {
         is_unreported: impl Fn(RoomKey) -> bool,
     ) {
         self.update_all(|id, meeting| {
+            meeting.expire_newest(now);
             meeting.select(now, |shard| is_home(id.room, shard));
             meeting.current.take_if(|current| {
                 let age = now.duration_since(current.confirmed);
@@ -258,6 +268,16 @@ impl Meeting {
         current.map_or(0, |current| current.record.bytes())
     }
 
+    /// Forgets the newest part once no shard or replica can have its record.
+    fn expire_newest(&mut self, now: Instant) {
+        self.newest.take_if(|newest| {
+            if self.reports.iter().any(|(_, record)| record.generation == newest.generation) {
+                newest.seen = now;
+            }
+            now.duration_since(newest.seen) > RECORD_TTL
+        });
+    }
+
     /// Makes the report of the room's shard the current record.
     fn select(&mut self, now: Instant, is_home: impl Fn(&ShardName) -> bool) {
         let reports = self.reports.iter().filter(|(shard, _)| is_home(shard));
@@ -268,12 +288,35 @@ impl Meeting {
         }
 
         let outranked = match &self.current {
-            _ if record.occupied && record.generation < self.latest_generation => self.latest_generation,
+            _ if record.occupied => {
+                self.newest.as_ref().filter(|newest| newest.yields_to(record)).map_or(0, |it| it.generation)
+            }
             Some(current) if current.record.generation == record.generation => current.outranked,
             _ => 0,
         };
         let record = Arc::clone(record);
         self.current = Some(Current { shard: shard.clone(), record, confirmed: now, is_frozen: false, outranked });
+    }
+}
+
+impl NewestPart {
+    fn new(record: &Record, now: Instant) -> Self {
+        Self {
+            generation: record.generation,
+            protections: record.protections.clone(),
+            is_occupied: record.occupied,
+            seen: now,
+        }
+    }
+
+    /// Returns whether an older part that continues outranks this one. The pin that names the older part may be out of
+    /// date, so this must never remove a protection.
+    fn yields_to(&self, older: &Record) -> bool {
+        let keeps_all = self.protections.keys().all(|name| older.protections.contains_key(name));
+        let adds_one = older.protections.len() > self.protections.len();
+        let is_preferable = adds_one || (!self.is_occupied && !older.protections.is_empty());
+
+        older.generation < self.generation && keeps_all && is_preferable
     }
 }
 

@@ -35,7 +35,7 @@ impl World {
         let record = Record {
             generation,
             rules: state.into(),
-            protections: lobby(),
+            protections: if state == "unprotected" { Protections::new() } else { lobby() },
             occupied: !["", "abandoned"].contains(&state),
             state: state.into(),
             ..Record::default()
@@ -144,6 +144,24 @@ fn continuing_part_of_a_split_room_outranks_the_abandoned_part_at_the_next_move(
 
     world.report("b", 2, "");
     assert_eq!(world.state_after(1), "locked");
+}
+
+#[test]
+fn older_part_outranks_neither_a_better_protected_nor_a_running_nor_a_long_ended_one() {
+    for (older, newer, seconds, generation) in [
+        ("unprotected", "abandoned", 1, 1),
+        ("locked", "running", 1, 1),
+        ("locked", "", 301, 1),
+        ("locked", "abandoned", 301, 3),
+        ("locked", "unprotected", 1, 3),
+    ] {
+        let mut world = World::new();
+        world.report("a", 1, older);
+        world.report("b", 2, newer);
+        world.state_after(seconds);
+
+        assert_eq!(world.store.record(ID, Some(&shard("c"))).unwrap().generation, generation, "{older}, {newer}");
+    }
 }
 
 #[test]
