@@ -29,6 +29,8 @@ use crate::{
 
 /// Fields that apply even while the rest of the spec is invalid. The API server has validated them completely.
 const CONTROLS: [&str; 6] = ["paused", "suspend", "shards", "drain", "standby", "retire"];
+/// Paths under which the checks report a login that would admit too many people.
+const LOGIN_PATHS: [&str; 5] = ["spec.jwt", "spec.jwt.secret", "spec.ldap", "spec.accounts", "spec.variables"];
 
 /// A resource with the spec that is in force.
 pub(super) struct InForce<K: Specified> {
@@ -154,7 +156,9 @@ pub(super) async fn read<K: Specified>(
         {
             let existing =
                 observe::existing(&context.client, namespace, &validate::dependencies(parsed.template())).await?;
-            has_usable_references = parsed.validate(&context.defaults, Some(&existing)).is_ok();
+            let problems = parsed.validate(&context.defaults, Some(&existing)).err().map_or_else(Vec::new, |all| all.0);
+            has_usable_references = problems.is_empty();
+            rejection.breaks_login = problems.iter().any(|problem| LOGIN_PATHS.contains(&problem.path.as_str()));
 
             (spec, resource, model) = (earlier, Ok(parsed), Some(Box::new(valid)));
             rejection.text.push_str(" (the last valid spec stays in force)");

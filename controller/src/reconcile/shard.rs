@@ -11,6 +11,7 @@
 mod cordon;
 mod evacuation;
 mod finalizer;
+mod login_guard;
 mod objects;
 mod observation;
 mod reconciler;

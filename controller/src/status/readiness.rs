@@ -19,15 +19,17 @@ const STALL_DELAY: Duration = Duration::from_secs(60);
 pub(crate) struct Rejection {
     reason: &'static str,
     pub(crate) text: String,
+    /// Whether the spec in force refers to values with which Prosody would not have the intended login.
+    pub(crate) breaks_login: bool,
 }
 
 impl Rejection {
     pub(crate) fn invalid(invalid: &Invalid) -> Self {
-        Self { reason: "Invalid", text: invalid.to_string() }
+        Self { reason: "Invalid", text: invalid.to_string(), breaks_login: false }
     }
 
     pub(crate) fn malformed(error: &str) -> Self {
-        Self { reason: "Malformed", text: format!("failed to parse the resource: {error}") }
+        Self { reason: "Malformed", text: format!("failed to parse the resource: {error}"), breaks_login: false }
     }
 
     pub(crate) fn waiting_for(&self) -> String {

@@ -116,7 +116,11 @@ impl Observed {
         };
 
         let is_used = status.is_some_and(|status| status.tunnels.max(status.conferences) > Some(0));
-        let is_abandoned = !is_used && failures(resource, now).any(|failure| failure.age >= ABANDON_TIMEOUT);
+        // The node may return, whereas the new template may never work.
+        let is_last_resort =
+            !shard.current && failures(resource, now).any(|failure| failure.reason == NODE_UNREACHABLE);
+        let is_abandoned =
+            !is_used && !is_last_resort && failures(resource, now).any(|failure| failure.age >= ABANDON_TIMEOUT);
         Self { shard, health: Health::of(resource, now), has_outdated_login: false, is_abandoned }
     }
 

@@ -1,6 +1,6 @@
 //! Selects the shards that are to be active, by the [planner's rules](super).
 
-use super::{Health, Observed, Wanted, standby};
+use super::{Health, Observed, Wanted, input::updatable, standby};
 
 /// The role of each shard in one plan. Shards without a role continue to drain or to stand by.
 #[derive(Default)]
@@ -118,5 +118,5 @@ fn target_rank(shard: &Observed, wanted: Wanted, all: &[Observed]) -> impl Ord +
 
 /// Returns a sort key that puts the shards first that can serve best until the targets do.
 fn interim_rank(shard: &Observed, wanted: Wanted) -> impl Ord + use<> {
-    (shard.health, shard.interrupted, shard.urgent, shard.retire, shard.cordoned, shard.needs_replacement(wanted))
+    (shard.health, shard.interrupted, shard.urgent, shard.retire, shard.cordoned, !updatable(shard, wanted))
 }

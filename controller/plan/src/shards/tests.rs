@@ -234,9 +234,11 @@ fn ordinals_stay_below_twice_the_shard_count_through_repeated_upgrades() {
 
 #[test]
 fn unused_lost_shard_eventually_makes_room_for_a_replacement_that_cannot_start() {
-    for (minutes, tunnels, drains) in [(9, 0, false), (10, 1, false), (10, 0, true)] {
+    for (minutes, tunnels, reason, drains) in
+        [(9, 0, "", false), (10, 1, "", false), (10, 0, NODE_UNREACHABLE, false), (10, 0, "", true)]
+    {
         let failure = serde_json::json!({
-            "type": "SignallingAvailable", "status": "False", "reason": "", "message": "",
+            "type": "SignallingAvailable", "status": "False", "reason": reason, "message": "",
             "lastTransitionTime": "1970-01-01T00:00:00Z",
         });
         let resource = serde_json::from_value(serde_json::json!({

@@ -32,13 +32,14 @@ impl JitsiReconciler<'_> {
         let number = |pick: &dyn Fn(&Shard) -> bool| {
             i32::try_from(view.iter().filter(|shard| pick(shard)).count()).unwrap_or(i32::MAX)
         };
-        // A paused shard's phase is `Paused`, so only its conditions show whether it accepts conferences.
+        // If a shard is paused or its spec has just changed, only its conditions show whether it accepts conferences.
         let accepts_conferences = |shard: &Shard| {
             let mut all = owned.iter().filter(|one| one.name_any() == shard.name).filter_map(|one| one.status.as_ref());
             all.any(|status| holds(&status.conditions, kinds::AVAILABLE))
         };
         let ready = number(&|shard| {
-            let up = shard.phase == Some(Phase::Ready) || (self.model.paused && accepts_conferences(shard));
+            let is_phase_unknown = self.model.paused || (shard.phase.is_none() && !shard.standby);
+            let up = shard.phase == Some(Phase::Ready) || (is_phase_unknown && accepts_conferences(shard));
             up && !shard.drains()
         });
         let settled = plan.actions.is_empty()

@@ -80,7 +80,12 @@ impl ShardReconciler<'_> {
         };
         let mut kept = objects.all();
         kept.extend(&backup);
-        let due: Vec<_> = kept.iter().copied().filter(|object| !(is_held && waits(object))).collect();
+
+        let mut due: Vec<_> = kept.iter().copied().filter(|object| !(is_held && waits(object))).collect();
+        if self.guard_login().await? {
+            due.retain(|object| **object != objects.prosody);
+        }
+
         let (client, leadership) = (&context.client, &context.leadership);
         ownership::adopt_all(client, leadership, &model.owner, &self.live, &kept).await?;
         let written = apply(client, leadership, &self.live, &due).await?;

@@ -112,7 +112,22 @@ async fn secret_that_breaks_the_login_is_not_rolled_out() {
 
         let status = async || kit.jitsis().get("jitsi-sample").await.unwrap().status.unwrap();
         kit.eventually(error, async || status().await.waiting_for.is_some_and(|why| why.contains(error))).await;
+        sleep(MINUTE).await;
+
+        let replicas = async || {
+            kit.api().get(&format!("apps/v1/statefulsets/{OLD}-prosody")).await.ok()["spec"]["replicas"].clone()
+        };
+        assert_eq!(replicas().await, 1);
+        kit.pods().delete(&format!("{OLD}-prosody-0"), &DeleteParams::default()).await.unwrap();
+        kit.eventually("Prosody does not restart with the new value", async || replicas().await == 0).await;
+
         kit.api().patch("v1/secrets/jwt", MERGE, &good).await.ok();
+        kit.eventually("Prosody starts again", async || replicas().await == 1).await;
+        kit.eventually("Prosody runs", async || {
+            let pod = json!(kit.pods().get_opt(&format!("{OLD}-prosody-0")).await.unwrap());
+            pod["status"]["phase"] == "Running" && pod["metadata"]["deletionTimestamp"].is_null()
+        })
+        .await;
     }
 
     kit.wait_ready(1).await;
