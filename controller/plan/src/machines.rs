@@ -112,7 +112,7 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
     let paused = observed.detect_pause(input.timeouts, input.now);
     state.clamp_times(input.model.grace, input.now);
     observed.prune(state, input.timeouts, input.now);
-    observed.compare_memberships(input.timeouts, input.now);
+    observed.compare_memberships(state, input.timeouts, input.now);
     let wait = input.timeouts.initial_wait.saturating_sub(elapsed(observed.waiting_since, input.now));
     let mut plan = Plan { events: inventory::add(input, state, observed), ..Plan::default() };
     plan.events.extend(paused.then_some(Event::Paused));
@@ -145,6 +145,8 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
     let needs_probe = plan.summary.outage && scaled.decision.desired > 0 && launch::needs_probe(input, &snapshot);
     let missing = missing.max(needs_probe.into());
     let (launch, limit) = launch::allowed(input, &snapshot, missing, scaled.decision.options.max);
+    let is_full = scaled.target > scaled.decision.options.max && scaled.count >= scaled.decision.desired;
+    let limit = if is_full { Some(Limit::NoRoomToReplace) } else { limit };
     let repeat = launch::repeats(input, &snapshot);
     retire.extend(scaled.retire);
 
@@ -173,6 +175,10 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
         failed: snapshot.machines.iter().filter(|one| one.has_failed() && !one.is_leaving()).map(id).collect(),
         ..plan.summary
     };
+    if !plan.summary.is_short {
+        launch::expire_failed_starts(input, state);
+    }
+
     // After a dry run, the first real start must still keep the machines that it finds.
     state.keep_existing &= input.dry_run && state.scaling.heard == scaled.decision.memory.heard;
     (state.scaling, state.outdated_max) = (scaled.decision.memory, scaled.outdated_max);

@@ -9,7 +9,7 @@ use crate::{
     machines::{Group, Groups},
     plan::{
         count,
-        machines::{Machine, Phase, Reason, Snapshot},
+        machines::{Limit, Machine, Phase, Reason, Snapshot},
         report::Busy,
     },
 };
@@ -36,6 +36,9 @@ pub(super) fn view(name: &str, groups: &Groups, now: Timestamp) -> PageView {
         view.groups.push(GroupRow::named(group.stored.definition.name.clone(), status));
         view.instances.extend(rows(&group, groups, now));
         problems.extend(problems_of(&group));
+        if let Some(limit @ Limit::NoRoomToReplace) = &group.summary.limit {
+            problems.push(format!("{}: {limit}.", group.stored.definition.name));
+        }
     }
     let conferences = view.instances.iter().filter(|row| row.kind == "bridge").filter_map(|row| row.conferences).sum();
     view.machines =

@@ -5,7 +5,7 @@ use std::{fmt, time::Duration};
 use super::{
     input::Input,
     observed::{Call, Observed, Outcome},
-    state::{MAX_FAILED_STARTS, Origin},
+    state::{GroupState, MAX_FAILED_STARTS, Origin},
     status::{Machine, Phase, Snapshot},
 };
 use crate::{elapsed, format_duration};
@@ -30,6 +30,8 @@ pub enum Limit {
     NoList,
     /// The group's maximum.
     Maximum(i32),
+    /// The desired count equals the maximum during a replacement.
+    NoRoomToReplace,
     MaxMachines,
     /// The number of machines without a sidecar.
     Untracked(usize),
@@ -49,6 +51,7 @@ impl fmt::Display for Limit {
             Self::Maximum(max) => {
                 write!(f, "machines that are shutting down or stopped count towards the maximum of {max}")
             }
+            Self::NoRoomToReplace => write!(f, "replacing the machines needs a higher maxDesired"),
             Self::MaxMachines => write!(f, "all groups together have reached --max-machines"),
             Self::Untracked(number) => write!(f, "{number} machines have no reporting sidecar"),
             Self::FailedStarts(delay) => {
@@ -62,6 +65,11 @@ impl fmt::Display for Limit {
 
 fn backoff((first, longest): (Duration, Duration), doublings: u32) -> Duration {
     first.saturating_mul(1 << doublings.min(16)).min(longest)
+}
+
+/// Forgets failed starts that no longer delay a launch. Call this only while the group lacks no machine.
+pub(super) fn expire_failed_starts(input: &Input<'_>, state: &mut GroupState) {
+    state.failed_starts.take_if(|failed| elapsed(failed.last, input.now) > START_BACKOFF.1);
 }
 
 /// Returns whether to launch a machine during an outage. If it reports, the silent machines have really failed.

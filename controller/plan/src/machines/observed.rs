@@ -186,12 +186,16 @@ impl Observed {
     }
 
     /// Finds the bridges that have failed to join shards which other bridges have joined.
-    pub(super) fn compare_memberships(&mut self, timeouts: &Timeouts, now: Timestamp) {
+    pub(super) fn compare_memberships(&mut self, state: &GroupState, timeouts: &Timeouts, now: Timestamp) {
         let current = |sidecar: &Sidecar| sidecar.membership().filter(|_| sidecar.is_reporting(timeouts, now));
         let all: BTreeSet<_> = self.sidecars.values().filter_map(current).collect();
 
-        for sidecar in self.sidecars.values_mut() {
-            let lags = current(sidecar).is_some_and(|own| all.iter().any(|other| own.lags_behind(*other)));
+        for (id, sidecar) in &mut self.sidecars {
+            // The successors of a bridge may have other shards, so it is enough that it serves any.
+            let is_replaced = state.machines.get(id).is_some_and(|record| record.replace);
+            let compared = current(sidecar).filter(|own| !is_replaced || own.joined == 0);
+
+            let lags = compared.is_some_and(|own| all.iter().any(|other| own.lags_behind(*other)));
             sidecar.lagging_since = lags.then(|| sidecar.lagging_since.unwrap_or(now));
         }
     }

@@ -78,6 +78,11 @@ pub(super) fn finished(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Finished {
     for machine in snapshot.machines.iter().filter(|machine| !machine.has_power(Power::Terminating)) {
         let Some(deadline) = snapshot.deadline(machine, is_recorder) else { continue };
         let (id, is_overdue) = (machine.id.to_owned(), input.now >= deadline);
+        if machine.is_unreachable() {
+            finished.undeletable.push(id.clone());
+            finished.unreachable.push(id.clone());
+        }
+
         // An idle recorder may still be uploading, which only its confirmation rules out.
         let is_due = if has_stray_recording && !is_overdue && !machine.is_off() {
             false
@@ -95,10 +100,6 @@ pub(super) fn finished(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Finished {
             snapshot.trusts_silence() && (is_overdue || (machine.record.failed_to_start() && is_current))
         };
         if !is_due {
-            if machine.is_unreachable() {
-                finished.undeletable.push(id.clone());
-                finished.unreachable.push(id);
-            }
             continue;
         }
         if machine.is_deletable(input.provider) {
@@ -116,6 +117,8 @@ pub(super) fn finished(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Finished {
             finished.undeletable.push(id);
         }
     }
+    finished.undeletable.dedup();
+
     let free = MAX_CONCURRENT_DELETIONS.saturating_sub(Observed::running(&snapshot.observed.deletions));
     finished.delete.truncate(if snapshot.has_current_list(input.provider) { free } else { 0 });
     finished

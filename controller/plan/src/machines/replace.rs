@@ -3,11 +3,21 @@
 //! The group launches one machine more than it needs. Once that machine has proved itself, it makes an outdated machine
 //! surplus, and the ordinary scale-down removes that one.
 
-use super::{input::Input, status::Machine};
+use super::{
+    input::Input,
+    status::{Machine, Snapshot},
+};
+use crate::scaling::Options;
 
 /// Returns whether a machine is to be replaced now.
 pub(super) fn is_due(input: &Input<'_>, machine: &Machine<'_>) -> bool {
     machine.record.replace && !machine.record.is_protected(input.now)
+}
+
+/// Returns whether the next replacement may start. Shutdowns can take hours, so they must leave room for a scale-up.
+pub(super) fn may_continue(snapshot: &Snapshot<'_>, options: &Options) -> bool {
+    let limit = usize::try_from(options.max - options.up_quantity).unwrap_or(0);
+    snapshot.state.size() < limit || !snapshot.machines.iter().any(|one| one.is_leaving() && one.record.replace)
 }
 
 /// Returns the additional machine, for as long as it must neither be removed nor cause a removal.

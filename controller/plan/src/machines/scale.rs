@@ -83,10 +83,10 @@ pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(Str
         decide_with_guard(&ScalingInput { model, memory: &memory, count: regular, busy, samples, now: input.now });
 
     let max = decision.options.max;
-    let target = decision.desired + i32::from(to_replace > 0 && decision.desired > 0);
-    if target > decision.desired {
-        let advice = if target > max { ", which needs a higher maxDesired" } else { "" };
-        decision.why = format!("{}; {} to replace{advice}", decision.why, crate::count(to_replace as u64, "machine"));
+    let is_replacing = to_replace > 0 && decision.desired > 0;
+    let target = decision.desired + i32::from(is_replacing && replace::may_continue(snapshot, &decision.options));
+    if is_replacing {
+        decision.why = format!("{}; {} to replace", decision.why, crate::count(to_replace as u64, "machine"));
     }
 
     let outdated_max = (count > max && (keeps_existing || snapshot.state.outdated_max == Some(max))).then_some(max);

@@ -340,7 +340,7 @@ impl GroupState {
         let Some(record) = self.machines.get_mut(id) else { return };
         let new = Shutdown { reason, requested: now, acknowledged: None, empty_since: None };
         record.shutdown.get_or_insert(new).reason = reason;
-        if reason.is_failed_start() {
+        if reason.is_failed_start() && !record.replace {
             let launched = record.created;
             self.count_failed_start(launched, image, now);
         }

@@ -308,8 +308,8 @@ groups:
         expr: sum by (job) (increase(roompin_controller_warnings_total{reason=~"DrainDeadlineExceeded|Evacuating"}[15m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: A shard or bridge of {{ $labels.job }} was removed at its drain deadline while it was in use.
-          description: Its participants were disconnected. The event DrainDeadlineExceeded, or the log for machines, gives their number.
+          summary: A shard, bridge or machine of {{ $labels.job }} was removed at its drain deadline without being known to be empty.
+          description: Any participants were disconnected. The event DrainDeadlineExceeded, or the log for machines, gives their number.
           runbook: docs/alerts.md#roompincallscut
 
       - alert: RoompinRecorderSparesShort

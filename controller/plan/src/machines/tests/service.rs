@@ -61,9 +61,13 @@ fn machines_that_cannot_report_are_named_until_their_deletion_is_reported() {
     group.join(&["id-0"], 2, 2);
     group.run(6);
 
-    for _ in 0..230 {
+    group.model.launch = false;
+    for minute in 0..300 {
+        group.unattributed = minute < 10;
         assert_eq!(group.run(1).unreachable, ["a", "b"]);
     }
+
+    group.model.launch = true;
     assert!(group.run(20).unreachable.is_empty());
     assert_eq!(group.cut, ["a", "b"]);
 }
@@ -128,6 +132,21 @@ fn replacement_waits_for_each_new_bridge_to_join_all_shards() {
     group.run(60);
     assert_eq!(group.stopping(), ["a", "b"]);
     assert_eq!((group.launches.len(), group.deleted.len()), (2, 0));
+}
+
+#[test]
+fn replacement_after_the_loss_of_a_shard_is_gradual_and_leaves_room_to_scale_up() {
+    let mut group = serving();
+    group.join(&["a", "b"], 1, 2);
+    group.model.options.max = 2;
+    group.state.replace_all();
+    assert_eq!(group.run(1).limit, Some(Limit::NoRoomToReplace));
+
+    group.model.options.max = 4;
+    group.run(1);
+    group.join(&["id-0"], 2, 2);
+    assert!(group.run(30).failed.is_empty());
+    assert_eq!((group.stopping(), group.launches.len()), (vec!["a"], 1));
 }
 
 #[test]
