@@ -112,7 +112,7 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
     let paused = observed.detect_pause(input.timeouts, input.now);
     state.clamp_times(input.model.grace, input.now);
     observed.prune(state, input.timeouts, input.now);
-    observed.compare_memberships(state, input.timeouts, input.now);
+    observed.assess_sidecars(state, input.timeouts, input.now);
     let wait = input.timeouts.initial_wait.saturating_sub(elapsed(observed.waiting_since, input.now));
     let mut plan = Plan { events: inventory::add(input, state, observed), ..Plan::default() };
     plan.events.extend(paused.then_some(Event::Paused));

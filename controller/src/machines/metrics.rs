@@ -215,8 +215,8 @@ impl MachineMetrics {
     }
 
     /// Counts a machine that was deleted while it may have been in use.
-    pub(crate) fn count_cut(&self, was_recording: bool) {
-        self.warnings.with_label_values(&[if was_recording { RECORDING_LOST } else { CALLS_CUT }]).inc();
+    pub(crate) fn count_cut(&self, may_record: bool) {
+        self.warnings.with_label_values(&[if may_record { RECORDING_LOST } else { CALLS_CUT }]).inc();
     }
 
     pub(crate) fn count_lost(&self) {
@@ -233,6 +233,10 @@ impl MachineMetrics {
     /// Records for each provider whether its lists fail, and its number of orphans.
     pub(crate) fn set_clouds(&self, clouds: BTreeMap<String, (bool, usize)>) {
         *self.clouds.lock() = clouds;
+    }
+
+    pub(crate) fn has_failing_list(&self) -> bool {
+        self.clouds.lock().values().any(|(is_failing, _)| *is_failing)
     }
 
     /// Returns the number of orphans in all clouds.

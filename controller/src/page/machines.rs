@@ -21,6 +21,7 @@ pub(super) fn view(name: &str, groups: &Groups, now: Timestamp) -> PageView {
     let mut view = PageView { leads, ..PageView::default() };
     let mut problems = groups.damaged_files();
     problems.extend(groups.is_unwritable().then(|| "The state directory is not writable.".to_owned()));
+    problems.extend(groups.metrics.has_failing_list().then(|| "A cloud's machines cannot be listed.".to_owned()));
     let orphans = groups.metrics.orphans() as u64;
     problems
         .extend((orphans > 0).then(|| format!("Found {} without a group; see the log.", count(orphans, "machine"))));
@@ -36,9 +37,6 @@ pub(super) fn view(name: &str, groups: &Groups, now: Timestamp) -> PageView {
         view.groups.push(GroupRow::named(group.stored.definition.name.clone(), status));
         view.instances.extend(rows(&group, groups, now));
         problems.extend(problems_of(&group));
-        if let Some(limit @ Limit::NoRoomToReplace) = &group.summary.limit {
-            problems.push(format!("{}: {limit}.", group.stored.definition.name));
-        }
     }
     let conferences = view.instances.iter().filter(|row| row.kind == "bridge").filter_map(|row| row.conferences).sum();
     view.machines =
@@ -57,9 +55,11 @@ fn problems_of(group: &Group) -> impl Iterator<Item = String> {
     ];
 
     let found = faults.into_iter().filter(|(ids, _)| !ids.is_empty());
-    found.map(|(ids, fault)| {
-        format!("{}: {} {fault}.", group.stored.definition.name, count(ids.len() as u64, "machine"))
-    })
+    let of_machines = found.map(|(ids, fault)| format!("{} {fault}", count(ids.len() as u64, "machine")));
+    let outage = summary.outage.then(|| "fewer than half of the sidecars report".to_owned());
+    let limit = summary.limit.iter().filter(|limit| limit.is_fault()).map(Limit::to_string);
+
+    of_machines.chain(outage).chain(limit).map(|problem| format!("{}: {problem}.", group.stored.definition.name))
 }
 
 /// Returns the remarks beside a machine's name.

@@ -107,7 +107,7 @@ async fn state_of_an_earlier_release_keeps_its_group_and_machines() {
             let machine: Value = serde_json::from_str(line).unwrap();
             fs::write(site.path("machines").join(machine["id"].as_str().unwrap()), line).unwrap();
         }
-        let before = site.stored("bridges")["state"]["machines"].take();
+        let mut expected = site.stored("bridges")["state"]["machines"].take();
         let mut process = site.start(site.command());
         site.wait_for_metric("existing 2").await;
         let rest = format!("http://{}", site.rest.address());
@@ -124,7 +124,12 @@ async fn state_of_an_earlier_release_keeps_its_group_and_machines() {
             serde_json::from_str::<Value>(&read(release.join("group.json"))).unwrap()
         );
         process.terminate().await;
-        assert_eq!(site.stored("bridges")["state"]["machines"], before);
+
+        // The machines count as launched with the current configuration, and so are not outdated.
+        for record in expected.as_object_mut().unwrap().values_mut() {
+            record["configuration"] = response["instanceGroup"]["instanceConfigurationId"].clone();
+        }
+        assert_eq!(site.stored("bridges")["state"]["machines"], expected);
         assert_eq!((site.launched(), site.machines().len()), (0, 2));
     }
 }

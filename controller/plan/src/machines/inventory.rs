@@ -73,7 +73,7 @@ fn apply_reports(input: &Input<'_>, state: &mut GroupState, observed: &Observed,
         // A sidecar can report before its instance has started, so only statistics show that the image works. Some
         // sidecars never send any.
         let has_started = sidecar.report.is_some() || elapsed(record.created, input.now) >= input.timeouts.startup;
-        let works = has_started && sidecar.works();
+        let works = has_started && sidecar.is_stable(input.timeouts);
         state.failed_starts.take_if(|failed| works && record.origin != Origin::Listed && record.created >= failed.last);
         if sidecar.stopping_since.is_some() {
             if let Some(shutdown) = &mut record.shutdown {

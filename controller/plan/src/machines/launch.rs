@@ -42,6 +42,13 @@ pub enum Limit {
     Throttled,
 }
 
+impl Limit {
+    /// Returns whether the limit needs an operator's attention.
+    pub fn is_fault(&self) -> bool {
+        !matches!(self, Self::DryRun(_) | Self::Disabled | Self::Throttled | Self::Maximum(_))
+    }
+}
+
 impl fmt::Display for Limit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

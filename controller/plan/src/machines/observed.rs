@@ -185,8 +185,8 @@ impl Observed {
         }
     }
 
-    /// Finds the bridges that have failed to join shards which other bridges have joined.
-    pub(super) fn compare_memberships(&mut self, state: &GroupState, timeouts: &Timeouts, now: Timestamp) {
+    /// Notes which bridges lack shards that other bridges have joined, and which instances work.
+    pub(super) fn assess_sidecars(&mut self, state: &GroupState, timeouts: &Timeouts, now: Timestamp) {
         let current = |sidecar: &Sidecar| sidecar.membership().filter(|_| sidecar.is_reporting(timeouts, now));
         let all: BTreeSet<_> = self.sidecars.values().filter_map(current).collect();
 
@@ -197,6 +197,7 @@ impl Observed {
 
             let lags = compared.is_some_and(|own| all.iter().any(|other| own.lags_behind(*other)));
             sidecar.lagging_since = lags.then(|| sidecar.lagging_since.unwrap_or(now));
+            sidecar.working_since = sidecar.works().then(|| sidecar.working_since.unwrap_or(now));
         }
     }
 

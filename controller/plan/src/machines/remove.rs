@@ -75,6 +75,11 @@ pub(super) fn finished(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Finished {
     // A recorder that matches no machine may run beside any other.
     let has_stray_recording =
         is_recorder && input.provider.list && snapshot.unmatched_sidecars().any(|(.., in_use)| in_use);
+
+    // If no reporting bridge is logged in, the silent ones may be all that the shards have.
+    let most_joined = snapshot.machines.iter().filter_map(Machine::membership).map(|shards| shards.joined).max();
+    let needs_silent = most_joined == Some(0);
+
     for machine in snapshot.machines.iter().filter(|machine| !machine.has_power(Power::Terminating)) {
         let Some(deadline) = snapshot.deadline(machine, is_recorder) else { continue };
         let (id, is_overdue) = (machine.id.to_owned(), input.now >= deadline);
@@ -99,7 +104,7 @@ pub(super) fn finished(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Finished {
             let is_current = elapsed(launched, snapshot.observed.since) < input.timeouts.startup;
             snapshot.trusts_silence() && (is_overdue || (machine.record.failed_to_start() && is_current))
         };
-        if !is_due {
+        if !is_due || (needs_silent && machine.is_unreachable()) {
             continue;
         }
         if machine.is_deletable(input.provider) {

@@ -20,6 +20,11 @@ pub(super) fn may_continue(snapshot: &Snapshot<'_>, options: &Options) -> bool {
     snapshot.state.size() < limit || !snapshot.machines.iter().any(|one| one.is_leaving() && one.record.replace)
 }
 
+/// Returns whether replaced machines still carry load, which will move to the new ones.
+pub(super) fn hides_load(snapshot: &Snapshot<'_>) -> bool {
+    snapshot.machines.iter().any(|machine| machine.record.replace && machine.is_leaving() && machine.in_use)
+}
+
 /// Returns the additional machine, for as long as it must neither be removed nor cause a removal.
 pub(super) fn additional<'a>(
     input: &Input<'_>,
@@ -39,5 +44,7 @@ pub(super) fn additional<'a>(
 fn is_proven(input: &Input<'_>, machine: &Machine<'_>) -> bool {
     // Some sidecars never send statistics.
     let has_started = machine.report().is_some() || machine.age >= input.timeouts.startup;
-    has_started && machine.works() && !machine.lacks_shards(input.allows_unused_shards)
+    let is_stable = machine.sidecar.is_some_and(|sidecar| sidecar.is_stable(input.timeouts));
+
+    has_started && is_stable && machine.works() && !machine.lacks_shards(input.allows_unused_shards)
 }

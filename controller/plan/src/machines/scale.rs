@@ -14,7 +14,9 @@ use super::{
 };
 use crate::{
     report::Busy,
-    scaling::{Basis, Decision, GroupModel, Sample, ScalingInput, ScalingState, decide_with_guard, retention},
+    scaling::{
+        Basis, Decision, GroupModel, Sample, ScaleCause, ScalingInput, ScalingState, decide_with_guard, retention,
+    },
 };
 
 /// Result of scaling one group.
@@ -79,8 +81,14 @@ pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(Str
     let to_replace = staying.iter().filter(|machine| replace::is_due(input, machine)).count();
     let regular = count - i32::from(to_replace > 0 && Some(count) > memory.desired);
     let (model, samples) = (input.model, &snapshot.observed.samples.list());
-    let mut decision =
-        decide_with_guard(&ScalingInput { model, memory: &memory, count: regular, busy, samples, now: input.now });
+    let scaling = ScalingInput { model, memory: &memory, count: regular, busy, samples, now: input.now };
+    let mut decision = decide_with_guard(&scaling);
+
+    let scales_down = decision.change.as_ref().is_some_and(|change| change.by == ScaleCause::Down);
+    if scales_down && (regular < count || replace::hides_load(snapshot)) {
+        decision = decide_with_guard(&ScalingInput { samples: &[], ..scaling });
+        "not scaling down during a replacement".clone_into(&mut decision.why);
+    }
 
     let max = decision.options.max;
     let is_replacing = to_replace > 0 && decision.desired > 0;
@@ -162,10 +170,14 @@ fn surplus<'a>(
     present.retain(|machine| Some(machine.id) != additional);
 
     present.sort_by_key(|machine| {
-        let is_current = [!machine.record.replace, !machine.record.is_outdated(input.image)];
+        // An outdated bridge may be in the very shard that a current one has failed to join.
+        let is_outdated = machine.record.is_outdated(input.image);
+        let is_suspect = !is_outdated && machine.lacks_shards(input.allows_unused_shards);
+        let by_state = Reverse([is_suspect, machine.record.replace, is_outdated]);
+
         let report = machine.report();
         let stress = report.and_then(|report| report.stress).map(f64::to_bits);
-        (!machine.reporting, is_current, report.and_then(users), stress, Reverse(machine.record.created))
+        (!machine.reporting, by_state, report.and_then(users), stress, Reverse(machine.record.created))
     });
     let (working, others): (Vec<&Machine<'_>>, Vec<_>) = present.into_iter().partition(|machine| machine.works());
     let spare_others = (working.len().min(desired) + others.len()).saturating_sub(desired);

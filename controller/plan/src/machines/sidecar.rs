@@ -71,6 +71,8 @@ pub struct Sidecar {
     pub(super) incomplete_since: Option<Timestamp>,
     /// Start of the period in which it has [lagged behind](Membership::lags_behind) another bridge.
     pub(super) lagging_since: Option<Timestamp>,
+    /// Start of the period in which the instance has [worked](Self::works).
+    pub(super) working_since: Option<Timestamp>,
     /// The sidecars that report, oldest first.
     senders: Vec<Sender>,
     /// The sidecars that fell silent during a recording. They are awaited for as long as a shutdown may take.
@@ -158,6 +160,11 @@ impl Sidecar {
         self.failing_since.is_none() && self.serves_shards()
     }
 
+    /// Returns whether the instance has worked for several reports, so that it did not fail right after its start.
+    pub(super) fn is_stable(&self, timeouts: &Timeouts) -> bool {
+        self.has_lasted(self.working_since, timeouts.report())
+    }
+
     /// Records a confirmation, and returns whether all sidecars of the machine have sent one.
     pub(super) fn record_confirmation(&mut self, identity: &Identity, timeouts: &Timeouts, now: Timestamp) -> bool {
         // An operator's confirmation, for a machine that was deleted by hand, names no particular sidecar.
@@ -216,6 +223,7 @@ impl Sidecar {
             &mut self.failing_since,
             &mut self.incomplete_since,
             &mut self.lagging_since,
+            &mut self.working_since,
         ]
         .into_iter()
         .flatten();

@@ -146,7 +146,12 @@ impl World {
             self.clock_error = self.rng.random_range(-600..600);
             self.counts.add("clock step", 1);
         }
-        if faulty && self.rng.random_ratio(1, 3000) {
+
+        // Once the image is repaired, the operator follows the runbook for bridges that have not joined.
+        let is_unmarked = |id: &String| self.disk.machines.get(id).is_some_and(|record| !record.replace);
+        let follows_runbook =
+            self.faults == Faults::default() && self.last_plan.summary.not_joined.iter().any(is_unmarked);
+        if follows_runbook || (faulty && self.rng.random_ratio(1, 3000)) {
             self.disk.replace_all();
             self.counts.add("replacement", 1);
         }

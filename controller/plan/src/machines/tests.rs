@@ -269,7 +269,7 @@ fn broken_image_is_retried_one_machine_at_a_time_with_doubling_delays() {
         group.run(1);
     }
     group.sidecars.insert(format!("id-{}", group.launches.len() - 1), (bridge(0), false));
-    group.run(2);
+    group.run(5);
     assert_eq!((group.cloud.len(), &group.state.failed_starts), (5, &None));
 }
 

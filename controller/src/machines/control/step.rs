@@ -14,8 +14,7 @@ use crate::{
     },
     metrics::ScalingCounts,
     plan::{
-        machines::{self, Event, Input, Limit, Plan, Provider, Reason, Summary},
-        report::Busy,
+        machines::{self, Event, Input, Plan, Provider, Reason, Summary},
         scaling::GroupModel,
     },
     random,
@@ -179,7 +178,7 @@ impl Step {
         match &summary.limit {
             limit if *limit == group.summary.limit => {}
             None => {}
-            Some(limit @ (Limit::DryRun(_) | Limit::Disabled | Limit::Throttled | Limit::Maximum(_))) => {
+            Some(limit) if !limit.is_fault() => {
                 tracing::info!(group = name, %limit, "scaling is limited");
             }
             Some(limit) => tracing::warn!(group = name, %limit, "scaling is limited"),
@@ -206,7 +205,9 @@ impl Step {
                 participants,
                 "the drain deadline has passed; deleting a machine that may be in use"
             );
-            groups.metrics.count_cut(last.is_some_and(|last| last.busy == Some(Busy::Busy)));
+            groups
+                .metrics
+                .count_cut(group.stored.definition.kind().is_recorder() && last.is_none_or(|last| !last.is_idle()));
         }
         for id in &calls.deletions {
             tracing::info!(group = name, id, "deleting machine");

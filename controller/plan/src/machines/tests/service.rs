@@ -68,6 +68,10 @@ fn machines_that_cannot_report_are_named_until_their_deletion_is_reported() {
     }
 
     group.model.launch = true;
+    group.join(&["id-0"], 0, 2);
+    assert_eq!(group.run(3).unreachable, ["a", "b"], "no other bridge works");
+
+    group.join(&["id-0"], 2, 2);
     assert!(group.run(20).unreachable.is_empty());
     assert_eq!(group.cut, ["a", "b"]);
 }
@@ -115,6 +119,19 @@ fn changed_configuration_replaces_nothing_but_outdated_machines_leave_first() {
 }
 
 #[test]
+fn current_bridge_that_lacks_a_shard_leaves_before_outdated_ones() {
+    let mut group = serving();
+    group.image = "new";
+    group.set_desired(3);
+    group.run(1);
+    group.join(&["id-0"], 2, 3);
+
+    group.set_desired(2);
+    group.run(1);
+    assert_eq!(group.stopping(), ["id-0"]);
+}
+
+#[test]
 fn replacement_waits_for_each_new_bridge_to_join_all_shards() {
     let mut group = serving();
     group.state.replace_all();
@@ -125,7 +142,9 @@ fn replacement_waits_for_each_new_bridge_to_join_all_shards() {
 
     group.join(&["id-0"], 3, 3);
     group.restart();
-    group.run(5);
+    group.run(3);
+    assert!(group.stopping().is_empty(), "the new bridge may still crash");
+    group.run(3);
     assert_eq!(group.stopping(), ["a"]);
 
     group.join(&["id-1"], 3, 3);
@@ -147,6 +166,21 @@ fn replacement_after_the_loss_of_a_shard_is_gradual_and_leaves_room_to_scale_up(
     group.join(&["id-0"], 2, 2);
     assert!(group.run(30).failed.is_empty());
     assert_eq!((group.stopping(), group.launches.len()), (vec!["a"], 1));
+}
+
+#[test]
+fn idle_replacements_cause_no_scale_down_while_the_old_bridges_carry_the_calls() {
+    let mut group = serving();
+    group.model.autoscale = true;
+    group.state.replace_all();
+    for id in ["id-0", "id-1"] {
+        group.run(6);
+        group.join(&[id], 2, 2);
+    }
+
+    group.run(60);
+    assert_eq!(group.stopping(), ["a", "b"]);
+    assert_eq!(group.state.scaling.desired, Some(2));
 }
 
 #[test]
