@@ -30,7 +30,8 @@ config=/etc/roompin/roompin.yaml
 fails roompin-proxy check --config $config
 sed -i -E 's/# (- \{ name: shard-([12]), address: ")[^"]*/\1127.0.0.1:800\2/; /^  tls:/d' $config
 if [[ -e /packages/old.deb ]]; then
-  # Its configuration had to name them.
+  # The first release has no meeting check, and its configuration had to name these paths.
+  sed -i '/^jitsi:/d' $config
   printf 'snapshot: { path: /var/lib/roompin/pins }\nupgrade: { socket: /run/roompin/upgrade.sock }\n' >> $config
 fi
 roompin-proxy check --config $config
