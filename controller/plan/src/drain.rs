@@ -249,8 +249,8 @@ pub fn evacuation(overdue: &Outcome, input: &DrainInput<'_>) -> Option<(u64, Out
         progress: Progress::Waiting(format!("{} to move to other shards", count(tunnels, "participant"))),
         notes: vec![Note::warning(
             "Evacuating",
-            "The drain deadline has passed, so the remaining rooms move to other shards. They lose their passwords, \
-             lobbies and moderator roles, and their recordings end.",
+            "The drain deadline has passed, so the remaining rooms move to other shards. Their recordings end. \
+             Without the shard module, they also lose their passwords, lobbies and moderator roles.",
         )],
         ..*overdue
     };

@@ -4,7 +4,7 @@ mod access;
 mod api_faults;
 mod availability;
 mod cordon;
-mod drift;
+pub(crate) mod drift;
 mod load;
 mod module;
 mod ownership;

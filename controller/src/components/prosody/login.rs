@@ -15,7 +15,7 @@ use crate::{
         problems::Problems,
         variables::{UNKNOWN, may_be_true, value},
     },
-    model::{Component, ShardModel},
+    model::{Component, Problem, ShardModel},
     resources::{env::Variables, overlay, shard::WiredShard},
 };
 
@@ -108,6 +108,20 @@ impl Field {
         };
         Some(Self { name, methods, admits_guests })
     }
+}
+
+/// Returns a warning for each login variable that another program has set in Prosody's StatefulSet. The controller owns
+/// no such entry, so it does not restore it.
+pub(crate) fn overrides(model: &ShardModel, live: &Value) -> Vec<Problem> {
+    const SWITCHES: [&str; 6] =
+        ["ENABLE_AUTH", "ENABLE_GUESTS", "AUTH_TYPE", "PROSODY_AUTH_TYPE", "JWT_ALLOW_EMPTY", "JWT_AUTH_TYPE"];
+
+    let variables = live["spec"]["template"]["spec"]["containers"][0]["env"].as_array().into_iter().flatten();
+    let switches = variables.filter_map(|variable| variable["name"].as_str()).filter(|name| SWITCHES.contains(name));
+    let foreign = switches.filter(|name| Environment::of_prosody(model, None).own.iter().all(|own| own.name != *name));
+
+    let advice = "another program has set this variable in Prosody's StatefulSet, which overrides the login; remove it";
+    foreign.map(|name| Problem { path: name.to_owned(), advice: advice.to_owned() }).collect()
 }
 
 /// Returns a spec without the parts that are known not to affect who is admitted.

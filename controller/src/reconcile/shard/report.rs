@@ -11,6 +11,8 @@ use crate::{
     apply::drift,
     build,
     build::{Component, signalling_revision},
+    components::prosody::login,
+    model::Problem,
     observe,
     observe::{
         OwnerState, PodView,
@@ -209,7 +211,7 @@ impl ShardReconciler<'_> {
         };
         let bridges = self.bridges(bridges);
         let of_spec = self.model.iter().flat_map(|model| model.warnings.clone());
-        let warned = warnings(&of_spec.chain(drift::warnings(&self.live)).collect::<Vec<_>>());
+        let warned = warnings(&of_spec.chain(self.drift_warnings()).collect::<Vec<_>>());
         let cordoned = cordon::condition(self.observation.cordoned.as_ref());
         [available, signalling, bridges, recorders, limited, cordoned, progressing, paused]
             .into_iter()
@@ -243,6 +245,15 @@ impl ShardReconciler<'_> {
                 Fact::new(kinds::BRIDGES, false, "NoneReady", format!("{text}{}.", self.why_no_bridge()))
             }
         }
+    }
+
+    /// Describes the changes of other programs that remain in effect.
+    fn drift_warnings(&self) -> Vec<Problem> {
+        let prosody = self.live.get("StatefulSet", &build::name(&self.shard.name_any(), Component::Prosody));
+        let overrides =
+            self.model.iter().zip(prosody).flat_map(|(model, prosody)| login::overrides(model, &prosody.data));
+
+        drift::warnings(&self.live).chain(overrides).collect()
     }
 
     /// Lists the host ports of the bridges, unless they all have the configured port.
@@ -305,7 +316,7 @@ impl ShardReconciler<'_> {
                 .map(|one| &one.message)
         });
         notes.extend(now.filter(|_| now != before).map(|text| Note::warning("SiteUnreachable", text)));
-        if matches!(self.owner, OwnerState::None) || drift::warnings(&self.live).next().is_some() {
+        if matches!(self.owner, OwnerState::None) || !self.drift_warnings().is_empty() {
             // A Jitsi publishes the warnings about its spec once for all of its shards.
             notes.extend(new_warnings(&self.status.conditions, &status.conditions));
         }

@@ -1,6 +1,7 @@
 //! Measures the controller's cost at rest, and its time to replace a dead bridge. It asserts no figure.
 //!
 //! `ROOMPIN_CONTROLLER` names the binary to measure, which should be a release build, and `ROOMPIN_SHARDS` the sizes.
+//! With `ROOMPIN_WEBHOOK` set, an admission webhook changes every workload.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -83,6 +84,10 @@ async fn cost_at_rest() {
     kit.tasks.drain(..).for_each(|task| task.abort());
     kit.tasks.push(tokio::spawn(testkit::serve_stubs(kit.client(), kit.namespace().to_owned())));
     kit.tasks.push(tokio::spawn(serve_bridges(kit.cluster.pods())));
+    if std::env::var_os("ROOMPIN_WEBHOOK").is_some() {
+        crate::shards::drift::install_webhook(&kit).await;
+    }
+
     let kubeconfig = forward(kit.cluster.client_as("measured").await, kit.namespace()).await;
     let replica = Replica::start_with("measured", &kubeconfig, kit.namespace());
     let pid = replica.process.id();

@@ -79,7 +79,7 @@ async fn wait_for_admission(kit: &TestController, is_mutating: bool) {
     panic!("the change of the webhook's configuration has no effect");
 }
 
-async fn install_webhook(kit: &TestController) {
+pub(crate) async fn install_webhook(kit: &TestController) {
     let name = kit.namespace();
     let configuration = json!({"metadata": {"name": name}, "webhooks": [{
         "name": "mirror.example.org",
@@ -166,4 +166,15 @@ async fn drift_that_has_been_rolled_out_is_repaired_after_the_calls() {
 
     kit.set_conferences("jitsi-sample-0", 0);
     kit.eventually("the image is repaired", async || image(&kit, PROSODY).await != CHANGED).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn added_variable_that_overrides_the_login_is_reported() {
+    let kit = TestController::sample().await;
+    let variable = json!({"name": "ENABLE_AUTH", "value": "0"});
+    let patch = json!([{"op": "add", "path": "/spec/template/spec/containers/0/env/-", "value": variable}]);
+    kit.api().patch(PROSODY, JSON_PATCH, &patch).await.ok();
+
+    kit.eventually("an event warns", async || json!(kit.events().await).to_string().contains("overrides the login"))
+        .await;
 }
