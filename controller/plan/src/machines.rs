@@ -116,7 +116,12 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
     let wait = input.timeouts.initial_wait.saturating_sub(elapsed(observed.waiting_since, input.now));
     let mut plan = Plan { events: inventory::add(input, state, observed), ..Plan::default() };
     plan.events.extend(paused.then_some(Event::Paused));
-    plan.summary.outage = Snapshot::new(state, observed, input.timeouts, input.now).is_outage();
+
+    let snapshot = Snapshot::new(state, observed, input.timeouts, input.now);
+    plan.summary.outage = snapshot.is_outage();
+    if snapshot.unmatched_sidecars().any(|(.., in_use)| in_use) {
+        observed.unmatched_seen = Some(input.now);
+    }
     if plan.summary.outage {
         observed.healthy_since = input.now;
     }

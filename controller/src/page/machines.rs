@@ -48,14 +48,15 @@ pub(super) fn view(name: &str, groups: &Groups, now: Timestamp) -> PageView {
 fn problems_of(group: &Group) -> impl Iterator<Item = String> {
     let summary = &group.summary;
     let faults = [
-        (&summary.not_joined, "not logged in to all shards"),
-        (&summary.unreachable, "silent and possibly in use, to be deleted at the deadline"),
-        (&summary.failed, "failed"),
-        (&summary.unlisted, "missing from the cloud's list"),
+        (summary.not_joined.len(), "not logged in to all shards"),
+        (summary.unreachable.len(), "silent and possibly in use, to be deleted at the deadline"),
+        (summary.undeletable.len().saturating_sub(summary.unreachable.len()), "left over; see the log"),
+        (summary.failed.len(), "failed"),
+        (summary.unlisted.len(), "missing from the cloud's list"),
     ];
 
-    let found = faults.into_iter().filter(|(ids, _)| !ids.is_empty());
-    let of_machines = found.map(|(ids, fault)| format!("{} {fault}", count(ids.len() as u64, "machine")));
+    let found = faults.into_iter().filter(|(number, _)| *number > 0);
+    let of_machines = found.map(|(number, fault)| format!("{} {fault}", count(number as u64, "machine")));
     let outage = summary.outage.then(|| "fewer than half of the sidecars report".to_owned());
     let limit = summary.limit.iter().filter(|limit| limit.is_fault()).map(Limit::to_string);
 

@@ -92,6 +92,9 @@ pub struct Observed {
     pub(super) list_failed: bool,
     /// Sidecars by machine ID, including those that match no machine.
     pub(super) sidecars: BTreeMap<String, Sidecar>,
+    /// Latest time at which a sidecar that matches no machine reported use. Unlike the records, this stays current
+    /// while the disk is full.
+    pub(super) unmatched_seen: Option<Timestamp>,
     /// Launch calls by machine name.
     pub(super) launches: BTreeMap<String, Call>,
     /// Delete calls by machine ID.
@@ -116,6 +119,7 @@ impl Observed {
             lists: [None, None],
             list_failed: false,
             sidecars: BTreeMap::new(),
+            unmatched_seen: None,
             launches: BTreeMap::new(),
             deletions: BTreeMap::new(),
             failed_calls: (0, now),
@@ -290,7 +294,7 @@ impl Observed {
         });
         let contacts = self.sidecars.values_mut().flat_map(Sidecar::times);
         let periods = [&mut self.since, &mut self.waiting_since, &mut self.healthy_since, &mut self.failed_calls.1];
-        for time in periods.into_iter().chain(calls).chain(contacts) {
+        for time in periods.into_iter().chain(calls).chain(contacts).chain(&mut self.unmatched_seen) {
             *time = now.min(*time);
         }
     }

@@ -173,7 +173,8 @@ fn surplus<'a>(
         // An outdated bridge may be in the very shard that a current one has failed to join.
         let is_outdated = machine.record.is_outdated(input.image);
         let is_suspect = !is_outdated && machine.lacks_shards(input.allows_unused_shards);
-        let by_state = Reverse([is_suspect, machine.record.replace, is_outdated]);
+        let is_unhealthy = machine.sidecar.is_some_and(|sidecar| sidecar.failing_since.is_some());
+        let by_state = Reverse([is_unhealthy, is_suspect, machine.record.replace, is_outdated]);
 
         let report = machine.report();
         let stress = report.and_then(|report| report.stress).map(f64::to_bits);

@@ -191,7 +191,8 @@ impl<'a> Machine<'a> {
     pub(super) fn received_command(&self) -> bool {
         let last = self.sidecar.and_then(|sidecar| sidecar.report.as_ref()).filter(|one| one.busy != Some(Busy::Busy));
         self.record.shutdown.is_some_and(|shutdown| {
-            shutdown.acknowledged.is_some() || last.is_some_and(|report| report.at > Some(shutdown.requested))
+            let has_polled_since = last.is_some_and(|report| report.at > Some(shutdown.requested));
+            shutdown.acknowledged.is_some() || (has_polled_since && !shutdown.reason.is_silence())
         })
     }
 
@@ -265,6 +266,7 @@ impl<'a> Snapshot<'a> {
             shutdown.acknowledged.or(Some(shutdown.requested.max(self.observed.healthy_since))),
             machine.sidecar.filter(|_| is_recorder).and_then(|sidecar| sidecar.used),
             machine.record.possibly_reported.and_then(|at| at.checked_add(self.timeouts.silence).ok()),
+            machine.record.possibly_reported.and(self.observed.unmatched_seen),
         ];
         starts.into_iter().flatten().max()?.checked_add(self.timeouts.drain).ok()
     }
