@@ -330,7 +330,7 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
             waiting.push(format!("{} to end", count(*number, "conference")));
             interrupted.push(count(*number, "conference"));
         }
-        // Nobody can reach the shard any longer, which the proxies confirm below.
+        // No proxy routes to the shard. The check below also requires that its tunnels have closed.
         Err(_) if reports.proxies_expected && is_down_everywhere(input) => {}
         Err(why) => {
             waiting.push(format!("jicofo to respond ({why})"));

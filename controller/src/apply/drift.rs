@@ -1,7 +1,7 @@
 //! Decides which differences between a live object and its desired document are repaired.
 //!
 //! Admission webhooks may change what the controller applies. The API server's response is then in effect, and is
-//! recorded in an annotation, so that later leaders can tell it from drift. Applying the original pod template again
+//! recorded in an annotation, so that a later leader does not repair it. Applying the original pod template again
 //! would restart the pods whenever a webhook is unavailable or has changed.
 
 use kube::{

@@ -179,7 +179,7 @@ impl Store {
         }
     }
 
-    /// Returns the record for a lookup. `home` is the shard that asks, provided that the room is pinned to it.
+    /// Returns the record for a lookup. `home` is the requesting shard, if the room is pinned to it.
     pub(super) fn record(&self, id: MeetingId, home: Option<&ShardName>) -> Option<Record> {
         let meeting = self.meetings.get(&id)?;
         let current = meeting.current.as_ref()?;

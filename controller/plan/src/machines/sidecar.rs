@@ -150,12 +150,12 @@ impl Sidecar {
         known.filter_map(|sender| sender.membership).min()
     }
 
-    /// Returns whether conferences can be assigned to the machine, as far as its reports tell.
+    /// Returns whether the bridge has joined a shard and lags behind no other bridge. Other instances always pass.
     pub(super) fn serves_shards(&self) -> bool {
         self.lagging_since.is_none() && self.membership().is_none_or(|shards| shards.joined > 0)
     }
 
-    /// Returns whether the latest messages give no reason to doubt that the instance works.
+    /// Returns whether the latest reports show neither a failure nor a missing login.
     pub(super) fn works(&self) -> bool {
         self.failing_since.is_none() && self.serves_shards()
     }

@@ -5,7 +5,7 @@ use super::{Health, Observed, Wanted, input::updatable, standby};
 /// The role of each shard in one plan. Shards without a role continue to drain or to stand by.
 #[derive(Default)]
 pub(super) struct Selection<'a> {
-    /// The shards that are meant to stay.
+    /// The desired shards, none of which needs replacement.
     pub(super) targets: Vec<&'a Observed>,
     /// Active shards that stay until enough other shards are serving.
     pub(super) interim: Vec<&'a Observed>,
