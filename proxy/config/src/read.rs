@@ -239,11 +239,13 @@ fn snapshot(root: &mut Section<'_>) -> Option<Snapshot> {
         }
     };
     let interval = s.duration("interval", defaults::SNAPSHOT_INTERVAL, SECOND, HOUR);
-    let default = systemd_dir("STATE_DIRECTORY").filter(|_| s.field("path").is_none());
-    Some(Snapshot {
-        path: default.map(|directory| directory.join(SNAPSHOT_FILE)).or_else(|| s.output("path"))?,
-        interval,
-    })
+    if s.field("path").is_some() {
+        return Some(Snapshot { path: s.output("path")?, interval });
+    }
+
+    // One file must work with and without systemd, whose sandbox makes the configuration's directory read-only.
+    let directory = systemd_dir("STATE_DIRECTORY").unwrap_or_else(|| s.context.base.into());
+    Some(Snapshot { path: directory.join(SNAPSHOT_FILE), interval })
 }
 
 fn shutdown(mut s: Section<'_>, is_alone: bool) -> Shutdown {
