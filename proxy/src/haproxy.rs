@@ -83,6 +83,8 @@ pub(crate) struct View {
     /// Number of rooms known from the stick table.
     pub(crate) rooms: usize,
     pub(crate) peers: Vec<PeerView>,
+    /// The reasons why switching traffic to this replica now could move or split rooms.
+    pub(crate) obstacles: Vec<String>,
 }
 
 /// Status of one HAProxy peer.

@@ -37,9 +37,10 @@ pub(super) async fn join(
         events: routing.events.clone(),
     };
     let handle = haproxy::start(parts, listener);
+    // This runs once per process, so `set` cannot fail. The admin API shows the peers during the wait.
+    let _ = routing.haproxy.set(handle.clone());
+
     let synced = tokio::time::timeout(INITIAL_RESYNC_TIMEOUT, handle.learned()).await;
-    // This runs once per process, so `set` cannot fail.
-    let _ = routing.haproxy.set(handle);
     if synced.is_err() {
         tracing::warn!(
             "no HAProxy has sent its table within {INITIAL_RESYNC_TIMEOUT:?}; serving anyway, see GET /v1/haproxy"

@@ -48,11 +48,7 @@ impl PeeringMetrics {
             ),
             refusals: Counters::new(|reason| refusals.with_label_values(&[reason])),
             rooms: gauge(to, "roompin_haproxy_rooms", "Rooms in HAProxy's stick table that this replica tracks."),
-            learned: gauge(
-                to,
-                "roompin_haproxy_learned",
-                "1 once a full resync from one HAProxy has completed, after which it is safe to switch traffic.",
-            ),
+            learned: gauge(to, "roompin_haproxy_learned", "1 once a full resync from one HAProxy has completed."),
             peers: gauges(
                 to,
                 "roompin_haproxy_peers",

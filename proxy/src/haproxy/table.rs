@@ -10,6 +10,7 @@ mod outbound;
 mod record;
 #[cfg(test)]
 mod tests;
+mod unlearned;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -23,6 +24,7 @@ use router_core::{
     time::Timestamp,
 };
 
+use self::unlearned::{Cause, Unlearned};
 use super::{
     servers::Servers,
     session::{Server, UpdateIn},
@@ -99,6 +101,7 @@ pub(super) struct PeerTable {
     /// The shard set that was current when a server could not be mapped to a shard. The earliest such set is kept, so
     /// that every later change of the shards is detected.
     unresolved: Option<Arc<ShardSet>>,
+    unlearned: Unlearned,
     effects: Vec<Effect>,
 }
 
@@ -132,6 +135,7 @@ impl PeerTable {
             sweep_cursor: None,
             expire,
             unresolved: None,
+            unlearned: Unlearned::default(),
             effects: Vec::new(),
         }
     }
@@ -161,22 +165,36 @@ impl PeerTable {
         changed
     }
 
+    /// Describes the rooms that HAProxy still has in its table, and that have no pin.
+    pub(super) fn unlearned(&mut self, now: Timestamp) -> Vec<String> {
+        self.unlearned.describe(now)
+    }
+
     /// Applies an update from HAProxy.
     pub(super) fn apply_update(&mut self, update: &UpdateIn, now: Timestamp) -> UpdateOutcome {
-        let name = if update.truncated { None } else { spelling::room(self.key_format, &update.key) };
-        let Some(name) = name else { return UpdateOutcome::Unusable };
+        let left = update.left.unwrap_or(self.expire).min(self.expire);
+        if update.truncated {
+            self.unlearned.record(Cause::Truncated, now + left);
+            return UpdateOutcome::Unusable;
+        }
+
+        let Some(name) = spelling::room(self.key_format, &update.key) else { return UpdateOutcome::Unusable };
         let key = self.hasher.key(&name);
         let shards = self.router.shards();
         let Some(shard) = self.servers.shard(&update.server, &shards) else {
             self.unresolved.get_or_insert(shards);
+            self.unlearned.record(Cause::UnknownServer(update.server.clone()), now + left);
             return UpdateOutcome::UnknownServer;
         };
+        self.unlearned.resolve(&update.server);
+
         if !self.entries.contains_key(&key) && self.entries.len() >= self.max_entries {
+            self.unlearned.record(Cause::Full, now + left);
             return UpdateOutcome::Full;
         }
+
         self.known.insert(key, ());
         let live = update.left.is_none();
-        let left = update.left.unwrap_or(self.expire).min(self.expire);
         // For an entry from a resync, derive the time of last use from the remaining lifetime.
         let touched = Timestamp(now.0.saturating_sub(millis(self.expire.saturating_sub(left))));
         let mut entry = self.entries.remove(&key).unwrap_or_else(|| RoomRecord::new(shard.clone()));

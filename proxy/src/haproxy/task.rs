@@ -347,6 +347,7 @@ impl Task {
 
     /// Publishes the current status to the metrics and the admin API.
     fn publish_status(&mut self) {
+        let obstacles = self.obstacles();
         let metrics = &self.parts.peering_metrics;
         metrics.set_status(self.table.len(), self.learned, &self.peers.values().map(|peer| peer.state));
         let view = View {
@@ -355,7 +356,20 @@ impl Task {
             learned: self.learned,
             rooms: self.table.len(),
             peers: self.peers.values().cloned().collect(),
+            obstacles,
         };
         self.view.send_replace(Arc::new(view));
+    }
+
+    /// Describes the rooms of HAProxy that this replica may not know.
+    fn obstacles(&mut self) -> Vec<String> {
+        let describe = |PeerView { name, state, .. }: &PeerView| match state {
+            PeerState::Away => Some(format!("The peer {name} is not connected, so its new rooms are unknown.")),
+            PeerState::Learning => Some(format!("The peer {name} has not sent its complete table yet.")),
+            PeerState::Joined => None,
+        };
+
+        let unlearned = self.table.unlearned(self.parts.clock.now());
+        self.peers.values().filter_map(describe).chain(unlearned).collect()
     }
 }

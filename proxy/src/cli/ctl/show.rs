@@ -164,8 +164,13 @@ pub(super) fn members(response: &Value) -> String {
 }
 
 pub(super) fn haproxy(response: &Value) -> String {
-    let status =
-        if response["learned"] == true { "synchronized: it is safe to switch" } else { "NOT synchronized yet" };
+    let status = match (response["learned"] == true, response["obstacles"].as_array()) {
+        (false, _) => "NOT synchronized yet",
+        // Earlier releases do not report obstacles.
+        (true, None) => "synchronized",
+        (true, Some(obstacles)) if obstacles.is_empty() => "synchronized: it is safe to switch",
+        (true, Some(_)) => "synchronized, but do NOT switch yet",
+    };
     let mut out = format!(
         "peer {}, table {}: {} rooms, {status}\n",
         cell(&response["name"]),
@@ -184,6 +189,10 @@ pub(super) fn haproxy(response: &Value) -> String {
     };
     let rows: Vec<_> = list(response, "peers").map(row).collect();
     out.push_str(&table(&["HAPROXY", "STATE", "ADDRESS", "RECEIVED", "SENT", "PROBLEM"], &rows, true));
+
+    for obstacle in list(response, "obstacles") {
+        let _ = writeln!(out, "- {}", cell(obstacle));
+    }
     out
 }
 

@@ -244,3 +244,25 @@ fn haproxy_gets_unconfirmed_entries_or_all_on_request() {
     all.receive("ours", &shard, None);
     assert_eq!(sent(&all, false), Vec::<String>::new(), "HAProxy has confirmed the placement");
 }
+
+#[test]
+fn entries_without_a_pin_are_reported_until_haproxy_expires_them() {
+    let mut fixture = Fixture::new();
+    let counters = UpdateIn { key: b"a"[..].into(), server: Server::default(), left: None, truncated: false };
+    fixture.table.apply_update(&counters, fixture.now);
+    fixture.receive("not a room", "s0", None);
+    assert_eq!(fixture.table.unlearned(fixture.now), [""; 0]);
+
+    fixture.table.apply_update(&UpdateIn { truncated: true, ..counters }, fixture.now);
+    fixture.receive("standup", "slot7", Some(100));
+    for room in 0..11 {
+        fixture.receive(&format!("room{room}"), "s0", Some(200));
+    }
+
+    for remaining in [&["truncated", "max_rooms", "slot7"][..], &["truncated", "max_rooms"], &["truncated"], &[]] {
+        let reported = fixture.table.unlearned(fixture.now);
+        assert_eq!(reported.len(), remaining.len(), "{reported:?}");
+        assert!(reported.iter().zip(remaining).all(|(text, part)| text.contains(part)), "{reported:?}");
+        fixture.advance(100);
+    }
+}

@@ -1,0 +1,66 @@
+//! Tracks the stick table entries that did not become pins. Their rooms would be placed again after a switch.
+
+use std::collections::BTreeMap;
+
+use router_core::time::Timestamp;
+
+use crate::haproxy::session::Server;
+
+/// Maximum number of unknown servers that are tracked.
+const MAX_SERVERS: usize = 100;
+
+/// The reason why an entry did not become a pin.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Cause {
+    Truncated,
+    Full,
+    UnknownServer(Server),
+}
+
+/// Each cause, with the time at which HAProxy expires the last entry that it applies to.
+#[derive(Default)]
+pub(super) struct Unlearned(BTreeMap<Cause, Timestamp>);
+
+impl Unlearned {
+    pub(super) fn record(&mut self, cause: Cause, expires: Timestamp) {
+        if let Cause::UnknownServer(server) = &cause {
+            // An entry without a server only holds counters.
+            let is_placement = *server != Server::default();
+            let has_room = self.0.len() < MAX_SERVERS || self.0.contains_key(&cause);
+            if !is_placement || !has_room {
+                return;
+            }
+        }
+
+        let latest = self.0.entry(cause).or_insert(expires);
+        *latest = expires.max(*latest);
+    }
+
+    /// Forgets a server that now maps to a shard. The change of shards causes a resync, which repeats its entries.
+    pub(super) fn resolve(&mut self, server: &Server) {
+        if !self.0.is_empty() {
+            self.0.remove(&Cause::UnknownServer(server.clone()));
+        }
+    }
+
+    /// Drops the expired causes, and describes the others with their cures.
+    pub(super) fn describe(&mut self, now: Timestamp) -> Vec<String> {
+        self.0.retain(|_, expires| *expires > now);
+        self.0.keys().map(Cause::describe).collect()
+    }
+}
+
+impl Cause {
+    fn describe(&self) -> String {
+        match self {
+            Self::Truncated => "HAProxy has truncated the names of rooms, which the log lists. Raise the stick \
+                table's len, or switch when these rooms are empty."
+                .into(),
+            Self::Full => "The stick table has more rooms than haproxy.max_rooms. Raise that limit.".into(),
+            Self::UnknownServer(Server { id, text }) => {
+                let name = text.as_deref().map_or_else(|| id.unwrap_or(0).to_string(), str::to_owned);
+                format!("HAProxy has rooms on the server {name}, which matches no shard. Add it to haproxy.servers.")
+            }
+        }
+    }
+}
