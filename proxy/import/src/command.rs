@@ -106,12 +106,13 @@ pub fn run(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
         args.instance.as_deref().map(Selection::Instance).or(args.backend.as_deref().map(Selection::Backend));
     let selection = selection.unwrap_or(Selection::Automatic);
     let imported = import(&texts, &file_names.join(", "), args.join.as_deref(), selection, &context);
-    let Imported { yaml, refused, notes, shards, routes } = imported.map_err(|error| match error {
-        ImportError::IfDepth { file, line } => {
-            format!("{}:{line}: {error}", file_names.get(file).map_or("", String::as_str))
-        }
-        _ => format!("nothing was written: {error}"),
-    })?;
+    let Imported { yaml, refused, notes, shards, routes, lacks_certificate } =
+        imported.map_err(|error| match error {
+            ImportError::IfDepth { file, line } => {
+                format!("{}:{line}: {error}", file_names.get(file).map_or("", String::as_str))
+            }
+            _ => format!("nothing was written: {error}"),
+        })?;
     for note in notes.iter().filter(|note| !args.quiet || note.verdict.needs_decision()) {
         let _ = writeln!(err, "{}:{note}", file_names.get(note.file).map_or("", String::as_str));
     }
@@ -120,6 +121,9 @@ pub fn run(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
     }
     let Some(yaml) = yaml else {
         return Err(match shards {
+            _ if lacks_certificate => {
+                "nothing was written: Roompin needs the web site's certificate; follow the steps above".into()
+            }
             (0, 0) => "nothing was written: no server of an HTTP backend qualifies as a shard".into(),
             _ => "nothing was written: the result would be unusable for the last reason above".into(),
         });

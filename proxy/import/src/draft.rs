@@ -65,6 +65,10 @@ pub(crate) struct Draft {
     pub(crate) listen: Vec<SocketAddr>,
     /// Whether clients reach HAProxy only through a TCP frontend that could not be translated.
     pub(crate) lacks_frontend: bool,
+    /// Whether a TCP frontend passes the web site's TLS through, so that the input names no certificate for it.
+    pub(crate) lacks_certificate: bool,
+    /// Whether the result is for a second instance.
+    pub(crate) is_instance: bool,
     pub(crate) tls: Tls,
     /// Value of `rooms.prefer.release`.
     pub(crate) live_release: Option<String>,
@@ -90,6 +94,10 @@ pub(crate) struct Draft {
     pub(crate) admin: Option<SocketAddr>,
     /// Name and address of each HAProxy peer.
     pub(crate) peers: Vec<(String, String)>,
+    /// Name and address of each other Roompin replica in HAProxy's `peers` section.
+    pub(crate) replicas: Vec<(String, String)>,
+    /// Whether HAProxy's `peers` section places this replica on HAProxy's machine.
+    pub(crate) shares_machine: bool,
     /// Value of `haproxy.listen`, if HAProxy's `peers` section lists this replica.
     pub(crate) peer_listen: Option<SocketAddr>,
     /// Name of the stick table that stores rooms. `tenant` is set if the table's keys include the tenant.
@@ -159,6 +167,7 @@ impl Draft {
         if let Some(admin) = self.admin {
             writeln!(out, "admin:\n  address: {}", quoted(&admin))?;
         }
+        self.snapshot(out)?;
         self.section(out, "shutdown")?;
         self.section(out, "log")?;
         self.cluster(out)?;
@@ -236,18 +245,33 @@ impl Draft {
         Ok(())
     }
 
+    /// Enables the snapshot. A second instance would share the default file with the first one outside systemd.
+    fn snapshot(&self, out: &mut String) -> fmt::Result {
+        if self.is_instance {
+            writeln!(out, "# Without systemd, give this instance its own file, so that a restart moves no room.")?;
+            return writeln!(out, "#snapshot: {{ path: second.pins }}");
+        }
+
+        writeln!(out, "# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.")?;
+        writeln!(out, "snapshot: on")
+    }
+
     /// Writes the `cluster` section as a comment, because the operator must create the cluster key first.
     fn cluster(&self, out: &mut String) -> fmt::Result {
-        if self.peers.len() < 2 {
-            return Ok(());
-        }
+        // Unless other replicas are listed, one is assumed to replace each HAProxy.
+        let members = match (&self.replicas[..], &self.peers[..]) {
+            ([], [] | [_]) => return Ok(()),
+            ([], peers) => peers,
+            (replicas, _) => replicas,
+        };
+
         writeln!(
             out,
             "# Replicas that share pins, replacing HAProxy's peers. Create their shared key first: openssl rand \
              -base64 32 > mesh.key"
         )?;
         writeln!(out, "#cluster:\n#  listen: 0.0.0.0:7946\n#  key_file: mesh.key\n#  peers:")?;
-        for (name, address) in &self.peers {
+        for (name, address) in members {
             let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
             writeln!(out, "#    - {} # host of {}", quoted(&format!("{host}:7946")), quoted(name))?;
         }

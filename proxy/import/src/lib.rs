@@ -46,6 +46,8 @@ struct Imported {
     shards: (usize, usize),
     /// Number of routes.
     routes: usize,
+    /// Whether the report has steps for adding the certificate of a site whose TLS HAProxy passes through.
+    lacks_certificate: bool,
 }
 
 /// Converts the contents of HAProxy's configuration files, given in the order that HAProxy reads them. `join` is this
@@ -71,10 +73,19 @@ fn import(
     if draft.lacks_frontend {
         refused.push("listen: the TCP frontend on port 443 was not translated, and there is no other".to_owned());
     }
+
+    let is_unlisted = draft.table.is_some() && !draft.peers.is_empty() && draft.peer_listen.is_none();
+    if let Some(name) = join.filter(|_| is_unlisted) {
+        refused.push(format!(
+            "--join: HAProxy refuses this replica until its peers section has the line `peer {name} ADDRESS:PORT`; \
+             add it, reload HAProxy and import again"
+        ));
+    }
+
     let yaml = (shards != (0, 0) && !draft.lacks_frontend).then(|| draft.yaml(file, join));
     let yaml = yaml.and_then(|yaml| comment_out_invalid(&yaml, context.output_path, &mut refused));
     let routes = draft.routes.iter().map(|route| route.entries().len()).sum();
-    Ok(Imported { yaml, refused, notes, shards, routes })
+    Ok(Imported { yaml, refused, notes, shards, routes, lacks_certificate: draft.lacks_certificate })
 }
 
 /// Comments out the values that `check` rejects, and lists the reasons in `refused`.

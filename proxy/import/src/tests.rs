@@ -2,6 +2,7 @@
 
 mod decisions;
 mod generated;
+mod joining;
 mod large_input;
 mod route_settings;
 mod shared_port;

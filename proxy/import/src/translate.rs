@@ -38,6 +38,7 @@ use self::{
     edits::Edits,
     input::Input,
     keys::Keys,
+    ports::is_port_443,
     releases::Releases,
     roles::{Role, Roles},
     rules::Rules,
@@ -47,15 +48,15 @@ use crate::{
     draft::Draft,
     limits::ImportError,
     report::Report,
-    sections::{Block, Line},
+    sections::Block,
     verdict::{Note, not_carried},
 };
 
 const TCP_ADVICE: &str = "this TCP section is not imported. Keep HAProxy for it, or give the service its own address. To \
     share port 443 with TURN, set tls.turn or tls.passthrough.";
 const PASSTHROUGH_ADVICE: &str = "this TCP frontend is not imported. If it passes Jitsi's TLS through, Roompin needs a \
-    certificate to see the rooms: in a copy of the input, add `ssl crt FILE` to this line and `ssl` with a `verify` \
-    option to Jitsi's servers, and repeat the import.";
+    certificate to see the rooms: in a copy of the input, set `mode http`, add `ssl crt FILE` to this line and `ssl` \
+    with a `verify` option to Jitsi's servers, and repeat the import. Move other servers to tls.passthrough.";
 
 /// Translates all sections. `own_name` is this replica's name among HAProxy's peers.
 pub(crate) fn all(
@@ -111,6 +112,7 @@ pub(crate) fn all(
     error_pages::read(input, &roles, draft, report);
     let timeouts = settings::read(input, &roles, draft, report);
     draft.routes = table.into_routes(&targets, &headers, &timeouts);
+    passthrough::encrypted::explain(input, draft, report);
     remaining_lines(input, report);
 
     ports::choose_admin_address(input, draft, report);
@@ -118,10 +120,6 @@ pub(crate) fn all(
         keep_only_instance(input, &roles, offset, draft, report);
     }
     Ok(std::mem::take(report).into_notes())
-}
-
-fn is_port_443(line: &Line) -> bool {
-    line.word(0) == "bind" && line.word(1).split(',').any(|address| address.ends_with(":443"))
 }
 
 /// Gives a verdict to every line that has none.
@@ -150,6 +148,7 @@ fn remaining_lines(input: &Input<'_>, report: &mut Report) {
 /// Reduces the result to a second instance, which receives its requests from a route of the first one.
 fn keep_only_instance(input: &Input<'_>, roles: &Roles, offset: u16, draft: &mut Draft, report: &mut Report) {
     draft.remove_edge();
+    draft.is_instance = true;
     draft.listen = vec![roles::instance_address(offset)];
     draft.admin = Some(loopback(defaults::ADMIN_ADDRESS.port().saturating_add(offset)));
     let others = input.blocks.iter().enumerate().filter(|(at, block)| {

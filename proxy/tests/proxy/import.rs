@@ -5,9 +5,35 @@ mod examples;
 mod generated;
 mod hash_balancing;
 mod mock;
+mod passthrough;
+mod same_machine;
 mod site;
 
-use std::{fs, path::Path, process::Command};
+use std::{
+    fs,
+    path::Path,
+    process::{Command, Output},
+};
+
+use crate::support::{TestProxy, poll_until};
+
+fn run_import(text: &str, directory: &Path, arguments: &[&str]) -> Output {
+    fs::write(directory.join("haproxy.cfg"), text).unwrap();
+
+    let mut command = Command::new(env!("CARGO_BIN_EXE_roompin-proxy"));
+    command.args(["import", "--quiet", "haproxy.cfg"]).args(arguments).current_dir(directory).output().unwrap()
+}
+
+/// Waits until the output of `ctl haproxy` contains `expected`, and returns it.
+async fn until_ctl_haproxy(proxy: &TestProxy, expected: &str) -> String {
+    let ctl = async || {
+        let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_roompin-proxy"));
+        let output = command.args(["ctl", "--address", &proxy.admin().to_string(), "haproxy"]).output().await.unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+
+    poll_until(expected, ctl, |output| output.contains(expected)).await
+}
 
 /// The output of `roompin-proxy import --quiet`.
 struct Imported {
@@ -18,10 +44,7 @@ struct Imported {
 impl Imported {
     /// Imports `text` as the file `haproxy.cfg` in `directory`.
     fn of(text: &str, directory: &Path, arguments: &[&str]) -> Self {
-        fs::write(directory.join("haproxy.cfg"), text).unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_roompin-proxy"));
-        command.args(["import", "--quiet", "haproxy.cfg"]).args(arguments).current_dir(directory);
-        let output = command.output().unwrap();
+        let output = run_import(text, directory, arguments);
         let report = String::from_utf8(output.stderr).unwrap();
         assert!(output.status.success(), "{report}\n{text}");
         Self { yaml: String::from_utf8(output.stdout).unwrap(), report }

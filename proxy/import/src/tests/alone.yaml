@@ -22,6 +22,8 @@ probes:
     interval: 3s
     rise: 1
     fall: 1
+# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
+snapshot: on
 # Joins the running HAProxy, so that no room moves: docs/migrate-haproxy.md.
 #haproxy:
 #  listen: "[::]:1024"

@@ -9,6 +9,8 @@ rooms:
 shards:
   static:
     - { name: s, address: "10.0.0.1:80" }
+# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
+snapshot: on
 
 # 3: carried over: bind *:80
 #      listen

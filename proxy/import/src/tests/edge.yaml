@@ -49,6 +49,8 @@ probes:
     path: /http-bind
     optional: true
     interval: 5s
+# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
+snapshot: on
 log:
   access: requests
 # Joins the running HAProxy, so that no room moves: docs/migrate-haproxy.md.

@@ -9,6 +9,8 @@ shards:
   static:
     - { name: alpha, address: "10.0.0.1:80" }
     - { name: beta, address: "10.0.0.2:80" }
+# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
+snapshot: on
 
 # 3: carried over: bind *:80
 #      listen
@@ -47,10 +49,10 @@ shards:
 #               stick-table type string len 256 size 200k expire 1d peers roompin
 #         Add to the section 'backend nodes':
 #             stick on hdr(X-StickToken) table roompin_rooms
-#      2. Reload HAProxy and wait 5 minutes. Clients in a call send their room every minute or two, which fills the table. If config.js sets websocket without websocketKeepAliveUrl, wait until the running calls have ended.
+#      2. Reload HAProxy and wait 5 minutes. Clients in a call send their room every minute or two, which fills the table. If config.js disables websocketKeepAlive, wait until the running calls have ended.
 #      3. Repeat the import with: --join roompin-1
 #      4. Start Roompin, on free ports if it shares HAProxy's machine, and wait until `roompin-proxy ctl haproxy` reports that it is safe to switch.
-#      5. Switch the traffic. On a shared machine, stop HAProxy, restore the ports, remove the haproxy section and restart Roompin, which keeps its rooms in its snapshot.
+#      5. Switch the traffic. On a shared machine, stop HAProxy, restore the ports, remove the haproxy section and restart Roompin, which keeps its rooms in its snapshot (docs/migrate-haproxy.md).
 # 22: carried over: server alpha 10.0.0.1:80 ssl verify required ca-file "${CERTIFICATES}/one.pem" sni str(meet.example.org) check-sni meet.example.org
 #      shards.static
 # 23: carried over: server beta 10.0.0.2:80 ssl verify required ca-file "${CERTIFICATES}/one.pem" sni str(meet.example.org) check-sni meet.example.org

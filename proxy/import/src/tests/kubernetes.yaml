@@ -15,6 +15,8 @@ shards:
     - { srv: _http._tcp.web.jitsi.svc.cluster.local }
 admin:
   address: "127.0.0.1:9090"
+# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
+snapshot: on
 log:
   access: requests
 # Replicas that share pins, replacing HAProxy's peers. Create their shared key first: openssl rand -base64 32 > mesh.key

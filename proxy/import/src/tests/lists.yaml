@@ -20,6 +20,8 @@ shards:
   static:
     - { name: web-10-0-1-1, address: "10.0.1.1:8000" }
     - { name: web-10-0-1-2, address: "10.0.1.2:8000" }
+# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
+snapshot: on
 
 # 3: carried over: crt-base "${CERTIFICATES}"
 #      the TLS settings of the listeners and servers

@@ -9,6 +9,8 @@ tls:
 shards:
   static:
     - { name: meet, address: "10.0.0.1:80" }
+# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
+snapshot: on
 
 # 3: not needed: mode tcp
 #      Roompin tells HTTP from TURN by ALPN and the first byte, and serves no other protocol

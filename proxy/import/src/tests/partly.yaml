@@ -23,6 +23,8 @@ probes:
     path: /http-bind
     optional: true
     rise: 100
+# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
+snapshot: on
 
 # 3: not needed: mode http
 #      Roompin always proxies HTTP and WebSocket
@@ -37,7 +39,7 @@ probes:
 # 9: not needed: mode tcp
 #      this TCP section is not imported; see its bind and server lines
 # 10: NOT carried over: bind *:443
-#      this TCP frontend is not imported. If it passes Jitsi's TLS through, Roompin needs a certificate to see the rooms: in a copy of the input, add `ssl crt FILE` to this line and `ssl` with a `verify` option to Jitsi's servers, and repeat the import.
+#      this TCP frontend is not imported. If it passes Jitsi's TLS through, Roompin needs a certificate to see the rooms: in a copy of the input, set `mode http`, add `ssl crt FILE` to this line and `ssl` with a `verify` option to Jitsi's servers, and repeat the import. Move other servers to tls.passthrough.
 # 11: not needed: tcp-request inspect-delay 5s
 #      this TCP section is not imported; see its bind and server lines
 # 12: not needed: use_backend turn if { req.ssl_sni turn.example.org }

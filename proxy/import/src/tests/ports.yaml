@@ -27,6 +27,8 @@ front:
 shards:
   static:
     - { name: s, address: "10.0.0.1:80" }
+# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
+snapshot: on
 
 # 3: carried over: crt-base "${CERTIFICATES}"
 #      the TLS settings of the listeners and servers

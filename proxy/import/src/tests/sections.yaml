@@ -9,6 +9,8 @@ rooms:
 shards:
   static:
     - { name: s, address: "10.0.0.1:80" }
+# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
+snapshot: on
 # Joins the running HAProxy, so that no room moves: docs/migrate-haproxy.md.
 haproxy:
   listen: "[::]:1025"

@@ -39,6 +39,8 @@ probes:
     fall: 1
 admin:
   address: "127.0.0.1:8405"
+# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
+snapshot: on
 # Replicas that share pins, replacing HAProxy's peers. Create their shared key first: openssl rand -base64 32 > mesh.key
 #cluster:
 #  listen: 0.0.0.0:7946

@@ -7,6 +7,8 @@ shards:
     - { name: b, address: "10.0.0.4:80", weight: 8 }
     - { name: other, address: "10.0.0.3:80", weight: 7, agent_port: 6060 }
     - { name: c, address: "10.0.0.5:80", weight: 1 }
+# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
+snapshot: on
 
 # 3: carried over: default-server agent-check agent-port 6060 weight 7
 #      the options of the servers that follow

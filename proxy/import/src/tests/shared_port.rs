@@ -114,16 +114,19 @@ fn nothing_is_written_if_the_only_frontend_is_not_translated() {
 }
 
 #[test]
-fn advice_for_passthrough_to_jitsi_leads_to_a_result() {
-    let directory = certificates();
-    let text = |bind: &str, server: &str| {
-        format!(
-            "defaults\nmode tcp\nfrontend f\nbind :443 {bind}\n{RULE}\ndefault_backend web\n\
-             backend web\nserver web 10.0.0.1:443 {server}\nbackend turn\n{SERVER}\n"
-        )
-    };
-    let Imported { yaml, notes, .. } = imported(&text("", ""), None, directory.path());
-    assert!(yaml.is_none() && notes[1].to_string().contains("add `ssl crt FILE`"), "{notes:#?}");
-    let yaml = imported(&text("ssl crt \"${CERTIFICATES}\"", "ssl verify none"), None, directory.path()).yaml.unwrap();
-    assert!([LISTEN, "  turn: ", "10.0.0.1:443"].iter().all(|part| yaml.contains(part)), "{yaml}");
+fn steps_for_passthrough_name_the_backend_of_the_web_site() {
+    for rules in [
+        "use_backend turn if { req.ssl_sni turn.meet.example }\ndefault_backend web",
+        "use_backend web if { req.ssl_sni talk.example }\ndefault_backend turn",
+        "use_backend web if { req.ssl_sni meet.example }\ndefault_backend mail",
+    ] {
+        let text = format!(
+            "frontend f\nmode tcp\nbind :443\n{rules}\nbackend web\nserver web 10.0.0.1:443 send-proxy # nginx\n\
+             backend mail\nserver mail 10.0.0.2:443\nbackend turn\n{SERVER}\n"
+        );
+        let Imported { yaml, notes, lacks_certificate, .. } = imported(&text, None, Path::new("/"));
+
+        assert!(yaml.is_none() && lacks_certificate, "{rules}");
+        assert!(notes[1].to_string().contains("server web 10.0.0.1:443 send-proxy ssl verify none"), "{}", notes[1]);
+    }
 }

@@ -30,6 +30,8 @@ shards:
     - { name: meet, address: "10.0.0.1:80" }
 admin:
   address: "127.0.0.1:9091"
+# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
+snapshot: on
 
 # 3: not needed: mode http
 #      Roompin always proxies HTTP and WebSocket

@@ -10,6 +10,8 @@ shards:
     - { srv: _http._tcp.web.example.org }
 admin:
   address: "127.0.0.1:9100"
+# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
+snapshot: on
 
 # 3: carried over: bind *:80
 #      listen

@@ -19,6 +19,8 @@ upstream:
 shards:
   static:
     - { name: meet, address: "10.0.0.1:80" }
+# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
+snapshot: on
 
 # 3: not needed: mode http
 #      Roompin always proxies HTTP and WebSocket

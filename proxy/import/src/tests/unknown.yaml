@@ -5,6 +5,8 @@ shards:
     - { name: z, address: "10.0.0.1:80", weight: 256 }
   dns:
     - { host: nowhere, shard: "y", port: 80, weight: 1 }
+# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
+snapshot: on
 
 # 1: NOT carried over: stray
 #      this line precedes the first section

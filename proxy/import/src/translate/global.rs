@@ -12,6 +12,8 @@ use crate::{
 };
 
 const HOUR: u64 = 3_600_000;
+/// The longest `shutdown.drain_window`, in milliseconds, that fits into the `TimeoutStopSec` of the systemd unit.
+const MAX_DRAIN_WINDOW: u64 = 30_000;
 
 /// Global keywords that concern only the process.
 const PROCESS: [&str; 27] = [
@@ -70,8 +72,14 @@ fn global(tokens: &mut Tokens<'_>, draft: &mut Draft) -> Verdict {
         "log" => tokens.not_needed(known::LOGS),
         "hard-stop-after" | "grace" | "close-spread-time" => match parse_duration(tokens.word()) {
             Some(time) => {
-                let time = tokens.clamp(time, 0, HOUR, "shutdown.drain_window");
-                draft.set("shutdown", "drain_window", format_duration(time));
+                if time > MAX_DRAIN_WINDOW {
+                    tokens.decide(
+                        "the default is kept, because Roompin's ports are closed during this time, and systemd would \
+                         kill it before it has saved its pins; after a reload, upgrade.window applies instead",
+                    );
+                } else {
+                    draft.set("shutdown", "drain_window", format_duration(time));
+                }
                 carried("shutdown.drain_window")
             }
             None => not_carried("invalid duration"),

@@ -1,6 +1,7 @@
 //! Translates a TCP frontend that selects backends by the ClientHello, one of which leads to an HTTPS listener of the
 //! same HAProxy. Roompin does both on one listener, with `tls.passthrough` and `tls.turn`.
 
+pub(super) mod encrypted;
 mod protocol;
 mod server_names;
 pub(super) mod terminating;

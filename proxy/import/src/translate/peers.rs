@@ -6,9 +6,13 @@ use super::{address, input::Input, names::is_protocol_name};
 use crate::{
     draft::Draft,
     report::Report,
+    sections::{Block, Line},
     tokens::Tokens,
     verdict::{Verdict, built_in, carried, not_carried},
 };
+
+/// The start of the names of Roompin replicas among HAProxy's peers.
+const REPLICA_PREFIX: &str = "roompin";
 
 /// Translates the section `used`, which shares the table of rooms. `own_name` is this replica's name, which is not added
 /// as a peer.
@@ -24,6 +28,22 @@ pub(super) fn read(input: &Input<'_>, used: Option<&str>, own_name: &str, draft:
             });
         }
     }
+
+    let section = input.blocks.iter().find(|block| block.kind == "peers" && used == Some(&block.name));
+    draft.shares_machine = section.is_some_and(|section| shares_machine(input, section, own_name));
+}
+
+/// Whether this replica's `peer` line has a loopback address, or an address that HAProxy uses too.
+fn shares_machine(input: &Input<'_>, section: &Block, own_name: &str) -> bool {
+    let is_peer = |line: &&Line| matches!(line.word(0), "peer" | "server");
+    let (own, others): (Vec<_>, Vec<_>) = section.lines.iter().filter(is_peer).partition(|it| it.word(1) == own_name);
+    let Some((own_host, _)) = own.first().and_then(|line| line.word(2).rsplit_once(':')) else { return false };
+
+    let is_loopback = address::socket(&format!("{own_host}:1")).is_some_and(|address| address.ip().is_loopback());
+    let binds = section.lines.iter().filter(|line| line.word(0) == "bind").chain(input.binds.iter().map(|it| it.1));
+    let mut addresses = others.iter().map(|line| line.word(2)).chain(binds.map(|line| line.word(1)));
+
+    is_loopback || addresses.any(|address| address.rsplit_once(':').is_some_and(|(host, _)| host == own_host))
 }
 
 fn peer(tokens: &mut Tokens<'_>, own_name: &str, draft: &mut Draft) -> Verdict {
@@ -45,6 +65,14 @@ fn peer(tokens: &mut Tokens<'_>, own_name: &str, draft: &mut Draft) -> Verdict {
     }
     // HAProxy's local peer needs no address.
     let address = text.parse::<Peer>().map(|peer| peer.to_string()).unwrap_or_default();
+
+    // As an HAProxy peer, another replica would pass its own empty table off as the complete stick table.
+    if name.starts_with(REPLICA_PREFIX) {
+        draft.replicas.push((name.to_owned(), address));
+        tokens.decide("this peer is Roompin: if it serves the same Jitsi, create the mesh key and uncomment cluster");
+        return carried("cluster.peers (commented out)");
+    }
+
     let verdict = if address.is_empty() {
         carried("haproxy.peers, without an address: HAProxy opens the connection; fill in cluster.peers manually")
     } else {

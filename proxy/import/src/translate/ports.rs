@@ -14,6 +14,10 @@ fn bound(line: &Line) -> impl Iterator<Item = (IpAddr, std::ops::RangeInclusive<
     line.word(1).split(',').filter_map(address::port_range)
 }
 
+pub(super) fn is_port_443(line: &Line) -> bool {
+    line.word(0) == "bind" && line.word(1).split(',').any(|address| address.ends_with(":443"))
+}
+
 /// The ports of all listeners except those for statistics, and of the local servers, agents and peers.
 pub(super) fn in_use(input: &Input<'_>) -> HashSet<u16> {
     let own: HashSet<IpAddr> = input.binds.iter().flat_map(|(_, line)| bound(line)).map(|(ip, _)| ip).collect();
@@ -54,14 +58,29 @@ pub(super) fn choose_listen_address(input: &Input<'_>, draft: &mut Draft) -> Soc
     address
 }
 
-/// Moves the admin port if anything else uses it.
+/// The ports of HAProxy's statistics frontends and of its runtime API.
+fn statistics_ports(input: &Input<'_>) -> Vec<u16> {
+    let binds = input.binds.iter().filter(|(at, _)| input.statistics.binary_search(at).is_ok());
+    let frontends = binds.flat_map(|(_, line)| bound(line)).flat_map(|(_, range)| range.take(MAX_RANGE_PORTS));
+
+    let sockets = input.lines_of("global").filter(|line| line.word(0) == "stats" && line.word(1) == "socket");
+    let sockets = sockets.filter_map(|line| address::socket(line.word(2)));
+
+    frontends.chain(sockets.map(|address| address.port())).collect()
+}
+
+/// Moves the admin port if anything else uses it. That includes HAProxy, if both run on one machine for the switch.
 pub(super) fn choose_admin_address(input: &Input<'_>, draft: &mut Draft, report: &mut Report) {
     let mut taken = in_use(input);
     taken.extend(draft.listen.iter().map(SocketAddr::port));
+    if draft.shares_machine {
+        taken.extend(statistics_ports(input));
+    }
+
     if taken.contains(&draft.admin.unwrap_or(defaults::ADMIN_ADDRESS).port()) {
         let free = *draft.admin.insert(first_free(defaults::ADMIN_ADDRESS, &taken));
         for (_, line) in input.binds.iter().filter(|(at, _)| input.statistics.binary_search(at).is_ok()) {
-            report.decide(line, format!("another line uses this port, so admin.address is {free}"));
+            report.decide(line, format!("something else uses this port, so admin.address is {free}"));
         }
     }
 }

@@ -38,18 +38,18 @@ pub(super) fn leave_hash_balancing(input: &Input<'_>, backend: usize, key: &str,
          1. Append to HAProxy's configuration (if Roompin or a second HAProxy runs on another machine, list each as a \
          peer with its address):\n       {}\n{additions}\
          2. Reload HAProxy and wait 5 minutes. Clients in a call send their room every minute or two, which fills the \
-         table. If config.js sets websocket without websocketKeepAliveUrl, wait until the running calls have ended.\n\
+         table. If config.js disables websocketKeepAlive, wait until the running calls have ended.\n\
          3. Repeat the import with: --join {own_name}\n\
          4. Start Roompin, on free ports if it shares HAProxy's machine, and wait until `roompin-proxy ctl haproxy` \
          reports that it is safe to switch.\n\
          5. Switch the traffic. On a shared machine, stop HAProxy, restore the ports, remove the haproxy section and \
-         restart Roompin, which keeps its rooms in its snapshot.",
+         restart Roompin, which keeps its rooms in its snapshot (docs/migrate-haproxy.md).",
         appended.join("\n       ")
     )
 }
 
 /// Formats text as one word of an HAProxy configuration or a shell command.
-fn word(text: &str) -> String {
+pub(super) fn word(text: &str) -> String {
     let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:,()/".contains(c));
     if is_plain { text.to_owned() } else { format!("'{}'", printable(text).replace('\'', "'\\''")) }
 }

@@ -2,9 +2,9 @@
 
 use std::{fs, net::SocketAddr, process::Command};
 
-use super::{Imported, site::Site};
+use super::{Imported, site::Site, until_ctl_haproxy};
 use crate::support::{
-    Process, TestProxy, Tunnel, haproxy, require, stub, until,
+    Process, TestProxy, Tunnel, haproxy, require, stub,
     wire::{Wire, get},
 };
 
@@ -73,19 +73,13 @@ async fn printed_steps_split_none_of_100_conferences() {
     reloaded.ready(async || old.log().contains("Proxy web stopped")).await;
     assert_eq!(shards_of_conferences(front).await, before);
 
-    // Steps 3 and 4. The snapshot is the one that systemd's state directory provides.
+    // Steps 3 and 4.
     let (_, arguments) = imported.report.split_once("Repeat the import with: ").unwrap();
     let joined = Imported::of(&text, site.directory(), &arguments.split_whitespace().take(2).collect::<Vec<_>>());
     assert_eq!(joined.decisions(), [0; 0], "{}", joined.report);
-    let service = "snapshot: {path: pins}\nshutdown: {drain_delay: 0s, drain_window: 0s}\n";
+    let service = "shutdown: {drain_delay: 0s, drain_window: 0s}\n";
     let mut proxy = TestProxy::start(&format!("{service}{}", on_free_port(&joined.yaml))).await;
-    until("it is safe to switch", async || {
-        let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_roompin-proxy"));
-        let output = command.args(["ctl", "--address", &proxy.admin().to_string(), "haproxy"]).output().await.unwrap();
-        tokio::time::sleep(std::time::Duration::from_millis(300)).await;
-        String::from_utf8_lossy(&output.stdout).contains("it is safe to switch")
-    })
-    .await;
+    until_ctl_haproxy(&proxy, "it is safe to switch").await;
     for participant in &mut participants {
         assert!(participant.is_open().await);
     }

@@ -1,0 +1,85 @@
+//! Explains how to import a TCP frontend that passes the web site's TLS through, for example to nginx.
+//!
+//! Roompin must terminate TLS to see the rooms, and the input names no certificate. The report prints sections that
+//! turn the frontend into a [`SharedPort`], so that its other servers still receive unchanged connections.
+
+use super::{SharedPort, binds, is_named_turn, local_bind, selections, server_names, tcp_frontends};
+use crate::{
+    draft::Draft,
+    report::Report,
+    sections::Line,
+    translate::{input::Input, ports::is_port_443, steps::word},
+    verdict::not_carried,
+};
+
+/// Reports the steps on the `bind` lines of the first such frontend.
+pub(in crate::translate) fn explain(input: &Input<'_>, draft: &mut Draft, report: &mut Report) {
+    // There can be only one shared port.
+    if SharedPort::find(input).is_some() {
+        return;
+    }
+
+    let mut frontends = tcp_frontends(input).filter(|at| passes_tls_through(input, *at));
+    let Some((frontend, backend)) = frontends.find_map(|at| Some((at, web_backend(input, at)?))) else { return };
+
+    draft.lacks_certificate = true;
+    for line in binds(input, frontend) {
+        report.translate(line, |_| not_carried(steps(input, backend)));
+    }
+}
+
+fn passes_tls_through(input: &Input<'_>, frontend: usize) -> bool {
+    let terminates_tls = binds(input, frontend).any(|line| line.has("ssl"));
+    let has_https_port = binds(input, frontend).any(is_port_443);
+    let tests_name = |rule| server_names::of_rule(input.lines(frontend), rule).is_some();
+
+    !terminates_tls && (has_https_port || selections(input, frontend).any(tests_name))
+}
+
+/// Returns the backend whose rule mentions Jitsi, or else the last one. Backends for TURN do not qualify.
+fn web_backend(input: &Input<'_>, frontend: usize) -> Option<usize> {
+    let is_remote = |at: usize| input.servers(at).next().is_some_and(|server| local_bind(input, server).is_none());
+    let mentions_jitsi = |rule: &Line| rule.words.iter().any(|word| word.contains("jitsi") || word.contains("meet"));
+
+    // If no section has `mode http`, a backend without a mode counts as an HTTP backend.
+    let backend = |rule: &Line| input.tcp_backend(rule.word(1)).or_else(|| input.backend(rule.word(1)));
+    let rules = selections(input, frontend).filter_map(|rule| Some((rule, backend(rule)?)));
+    let candidates = rules.filter(|(_, at)| is_remote(*at) && !is_named_turn(input, *at));
+
+    candidates.max_by_key(|(rule, _)| mentions_jitsi(rule)).map(|(_, at)| at)
+}
+
+fn steps(input: &Input<'_>, backend: usize) -> String {
+    let block = &input.blocks[backend];
+    let name = word(&block.name);
+    let site = word(&format!("{}_https", block.name));
+
+    let mut lines = vec![
+        format!("backend {name}"),
+        "  mode tcp".to_owned(),
+        "  server https abns@roompin send-proxy-v2".to_owned(),
+        format!("listen {site}"),
+        "  mode http".to_owned(),
+        "  bind abns@roompin accept-proxy ssl crt FILE".to_owned(),
+    ];
+    for line in &block.lines {
+        let text = line.words.iter().map(|text| word(text)).collect::<Vec<_>>().join(" ");
+        match line.word(0) {
+            "default-server" => lines.push(format!("  {text}")),
+            "server" | "server-template" => lines.push(format!("  {text} ssl verify none")),
+            _ => {}
+        }
+    }
+
+    format!(
+        "HAProxy passes the web site's TLS through to '{name}'. Roompin must terminate TLS to see the rooms, so it \
+         needs the site's certificate:\n\
+         1. Put the certificate chain and its key into one FILE, as in: cat fullchain.pem privkey.pem > FILE\n\
+         2. In a copy of the input, replace the section '{} {name}' with these lines. Use `verify none` only if \
+         the network to the servers is private.\n       {}\n\
+         3. Import the copy with: --backend {site}\n\
+         4. So that renewals take effect, set tls.certificates to the original chain and key, or use tls.acme.",
+        block.kind,
+        lines.join("\n       ")
+    )
+}
