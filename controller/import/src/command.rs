@@ -9,14 +9,14 @@ use std::{
 };
 
 use clap::Args;
-use serde_json::Value;
+use common::text;
 
 use crate::{
+    convert::{Validate, convert},
     draft::Imported,
-    report::{Report, Verdict},
     setting::MAX_BYTES,
     source::Source,
-    translate::import,
+    summary,
 };
 
 /// `EX_CANTCREAT` of sysexits.h: the output cannot be written.
@@ -26,20 +26,20 @@ const EXIT_CONFIG: u8 = 78;
 
 const AFTER_HELP: &str = "\
 Examples:
-  roompin-controller import --from jitsi-helm values.yaml --out meet.yaml
-  roompin-controller import --from docker .env --out meet.yaml
+  helm get values RELEASE --all --output yaml >values.yaml
+  roompin-controller import values.yaml --out meet.yaml
+  roompin-controller import .env --out meet.yaml
 
-The report goes to stderr. Review its DECIDE lines before you apply the result.
+The values can also be part of a parent chart's values, or of a file for Argo CD, Flux, helmfile or a similar tool.
+
+The report goes to stderr. It ends with the decisions to make, who can join, the ports to open, and the inputs that
+were not read. Review these before you apply the result.
 
 Exit codes:
   0   the result was written
   64  invalid command line
   73  the result cannot be written
   78  a file is unreadable or invalid, or the Jitsi would be invalid";
-
-/// The differences that apply to every import, and belong to no setting.
-const GENERAL_NOTE: &str = "note: the controller's own images, resource requests and NetworkPolicies apply. It turns \
-    on Octo, bridge selection by region, health checks and silent rejoin, and Prosody sees the clients' addresses.";
 
 /// Arguments of the command.
 #[derive(Args, Debug)]
@@ -48,22 +48,19 @@ pub struct Import {
     /// Values files or .env files of at most 1 MiB each. Later files override earlier ones.
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
-    /// Project that the files configure. Its defaults are imported too.
+    /// Project that the files configure (default: detected from the files). Its defaults are imported too.
     #[arg(long, value_name = "SOURCE")]
-    from: Source,
+    from: Option<Source>,
     /// Name of the Jitsi.
     #[arg(long, default_value = "meet")]
     name: String,
     /// Output file (default: stdout), readable only by its owner. An existing file is never overwritten.
     #[arg(short, long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Report only the settings that need a decision.
+    /// Report only the decisions, the warnings and the summary.
     #[arg(short, long)]
     quiet: bool,
 }
-
-/// Returns the warnings or errors of a Jitsi, each in the form `FIELD: MESSAGE`.
-type Validate = fn(&Value) -> Result<Vec<String>, Vec<String>>;
 
 impl Import {
     /// Writes the result to `out` or a file if `validate` accepts the Jitsi, and the report to `err`.
@@ -80,31 +77,19 @@ impl Import {
 
     fn convert(&self, validate: Validate, err: &mut impl Write) -> Result<String, String> {
         let files: Vec<_> = self.files.iter().map(|path| read(path)).collect::<Result<_, _>>()?;
-        let Imported { jitsi, others, report, withheld_shards } = import(self.from, &files, &self.name)?;
-        for (origin, verdict) in report.iter().filter(|(_, verdict)| !self.quiet || verdict.needs_decision()) {
-            let _ = writeln!(err, "{origin}: {verdict}");
-        }
-        let warnings = validate(&jitsi).map_err(|errors| {
-            let errors: Vec<_> = errors.iter().map(|error| locate(error, &report)).collect();
-            format!("nothing was written, because the controller would reject the Jitsi:\n{}", errors.join("\n"))
-        })?;
-        for warning in warnings {
-            let _ = writeln!(err, "warning: {}", locate(&warning, &report));
-        }
-        let carried = report.iter().filter(|(_, verdict)| matches!(verdict, Verdict::Carried(_))).count();
-        let decisions = report.iter().filter(|(_, verdict)| verdict.needs_decision()).count();
-        let unneeded = report.len() - carried - decisions;
-        let _ = writeln!(err, "{GENERAL_NOTE}\n{carried} carried over, {unneeded} not needed, {decisions} to decide");
+        let converted = convert(self.from, &files, &self.name, validate)?;
+        let Imported { jitsi, others, withheld_shards, .. } = &converted.imported;
+
+        let mut report = summary::lines(&converted, self.quiet);
         if self.out.is_none() && others.iter().any(|object| object["kind"] == "Secret") {
-            let _ = writeln!(err, "warning: the result contains passwords; --out writes a file that only you can read");
+            report
+                .insert(0, "warning: the result contains passwords; --out writes a file that only you can read".into());
         }
-        let mut header = String::new();
-        if let Some(shards) = withheld_shards {
-            let advice = format!("Nobody can join yet: resolve what may restrict access, then set 'shards: {shards}'.");
-            let _ = writeln!(err, "{advice}");
-            header = format!("# {advice}\n");
-        }
-        let documents: Result<Vec<_>, _> = others.iter().chain([&jitsi]).map(serde_saphyr::to_string).collect();
+        let _ = writeln!(err, "{}", report.join("\n"));
+
+        let header =
+            withheld_shards.map(|shards| format!("# {}\n", summary::withheld_advice(shards))).unwrap_or_default();
+        let documents: Result<Vec<_>, _> = others.iter().chain([jitsi]).map(serde_saphyr::to_string).collect();
         Ok(header + &documents.map_err(|error| error.to_string())?.join("---\n"))
     }
 
@@ -120,25 +105,17 @@ impl Import {
 
 /// Returns the name and text of a file.
 fn read(path: &Path) -> Result<(String, String), String> {
-    let (name, mut bytes) = (path.display().to_string(), Vec::new());
+    let name = path.display().to_string();
+    let mut bytes = Vec::new();
+
     let length = File::open(path).and_then(|file| file.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes));
     if length.map_err(|error| format!("{name}: {error}"))? > MAX_BYTES {
         return Err(format!("{name}: larger than 1 MiB"));
     }
-    match String::from_utf8(bytes) {
-        Ok(text) if !text.contains('\0') => Ok((name, text)),
-        _ => Err(format!("{name}: not UTF-8 text; save it as UTF-8")),
-    }
-}
 
-/// Prefixes a problem with the setting from which its field was imported.
-fn locate(problem: &str, report: &Report) -> String {
-    let is_subject = |field: &str| problem.strip_prefix(field).is_some_and(|rest| rest.starts_with([':', '.', '[']));
-    let mut found =
-        report.iter().filter(|(_, verdict)| matches!(verdict, Verdict::Carried(field) if is_subject(field)));
-    match (found.next(), found.next()) {
-        (Some((origin, _)), None) => format!("{origin}: {problem}"),
-        (Some((first, _)), Some((second, _))) if found.next().is_none() => format!("{first} and {second}: {problem}"),
-        _ => problem.to_owned(),
+    let text = String::from_utf8(text::utf8(bytes)).unwrap_or_else(|error| text::windows_1252(error.as_bytes()));
+    if text.contains('\0') {
+        return Err(format!("{name}: not a text file, or UTF-16 without a byte order mark; save it as UTF-8"));
     }
+    Ok((name, text))
 }

@@ -1,79 +1,164 @@
 //! Parses `.env` files as Docker Compose does.
 
 use crate::{
-    report::{Origin, Report},
+    report::{Origin, Report, Verdict},
     setting::{MAX_BYTES, Setting, Settings, path},
-    variables::is_confidential,
+    template,
+    variables::{is_confidential, may_restrict_access},
 };
+
+/// Returns whether most of the lines that are not comments have the form `NAME=VALUE`.
+pub(crate) fn is_env_file(text: &str) -> bool {
+    let lines: Vec<_> = text.lines().map(str::trim_end).filter(|line| !is_ignored(line.trim_start())).collect();
+
+    // Indented lines can be part of a text in YAML.
+    let is_assignment = |line: &str| !line.starts_with(' ') && assignment(line).is_some();
+    lines.iter().filter(|line| is_assignment(line)).count() * 2 > lines.len()
+}
 
 pub(crate) fn parse(file: &str, text: &str, settings: &mut Settings, report: &mut Report) -> Result<(), String> {
     let mut remaining = MAX_BYTES;
-    for (line, content) in (1..).zip(text.lines().map(str::trim)) {
-        if content.is_empty() || content.starts_with('#') {
-            continue;
+    let mut rest = text;
+    let mut next_line = 1;
+    let mut has_assignments = false;
+    let mut first_unread_line = None;
+
+    while !rest.is_empty() {
+        let line = next_line;
+        let content = rest.lines().next().unwrap_or_default();
+        let mut length = content.len();
+
+        if let Some((name, raw)) = assignment(content) {
+            let origin = Origin::new(file, line, name);
+            let start = content.len() - raw.len();
+            let parsed =
+                Parsed::read(&rest[start..], settings, remaining).map_err(|error| format!("{origin}: {error}"))?;
+
+            length = start + parsed.length;
+            remaining = remaining.saturating_sub(parsed.text.len());
+            has_assignments = true;
+
+            let Parsed { text, has_secret, defect, .. } = parsed;
+            settings.insert(path(name), Setting { origin, value: text.into(), has_secret, defect }, report);
+        } else if !is_ignored(content.trim()) {
+            first_unread_line.get_or_insert(line);
+            report.push((Origin::new(file, line, ""), unread_line(content)));
         }
-        let content = content.strip_prefix("export").filter(|rest| rest.starts_with([' ', '\t'])).unwrap_or(content);
-        let (name, raw) = content
-            .split_once('=')
-            .map(|(name, raw)| (name.trim(), raw.trim_start()))
-            .filter(|(name, _)| !name.is_empty() && name.chars().all(is_name_character))
-            // The second line of a wrapped base64 secret must not appear in the report as a name.
-            .filter(|(name, raw)| !(name.chars().any(char::is_lowercase) && matches!(*raw, "" | "=")))
-            .ok_or_else(|| format!("{file}:{line}: expected NAME=VALUE, with the whole value on this line"))?;
-        let origin = Origin { file: file.to_owned(), line, name: name.to_owned() };
-        let (value, has_secret) = value(raw, settings, remaining).map_err(|error| format!("{origin}: {error}"))?;
-        remaining -= value.len();
-        settings.insert(path(name), Setting { origin, value: value.into(), has_secret }, report);
+
+        // A quoted value can span lines. Only a comment can follow it.
+        let end = rest[length..].find('\n').map_or(rest.len(), |offset| length + offset + 1);
+        next_line += rest[..end].matches('\n').count() as u64;
+        rest = &rest[end..];
     }
-    Ok(())
+
+    match first_unread_line {
+        Some(line) if !has_assignments => Err(format!("{file}:{line}: expected NAME=VALUE")),
+        _ => Ok(()),
+    }
+}
+
+fn is_ignored(line: &str) -> bool {
+    line.is_empty() || line.starts_with('#')
+}
+
+fn unread_line(line: &str) -> Verdict {
+    if template::is_directive(line) {
+        return template::directive_verdict();
+    }
+    Verdict::decision_about(may_restrict_access(line), "not imported, because the line is not of the form NAME=VALUE")
+}
+
+/// Splits a line into the name and the rest of the line after the equals sign.
+fn assignment(line: &str) -> Option<(&str, &str)> {
+    let line = line.trim_start();
+    let line = line.strip_prefix("export").filter(|rest| rest.starts_with([' ', '\t'])).unwrap_or(line);
+
+    let (name, raw) = line.split_once('=')?;
+    let name = name.trim();
+
+    // The second line of a wrapped base64 secret must not appear in the report as a name.
+    let may_be_secret = name.chars().any(char::is_lowercase) && matches!(raw.trim(), "" | "=");
+    (!name.is_empty() && name.chars().all(is_name_character) && !may_be_secret).then_some((name, raw))
 }
 
 fn is_name_character(character: char) -> bool {
     character.is_ascii_alphanumeric() || character == '_'
 }
 
-/// Returns the unquoted and expanded value, and whether it includes a confidential variable.
-fn value(raw: &str, earlier: &Settings, max_bytes: usize) -> Result<(String, bool), &'static str> {
-    let quote = raw.chars().next().filter(|first| ['"', '\''].contains(first));
-    let mut rest = if quote.is_some() { &raw[1..] } else { raw.split(" #").next().unwrap_or(raw).trim_end() };
-    let (mut value, mut has_secret) = (String::new(), false);
-    while let Some(character) = rest.chars().next() {
-        rest = &rest[character.len_utf8()..];
-        match (quote, character, rest.chars().next()) {
-            _ if quote == Some(character) => {
-                let is_last = rest.is_empty() || rest.trim_start().starts_with('#');
-                return if is_last { Ok((value, has_secret)) } else { Err("text follows the closing quote") };
+/// An unquoted and expanded value.
+#[derive(Default)]
+struct Parsed {
+    text: String,
+    /// Number of bytes that the value takes in the file.
+    length: usize,
+    has_secret: bool,
+    defect: Option<&'static str>,
+}
+
+impl Parsed {
+    /// Reads the value at the start of `input`, which is the rest of the file.
+    fn read(input: &str, earlier: &Settings, max_bytes: usize) -> Result<Self, &'static str> {
+        let line = input.lines().next().unwrap_or_default();
+        let quote = line.trim_start().chars().next().filter(|first| ['"', '\''].contains(first));
+
+        let mut rest = match quote {
+            Some(_) => &input.trim_start()[1..],
+            None => line.trim_start().split(" #").next().unwrap_or_default().trim_end(),
+        };
+        let mut parsed = Self { length: line.len(), ..Self::default() };
+
+        let defect = Some("not imported, because its closing quote is missing or is followed by text");
+        let misquoted = Self { text: line.to_owned(), defect, length: line.len(), has_secret: false };
+
+        while let Some(character) = rest.chars().next() {
+            rest = &rest[character.len_utf8()..];
+
+            match (quote, character, rest.chars().next()) {
+                _ if quote == Some(character) => {
+                    let is_last = is_ignored(rest.lines().next().unwrap_or_default().trim());
+                    return Ok(if is_last { Self { length: input.len() - rest.len(), ..parsed } } else { misquoted });
+                }
+                (Some('"'), '\\', Some(escaped @ ('"' | '\\' | '$' | 'n' | 'r' | 't')))
+                | (Some('\''), '\\', Some(escaped @ '\''))
+                | (None | Some('"'), '$', Some(escaped @ '$')) => {
+                    parsed.text.push(match escaped {
+                        'n' => '\n',
+                        'r' => '\r',
+                        't' => '\t',
+                        other => other,
+                    });
+                    rest = &rest[1..];
+                }
+                (None | Some('"'), '$', Some('{' | '(' | '_' | 'a'..='z' | 'A'..='Z')) => {
+                    rest = parsed.expand(rest, earlier);
+                }
+                _ => parsed.text.push(character),
             }
-            (Some('"'), '\\', Some(escaped @ ('"' | '\\' | '$' | 'n' | 'r' | 't')))
-            | (Some('\''), '\\', Some(escaped @ '\''))
-            | (None | Some('"'), '$', Some(escaped @ '$')) => {
-                value.push(match escaped {
-                    'n' => '\n',
-                    'r' => '\r',
-                    't' => '\t',
-                    other => other,
-                });
-                rest = &rest[1..];
+
+            if parsed.text.len() > max_bytes {
+                return Err("the file is larger than 1 MiB when its variables are expanded");
             }
-            (None | Some('"'), '$', Some('{' | '_' | 'a'..='z' | 'A'..='Z')) => {
-                let name;
-                (name, rest) = match rest.strip_prefix('{') {
-                    Some(inner) => inner.split_once('}').ok_or("the closing brace is missing")?,
-                    None => rest.split_at(rest.find(|next| !is_name_character(next)).unwrap_or(rest.len())),
-                };
-                // Compose would consult its own environment, which is unknown here, so even a fallback is a guess.
-                let found = earlier.0.get(&path(name)).ok_or(
-                    "only $NAME and ${NAME} of an earlier line can be expanded; write the value, or $$ for a literal $",
-                )?;
-                let text = found.value.as_str().unwrap_or_default();
-                has_secret |= found.has_secret || is_confidential(name, text);
-                value.push_str(text);
-            }
-            _ => value.push(character),
         }
-        if value.len() > max_bytes {
-            return Err("the file is larger than 1 MiB when its variables are expanded");
-        }
+        Ok(if quote.is_some() { misquoted } else { parsed })
     }
-    if quote.is_some() { Err("the closing quote must be on the same line") } else { Ok((value, has_secret)) }
+
+    /// Appends the variable whose name starts `input`, and returns the rest of the input.
+    fn expand<'a>(&mut self, input: &'a str, earlier: &Settings) -> &'a str {
+        let start = input.strip_prefix('{').unwrap_or(input);
+        let (name, rest) = start.split_at(start.find(|next| !is_name_character(next)).unwrap_or(start.len()));
+        let rest = if input.starts_with('{') { rest.strip_prefix('}') } else { Some(rest) };
+
+        // Compose would consult its own environment, which is unknown here, so even a fallback is a guess.
+        let (Some(found), Some(rest)) = (earlier.0.get(&path(name)), rest) else {
+            self.defect = Some(template::PLACEHOLDER);
+            self.text.push('$');
+            return input;
+        };
+
+        let text = found.value.as_str().unwrap_or_default();
+        self.has_secret |= found.has_secret || is_confidential(name, text);
+        self.defect = self.defect.or(found.defect);
+        self.text.push_str(text);
+        rest
+    }
 }

@@ -1,14 +1,28 @@
 //! Collects the fields and variables of the result, and builds its Kubernetes objects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 
 use crate::{
     report::{OVERRIDDEN, Origin, Report, Verdict},
+    rules::{COMPONENTS, REGISTERED_USERS},
     setting::path,
-    variables::{is_true, mentions, readers},
+    variables::{is_true, may_restrict_access, mentions, readers},
 };
+
+pub(crate) const UNKNOWN_DOMAIN: Verdict = Verdict::Required("the public host name is unknown; set it in 'domain'");
+
+/// The variables that configure a login, but do not enable it.
+const LOGIN_SETTINGS: [&str; 7] = [
+    "AUTH_TYPE",
+    "PROSODY_AUTH_TYPE",
+    "LDAP_URL",
+    "MATRIX_UVS_URL",
+    "JWT_APP_ID",
+    "JWT_APP_SECRET",
+    "JWT_ASAP_KEYSERVER",
+];
 
 /// The value of a variable.
 pub(crate) enum Content {
@@ -16,10 +30,18 @@ pub(crate) enum Content {
     Secret(String),
     /// The `valueFrom` of a Kubernetes `EnvVar`.
     Reference(Value),
+    /// A value that the importer could not determine. The variable refers to a key that the operator must add to the
+    /// Secret, so the controller starts no shard without it.
+    Missing,
 }
 
 /// The component that receives a variable, or `None` for all components.
 pub(crate) type Scope = Option<&'static str>;
+
+/// Returns the key of a variable in the Secret.
+pub(crate) fn secret_key(scope: Scope, name: &str) -> String {
+    scope.map_or_else(|| name.to_owned(), |component| format!("{component}.{name}"))
+}
 
 #[derive(Default)]
 pub(crate) struct Draft {
@@ -30,6 +52,8 @@ pub(crate) struct Draft {
     /// The setting that determines each field.
     origins: BTreeMap<String, Origin>,
     variables: BTreeMap<(Scope, String), (Content, Origin)>,
+    /// The variables that a list of `EnvVar`s has set, so that they already took precedence over `envFrom`.
+    pub(crate) listed_variables: BTreeSet<Origin>,
 }
 
 /// The result of an import.
@@ -42,9 +66,29 @@ pub(crate) struct Imported {
     pub(crate) withheld_shards: Option<u64>,
 }
 
+impl Imported {
+    /// Returns the Jitsi with the shards that it has once the decisions are made.
+    pub(crate) fn intended_jitsi(&self) -> Value {
+        let mut jitsi = self.jitsi.clone();
+        if let Some(shards) = self.withheld_shards {
+            jitsi["spec"]["shards"] = shards.into();
+        }
+        jitsi
+    }
+
+    /// Returns whether any component receives the variable with a value other than true.
+    pub(crate) fn sets_other_than_true(&self, name: &str) -> bool {
+        let spec = &self.jitsi["spec"];
+        let lists = COMPONENTS.iter().filter_map(|component| spec[component]["env"].as_array());
+        let own = lists.flatten().filter(|entry| entry["name"] == name).map(|entry| &entry["value"]);
+
+        own.chain(spec["variables"].get(name)).any(|value| value != "1" && value != "true")
+    }
+}
+
 impl Draft {
-    pub(crate) fn new(name: &str) -> Self {
-        Self { name: name.to_owned(), ..Self::default() }
+    pub(crate) fn new(name: &str, report: Report) -> Self {
+        Self { name: name.to_owned(), spec: json!({}), report, ..Self::default() }
     }
 
     /// Returns the name of the Secret and of the ConfigMap.
@@ -84,34 +128,61 @@ impl Draft {
         }
     }
 
+    /// Keeps a login that is configured but not enabled, which the controller accepts only with an explicit choice.
+    fn disabled_login(&mut self) {
+        let is_login_setting = |name: &str| LOGIN_SETTINGS.contains(&name) && self.prosody_value(name) != Some("");
+        let setting = self.variables.iter().find(|((_, name), _)| is_login_setting(name));
+
+        let (Some(""), Some((_, (_, origin)))) = (self.prosody_value("ENABLE_AUTH"), setting) else { return };
+        let origin = origin.clone();
+
+        let advice =
+            "it has no effect, because ENABLE_AUTH is not set; to require the login, change ENABLE_AUTH to '1'";
+        self.note(&origin, Verdict::blocking(advice));
+        self.set_variable(&Origin::new("default", 0, "ENABLE_AUTH"), None, "ENABLE_AUTH", Content::Plain("0".into()));
+    }
+
     /// Replaces Prosody's user database, which a shard does not keep, with `accounts`. Other logins remain variables,
     /// so that the images interpret them exactly as before.
     fn accounts(&mut self) {
         const LOGIN: [&str; 4] = ["ENABLE_AUTH", "ENABLE_GUESTS", "AUTH_TYPE", "PROSODY_AUTH_TYPE"];
+
         let [enabled, guests, shared_type, own_type] = LOGIN.map(|name| self.prosody_value(name));
         let method = if own_type == Some("") { shared_type } else { own_type };
         let switch = self.variables.iter().rfind(|((_, name), _)| name == "ENABLE_AUTH");
         let (Some(true), Some("" | "internal"), Some((_, (_, origin)))) = (enabled.map(is_true), method, switch) else {
             return;
         };
-        let (origin, guests) = (origin.clone(), guests.is_some_and(is_true));
-        let is_custom = self.variables.keys().any(|(scope, name)| {
-            let is_login = LOGIN.contains(&name.as_str()) || name == "GLOBAL_CONFIG";
-            (scope.is_some() && is_login) || mentions(name, &["jwt_", "ldap_", "matrix_"])
-        });
-        let may_replace_login = self.prosody_value("GLOBAL_CONFIG").is_none_or(|text| text.contains("authentication"));
-        if is_custom || may_replace_login || self.spec.pointer("/prosody/envFrom").is_some() {
-            let advice = "registered users are not imported; if you have any, use 'accounts' instead of the variables";
-            return self.note(&origin, Verdict::Decision(advice));
+        let origin = origin.clone();
+        let guests = guests.map(is_true);
+
+        let has_own_variables = self
+            .variables
+            .keys()
+            .any(|(scope, name)| scope.is_some() && (LOGIN.contains(&name.as_str()) || name == "GLOBAL_CONFIG"));
+        let may_replace_login = ["GLOBAL_CONFIG", "XMPP_CONFIGURATION"]
+            .into_iter()
+            .any(|name| self.prosody_value(name).is_none_or(|text| text.contains("authentication")));
+        let has_unread_variables = self.spec.pointer("/prosody/envFrom").is_some();
+
+        if !may_replace_login && !has_unread_variables {
+            let unused = self.variables.extract_if(.., |(_, name), _| mentions(name, &["jwt_", "ldap_", "matrix_"]));
+            let verdict = Verdict::Unneeded("AUTH_TYPE does not select this login, so registered users log in");
+            self.report.extend(unused.map(|(_, (_, origin))| (origin, verdict.clone())));
         }
+
+        let (Some(guests), false) = (guests, has_own_variables || may_replace_login || has_unread_variables) else {
+            let advice = "registered users are not imported; if you have any, use 'accounts' instead of the variables";
+            return self.note(&origin, Verdict::decision(advice));
+        };
+
         let accounts = json!({"secretName": format!("{}-accounts", self.name), "guests": guests});
         for name in LOGIN {
             if let Some((_, origin)) = self.variables.remove(&(None, name.to_owned())) {
                 self.set(&origin, &path("accounts"), accounts.clone());
             }
         }
-        let advice = "registered users are not imported; create the Secret that 'accounts.secretName' names";
-        self.note(&origin, Verdict::Decision(advice));
+        self.note(&origin, Verdict::decision(REGISTERED_USERS));
     }
 
     /// Moves the variables into the spec, and returns the contents of the Secret.
@@ -120,6 +191,10 @@ impl Draft {
         let mut lists = BTreeMap::<&str, BTreeMap<String, Value>>::new();
         // Shared variables sort first, so a component's own variables replace them.
         for ((scope, name), (content, origin)) in std::mem::take(&mut self.variables) {
+            let key = secret_key(scope, &name);
+            let secret = json!({"secretKeyRef": {"name": self.object_name(), "key": key}});
+            let is_missing = matches!(content, Content::Missing);
+
             let entry = match content {
                 Content::Plain(text) if scope.is_none() => {
                     self.set(&origin, &["variables".to_owned(), name], text.into());
@@ -129,42 +204,67 @@ impl Draft {
                 Content::Plain(text) => json!({"name": name, "value": text.replace('$', "$$")}),
                 Content::Reference(source) => json!({"name": name, "valueFrom": source}),
                 Content::Secret(text) => {
-                    let key = scope.map_or_else(|| name.clone(), |component| format!("{component}.{name}"));
-                    secrets.insert(key.clone(), text.into());
-                    json!({"name": name, "valueFrom": {"secretKeyRef": {"name": self.object_name(), "key": key}}})
+                    secrets.insert(key, text.into());
+                    json!({"name": name, "valueFrom": secret})
                 }
+                Content::Missing => json!({"name": name, "valueFrom": secret}),
             };
+
             for component in scope.map_or_else(|| readers(&name), |component| vec![component]) {
                 lists.entry(component).or_default().insert(name.clone(), entry.clone());
+                if is_missing {
+                    continue;
+                }
                 self.note(&origin, Verdict::Carried(format!("spec.{component}.env")));
-                if self.spec[component].get("envFrom").is_some() {
+
+                if self.spec[component].get("envFrom").is_some() && !self.listed_variables.contains(&origin) {
                     let advice = "it now overrides 'extraEnvFrom'; remove it if one of those sources also sets it";
                     let checks_logins = ["prosody", "jicofo"].contains(&component);
-                    self.note(
-                        &origin,
-                        if checks_logins { Verdict::Blocking(advice) } else { Verdict::Decision(advice) },
-                    );
+                    self.note(&origin, Verdict::decision_about(checks_logins && may_restrict_access(&name), advice));
                 }
             }
         }
+
         for (component, list) in lists {
             self.spec[component]["env"] = list.into_values().collect();
         }
         secrets
     }
 
+    /// Gives the Jitsi a domain that cannot exist if the files have none.
+    fn default_domain(&mut self) {
+        if self.spec.get("domain").is_some() {
+            return;
+        }
+
+        self.spec["domain"] = "meet.invalid".into();
+        if !self.report.iter().any(|(_, verdict)| *verdict == UNKNOWN_DOMAIN) {
+            self.note(&Origin::new("default", 0, "domain"), UNKNOWN_DOMAIN);
+        }
+    }
+
     pub(crate) fn finish(mut self) -> Imported {
+        self.default_domain();
+        self.disabled_login();
         self.accounts();
-        let (secrets, metadata) = (self.environment(), json!({"name": self.object_name()}));
+
+        let secrets = self.environment();
+        let metadata = json!({"name": self.object_name()});
         let Self { name, mut spec, web_files, mut report, origins, .. } = self;
+
         report.extend(origins.into_iter().map(|(field, origin)| (origin, Verdict::Carried(field))));
         report.sort();
-        report.dedup_by(|(one, verdict), (other, same)| {
-            (&one.file, &one.name, verdict) == (&other.file, &other.name, same)
+
+        // A section takes one line.
+        let mut seen = BTreeSet::new();
+        report.retain(|(origin, verdict)| {
+            origin.name.is_empty() || seen.insert((origin.file.clone(), origin.name.clone(), verdict.clone()))
         });
-        let is_blocked = report.iter().any(|(_, verdict)| matches!(verdict, Verdict::Blocking(_)));
+
+        let is_blocked = report.iter().any(|(_, verdict)| verdict.withholds_shards());
         let withheld_shards =
             is_blocked.then(|| std::mem::replace(&mut spec["shards"], 0.into()).as_u64().unwrap_or(1));
+
         let others = [("Secret", "stringData", secrets), ("ConfigMap", "data", web_files)]
             .into_iter()
             .filter(|(.., data)| !data.is_empty())

@@ -1,20 +1,30 @@
 //! Converts Helm values or the `.env` file of docker-jitsi-meet into a Jitsi resource, with a verdict for each setting.
 //!
-//! `dotenv` and `values` parse files into settings, and `source` adds the defaults. `translate` applies the tables in
-//! `rules` to build a `draft`. Only `command` performs I/O.
+//! `dotenv` and `yaml` parse the files. `wrapper` finds the values in the documents of deployment tools, and `parent`
+//! finds them in those of a parent chart. `source` merges the settings and adds the defaults. `translate` applies the
+//! tables in `rules` to build a `draft`, and `convert` repeats that until the controller accepts the result. `summary`
+//! formats the report. Only `command` performs I/O.
 
 mod command;
+mod convert;
 mod dotenv;
 mod draft;
+mod parent;
 mod report;
 mod rules;
 mod setting;
 mod source;
+mod summary;
+mod template;
 mod translate;
-mod values;
 mod variables;
+mod wrapper;
+mod yaml;
 
-pub use self::command::Import;
+pub use self::{
+    command::Import,
+    convert::{Accepted, Access},
+};
 
 #[cfg(test)]
 mod tests;

@@ -1,12 +1,12 @@
 //! The tables that assign an action to each chart value and variable.
 //!
 //! A row lists patterns, separated by spaces. A pattern matches a path and everything below it. `@` matches a
-//! component, and stands for it in the action's field. `*` matches any part of a key. The first matching row applies.
+//! component, and stands for it in the action's field. `*`, at most twice, matches any part of a key. The first matching row applies.
 //! Rows are applied in order, so a later row wins if two of them set the same field or variable.
 
 use self::Action::{
-    Advise, Block, Contains, Decide, Domain, Environment, Field, Hosts, IngressTls, Jigasi, Joined, JwtSecret, List,
-    Number, Official, Skip, Switch, Text, Variable, WebFile,
+    Advise, Block, Decide, Domain, Environment, EnvironmentSources, Field, Hosts, IngressTls, Jigasi, Joined,
+    JwtSecret, List, Matches, Modules, Number, Refer, Skip, Switch, Text, Variable, WebFile,
 };
 use crate::source::Source;
 
@@ -24,6 +24,8 @@ pub(crate) enum Action {
     Joined(&'static str, &'static str),
     /// Translates a map or list of variables with [`VARIABLES`].
     Environment,
+    /// Translates a list of ConfigMaps and Secrets with variables.
+    EnvironmentSources,
     /// Stores the value under a ConfigMap key, and names the ConfigMap in a field.
     WebFile(&'static str, &'static str),
     Domain,
@@ -31,12 +33,14 @@ pub(crate) enum Action {
     IngressTls,
     Jigasi,
     JwtSecret,
-    /// Skips the name of an official image, and applies the action to any other.
-    Official(&'static Action),
     /// Applies the first action to true, and the second to false.
     Switch(&'static Action, &'static Action),
-    /// Applies the first action to a value with this character, and the second to any other.
-    Contains(char, &'static Action, &'static Action),
+    /// Applies the first action to a value that matches one of the patterns, and the second to any other.
+    Matches(&'static str, &'static Action, &'static Action),
+    /// Applies the first action to a list of modules that the Prosody image contains, and the second to any other.
+    Modules(&'static Action, &'static Action),
+    /// Applies an action to a value that names other objects, and reports that those were not read.
+    Refer(&'static Action),
     /// Applies an action, and also reports a decision.
     Advise(&'static Action, &'static str),
     Skip(&'static str),
@@ -45,29 +49,61 @@ pub(crate) enum Action {
     Block(&'static str),
 }
 
+impl Action {
+    /// Returns whether some value leads to a decision that may restrict access.
+    pub(crate) fn can_block(self) -> bool {
+        match self {
+            Block(_) => true,
+            Switch(one, other) | Matches(_, one, other) | Modules(one, other) => one.can_block() || other.can_block(),
+            _ => false,
+        }
+    }
+}
+
 pub(crate) type Rule = (&'static str, Action);
 
-const COMPONENTS: [&str; 6] = ["web", "prosody", "jicofo", "jvb", "jibri", "jigasi"];
+pub(crate) const COMPONENTS: [&str; 6] = ["web", "prosody", "jicofo", "jvb", "jibri", "jigasi"];
+
+/// The suffixes of the objects with which old versions of jitsi-helm connect Prosody to the other components.
+pub(crate) const CHART_OBJECTS: [&str; 6] = ["common", "jicofo", "jvb", "jibri", "jigasi", "transcriber"];
+pub(crate) const REGISTERED_USERS: &str =
+    "registered users are not imported; list them in the Secret that 'accounts.secretName' names";
+/// The spellings of false in the images.
+const FALSE: &str = "0 f F false FALSE False";
+const OFFICIAL_IMAGES: &str =
+    "jitsi jitsi/* ghcr.io/jitsi ghcr.io/jitsi/* docker.io/jitsi docker.io/jitsi/* *.docker.io/jitsi/*";
 
 const OFF: Action = Skip("it is off");
-const WIRING: Action = Skip("the controller names and connects the components");
+pub(crate) const WIRING: Action = Skip("the controller names and connects the components");
 const ALWAYS: Action = Skip("the controller does this by default");
+const ALWAYS_ON: Action = Skip("it is now always on");
 const PASSWORD: Action = Skip("the controller generates the XMPP passwords; to choose them, set 'existingSecret'");
-const POD: Action = Decide("the controller has its own pod settings; to change them, use 'podTemplate'");
+const POD: Action = Skip("the controller has its own probes and security settings; to change them, use 'podTemplate'");
+const NODE_ADDRESS: Action = Skip("bridges now advertise their node's address, unless 'jvb.advertiseIPs' is set");
+const OWN_IMAGES: Action = Skip("the controller uses its own version of the official images");
+const VERSION: Action = Skip("the controller's Jitsi version applies; to choose a later one, set 'image.tag'");
 const FILES: &str = "not imported; adapt it to the current images, and add it with 'volumes' or 'podTemplate'";
 const IMAGE: &str = "not imported; if you need your own image, set the component's 'image'";
-const VERSION: Action = Decide("the controller's Jitsi version applies; to choose another, set 'image.tag'");
 const EXPOSURE: Action = Decide("bridges now use host ports; open them, or set 'jvb.exposure' (docs/media.md)");
-const INGRESS: Action = Decide("set 'ingress.enabled' when you switch; until then, the old Ingress keeps the traffic");
-const SERVICE: Action = Decide("clients now connect to the proxies; set 'proxy.service' or 'ingress'");
+const ENTRY: Action =
+    Decide("clients now connect to the proxies; when you switch, set 'ingress.enabled' with TLS, or 'proxy.service'");
 const RESTRICTED: Action = Block("if this limits who can connect, do the same in 'proxy.service' or 'ingress'");
 const SUBTITLES: Action = Decide("not imported; set 'subtitles' (docs/reference/services.md)");
-const REFERENCE: &str = "the objects that it names must exist in the Jitsi's namespace";
 const ADDRESSES: Action = Advise(&List("jvb.advertiseIPs"), "remove it unless the new bridges have these addresses");
-const METRICS: Action = Advise(&Field("metrics"), "the components' own metrics replace the chart's; check dashboards");
+const MONITORS: &str = "PodMonitors replace the chart's exporters; set 'monitorLabels', and check your dashboards";
+const METRICS: Action = Advise(&Field("metrics"), MONITORS);
 const MODULES: &str = "Prosody starts even if a module is missing; check that the image or 'prosody.volumes' has each";
+const GLOBAL_MODULES: Action = Joined("GLOBAL_MODULES", ",");
+const OWN_MODULES: &str =
+    "the image lacks a module; add this variable to 'variables', and the module to 'prosody.volumes'";
+const MOUNTED: Action = Advise(&Environment, "unless the image has this path, mount it with 'volumes'");
 const PADS: &str = "pads get random names and are not stored; see 'etherpad.names' and 'etherpad.claimName'";
+const PAD_SETTINGS: &str = "not imported; add it to 'etherpad.env' or 'etherpad.volumes'";
+const SELECTORS: &str = "check its label selectors, because the pods' labels change";
 const RECORDINGS: &str = "recordings are deleted with their pod; set 'jibri.bucket' or 'jibri.finalizeScriptCM'";
+const JIBRI_TIMEOUT: Action =
+    Decide("Jicofo now waits 90 seconds; to change that, set JIBRI_PENDING_TIMEOUT with a unit");
+const PORT_RANGE: Action = Decide("set 'jvb.ports.perNode' to it, and multiply 'jvb.strategy.replicas' by it");
 
 const HELM: &[Rule] = &[
     ("publicURL", Domain),
@@ -82,69 +118,79 @@ const HELM: &[Rule] = &[
     ("xmpp.internalMucDomain", Variable("XMPP_INTERNAL_MUC_DOMAIN")),
     ("xmpp.guestDomain", Variable("XMPP_GUEST_DOMAIN")),
     ("xmpp.hiddenDomain", Variable("XMPP_HIDDEN_DOMAIN")),
-    ("websockets.xmpp.enabled", Switch(&ALWAYS, &Decide("clients now use WebSockets, which your ingress must pass"))),
-    ("websockets.colibri", Skip("the current images use SCTP data channels")),
-    ("imagePullSecrets", Advise(&Field("imagePullSecrets"), REFERENCE)),
+    ("websockets.xmpp.enabled", Switch(&ALWAYS, &Skip("clients now use WebSockets"))),
+    ("websockets.colibri jvb.websockets", Skip("the current images use SCTP data channels")),
+    ("imagePullSecrets", Refer(&Field("imagePullSecrets"))),
     ("image.pullPolicy", Text("image.pullPolicy")),
     ("global.podLabels", Text("podTemplate.metadata.labels")),
     ("global.podAnnotations", Text("podTemplate.metadata.annotations")),
-    ("global.releaseSecretsOverride.enabled", Switch(&Block("name these Secrets in the components' 'envFrom'"), &OFF)),
+    ("global.releaseSecretsOverride", Block("name these Secrets in the components' 'envFrom'")),
     ("web.replicaCount jibri.replicaCount", Number("@.replicas")),
-    ("web.ingress.enabled haproxy.ingress.enabled", INGRESS),
+    ("web.ingress.enabled haproxy.ingress.enabled", ENTRY),
     ("web.ingress.ingressClassName haproxy.ingress.ingressClassName", Text("ingress.className")),
-    ("web.ingress.annotations haproxy.ingress.annotations", Advise(&Text("ingress.annotations"), REFERENCE)),
-    ("web.ingress.tls", Advise(&IngressTls, REFERENCE)),
+    ("web.ingress.annotations haproxy.ingress.annotations", Refer(&Text("ingress.annotations"))),
+    ("web.ingress.tls", Refer(&IngressTls)),
     ("web.ingress.hosts haproxy.ingress.host web.gateway.host haproxy.gateway.host", Hosts),
     ("*.gateway", Decide("the controller creates no Gateway; set 'gateway.parentRefs', and copy the route's policies")),
     ("web.service.annotations haproxy.service.annotations", RESTRICTED),
     ("web.service.loadBalancer* haproxy.service.loadBalancer* web.service.externalIPs", RESTRICTED),
-    ("web.service haproxy.service", SERVICE),
-    ("web.httpRedirect", Switch(&Decide("let your ingress redirect to HTTPS"), &OFF)),
+    ("web.service haproxy.service", ENTRY),
+    ("web.httpRedirect web.httpsEnabled", Switch(&ENTRY, &OFF)),
     ("web.custom.configs._custom_config_js", WebFile("custom-config.js", "web.customConfigCM")),
     ("web.*.*._custom_interface_config_js", WebFile("custom-interface_config.js", "web.customInterfaceConfigCM")),
-    ("web.custom.defaults.*_js", Decide(FILES)),
+    ("web.custom.defaults.*_js @.custom.defaults._logging_properties", Decide(FILES)),
     ("web.custom prosody.custom jicofo.custom web.extraFiles prosody.extraFiles jicofo.extraFiles", Block(FILES)),
     ("web.extra*Containers prosody.extra*Containers jicofo.extra*Containers", Block(FILES)),
     ("jibri.persistence jibri.custom.other._finalize_sh", Decide(RECORDINGS)),
     ("@.custom @.extraFiles @.extra*Containers", Decide(FILES)),
     ("prosody.secretEnvs prosody.env", Block("only old charts read it; move its variables to 'extraCommonEnvs'")),
     ("prosody.enabled", Switch(&ALWAYS, &Block("the controller always runs Prosody; configure its login"))),
+    ("web.enabled jicofo.enabled jvb.enabled", Skip("the chart always runs this component")),
     ("jicofo.replicaCount prosody.replicaCount", Skip("each shard has exactly one")),
-    ("prosody.persistence prosody.dataDir", Decide("Prosody keeps no data; list registered users in 'accounts'")),
+    ("prosody.persistence prosody.dataDir", Skip("Prosody keeps no data; registered users belong in 'accounts'")),
     ("jvb.replicaCount jigasi.replicaCount", Number("@.strategy.replicas")),
-    ("jvb.portRangeSize", Decide("if above 1, set 'jvb.ports.perNode' to it, and multiply 'jvb.strategy.replicas'")),
+    ("jvb.portRangeSize", Matches("1", &ALWAYS, &PORT_RANGE)),
     ("jvb.UDPPort", Number("jvb.ports.udp")),
+    ("jvb.TCPPort jvb.enableTCP", Skip("the current bridges have no TCP port for media")),
     ("jvb.publicIP jvb.publicIPs", ADDRESSES),
     ("jvb.stunServers", List("jvb.stunServers")),
     ("jvb.disableStun", Switch(&Variable("JVB_DISABLE_STUN"), &OFF)),
     ("jvb.useHostPort", Switch(&ALWAYS, &EXPOSURE)),
-    ("jvb.useHostNetwork jvb.service.enabled", Switch(&EXPOSURE, &OFF)),
+    ("jvb.useHostNetwork", Switch(&EXPOSURE, &OFF)),
+    ("jvb.service.type", Matches("ClusterIP", &WIRING, &EXPOSURE)),
+    ("jvb.service.enabled jvb.service.externalTrafficPolicy", WIRING),
     ("jvb.service jvb.nodePort", EXPOSURE),
-    ("jvb.useNodeIP jibri.singleUseMode jibri.shm", ALWAYS),
+    ("jvb.useNodeIP", NODE_ADDRESS),
+    ("jibri.singleUseMode jibri.shm", ALWAYS_ON),
     ("jvb.useInternalStun", Switch(&Decide("set 'jvb.stunServers'"), &OFF)),
     ("jibri.enabled", Advise(&Field("jibri.enabled"), RECORDINGS)),
-    ("jibri.timeout", Decide("Jicofo now waits 90 seconds; to change that, set JIBRI_PENDING_TIMEOUT with a unit")),
+    ("jibri.timeout", Matches("90", &ALWAYS, &JIBRI_TIMEOUT)),
     ("jibri.recording", Variable("ENABLE_RECORDING")),
     ("jibri.livestreaming", Variable("ENABLE_LIVESTREAMING")),
     ("jigasi.enabled", Jigasi),
     ("@.useExternal*", Switch(&Decide("the controller now runs it; to connect your own, set 'outside'"), &OFF)),
     ("excalidraw.enabled", Field("whiteboard.enabled")),
     ("etherpad.enabled", Advise(&Field("etherpad.enabled"), PADS)),
-    ("etherpad.extra*", Block("not imported; add it to 'etherpad.env' or 'etherpad.volumes'")),
+    ("etherpad.extraEnvs.*AUTH* etherpad.extraEnvFrom etherpad.extraFiles etherpad.extraVolume*", Block(PAD_SETTINGS)),
+    ("etherpad.extraEnvs", Decide(PADS)),
+    ("etherpad.image etherpad.service excalidraw.image excalidraw.service", Skip("the controller has its own")),
     ("coturn turnHost", Decide("not imported; set 'turn' (docs/media.md)")),
     ("opusTranscriberProxy transcriber skynet", SUBTITLES),
     ("@.metrics.enabled", METRICS),
-    ("@.metrics", Decide("the controller creates PodMonitors; see 'monitorLabels' and 'networkPolicy.metricsFrom'")),
+    ("@.metrics excalidraw.metrics", Decide(MONITORS)),
     ("@.xmpp.user @.recorder.user @.breweryMuc @.service global.clusterDomain web.resolverIP", WIRING),
+    ("prosody.server prosody.domain prosody.*ameOverride prosody.serviceAccount.create prosody.global", WIRING),
     ("@.xmpp @.recorder", PASSWORD),
     ("@.image.tag", VERSION),
     ("@.image.pullPolicy", Text("@.imagePullPolicy")),
+    ("@.imagePullSecrets", Refer(&Field("@.podTemplate.spec.imagePullSecrets"))),
     ("@.nodeSelector", Text("@.nodeSelector")),
     ("@.tolerations", Field("@.tolerations")),
-    ("@.affinity", Advise(&Field("@.affinity"), "check its label selectors, because the pods' labels change")),
+    ("@.hostAliases", Field("@.podTemplate.spec.hostAliases")),
+    ("@.affinity", Advise(&Field("@.affinity"), SELECTORS)),
     ("@.annotations @.labels", Decide("not imported; see 'commonAnnotations' and 'commonLabels'")),
-    ("*.*Probe *.*ecurityContext *.hostAliases *.strategy *.initContainers *.automountServiceAccountToken", POD),
-    ("@.extraEnvFrom", Advise(&Field("@.envFrom"), REFERENCE)),
+    ("*.*Probe *.*ecurityContext *.strategy *.initContainers.busybox *.automountServiceAccountToken", POD),
+    ("@.extraEnvFrom", EnvironmentSources),
     ("extraCommonEnvs", Environment),
 ];
 
@@ -152,7 +198,7 @@ const SCALER: &[Rule] = &[
     ("shardCount", Number("shards")),
     ("haproxy.replicaCount", Number("proxy.replicas")),
     ("haproxy.ingress.tls.enabled", Field("ingress.tls")),
-    ("haproxy.ingress.tls.secretName", Advise(&Text("ingress.tlsSecretName"), REFERENCE)),
+    ("haproxy.ingress.tls.secretName", Refer(&Text("ingress.tlsSecretName"))),
     ("haproxy.ingress.paths", Decide("the new Ingress serves all paths")),
 ];
 
@@ -163,33 +209,34 @@ const ELEMENT: &[Rule] = &[
     ("xmpp.domain", Variable("XMPP_DOMAIN")),
     ("JVB_STUN_SERVERS", List("jvb.stunServers")),
     ("createSecret secretName *_AUTH_PASSWORD JICOFO_COMPONENT_SECRET", PASSWORD),
-    ("ingress.enabled", INGRESS),
+    ("ingress.enabled", ENTRY),
     ("ingress.hosts", Hosts),
     ("ingress.class", Text("ingress.className")),
-    ("ingress.annotations", Advise(&Text("ingress.annotations"), REFERENCE)),
+    ("ingress.annotations", Refer(&Text("ingress.annotations"))),
     ("ingress.tls.enabled", Field("ingress.tls")),
-    ("ingress.tls.secretName", Advise(&Text("ingress.tlsSecretName"), REFERENCE)),
+    ("ingress.tls.secretName", Refer(&Text("ingress.tlsSecretName"))),
     ("octo.region", Text("region")),
     ("uvs", Block("run the verification service yourself, and set ENABLE_AUTH, AUTH_TYPE and MATRIX_UVS_*")),
     ("web.replicas", Number("web.replicas")),
-    ("web.customConfig.name", Advise(&Text("web.customConfigCM.name"), REFERENCE)),
-    ("web.customUi.name", Advise(&Text("web.customInterfaceConfigCM.name"), REFERENCE)),
+    ("web.customConfig.name", Refer(&Text("web.customConfigCM.name"))),
+    ("web.customUi.name", Refer(&Text("web.customInterfaceConfigCM.name"))),
     ("web.pluginHead.* web.welcomePageFooter.* web.customWatermark.*", Decide(FILES)),
     ("web.custom* web.pluginHead web.welcomePageFooter", Switch(&Decide(FILES), &OFF)),
-    ("prosody.globalModules", Advise(&Joined("GLOBAL_MODULES", ","), MODULES)),
+    ("prosody.globalModules", Modules(&GLOBAL_MODULES, &Advise(&GLOBAL_MODULES, MODULES))),
     ("prosody.globalConfig", Joined("GLOBAL_CONFIG", r";\n")),
     ("jvb.replicas", Number("jvb.strategy.replicas")),
     ("jvb.advertiseIP", ADDRESSES),
     ("jvb.advertisePrivateCandidates", Variable("JVB_ADVERTISE_PRIVATE_CANDIDATES")),
     ("jvb.nodeportPrefix jvb.hostPort", EXPOSURE),
     ("jvb.sysctlDaemonSetEnable", Switch(&Decide("set the UDP buffer sizes on the nodes (docs/media.md)"), &OFF)),
-    ("jvb.provideNodeAddressAsPublicIP jvb.gracefulShutdown* jvb.shutdownScriptPath", ALWAYS),
+    ("jvb.provideNodeAddressAsPublicIP", NODE_ADDRESS),
+    ("jvb.gracefulShutdown* jvb.shutdownScriptPath", Skip("bridges now always finish their calls before they stop")),
     ("jvb.entryPoint* web.httpPort", WIRING),
     ("jvb.monitoring sysctljvb", Skip("the controller does not run this container")),
     ("@.monitoringEnable", Switch(&METRICS, &OFF)),
     ("@.imagePullPolicy", Text("@.imagePullPolicy")),
     ("web.extra*Spec prosody.extra*Spec jicofo.extra*Spec", Block("not imported; add it to 'podTemplate'")),
-    ("@.extra*Spec", POD),
+    ("@.extra*Spec", Decide("not imported; add it to 'podTemplate'")),
 ];
 
 const ALL_CHARTS: &[Rule] = &[
@@ -197,26 +244,31 @@ const ALL_CHARTS: &[Rule] = &[
     ("octo.enabled", Switch(&ALWAYS, &Skip("Octo is now always on, so a conference can span several bridges"))),
     ("haproxy.enabled haproxy.image haproxy.backend haproxy.servicePeers", Skip("the proxies replace HAProxy")),
     ("haproxy.extraVolume* haproxy.extraPodSpec", Block("not imported; see 'proxy.config' and 'proxy.podTemplate'")),
-    ("web.image prosody.image jicofo.image", Official(&Block(IMAGE))),
-    ("@.image", Official(&Decide(IMAGE))),
+    ("@.image.registry", Matches("docker.io *.docker.io ghcr.io", &OWN_IMAGES, &Block(IMAGE))),
+    ("web.image prosody.image jicofo.image", Matches(OFFICIAL_IMAGES, &OWN_IMAGES, &Block(IMAGE))),
+    ("@.image", Matches(OFFICIAL_IMAGES, &OWN_IMAGES, &Decide(IMAGE))),
+    ("@.priorityClassName", Text("@.priorityClassName")),
+    ("@.topologySpreadConstraints", Advise(&Field("@.topologySpreadConstraints"), SELECTORS)),
     ("@.resources", Text("@.resources")),
     ("@.podLabels @.extraLabels", Text("@.podLabels")),
     ("@.podAnnotations @.extraAnnotations", Text("@.podAnnotations")),
-    ("@.extraVolumes", Advise(&Field("@.volumes"), REFERENCE)),
+    ("@.extraVolumes", Refer(&Field("@.volumes"))),
     ("@.extraVolumeMounts", Advise(&Field("@.volumeMounts"), "check the paths against the current images")),
     ("@.extraEnvs", Environment),
+    ("enabled global sops *VALUES", Skip("it is not a value of the chart")),
 ];
 
 const DOCKER: &[Rule] = &[
-    ("CONFIG", Decide("this directory and your Compose files are not read; carry over your changes to them")),
-    ("HTTP_PORT HTTPS_PORT", Contains(':', &RESTRICTED, &SERVICE)),
+    ("CONFIG", Skip("the pods keep no configuration; the files in this directory are not read")),
+    ("HTTP_PORT HTTPS_PORT", Matches("127.*:* localhost:* 0.0.0.0:*", &ENTRY, &Matches("*:*", &RESTRICTED, &ENTRY))),
     ("COMPOSE_FILE", Block("these files are not read; carry over their services and any login that they add")),
     ("RESTART_POLICY COMPOSE_* JICOFO_REST_PORT JVB_COLIBRI_PORT", Skip("it configures Docker Compose")),
     ("JITSI_IMAGE_VERSION", VERSION),
-    ("JITSI_IMAGE_REPO", Official(&Block(IMAGE))),
+    ("JITSI_IMAGE_REPO", Matches(OFFICIAL_IMAGES, &OWN_IMAGES, &Block(IMAGE))),
     ("JWT_ACCEPTED_ALLOWNER_ISSUERS", Decide("docker-compose.yml omits it; if yours does not, add it to 'variables'")),
-    ("*_MODULES JWT_TOKEN_AUTH_MODULE", Block("add it to 'variables', and your own modules to 'prosody.volumes'")),
-    ("ENABLE_RECORDING", Decide("to record, set 'jibri.enabled' and 'jibri.bucket'")),
+    ("*_MODULES JWT_TOKEN_AUTH_MODULE", Modules(&Environment, &Block(OWN_MODULES))),
+    ("ENABLE_RECORDING", Matches(FALSE, &OFF, &Decide("to record, set 'jibri.enabled' and 'jibri.bucket'"))),
+    ("JIBRI_FINALIZE_RECORDING_SCRIPT_PATH", Skip("recorders run the script in 'jibri.finalizeScriptCM'")),
     ("ETHERPAD_URL_BASE", Decide("to run Etherpad, set 'etherpad.enabled'")),
     ("WHITEBOARD_COLLAB_SERVER_URL_BASE", Decide("to run the whiteboard, set 'whiteboard.enabled'")),
     ("JIGASI_SIP_URI", Advise(&Environment, "to run Jigasi, set 'jigasi.enabled'")),
@@ -235,15 +287,16 @@ pub(crate) const VARIABLES: &[Rule] = &[
     ("XMPP_SERVER XMPP_PORT XMPP_BOSH_URL_BASE JVB_XMPP_* PROSODY_HTTP_PORT JIBRI_HTTP_API_* *_BREWERY_MUC", WIRING),
     ("JICOFO_AUTH_USER JVB_AUTH_USER *_XMPP_USER JIBRI_RECORDER_USER JIBRI_RECORDING_DIR NGINX_RESOLVER", WIRING),
     ("DEPLOYMENTINFO_SHARD *_INSTANCE_ID JVB_MUC_NICKNAME JVB_OCTO_RELAY_ID JVB_OCTO_*_ADDRESS", WIRING),
-    ("*_ENABLE_REST *_REST_ENABLED JICOFO_ENABLE_HEALTH_CHECKS JIBRI_SINGLE_USE_MODE", Skip("it is now always on")),
-    ("ENABLE_LETSENCRYPT LETSENCRYPT_* ENABLE_HTTP_REDIRECT DISABLE_HTTPS", Decide("configure TLS in 'ingress'")),
+    ("XMPP_RECORDER_DOMAIN", Skip("the controller sets XMPP_HIDDEN_DOMAIN, which takes precedence")),
+    ("*_ENABLE_REST *_REST_ENABLED JICOFO_ENABLE_HEALTH_CHECKS JIBRI_SINGLE_USE_MODE", ALWAYS_ON),
+    ("ENABLE_LETSENCRYPT LETSENCRYPT_* ENABLE_HTTP_REDIRECT DISABLE_HTTPS", ENTRY),
     ("PROSODY_TRUSTED_PROXIES", Decide("not imported; see 'trustedProxies'")),
     ("JIBRI_FINALIZE_RECORDING_SCRIPT_PATH", Decide(RECORDINGS)),
-    ("ENABLE_TRANSCRIPTIONS", SUBTITLES),
-    ("ENABLE_VISITORS VISITORS_*", Decide("not imported; set 'visitors' (docs/reference/visitors.md)")),
+    ("ENABLE_TRANSCRIPTIONS", Matches(FALSE, &OFF, &SUBTITLES)),
+    ("ENABLE_VISITORS VISITORS_*", Matches(FALSE, &OFF, &Decide("not imported; set 'visitors'"))),
     ("AUTOSCALER_*", Decide("not imported; the controller scales the components (docs/scaling.md)")),
-    ("*_MODULES JWT_TOKEN_AUTH_MODULE", Advise(&Environment, MODULES)),
-    ("*_FILE *_DIR *_KEY_PATH", Advise(&Environment, "unless the image has this path, mount it with 'volumes'")),
+    ("*_MODULES JWT_TOKEN_AUTH_MODULE", Modules(&Environment, &Advise(&Environment, MODULES))),
+    ("*_FILE *_DIR *_KEY_PATH", Matches("/etc/ssl/certs /etc/ssl/certs/ca-certificates.crt", &Environment, &MOUNTED)),
     ("LDAP_URL MATRIX_UVS_URL *_URL_BASE *_BASE_URL", Advise(&Environment, "check that the new pods can reach it")),
 ];
 
@@ -261,13 +314,26 @@ pub(crate) fn component(path: &[String]) -> Option<&'static str> {
     COMPONENTS.into_iter().find(|component| path.len() > 1 && path[0] == *component)
 }
 
+/// Returns whether a text matches one of the space-separated patterns.
+pub(crate) fn matches_any(patterns: &str, text: &str) -> bool {
+    patterns.split(' ').any(|pattern| matches(pattern, text))
+}
+
+fn matches(pattern: &str, text: &str) -> bool {
+    let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };
+    let (middle, end) = rest.split_once('*').unwrap_or(("", rest));
+
+    let inner = text.strip_prefix(start).and_then(|text| text.strip_suffix(end));
+    inner.is_some_and(|inner| inner.contains(middle))
+}
+
 /// Returns the index of the first matching row, and the number of keys that its pattern covers.
 pub(crate) fn find(rules: &[Rule], path: &[String]) -> Option<(usize, usize)> {
-    let matches = |(pattern, key): (&str, &String)| match pattern.split_once('*') {
-        Some((start, end)) => key.strip_prefix(start).is_some_and(|rest| rest.ends_with(end)),
-        None if pattern == "@" => COMPONENTS.contains(&key.as_str()),
-        None => pattern == key,
+    let matches = |(pattern, key): (&str, &String)| match pattern {
+        "@" => COMPONENTS.contains(&key.as_str()),
+        _ => matches(pattern, key),
     };
+
     rules.iter().enumerate().find_map(|(row, (patterns, _))| {
         let matching = patterns.split(' ').filter(|pattern| pattern.split('.').zip(path).all(matches));
         matching.map(|pattern| (row, pattern.split('.').count())).find(|(_, length)| *length <= path.len())

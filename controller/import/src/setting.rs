@@ -16,11 +16,13 @@ pub(crate) struct Setting {
     pub(crate) value: Value,
     /// The value includes that of a confidential variable.
     pub(crate) has_secret: bool,
+    /// The reason why the value is not the one that the old installation uses, if the parser found one.
+    pub(crate) defect: Option<&'static str>,
 }
 
 impl Setting {
-    pub(crate) fn error(&self, message: &str) -> String {
-        format!("{}: {message}", self.origin)
+    pub(crate) fn new(origin: Origin, value: Value) -> Self {
+        Self { origin, value, has_secret: false, defect: None }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -35,21 +37,23 @@ impl Setting {
         match &self.value {
             Value::String(text) => Ok(text.clone()),
             Value::Bool(_) | Value::Number(_) => Ok(self.value.to_string()),
-            _ => Err(self.error("must be a string")),
+            _ => Err("not imported, because it is not a string".to_owned()),
         }
     }
 
     /// Returns the items of a list, or of a comma-separated string.
     pub(crate) fn list(&self) -> Result<Vec<String>, String> {
         if self.value.is_array() {
-            return serde_json::from_value(self.value.clone()).map_err(|_| self.error("must be a list of strings"));
+            let items = serde_json::from_value(self.value.clone());
+            return items.map_err(|_| "not imported, because it is not a list of strings".to_owned());
         }
         Ok(self.text()?.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect())
     }
 
-    /// Returns a Boolean. Strings are rejected, because a Helm template treats "false" as true.
+    /// Returns a Boolean. The string "false" is rejected, because a Helm template treats it as true.
     pub(crate) fn switch(&self) -> Result<bool, String> {
-        self.value.as_bool().ok_or_else(|| self.error("must be true or false, without quotes"))
+        let switch = self.value.as_bool().or((self.value == "true").then_some(true));
+        switch.ok_or_else(|| "not imported, because it is not true or false, without quotes".to_owned())
     }
 }
 
@@ -83,8 +87,9 @@ impl Settings {
         above.chain(below.cloned()).collect()
     }
 
-    /// Returns the value of a Boolean setting, unless it is missing or empty.
-    pub(crate) fn switch(&self, dotted: &str) -> Result<Option<bool>, String> {
-        self.0.get(&path(dotted)).filter(|setting| !setting.is_empty()).map(Setting::switch).transpose()
+    /// Returns whether a Helm template treats a setting as true, unless the setting is missing or empty.
+    pub(crate) fn is_on(&self, dotted: &str) -> Option<bool> {
+        let setting = self.0.get(&path(dotted)).filter(|setting| !setting.is_empty())?;
+        Some(setting.value != false && setting.value != 0)
     }
 }

@@ -1,12 +1,16 @@
 //! Determines the settings that take effect in each source: the merged files and the source's defaults.
 
+use std::fmt;
+
 use clap::ValueEnum;
 
 use crate::{
-    dotenv,
+    dotenv, parent,
     report::{EMPTY, Origin, Report, Verdict},
     setting::{Setting, Settings, path},
-    values,
+    variables::{mentions, readers},
+    wrapper,
+    yaml::{self, Position},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -21,6 +25,29 @@ pub(crate) enum Source {
     Docker,
 }
 
+impl fmt::Display for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::JitsiHelm => "values of jitsi-helm",
+            Self::JitsiScaler => "values of jitsi-scaler",
+            Self::Element => "values of Element's chart",
+            Self::Docker => "settings of docker-jitsi-meet",
+        })
+    }
+}
+
+/// The settings that take effect in a source.
+pub(crate) struct Input {
+    pub(crate) source: Source,
+    pub(crate) settings: Settings,
+    /// The verdicts on everything else in the files.
+    pub(crate) report: Report,
+}
+
+/// The paths that only one chart has, besides its top-level keys.
+const HELM_PATHS: &[&str] = &["web.ingress", "jvb.publicIPs", "jvb.publicIP", "jvb.useNodeIP", "jvb.UDPPort"];
+const ELEMENT_PATHS: &[&str] = &["jvb.nodeportPrefix", "prosody.globalModules", "prosody.globalConfig"];
+
 // These are the defaults that differ from the controller's.
 const HELM_DEFAULTS: &str = "
 enableAuth: false
@@ -29,7 +56,6 @@ tz: Europe/Amsterdam
 xmpp: {domain: meet.jitsi}
 websockets: {xmpp: {enabled: false}}
 octo: {enabled: false}
-jibri: {timeout: 90}
 jvb: {useHostPort: false}";
 const SCALER_DEFAULTS: &str = "
 tz: UTC
@@ -46,30 +72,73 @@ ingress: {enabled: true, tls: {enabled: true, secretName: jitsi-tls}}
 web: {replicas: 2, customConfig: {name: custom-config}, customUi: {name: custom-ui}}
 prosody: {monitoringEnable: true}
 jvb: {replicas: 2, nodeportPrefix: 30, sysctlDaemonSetEnable: true, advertisePrivateCandidates: false}";
-const DOCKER_DEFAULTS: &str = "{XMPP_DOMAIN: meet.jitsi, CONFIG: ~/.jitsi-meet-cfg}";
+const DOCKER_DEFAULTS: &str = "XMPP_DOMAIN: meet.jitsi";
 
 /// The switches of optional sections. A chart ignores the rest of a section unless its switch is true.
 const SWITCHES: &str = "coturn.enabled etherpad.enabled excalidraw.enabled jibri.enabled jigasi.enabled \
     opusTranscriberProxy.enabled skynet.enabled transcriber.enabled uvs.enable ingress.enabled web.ingress.enabled \
     web.gateway.enabled haproxy.ingress.enabled haproxy.gateway.enabled jibri.persistence.enabled \
-    prosody.persistence.enabled prosody.metrics.enabled jicofo.metrics.enabled jvb.metrics.enabled";
+    web.gateway.tls.enabled prosody.ingress.enabled etherpad.ingress.enabled excalidraw.metrics.enabled \
+    global.releaseSecretsOverride.enabled prosody.persistence.enabled prosody.metrics.enabled jicofo.metrics.enabled jvb.metrics.enabled";
 
-/// Parses the files, given as name and text, and reports the settings that have no effect.
-pub(crate) fn load(source: Source, files: &[(String, String)], report: &mut Report) -> Result<Settings, String> {
+/// Parses the files, given as name and text. Without `source`, the files must show which it is.
+pub(crate) fn load(source: Option<Source>, files: &[(String, String)]) -> Result<Input, String> {
+    let normalise = |text: &str| text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
+    let files: Vec<_> = files.iter().map(|(file, text)| (file.clone(), normalise(text))).collect();
+    let first_file = files.first().map_or("", |(file, _)| file);
+
+    let mut report = Report::new();
     let mut settings = Settings::default();
-    for (file, text) in files {
-        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
-        if source == Source::Docker {
-            dotenv::parse(file, &text, &mut settings, report)?;
-        } else {
-            values::parse(file, &text)?.into_iter().for_each(|(path, setting)| settings.insert(path, setting, report));
+
+    let is_docker = source
+        .map_or_else(|| files.iter().any(|(_, text)| dotenv::is_env_file(text)), |source| source == Source::Docker);
+    let source = if is_docker {
+        for (file, text) in &files {
+            dotenv::parse(file, text, &mut settings, &mut report)?;
         }
+        if !settings.0.keys().flatten().any(|name| is_jitsi_variable(name)) {
+            return Err(format!("{first_file}: no variable of docker-jitsi-meet was found"));
+        }
+        Source::Docker
+    } else {
+        settings = wrapper::values(&files, &mut report)?;
+        chart(source, &settings).map_err(|reason| format!("{first_file}: {reason}"))?
+    };
+
+    let settings = effective(source, settings, &mut report)?;
+    Ok(Input { source, settings, report })
+}
+
+fn is_jitsi_variable(name: &str) -> bool {
+    name != "TZ" && !readers(name).is_empty() || mentions(name, &["jitsi", "jvb", "jicofo"])
+}
+
+/// Returns the chart to which the values belong, if they show it or `given` names it.
+fn chart(given: Option<Source>, settings: &Settings) -> Result<Source, String> {
+    let charts = [
+        (Source::JitsiHelm, [parent::HELM_KEYS, HELM_PATHS].concat()),
+        (Source::JitsiScaler, parent::SCALER_KEYS.to_vec()),
+        (Source::Element, [parent::ELEMENT_KEYS, ELEMENT_PATHS].concat()),
+    ];
+
+    let is_present = |dotted: &&str| settings.0.keys().any(|key| key.starts_with(&path(dotted)) || key[0] == **dotted);
+    let matching = charts.into_iter().filter(|(_, paths)| paths.iter().any(is_present));
+    let matching: Vec<_> = matching.map(|(chart, _)| chart).collect();
+
+    match (given, &matching[..]) {
+        (Some(given), [found]) if given != *found => Err(format!("these are {found}; correct --from, or omit it")),
+        (Some(chart), _) | (None, &[chart]) => Ok(chart),
+        (None, _) => Err("the file does not show which chart it configures; name the chart with --from".to_owned()),
     }
+}
+
+/// Adds the source's defaults, and removes and reports the settings that have no effect.
+fn effective(source: Source, mut settings: Settings, report: &mut Report) -> Result<Settings, String> {
     let defaults: &[&str] = match source {
         Source::JitsiHelm => &[HELM_DEFAULTS],
         Source::Element => &[ELEMENT_DEFAULTS],
         Source::JitsiScaler => {
-            settings = first_shard(&settings, report)?;
+            settings = first_shard(&settings, report);
             &[SCALER_DEFAULTS, HELM_DEFAULTS]
         }
         Source::Docker => {
@@ -78,16 +147,19 @@ pub(crate) fn load(source: Source, files: &[(String, String)], report: &mut Repo
             &[DOCKER_DEFAULTS]
         }
     };
+
     for text in defaults {
-        for (path, mut setting) in values::parse("default", text)? {
-            if settings.overlapping(&path).is_empty() {
-                setting.origin.line = 0;
-                settings.0.insert(path, setting);
+        for document in yaml::parse("default", text, Position::Within(0), report)? {
+            for (path, setting) in document.flatten("default", &[], report)? {
+                if settings.overlapping(&path).is_empty() {
+                    settings.0.insert(path, setting);
+                }
             }
         }
     }
+
     for switch in SWITCHES.split(' ') {
-        if let (Some((section, _)), None | Some(false)) = (switch.rsplit_once('.'), settings.switch(switch)?) {
+        if let (Some((section, _)), None | Some(false)) = (switch.rsplit_once('.'), settings.is_on(switch)) {
             let section = path(section);
             // Element's chart derives its URL from the hosts even without an Ingress.
             let ignored =
@@ -99,11 +171,11 @@ pub(crate) fn load(source: Source, files: &[(String, String)], report: &mut Repo
 }
 
 /// Moves the values of jitsi-scaler's first enabled shard to the top level, and reports where the others differ.
-fn first_shard(all: &Settings, report: &mut Report) -> Result<Settings, String> {
+fn first_shard(all: &Settings, report: &mut Report) -> Settings {
     const DIFFERS: &str = "the shards differ, but those of a Jitsi are alike; the first enabled shard was imported";
     let mut shards = Vec::new();
     for number in 0..10 {
-        if all.switch(&format!("shard{number}.enabled"))?.unwrap_or(number < 2) {
+        if all.is_on(&format!("shard{number}.enabled")).unwrap_or(number < 2) {
             shards.push(format!("shard{number}"));
         }
     }
@@ -122,8 +194,8 @@ fn first_shard(all: &Settings, report: &mut Report) -> Result<Settings, String> 
             let differs = shards.iter().any(|shard| value(shard) != Some(&setting.value));
             let is_first = *section == shards[0];
             match rest[0].as_str() {
-                "jvb" | "coturn" if differs => note(Verdict::Decision(DIFFERS)),
-                _ if differs => note(Verdict::Blocking(DIFFERS)),
+                "jvb" | "coturn" if differs => note(Verdict::decision(DIFFERS)),
+                _ if differs => note(Verdict::blocking(DIFFERS)),
                 _ if !is_first => note(Verdict::Unneeded("the first shard has the same value")),
                 _ => {}
             }
@@ -132,7 +204,8 @@ fn first_shard(all: &Settings, report: &mut Report) -> Result<Settings, String> 
             }
         }
     }
-    let origin = Origin { file: "enabled shards".to_owned(), line: 0, name: shards.join(", ") };
-    kept.0.insert(path("shardCount"), Setting { origin, value: shards.len().into(), has_secret: false });
-    Ok(kept)
+
+    let origin = Origin::new("enabled shards", 0, &shards.join(", "));
+    kept.0.insert(path("shardCount"), Setting::new(origin, shards.len().into()));
+    kept
 }

@@ -1,14 +1,21 @@
-//! Tests of the translation. `input` tests file formats and the command.
+//! Tests of the translation. `input` tests file formats and the command, and `documents` wrapped values.
 
+mod documents;
 mod input;
 
 use serde_json::{Value, json};
 
 use crate::{
+    Accepted, Access,
     draft::Imported,
     source::Source::{self, Docker, Element, JitsiHelm, JitsiScaler},
-    translate::import,
 };
+
+/// A validation that accepts every Jitsi.
+#[expect(clippy::unnecessary_wraps)]
+fn accept(_: &Value) -> Result<Accepted, Vec<String>> {
+    Ok(Accepted { warnings: Vec::new(), access: Access::Anybody, is_access_certain: true, ports: String::new() })
+}
 
 /// Imports the texts as the files `1`, `2` and so on, after a file that sets the domain.
 fn convert(source: Source, texts: &[&str]) -> Result<Imported, String> {
@@ -20,7 +27,7 @@ fn convert(source: Source, texts: &[&str]) -> Result<Imported, String> {
     };
     let texts = [&[base], texts].concat();
     let files: Vec<_> = texts.iter().enumerate().map(|(name, text)| (name.to_string(), (*text).to_owned())).collect();
-    import(source, &files, "meet")
+    crate::convert::convert(Some(source), &files, "meet", accept).map(|converted| converted.imported)
 }
 
 fn report(imported: &Imported) -> String {
@@ -48,6 +55,14 @@ fn helm_values_and_defaults_become_fields() {
         ("enableAuth: true\nextraCommonEnvs: {AUTH_TYPE: jwt}", "/variables/ENABLE_AUTH", "'true'"),
         ("enableAuth: true\nprosody: {extraEnvFrom: [{secretRef: {name: a}}]}", "/accounts", "null"),
         ("web: {extraEnvs: {DEFAULT_LANGUAGE: $(A)}}", "/web/env", "[{name: DEFAULT_LANGUAGE, value: $$(A)}]"),
+        ("prosody: {priorityClassName: high}", "/prosody/priorityClassName", "high"),
+        (
+            "prosody: {extraEnvFrom: [{secretRef: {name: '{{ include \"prosody.fullname\" . }}-jvb'}}]}",
+            "/prosody",
+            "null",
+        ),
+        ("jvb: {useNodeIP: 'yes', xmpp: {password: '${A}'}}\njibri: {replicaCount: many}", "/jvb", "null"),
+        ("tz: ${TZ}", "/timezone", "null"),
         ("web: {ingress: {enabled: true, annotations: {a.b/c: 1}}}", "/ingress", "annotations: {a.b/c: '1'}"),
         ("publicURL:\nweb: {ingress: {enabled: true, hosts: [{host: a.org}]}}", "/domain", "a.org"),
         ("jvb: {stunServers: '', UDPPort: '10001'}", "/jvb", "{stunServers: [], ports: {udp: 10001}}"),
@@ -65,6 +80,7 @@ fn scaler_imports_only_what_its_shards_use() {
         ("", "/shards", "2"),
         ("shard0: {enabled: false, tz: A}", "/timezone", "UTC"),
         (".jitsiDefaults: {tz: A}", "/timezone", "UTC"),
+        ("jitsi: &a {tz: A, enableGuests: true, jvb: {UDPPort: 1}}\nshard0: *a\nshard1: *a", "/timezone", "A"),
         (".a: &a {tz: A}\nshard0: {tz: B, <<: *a}\nshard1: {<<: *a}", "/timezone", "A"),
         ("shard0: {jvb: {UDPPort: 1}}\nshard1: {jvb: {UDPPort: 2}}", "/jvb/ports/udp", "1"),
     ];
@@ -89,6 +105,14 @@ fn docker_login_is_kept_and_has_no_guests_by_default() {
     let cases = [
         ("JICOFO_MAX_MEMORY=1g", "/variables/JICOFO_MAX_MEMORY", "1g"),
         ("ENABLE_AUTH=1", "/accounts/guests", "false"),
+        ("JWT_TOKEN_AUTH_MODULE=token_verification", "/variables/JWT_TOKEN_AUTH_MODULE", "token_verification"),
+        ("XMPP_MUC_MODULES=token_affiliation,muc_size", "/variables/XMPP_MUC_MODULES", "token_affiliation,muc_size"),
+        ("ENABLE_AUTH=1\nLDAP_URL=ldap://a", "/variables", "XMPP_DOMAIN: meet.jitsi"),
+        (
+            "JVB_AUTH_PASSWORD=${A:-b}\nstray text\nCSP='self' a\nETHERPAD_TITLE=$B",
+            "/variables",
+            "XMPP_DOMAIN: meet.jitsi",
+        ),
         // The images treat every unknown word as true.
         ("ENABLE_AUTH=no", "/accounts/secretName", "meet-accounts"),
         ("ENABLE_AUTH=1\nGLOBAL_CONFIG=authentication='anonymous'", "/accounts", "null"),
@@ -103,6 +127,13 @@ fn lost_access_restriction_leaves_the_jitsi_without_shards() {
     for (source, text, shards) in [
         (Docker, "XMPP_MUC_MODULES=members_only", 1),
         (Docker, "ENABLE_LDAP_AUTH=1", 1),
+        (Docker, "AUTH_TYPE=jwt", 1),
+        (Docker, "ENABLE_AUTH='1", 1),
+        (Docker, "ENABLE_AUTH=${A:-0}", 1),
+        (Docker, "TZ=UTC\nENABLE_AUTH: 1", 1),
+        (Docker, "TZ=UTC\n{% if a %}", 1),
+        (JitsiHelm, "enableAuth: 'false'", 1),
+        (JitsiHelm, "web: {ingress: {enabled: true, annotations: {whitelist-source-range: '${OFFICE}'}}}", 1),
         (Docker, "HTTP_PORT=10.0.0.11:8000", 1),
         (Docker, "COMPOSE_FILE=docker-compose.yml:sso.yml", 1),
         (JitsiHelm, "web: {service: {annotations: {a: Internal}}}", 1),
@@ -122,8 +153,38 @@ fn lost_access_restriction_leaves_the_jitsi_without_shards() {
 }
 
 #[test]
+fn placeholder_never_becomes_the_signing_key() {
+    let helm =
+        ["'${JWT_SECRET}'", "$JWT_SECRET", "'{{ key }}'", "<path:a#b>", "ENC[a]", "ref+vault://a", "!vault a", "123"];
+    let helm = helm.map(|value| (JitsiHelm, format!("prosody:\n  jwt:\n    secret: {value}")));
+    let docker =
+        ["${KEY}", "a$b", "$(openssl rand)", "<your key>"].map(|value| (Docker, format!("JWT_APP_SECRET={value}")));
+
+    for (source, text) in helm.into_iter().chain(docker) {
+        let imported = convert(source, &[&text]).unwrap();
+        let reference = &imported.jitsi["spec"]["prosody"]["env"][0]["valueFrom"]["secretKeyRef"];
+
+        assert_eq!(*reference, json!({"name": "meet-imported", "key": "JWT_APP_SECRET"}), "{text}");
+        assert_eq!((imported.others.len(), imported.withheld_shards), (0, Some(1)), "{text}");
+        assert!(report(&imported).contains("add its value to the Secret 'meet-imported'"), "{text}");
+    }
+}
+
+#[test]
+fn unknown_domain_leaves_the_jitsi_without_shards() {
+    for (source, text) in
+        [(Docker, "PUBLIC_URL=\nJVB_PORT=1"), (Docker, "PUBLIC_URL=a:b@c"), (JitsiHelm, "publicURL: a.${B}")]
+    {
+        let imported = convert(source, &[text]).unwrap();
+
+        assert_eq!((&imported.jitsi["spec"]["domain"], imported.withheld_shards), (&json!("meet.invalid"), Some(1)));
+        assert_eq!(report(&imported).matches("DECIDE (required)").count(), 1, "{text}");
+    }
+}
+
+#[test]
 fn passwords_appear_only_in_the_secret() {
-    assert!(!convert(Docker, &["JWT_APP_SECRET=a\nhunter2=="]).err().unwrap().contains("hunter2"));
+    assert!(!report(&convert(Docker, &["JWT_APP_SECRET=a\nhunter2=="]).unwrap()).contains("hunter2"));
     for (source, text, is_stored) in [
         (Docker, "LDAP_BINDPW=hunter2", true),
         (Docker, "XMPP_CONFIGURATION=hook='https://example.org/hunter2'", true),
@@ -149,7 +210,9 @@ fn passwords_appear_only_in_the_secret() {
 #[test]
 fn report_gives_each_setting_a_position_and_a_verdict() {
     let first = "tz: A\njvb:\n  UDPPort: 1\nweb:\n  replicaCount: 2\ncolour: red\njibri: {timeout: 1}";
-    let report = report(&convert(JitsiHelm, &[first, "tz: B\njvb: {}\nweb:"]).unwrap());
+    let second = "tz: B\nweb:\njvb:\n  useNodeIP: false\nextraCommonEnvs: {XMPP_RECORDER_DOMAIN: a}";
+    let report = report(&convert(JitsiHelm, &[first, second]).unwrap());
+
     for line in [
         "1:1: tz: not needed: another setting overrides it",
         "1:3: jvb.UDPPort: carried over: spec.jvb.ports.udp",
@@ -157,7 +220,9 @@ fn report_gives_each_setting_a_position_and_a_verdict() {
         "1:6: colour: DECIDE",
         "1:7: jibri.timeout: not needed: its section is disabled",
         "2:1: tz: carried over: spec.timezone",
-        "default: websockets.xmpp.enabled: DECIDE",
+        "2:4: jvb.useNodeIP: not needed: bridges now advertise their node's address",
+        "2:5: extraCommonEnvs.XMPP_RECORDER_DOMAIN: not needed",
+        "default: jvb.useHostPort: DECIDE",
     ] {
         assert!(report.contains(line), "{line}\n{report}");
     }

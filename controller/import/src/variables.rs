@@ -9,6 +9,30 @@ static READ: LazyLock<BTreeMap<&str, &str>> =
 /// The variables that the programs read themselves, and that the images' templates and scripts do not mention.
 const READ_DIRECTLY: [(&str, &str); 2] = [("jicofo", "TZ JICOFO_MAX_MEMORY"), ("jvb", "TZ VIDEOBRIDGE_MAX_MEMORY")];
 
+/// The Prosody modules that the image contains, and that deployments enable by name.
+const MODULES: &str = include_str!("modules.txt");
+
+/// Words in the name of a setting that suggest that it restricts access.
+const ACCESS_WORDS: &str = "auth jwt ldap token oidc keycloak saml sso_ matrix_ guest anonymous lobby reservation \
+    _modules global_config xmpp_configuration _muc_configuration globalconfig globalmodules envfrom extravolume \
+    ingress.annotations";
+
+/// Returns whether a name suggests a setting that restricts access.
+pub(crate) fn may_restrict_access(name: &str) -> bool {
+    // These are the XMPP domains, whose names restrict nothing.
+    let name = name.to_ascii_lowercase();
+    if name.starts_with("xmpp") && name.ends_with("domain") {
+        return false;
+    }
+
+    name.ends_with("envs") || ACCESS_WORDS.split(' ').any(|word| name.contains(word))
+}
+
+/// Returns whether the Prosody image contains the module.
+pub(crate) fn is_bundled_module(name: &str) -> bool {
+    MODULES.split_whitespace().any(|module| module == name)
+}
+
 /// Returns the components whose images read the variable.
 pub(crate) fn readers(name: &str) -> Vec<&'static str> {
     let all = READ.iter().map(|(component, names)| (*component, *names)).chain(READ_DIRECTLY);

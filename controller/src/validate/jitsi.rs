@@ -37,6 +37,9 @@ pub fn jitsi(jitsi: &Jitsi, defaults: &Defaults, existing: Option<&Existing>) ->
         "must be at most 40 characters from a-z, 0-9 and '-', starting with a letter, such as 'meet'",
     );
     problems.check((0..=100).contains(&spec.shards), "spec.shards", "must be a number from 0 to 100");
+    if spec.shards == 0 && spec.autoscaling.is_none() {
+        problems.warn("spec.shards", "is 0, so no meeting can start");
+    }
     for region in spec.shard_regions.iter().filter(|region| !syntax::label_value(region)) {
         problems.add(
             "spec.shardRegions",

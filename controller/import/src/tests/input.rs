@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::ExitCode};
 
 use clap::Parser;
 
-use super::{Docker, JitsiHelm, convert};
+use super::{Docker, JitsiHelm, accept, convert};
 use crate::{Import, setting::MAX_BYTES};
 
 #[test]
@@ -15,6 +15,7 @@ fn env_files_are_read_as_compose_reads_them() {
         (r#"JWT_APP_ID="a # \"b\"\n\$c" # comment"#, "a # \"b\"\n$c"),
         (r"JWT_APP_ID='$a\n'", r"$a\n"),
         ("A=é\nJWT_APP_ID=${A}-$A.$$A$", "é-é.$A$"),
+        ("A='a\nb'\nJWT_APP_ID=\"$A\nB=c\" # comment\nC=d", "a\nb\nB=c"),
         ("JWT_APP_ID=a\nJWT_APP_ID=b", "b"),
     ] {
         assert_eq!(convert(Docker, &[text]).unwrap().jitsi["spec"]["variables"]["JWT_APP_ID"], expected, "{text}");
@@ -27,20 +28,13 @@ fn errors_give_the_position_but_not_the_value() {
     let aliases = format!("{{a: &a {}, b: [{}]}}", "a".repeat(MAX_BYTES / 10), "*a,".repeat(20));
     for (source, text, expected) in [
         (Docker, "\nhunter2", "1:2: expected NAME=VALUE"),
-        (Docker, "A='hunter2", "1:1: A: the closing quote"),
-        (Docker, "A='a'hunter2", "1:1: A: text follows"),
-        (Docker, "A=a$hunter2", "1:1: A: only $NAME"),
-        (Docker, "ENABLE_AUTH=${A:-0}", "1:1: ENABLE_AUTH: only $NAME"),
-        (Docker, "PUBLIC_URL=https://a:hunter2@b.org", "1:1: PUBLIC_URL: must be a URL"),
-        (Docker, "PUBLIC_URL=", "0: PUBLIC_URL: the domain is unknown"),
         (Docker, &doubling, "1:20: A: the file is larger"),
         (JitsiHelm, &aliases, "1:1: too large"),
-        (JitsiHelm, "a: b\nc: *hunter2", "1:2: not a single valid"),
-        (JitsiHelm, "a: b\n---\nenableAuth: true", "1:3: not a single valid"),
-        (JitsiHelm, "a: b\na: c", "1:2: duplicate key"),
+        (JitsiHelm, "a: b\nc: *hunter2", "1:2: not valid YAML"),
+        (JitsiHelm, "a:\n  b: c\n\td: hunter2", "1:3: the indentation has a tab"),
+        (JitsiHelm, "a:\n\u{a0}\u{a0}b: hunter2", "1:2: the indentation has a no-break"),
+        (JitsiHelm, "a:\n  b: c\n \u{a0}d:\n    e: hunter2", "1:3: the indentation has a no-break"),
         (JitsiHelm, "A=hunter2", "1:1: expected a YAML map"),
-        (JitsiHelm, "enableAuth: 'false'", "1:1: enableAuth: must be true or false"),
-        (JitsiHelm, "prosody: {jwt: {secret: 12345678}}", "1:1: prosody.jwt.secret: Helm reformats"),
     ] {
         let error = convert(source, &[text]).err().unwrap_or_default();
         assert!(error.starts_with(expected) && !error.contains("hunter2"), "{expected}: {error}");
@@ -53,13 +47,14 @@ struct Cli {
     import: Import,
 }
 
-/// Imports a file to `directory/out`, with a validation that rejects every time zone.
-fn run(directory: &Path, content: &str) -> (ExitCode, String) {
+/// Imports a file to `directory/out`, with a validation that rejects every Jitsi that has a time zone.
+fn run(directory: &Path, content: impl AsRef<[u8]>) -> (ExitCode, String) {
     let [input, output] = ["in", "out"].map(|name| directory.join(name).display().to_string());
     fs::write(&input, content).unwrap();
+
     let mut err = Vec::new();
-    let code = Cli::parse_from(["import", "--from", "docker", &input, "--out", &output]).import.run(
-        |jitsi| jitsi["spec"].get("timezone").map_or(Ok(Vec::new()), |_| Err(vec!["spec.timezone: wrong".to_owned()])),
+    let code = Cli::parse_from(["import", &input, "--out", &output]).import.run(
+        |jitsi| jitsi["spec"].get("timezone").map_or_else(|| accept(jitsi), |_| Err(vec!["spec: wrong".to_owned()])),
         &mut Vec::new(),
         &mut err,
     );
@@ -70,13 +65,42 @@ fn run(directory: &Path, content: &str) -> (ExitCode, String) {
 fn invalid_input_or_result_writes_nothing() {
     let directory = tempfile::tempdir().unwrap();
     for (content, expected) in [
-        ("PUBLIC_URL=a.org\nTZ=a", "in:2: TZ: spec.timezone: wrong"),
+        ("PUBLIC_URL=a.org\nTZ=a", "would reject the Jitsi:\nspec: wrong"),
         (&"#".repeat(MAX_BYTES + 1), "in: larger than 1 MiB"),
-        ("A\0=\0", "in: not UTF-8"),
+        ("A\0=\0", "in: not a text file"),
     ] {
         let (code, report) = run(directory.path(), content);
         assert!(code == ExitCode::from(78) && report.contains(expected), "{report}");
         assert!(!directory.path().join("out").exists());
+    }
+}
+
+#[test]
+fn utf16_and_windows_1252_are_read() {
+    let utf16 = "\u{feff}PUBLIC_URL=a.org\r\nJWT_APP_ID=café".encode_utf16().flat_map(u16::to_le_bytes).collect();
+
+    for content in [utf16, b"PUBLIC_URL=a.org\r\nJWT_APP_ID=caf\xe9".to_vec()] {
+        let directory = tempfile::tempdir().unwrap();
+        run(directory.path(), content);
+        assert!(fs::read_to_string(directory.path().join("out")).unwrap().contains("JWT_APP_ID: café"));
+    }
+}
+
+#[test]
+fn settings_that_need_the_same_decision_count_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_, report) = run(directory.path(), "PUBLIC_URL=a.org\nHTTP_PORT=80\nENABLE_LETSENCRYPT=1");
+
+    assert_eq!(report.matches("DECIDE").count(), 1, "{report}");
+    assert!(report.contains("in:3: ENABLE_LETSENCRYPT\n") && report.contains(" 1 to decide"), "{report}");
+}
+
+#[test]
+fn note_names_only_features_that_stay_on() {
+    for (variable, is_named) in [("ENABLE_XMPP_WEBSOCKET=1", true), ("ENABLE_XMPP_WEBSOCKET=0", false)] {
+        let directory = tempfile::tempdir().unwrap();
+        let (_, report) = run(directory.path(), format!("PUBLIC_URL=a.org\n{variable}"));
+        assert_eq!(report.contains("silent rejoin"), is_named, "{report}");
     }
 }
 

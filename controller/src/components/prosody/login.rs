@@ -19,7 +19,7 @@ use crate::{
     resources::{env::Variables, overlay, shard::WiredShard},
 };
 
-const TOKEN_METHODS: &[&str] = &["jwt", "matrix", "hybrid_matrix_token"];
+pub(crate) const TOKEN_METHODS: &[&str] = &["jwt", "matrix", "hybrid_matrix_token"];
 /// Variables that configure a login, each with the values of `AUTH_TYPE` that use it.
 const SETTINGS: [(&str, &[&str]); 5] = [
     ("LDAP_URL", &["ldap"]),
@@ -89,6 +89,26 @@ impl Environment {
             .find(|name| self.is_set(name))
             .map_or("internal", |name| self.get(name))
     }
+
+    /// Returns whether free-form configuration, which the controller cannot evaluate, may choose the login.
+    pub(crate) fn has_custom_login(&self, model: &ShardModel) -> bool {
+        let mentions_login = |name| self.get(name).contains("authentication");
+        model.accounts.is_none() && ["GLOBAL_CONFIG", "XMPP_CONFIGURATION"].into_iter().any(mentions_login)
+    }
+
+    /// Returns whether Jicofo starts a conference only for a participant who has logged in.
+    pub(crate) fn jicofo_checks_login(&self, model: &ShardModel) -> bool {
+        let of_jicofo = |name| {
+            let shared = self.shared.get(name).map(String::as_str);
+            value(&model.jicofo.env, name).or(shared).filter(|value| !value.is_empty())
+        };
+        of_jicofo("JICOFO_ENABLE_AUTH").or(of_jicofo("ENABLE_AUTH")).is_some_and(may_be_true)
+    }
+
+    /// Returns whether a Prosody module holds guests back until a participant has logged in.
+    pub(crate) fn waits_for_host(&self) -> bool {
+        self.get("XMPP_MUC_MODULES").contains("muc_wait_for_host")
+    }
 }
 
 /// The field of the spec that configures the login.
@@ -155,9 +175,7 @@ pub(crate) fn check(input: &SpecInput<'_>, model: &ShardModel, problems: &mut Pr
         check.without_login();
     }
     // Configuration that the controller cannot read may provide the login.
-    let has_custom_login = ["GLOBAL_CONFIG", "XMPP_CONFIGURATION"]
-        .into_iter()
-        .any(|name| model.accounts.is_none() && check.prosody.get(name).contains("authentication"));
+    let has_custom_login = check.prosody.has_custom_login(model);
     if has_custom_login || check.prosody.has_unknown_sources || model.prosody_config.is_some() {
         check.warnings.append(&mut check.errors);
     }
@@ -257,15 +275,8 @@ impl Check<'_> {
             );
         }
         // Prosody admits every guest. It is Jicofo, or a custom module, that keeps guests from starting a conference.
-        let of_jicofo = |name| {
-            value(&model.jicofo.env, name)
-                .or(prosody.shared.get(name).map(String::as_str))
-                .filter(|value| !value.is_empty())
-        };
-        let jicofo_checks = of_jicofo("JICOFO_ENABLE_AUTH").or(of_jicofo("ENABLE_AUTH")).is_some_and(may_be_true);
         let may_be_checked_elsewhere = prosody.is_set("XMPP_MUC_MODULES") || !model.jicofo.env_from.is_empty();
-        let prosody_checks = prosody.get("XMPP_MUC_MODULES").contains("muc_wait_for_host");
-        if has_guests && !jicofo_checks && !prosody_checks {
+        if has_guests && !prosody.jicofo_checks_login(model) && !prosody.waits_for_host() {
             let advice = "guests can start conferences, because Jicofo checks no login; set ENABLE_AUTH only in 'variables', and \
                  remove JICOFO_ENABLE_AUTH";
             // A deployment can be open on purpose, and use tokens only to identify participants.

@@ -1,0 +1,408 @@
+//! Finds Helm values in the documents of deployment tools, such as Argo CD, Flux, helmfile, kustomize, Fleet and k3s.
+//!
+//! These tools describe a release with a map that holds values, names files with more values, and sets single values.
+//! They differ in the names of the keys, and in the map's place in the document.
+
+use base64::Engine;
+use serde_json::Value;
+
+use crate::{
+    parent,
+    report::{Origin, Report, Verdict},
+    setting::{Path, Setting, Settings},
+    template,
+    variables::mentions,
+    yaml::{self, Content, Node, Position},
+};
+
+#[derive(Clone, Copy, PartialEq)]
+enum Role {
+    /// Values as a map or as text, or a list of those and of file names.
+    Values,
+    /// The names of files, ConfigMaps or Secrets with values.
+    References,
+    /// Single values, as with `helm --set`.
+    Parameters,
+}
+
+/// The keys of a release, from the lowest to the highest precedence.
+const RELEASE_KEYS: [(Role, &str); 5] = [
+    (Role::References, "valuesFrom valueFiles valuesFiles valuesFile values_files"),
+    (Role::Values, "values valuesContent valuesInline valuesObject release_values"),
+    (Role::References, "secrets valuesSecrets additionalValuesFiles"),
+    (Role::Parameters, "parameters set setString set_values"),
+    (Role::References, "fileParameters"),
+];
+/// The keys with which a release names its chart.
+const CHART_KEYS: [&str; 3] = ["chart", "chartRef", "chart_ref"];
+/// The keys with which a release or its document changes the chart's output.
+const PATCH_KEYS: &str = "postRenderers postRenderer post_renderer patches patchesStrategicMerge patchesJson6902 \
+    strategicMergePatches jsonPatches";
+/// The kinds of objects that cannot affect who joins.
+const HARMLESS_KINDS: [&str; 4] = ["Namespace", "HelmRepository", "OCIRepository", "GitRepository"];
+/// Words of which the values of a Jitsi, or the release around them, contain at least one.
+const JITSI_WORDS: &[&str] = &[
+    "jitsi",
+    "jvb",
+    "prosody",
+    "jicofo",
+    "publicurl",
+    "public_url",
+    "enableauth",
+    "enableguests",
+    "extracommonenvs",
+    "shard0",
+];
+/// Each embedded document has its own limits, so their number must be limited too.
+const MAX_EMBEDDED_DOCUMENTS: usize = 32;
+/// Maximum number of keys in the name of a parameter.
+const MAX_PARAMETER_DEPTH: usize = 32;
+
+const NO_VALUES: &str = "no values of a Jitsi chart were found; import the output of 'helm get values --all RELEASE'";
+const NOT_GIVEN: &str = "it names values that were not read; add their file to the command, or carry them over";
+const OTHER_RELEASE: &str = "not imported, because the file has another set of values; put each set in its own file";
+
+/// The values that one Helm release receives.
+struct Release {
+    origin: Origin,
+    /// The name by which another release can refer to these values: that of their file, ConfigMap or Secret.
+    name: String,
+    layers: Vec<Layer>,
+}
+
+enum Layer {
+    Values(Vec<(Path, Setting)>),
+    Reference { origin: Origin, name: String },
+}
+
+/// Returns the merged values of the files, which are given as name and text.
+pub(crate) fn values(files: &[(String, String)], report: &mut Report) -> Result<Settings, String> {
+    let mut releases = Vec::new();
+    for (index, (file, text)) in files.iter().enumerate() {
+        let found = Reader { file, report, embedded_documents: 0 }.read_file(text)?;
+        releases.extend(found.into_iter().map(|release| (index, release)));
+    }
+    resolve_references(&mut releases);
+
+    let mut settings = Settings::default();
+    let mut prefix = Path::new();
+    for index in 0..files.len() {
+        let of_file = releases.extract_if(.., |(file, _)| *file == index).map(|(_, release)| release);
+        let Some((release, place)) = choose(of_file.collect(), &prefix, report) else { continue };
+        prefix = place.prefix;
+
+        for layer in release.layers {
+            match layer {
+                Layer::Reference { origin, .. } => report.push((origin, Verdict::blocking(NOT_GIVEN))),
+                Layer::Values(values) => {
+                    for (path, setting) in parent::extract(values, &prefix, report) {
+                        settings.insert(path, setting, report);
+                    }
+                }
+            }
+        }
+    }
+
+    if settings.0.is_empty() {
+        let unread = report.iter().filter(|(_, verdict)| verdict.withholds_shards());
+        let hints: Vec<_> = unread.take(3).map(|(origin, verdict)| format!("\n{origin}: {verdict}")).collect();
+        let file = files.first().map_or("", |(file, _)| file);
+        return Err(format!("{file}: {NO_VALUES}{}", hints.concat()));
+    }
+    Ok(settings)
+}
+
+/// Moves the values that a release names to their place in that release, if they are among the inputs.
+fn resolve_references(releases: &mut Vec<(usize, Release)>) {
+    let has_references =
+        |release: &Release| release.layers.iter().any(|layer| matches!(layer, Layer::Reference { .. }));
+    let mut plain: Vec<_> = releases.extract_if(.., |(_, release)| !has_references(release)).collect();
+
+    for (_, release) in releases.iter_mut() {
+        for layer in std::mem::take(&mut release.layers) {
+            let target = match &layer {
+                Layer::Reference { name, .. } => plain.iter().position(|(_, other)| other.name == *name),
+                Layer::Values(_) => None,
+            };
+
+            match target {
+                Some(index) => release.layers.extend(plain.remove(index).1.layers),
+                None => release.layers.push(layer),
+            }
+        }
+    }
+    releases.append(&mut plain);
+}
+
+/// Chooses the release of a file that most likely is the Jitsi, and reports the other candidates.
+fn choose(releases: Vec<Release>, known_prefix: &[String], report: &mut Report) -> Option<(Release, parent::Place)> {
+    let locate = |release: Release| {
+        let values = release.layers.iter().filter_map(|layer| match layer {
+            Layer::Values(values) => Some(values),
+            Layer::Reference { .. } => None,
+        });
+        let place = parent::locate(values.flatten().map(|(path, _)| path), known_prefix);
+        (release, place)
+    };
+
+    let mut candidates: Vec<_> = releases.into_iter().map(locate).collect();
+    candidates.sort_by_key(|(release, place)| (std::cmp::Reverse(place.score), release.origin.line));
+
+    let mut candidates = candidates.into_iter();
+    let chosen = candidates.next();
+    for (release, place) in candidates {
+        // A document of plain values has no name, and may consist of keys that every chart has.
+        let may_be_jitsi = place.score > 0 || release.origin.name.is_empty();
+        let verdict = if may_be_jitsi { Verdict::blocking(OTHER_RELEASE) } else { Verdict::Unread("another release") };
+        report.push((release.origin, verdict));
+    }
+    chosen
+}
+
+fn base_name(path: &str) -> String {
+    path.rsplit('/').next().unwrap_or(path).to_owned()
+}
+
+/// Reads the releases of one file.
+struct Reader<'a> {
+    file: &'a str,
+    report: &'a mut Report,
+    embedded_documents: usize,
+}
+
+impl Reader<'_> {
+    fn origin(&self, line: u64, name: &str) -> Origin {
+        Origin::new(self.file, line, name)
+    }
+
+    fn read_file(&mut self, text: &str) -> Result<Vec<Release>, String> {
+        let terraform = template::terraform(text);
+        for line in terraform.iter().flat_map(|(_, other_values)| other_values) {
+            let advice = "only here-documents are read; import the output of 'helm get values --all RELEASE' instead";
+            self.report.push((self.origin(*line, ""), Verdict::blocking(advice)));
+        }
+
+        let text = terraform.as_ref().map_or(text, |(yaml, _)| yaml);
+        let documents = yaml::parse(self.file, text, Position::After(0), self.report).map_err(|error| {
+            let is_program = [".tf", ".nix", ".jsonnet", ".ts", ".py"].iter().any(|suffix| self.file.ends_with(suffix));
+            if is_program && terraform.is_none() { format!("{}: {NO_VALUES}", self.file) } else { error }
+        })?;
+
+        let mut releases = Vec::new();
+        for document in &documents {
+            releases.extend(self.read_document(document)?);
+        }
+        Ok(releases)
+    }
+
+    fn read_document(&mut self, document: &Node) -> Result<Vec<Release>, String> {
+        let kind = document.get("apiVersion").and(document.get("kind")).and_then(Node::text);
+        let line = document.children().map(|child| child.line).min().unwrap_or(document.line);
+
+        let mut releases = Vec::new();
+        match kind {
+            Some(kind @ ("ConfigMap" | "Secret")) => releases.extend(self.read_stored_values(document, kind)?),
+            None if holds_values(document) => {}
+            _ => self.search(document, &[], &mut releases)?,
+        }
+        if !releases.is_empty() {
+            return Ok(releases);
+        }
+
+        let is_compose_file =
+            document.get("services").is_some_and(|all| all.children().any(|one| one.get("image").is_some()));
+        let problem = match (kind, &document.content) {
+            (Some(kind), _) => {
+                let unread = (self.origin(line, kind), Verdict::Unread("it is no release of a Jitsi chart"));
+                self.report.extend((!HARMLESS_KINDS.contains(&kind)).then_some(unread));
+                return Ok(releases);
+            }
+            _ if is_compose_file && !holds_values(document) => "Compose files are not read; import the .env file",
+            (None, Content::Map(_)) => {
+                let layers = vec![Layer::Values(document.flatten(self.file, &[], self.report)?)];
+                return Ok(vec![Release { origin: self.origin(line, ""), name: base_name(self.file), layers }]);
+            }
+            (None, _) => "expected a YAML map of Helm values, or lines of the form NAME=VALUE",
+        };
+        Err(format!("{}:{line}: {problem}", self.file))
+    }
+
+    /// Reads the entries of a ConfigMap or Secret that contain values.
+    fn read_stored_values(&mut self, object: &Node, kind: &str) -> Result<Option<Release>, String> {
+        let mut layers = Vec::new();
+
+        for field in ["data", "stringData"] {
+            for (key, node) in object.get(field).into_iter().flat_map(Node::entries) {
+                let is_yaml = key.ends_with(".yaml") || key.ends_with(".yml") || key == "values";
+                let Some(text) = node.text().filter(|_| is_yaml) else { continue };
+
+                let (text, position) = if kind == "Secret" && field == "data" {
+                    let bytes = base64::engine::general_purpose::STANDARD.decode(text).unwrap_or_default();
+                    (String::from_utf8_lossy(&bytes).into_owned(), Position::Within(node.line))
+                } else {
+                    (text.to_owned(), Position::After(node.line))
+                };
+
+                if mentions(&text, JITSI_WORDS) {
+                    layers.extend(self.read_embedded(&text, position)?);
+                }
+            }
+        }
+
+        let name = object.get("metadata").and_then(|metadata| metadata.get("name"));
+        let origin = self.origin(name.map_or(object.line, |name| name.line), kind);
+        let name = name.and_then(Node::text).unwrap_or_default().to_owned();
+        Ok((!layers.is_empty()).then_some(Release { origin, name, layers }))
+    }
+
+    /// Adds the releases for Jitsi in and below `node`. `ancestors` are the nodes around it, outermost first.
+    fn search(&mut self, node: &Node, ancestors: &[&Node], releases: &mut Vec<Release>) -> Result<(), String> {
+        let lineage = [ancestors, &[node]].concat();
+
+        if let Some(release) = self.read_release(&lineage)? {
+            releases.push(release);
+            return Ok(());
+        }
+        for child in node.children().filter(|child| !holds_values(child)) {
+            self.search(child, &lineage, releases)?;
+        }
+        Ok(())
+    }
+
+    /// Reads the last node of `lineage`, if it describes a release that may be a Jitsi.
+    fn read_release(&mut self, lineage: &[&Node]) -> Result<Option<Release>, String> {
+        let Some((node, ancestors)) = lineage.split_last() else { return Ok(None) };
+
+        let keys = RELEASE_KEYS.iter().flat_map(|(role, keys)| keys.split(' ').map(move |key| (*role, key)));
+        let fields: Vec<_> = keys.filter_map(|(role, key)| Some((role, key, node.get(key)?))).collect();
+        let Some((_, first_key, first_field)) = fields.first() else { return Ok(None) };
+
+        // Other documents have keys such as `values` and `secrets` too.
+        let names_chart = CHART_KEYS.iter().any(|key| node.get(key).is_some());
+        let has_specific_key = fields.iter().any(|(_, key, _)| *key != "values" && key.contains("alue"));
+        let has_chart_values = node.get("values").is_some_and(holds_values);
+
+        // Argo CD and Flux name the chart beside the map. The neighbours in a list are other releases.
+        let surroundings = ancestors.last().filter(|parent| matches!(parent.content, Content::Map(_))).unwrap_or(node);
+        let is_helm_section = surroundings.get("helm").is_some_and(|helm| std::ptr::eq(helm, *node));
+        let is_helm_object = surroundings.get("kind").and_then(Node::text).is_some_and(|kind| kind.starts_with("Helm"));
+
+        let is_release = names_chart || has_specific_key || has_chart_values || is_helm_section || is_helm_object;
+        if !is_release || !surroundings.mentions(JITSI_WORDS) {
+            return Ok(None);
+        }
+
+        let mut layers = Vec::new();
+        for (role, key, field) in &fields {
+            for item in field.items() {
+                match role {
+                    Role::Values => layers.extend(self.read_values(key, item)?),
+                    Role::References => layers.extend(self.read_reference(key, item)),
+                    Role::Parameters => layers.extend(self.read_parameters(key, item)),
+                }
+            }
+        }
+
+        for (key, patches) in lineage.iter().flat_map(|node| node.entries()) {
+            if PATCH_KEYS.split(' ').any(|patch_key| patch_key == key) && patches.value() != Value::Array(Vec::new()) {
+                let advice = "these changes to the chart's objects are not imported; carry them over";
+                self.report.push((self.origin(patches.line, key), Verdict::blocking(advice)));
+            }
+        }
+
+        Ok(Some(Release { origin: self.origin(first_field.line, first_key), name: String::new(), layers }))
+    }
+
+    fn read_values(&mut self, key: &str, item: &Node) -> Result<Vec<Layer>, String> {
+        match item.text() {
+            None => Ok(vec![Layer::Values(item.flatten(self.file, &[], self.report)?)]),
+            Some(text) if text.contains('\n') => self.read_embedded(text, Position::After(item.line)),
+            Some(text) if text.contains(": ") => self.read_embedded(text, Position::Within(item.line)),
+            Some(_) => Ok(self.read_reference(key, item).into_iter().collect()),
+        }
+    }
+
+    fn read_embedded(&mut self, text: &str, position: Position) -> Result<Vec<Layer>, String> {
+        self.embedded_documents += 1;
+        if self.embedded_documents > MAX_EMBEDDED_DOCUMENTS {
+            return Err(format!(
+                "{}: more than {MAX_EMBEDDED_DOCUMENTS} sets of values; keep that of Jitsi",
+                self.file
+            ));
+        }
+
+        let documents = yaml::parse(self.file, text, position, self.report)?;
+        documents.iter().map(|document| document.flatten(self.file, &[], self.report).map(Layer::Values)).collect()
+    }
+
+    fn read_reference(&self, key: &str, item: &Node) -> Option<Layer> {
+        if matches!(item.value(), Value::Null) || item.text() == Some("") {
+            return None;
+        }
+
+        // Flux and Argo CD can set a single value from an object or a file.
+        let target = item.get("targetPath").or(item.get("name").filter(|_| key == "fileParameters"));
+        if let Some(path) = target.and_then(Node::text).and_then(parameter_path) {
+            let setting = Setting::new(self.origin(item.line, &path.join(".")), Value::Bool(true));
+            return Some(Layer::Values(vec![(
+                path,
+                Setting { defect: Some("not imported, because another object or file has its value"), ..setting },
+            )]));
+        }
+
+        let name = item.get("name").unwrap_or(item).text().unwrap_or("?");
+        Some(Layer::Reference { origin: self.origin(item.line, key), name: base_name(name) })
+    }
+
+    /// Reads a map of parameters, or one parameter with `name` and `value`.
+    fn read_parameters(&mut self, key: &str, item: &Node) -> Vec<Layer> {
+        let is_single = item.get("name").is_some() || item.get("value").is_some();
+        let keeps_strings = key == "setString" || item.get("forceString").is_some_and(|force| force.value() == true);
+
+        let parameters: Vec<_> = if is_single {
+            vec![(item.get("name").and_then(Node::text).unwrap_or_default(), item.get("value"), item.line)]
+        } else {
+            item.entries().map(|(name, value)| (name, Some(value), value.line)).collect()
+        };
+
+        let mut layers = Vec::new();
+        for (name, value, line) in parameters {
+            let (Some(path), Some(value)) = (parameter_path(name), value) else {
+                let advice = "this form of parameter is not imported; carry it over";
+                self.report.push((self.origin(line, key), Verdict::blocking(advice)));
+                continue;
+            };
+
+            let value = if keeps_strings { value.value() } else { typed(value.value()) };
+            let setting = Setting::new(self.origin(line, &path.join(".")), value);
+            layers.push(Layer::Values(vec![(path, setting)]));
+        }
+        layers
+    }
+}
+
+/// Returns whether a node is a map with a key that is characteristic of the Jitsi charts.
+fn holds_values(node: &Node) -> bool {
+    node.entries().any(|(key, _)| parent::weight(key) > 0)
+}
+
+/// Splits the name of a parameter at the dots that are not escaped. Returns `None` if it names an item of a list.
+fn parameter_path(name: &str) -> Option<Path> {
+    let path: Path = name.replace("\\.", "\0").split('.').map(|key| key.replace('\0', ".")).collect();
+    (!name.is_empty() && !name.contains('[') && path.len() <= MAX_PARAMETER_DEPTH).then_some(path)
+}
+
+/// Converts the text of a parameter as `helm --set` does.
+fn typed(value: Value) -> Value {
+    let Some(text) = value.as_str() else { return value };
+
+    match text.to_ascii_lowercase().as_str() {
+        "true" => true.into(),
+        "false" => false.into(),
+        "null" => Value::Null,
+        _ => match text.strip_prefix('{').and_then(|list| list.strip_suffix('}')) {
+            Some(items) if !items.starts_with('{') => items.split(',').collect(),
+            _ => value,
+        },
+    }
+}
