@@ -10,6 +10,7 @@ mod info;
 pub(crate) mod limits;
 pub(crate) mod list_reload;
 pub(crate) mod pool;
+mod room_api;
 mod routes;
 pub(crate) mod serve;
 pub(crate) mod settings;

@@ -42,7 +42,7 @@ const REQUEST: &[&[&str]] = &[
     &["pool", "settings"],
     &["routes"],
     &["http2", "info"],
-    &["bosh", "http1"],
+    &["bosh", "room_api", "http1"],
     &["tls"],
     &["limits"],
     &["workers"],

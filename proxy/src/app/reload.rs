@@ -136,7 +136,8 @@ impl Reloader {
         let keys = keys.map_err(|(field, error)| fixable(format!("{field} {error}")))?;
         let client_tls = ClientTls::from_shards(&config.shards).map_err(fixable)?;
         let copy = config.clone();
-        let settings = TASKS.file_io("configuration reload", move || Settings::of(&copy)).await;
+        let jitsi = extensions.jitsi.clone();
+        let settings = TASKS.file_io("configuration reload", move || Settings::of(&copy, jitsi.as_ref())).await;
         let settings = settings.map_err(|error| fixable(error.to_string()))?.map_err(fixable)?;
         let acme = acme::Settings::of(&config).map_err(fixable)?;
         Ok(LoadedConfig { config, extensions, warnings, token, keys, client_tls, settings, acme, capacity })

@@ -169,7 +169,9 @@ impl Components {
             pools: std::array::from_fn(|_| Pool::new(workers.len())),
             connector,
             failure_reports,
-            settings: ArcSwap::from_pointee(Settings::of(config).map_err(anyhow::Error::msg)?),
+            settings: ArcSwap::from_pointee(
+                Settings::of(config, extensions.jitsi.as_ref()).map_err(anyhow::Error::msg)?,
+            ),
             readiness: readiness.clone(),
             acme_thumbprint: arc_swap::ArcSwapOption::empty(),
         });

@@ -20,6 +20,7 @@ use crate::{
     request::{
         ProxyState,
         info::{GeneratedId, RequestInfo},
+        room_api::Api,
         routes::HEALTH_CHECK_PATHS,
         settings::Settings,
     },
@@ -54,7 +55,8 @@ fn path_without_room<'p>(ended: &EndedRequest<'p>) -> Cow<'p, str> {
     let ends_in_room = match ended.routed.filter(|routed| routed.service.is_none()) {
         Some(Routed { room: None, .. }) => false,
         Some(Routed { room: Some((_, name)), pin, .. }) => {
-            *pin == PinOutcome::Previewed || RoomName::new("", last).room() == name.room()
+            let is_page = *pin == PinOutcome::Previewed && Api::at(path.as_bytes()).is_none();
+            is_page || RoomName::new("", last).room() == name.room()
         }
         None if ended.is_health_check => false,
         // A request that is redirected, denied or sent to another Jitsi can be for a room's page too.

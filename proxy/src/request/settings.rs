@@ -14,9 +14,12 @@ use router_core::{
 
 pub(crate) use self::relays::RelayServer;
 use self::relays::RelayServers;
-use super::routes::{Reply, Routes, lists::List};
+use super::{
+    room_api::DOCKER_DOMAIN,
+    routes::{Reply, Routes, lists::List},
+};
 use crate::{
-    config::{AccessLog, Config, Front, RouteAction, Tunnels, Upstream},
+    config::{AccessLog, Config, Front, Jitsi, RouteAction, Tunnels, Upstream},
     routing::{RequestTarget, Routed},
 };
 
@@ -25,6 +28,8 @@ use crate::{
 pub(crate) struct Settings {
     pub(crate) front: Front,
     pub(crate) room_parameters: Vec<String>,
+    /// Names that the XMPP domain may have, according to the configuration.
+    xmpp_domains: Vec<String>,
     pub(crate) routes: Routes,
     pub(crate) relays: RelayServers,
     pub(crate) banned: List<Bans>,
@@ -45,7 +50,11 @@ impl Settings {
     ///
     /// # Errors
     /// Fails if a route's CA file has become unusable since validation.
-    pub(crate) fn of(config: &Config) -> Result<Self, String> {
+    pub(crate) fn of(config: &Config, jitsi: Option<&Jitsi>) -> Result<Self, String> {
+        let muc_domains = config.tunnels.rejoin.muc_domains.iter();
+        let without_prefix = muc_domains.filter_map(|domain| Some(domain.split_once('.')?.1));
+        let public = jitsi.map(Jitsi::host_name);
+
         Ok(Self {
             front: config.front.clone(),
             room_parameters: [&config.rooms.parameter]
@@ -53,6 +62,7 @@ impl Settings {
                 .chain(&config.rooms.other_parameters)
                 .cloned()
                 .collect(),
+            xmpp_domains: without_prefix.chain(public).chain([DOCKER_DOMAIN]).map(str::to_owned).collect(),
             routes: Routes::new(config)?,
             relays: RelayServers::new(config)?,
             banned: List::new("rooms.banned_file", config.rooms.banned.clone(), config.rooms.banned_file.as_ref()),
@@ -74,6 +84,12 @@ impl Settings {
         let target = room::classify(request, &self.room_parameters)?;
         let releases = self.prefer.releases_of(&target, request);
         Ok(RequestTarget { target, releases })
+    }
+
+    /// Returns the names that the XMPP domain may have, for a request with this `Host`.
+    pub(crate) fn xmpp_domains<'a>(&'a self, host: &'a [u8]) -> Vec<&'a str> {
+        let host_name = str::from_utf8(host).ok().and_then(|host| host.split(':').next());
+        self.xmpp_domains.iter().map(String::as_str).chain(host_name).collect()
     }
 
     /// Returns whether the connection for this request starts with a PROXY header.

@@ -22,6 +22,7 @@ use crate::{
         },
         info::RequestInfo,
         limits::{Reservation, Source},
+        room_api::Api,
         routes::{Arrival, Decision, Reply},
         settings::Settings,
     },
@@ -122,12 +123,28 @@ impl ConnectionHandler {
         let mut routed = match self.decide(request, arrival, settings)? {
             Decision::Shard => {
                 let mut target = settings.request_target(&request.url).map_err(Refusal::from)?;
-                if bosh::is_roomless(request.method, &request.url, &target.target) {
-                    // The session ID in the body determines the shard, so no shard can respond to `Expect`.
+                let is_roomless_bosh = bosh::is_roomless(request.method, &request.url, &target.target);
+                let api = Api::at(request.url.path);
+
+                let mut body: &[u8] = &[];
+                if is_roomless_bosh || api.is_some_and(|api| api.needs_body(request.method, &target.target)) {
+                    // The body determines the shard, so no shard can respond to `Expect`.
                     if mem::take(&mut needs_continue) {
                         client.send_continue(settings.front.write_timeout).await;
                     }
-                    let session = bosh::session(client.buffer().await?);
+                    body = client.buffer().await?;
+                }
+
+                if let Some(api) = api
+                    && let Some(named) =
+                        api.target(&request.url, &target.target, body, &settings.xmpp_domains(request.host))
+                {
+                    target.releases = settings.prefer.releases_of(&named, &request.url);
+                    target.target = named;
+                }
+
+                if is_roomless_bosh {
+                    let session = bosh::session(body);
                     // A new session has no ID yet, but will get a pin too.
                     self.admit_room(&mut Target::Session(session.clone().unwrap_or_default()), source, true)?;
                     Box::pin(shared.route_session(target, session)).await?

@@ -1,14 +1,54 @@
-//! Requests that name their tenant elsewhere or not at all, and bridge WebSockets that name no shard.
+//! Requests that name their room or tenant elsewhere or not at all, and bridge WebSockets that name no shard.
 
 use loadtest::haproxy::send_command;
 
 use crate::{
     support::{
-        Port, RawShard, SWITCHING_PROTOCOLS, TestProxy, cluster::TestCluster, haproxy, proxy::config_for_shards, stub,
-        until, wire::upgrade,
+        Port, RawShard, SWITCHING_PROTOCOLS, TestProxy,
+        cluster::TestCluster,
+        haproxy,
+        proxy::config_for_shards,
+        stub, until,
+        wire::{chunked, post, upgrade},
     },
     upgrade::upgrades::{UPGRADE_SOCKET, run_upgrade},
 };
+
+#[tokio::test]
+async fn api_requests_reach_the_shard_of_their_room_even_while_it_drains() {
+    let (a, b) = (stub("a").await, stub("b").await);
+    let rejoin = "tunnels: {rejoin: {muc_domains: [muc.xmpp.test]}}\n";
+    let proxy = TestProxy::for_shards(&[("a", a.addr), ("b", b.addr)], rejoin).await;
+    for (room, shard) in [("standup", "a"), ("acme/standup", "b"), ("acme/retro", "a"), ("retro", "b")] {
+        assert!(proxy.put(room, shard).await.status < 300);
+    }
+    assert!(proxy.admin_request("POST", "/v1/shards/a/drain").await.status < 300);
+
+    let end_meeting = |jid: &str| {
+        format!("POST /end-meeting?conference={jid} HTTP/1.1\r\nHost: meet.example.org\r\nContent-Length: 0\r\n\r\n")
+    };
+    for request in [
+        end_meeting("standup@conference.meet.example.org"),
+        end_meeting("retro@conference.acme.meet.example.org"),
+        post("/kick-participant?room=retro&prefix=acme", "{}"),
+        post("/invite-jigasi", r#"{"conference": "retro@muc.acme.xmpp.test", "phoneNo": "1"}"#),
+        chunked("/send-system-chat-message", &[r#"{"room": "standup@muc.xmpp.test"}"#]),
+    ] {
+        assert_eq!(proxy.send_raw(&request).await.header("x-jitsi-shard"), Some("a"), "{request}");
+    }
+}
+
+#[tokio::test]
+async fn only_api_requests_that_enter_a_room_pin_it() {
+    let (proxy, _shard) = TestProxy::with_stub("").await;
+
+    proxy.get("/room-size?room=standup").await;
+    proxy.send_raw(post("/end-meeting?conference=standup@muc.meet.jitsi", "")).await;
+    assert_eq!(proxy.pins().await.len(), 0);
+
+    proxy.send_raw(post("/conference-request/v1", r#"{"room": "standup@muc.meet.jitsi"}"#)).await;
+    assert_eq!(proxy.pins().await.len(), 1);
+}
 
 #[tokio::test]
 async fn tenant_can_be_left_out_of_the_key_after_a_restart() {
