@@ -125,7 +125,7 @@ fn check_prosody(settings: &Settings, health: &Health, shard: &Assessment, found
     if shard.seen.sees_clients == Some(false) {
         let cause = "Prosody sees a proxy's address for all clients, so they share its rate limits";
         let cure = "Add this proxy to nginx's set_real_ip_from, with real_ip_header X-Forwarded-For, and nginx \
-                    to Prosody's trusted_proxies.";
+                    to Prosody's trusted_proxies. Set X-Forwarded-For to $remote_addr in location /xmpp-websocket.";
         found.push(Warning.finding("configuration", cause, cure));
     }
 

@@ -1,11 +1,11 @@
 //! Follows docs/install-debian.md and docs/debian-options.md on Debian machines with systemd, by running the blocks
-//! marked with `<!-- guide: NAME -->`. The tests need root and the package, so `make test-package` runs them.
+//! marked with `<!-- guide: NAME -->`. Most tests need root and the package, so `make test-package` runs them.
 
 mod internet;
 mod machine;
 mod text;
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fs, process::Command};
 
 use loadtest::stub::ice::request;
 use serde_json::{Value, json};
@@ -21,7 +21,14 @@ use crate::{
         conference::Conference,
         session::{Session, Transport},
     },
-    support::{DOMAIN, Tunnel, poll_until, proxy::client, until},
+    support::{
+        DOMAIN, Port, RawShard, SWITCHING_PROTOCOLS, TestProxy, Tunnel,
+        nginx::nginx_with,
+        poll_until,
+        proxy::client,
+        until,
+        wire::{fields, upgrade},
+    },
 };
 use internet::{BASE, CLIENT_ADDRESS, Internet, PUBLIC_ADDRESS, RELAY};
 use machine::Machine;
@@ -46,6 +53,7 @@ async fn shard(number: u8) -> Machine {
     let name = format!("shard-{number}");
     let machine = Machine::boot(&name, &format!("10.0.0.1{number}")).await;
     machine.run("/source/deploy/tests/guide/install-jitsi").await;
+    machine.run(&blocks("client address")).await;
     machine.run(&blocks("shard").replace("shard-1", &name)).await;
     machine.run(&format!("grep {name}.example.org /etc/prosody/conf.d/*")).await;
     install_module(&machine, "module on shard").await;
@@ -270,4 +278,34 @@ async fn keepalived_moves_the_address_and_rooms_keep_their_shards() {
         }
     })
     .await;
+}
+
+/// Prosody takes the last address in `X-Forwarded-For` that it does not trust, and it trusts only its own machine.
+#[tokio::test]
+#[ignore = "needs nginx: make test-all"]
+async fn prosody_receives_the_address_of_a_websocket_client_behind_a_load_balancer() {
+    let (directory, port) = (tempfile::tempdir().unwrap(), Port::reserve());
+    let prosody = RawShard::responding_with(SWITCHING_PROTOCOLS).await;
+    let site = directory.path().join(format!("{DOMAIN}.conf"));
+    fs::write(&site, include_str!("../../../../deploy/tests/guide/nginx.conf")).unwrap();
+
+    let commands = (blocks("client address") + &blocks("load balancer"))
+        .replace("sudo ", "")
+        .replace("/etc/nginx/conf.d/", "")
+        .replace("/etc/nginx/sites-available/", "")
+        .replace("10.0.0.0/29", "127.0.0.1");
+    assert!(Command::new("sh").args(["-ec", &commands]).current_dir(&directory).output().unwrap().status.success());
+
+    let site = fs::read_to_string(site).unwrap().replace("127.0.0.1:5280", &prosody.addr.to_string());
+    let location = site.split_once("location = /xmpp-websocket").unwrap().1.split_once('}').unwrap().0;
+    let more = format!("; include roompin.conf; proxy_http_version 1.1; location = /xmpp-websocket {location} }}");
+    let _nginx = nginx_with(directory, port.address(), prosody.addr, &more).await;
+    let proxy = TestProxy::for_shards(&[("a", port.address())], "").await;
+
+    // The proxy does not append a loopback peer, so the request lists the load balancer itself.
+    let request = upgrade("standup", "X-Forwarded-For: 198.51.100.1, 203.0.113.7, 10.0.0.100\r\n");
+    assert_eq!(proxy.send_raw(request).await.status, 101);
+
+    let head = prosody.heads().into_iter().find(|head| head.contains("room=standup")).unwrap();
+    assert_eq!(fields(&head, "x-forwarded-for"), ["203.0.113.7"]);
 }
