@@ -7,6 +7,7 @@
 //! if it logs in before Prosody has created its account. An init container therefore waits for Prosody, and the
 //! liveness probe restarts an instance that is not connected.
 
+mod dial_in;
 pub(crate) mod objects;
 mod validate;
 
@@ -14,16 +15,19 @@ use k8s_openapi::api::core::v1::{PodTemplateSpec, SecretKeySelector};
 
 use super::definition::Definition;
 use crate::{
-    api::ShardTemplate,
+    api::{JitsiSpec, ShardTemplate},
     checks::{
+        defaults::Defaults,
         dependency::{self, Dependency},
         input::SpecInput,
         pod::require_rest_api,
         problems::Problems,
     },
-    model::{Component, ShardModel},
+    model::{Component, JitsiModel, ShardModel},
     resources::{
         env,
+        input::JitsiInput,
+        object::Object,
         shard::WiredShard,
         wiring::{Client, Descriptor, Listener, OwnVariables, Wiring},
     },
@@ -63,6 +67,10 @@ impl Definition for Jigasi {
         validate::sip_account(input.spec, input.existing, problems);
     }
 
+    fn validate_jitsi(&self, _: &JitsiSpec, _: &Defaults, model: &mut JitsiModel, problems: &mut Problems) {
+        dial_in::configure(model, problems);
+    }
+
     fn shard_wiring(&self, model: &ShardModel) -> Option<Wiring> {
         // Jicofo looks for Jigasi instances only if it knows of a SIP account. The key is optional, so that a missing
         // Secret does not stop the whole shard.
@@ -77,6 +85,10 @@ impl Definition for Jigasi {
             exports: sip_uri.collect(),
             ..Wiring::default()
         })
+    }
+
+    fn jitsi_objects(&self, input: &JitsiInput<'_>) -> Vec<Object> {
+        dial_in::secret(input).into_iter().collect()
     }
 
     fn bare_pod_template(&self, shard: &WiredShard<'_>) -> Option<PodTemplateSpec> {

@@ -14,6 +14,14 @@ pub const ADMIN_TOKEN_KEY: &str = "token";
 /// Name of the Secret entry that holds the keys of the shard module, one on each line.
 pub(crate) const SHARD_KEY_KEY: &str = "shard.key";
 
+/// Name of the Secret entry, and of the variable, that holds Jigasi's XMPP password.
+pub(crate) const JIGASI_PASSWORD_KEY: &str = "JIGASI_XMPP_PASSWORD";
+
+/// Returns the name of the Secret with the password that Jigasi uses on all shards.
+pub(crate) fn jigasi_secret_name(jitsi: &str) -> String {
+    format!("{jitsi}-jigasi-password")
+}
+
 /// Returns the name of the Secret with the key that the proxies share with the shard module.
 pub(crate) fn shard_key_name(jitsi: &str) -> String {
     format!("{jitsi}-shard-key")
@@ -24,13 +32,14 @@ pub(crate) fn admin_secret_name(jitsi: &str) -> String {
     format!("{jitsi}-proxy-admin")
 }
 
-/// Mesh key, admin token, shard key and TURN secret of one Jitsi.
+/// Mesh key, admin token, shard key, TURN secret and Jigasi password of one Jitsi.
 #[derive(Clone, PartialEq, Eq)]
 pub struct JitsiSecrets {
     mesh_key: String,
     admin_token: String,
     shard_key: String,
     turn_credentials: String,
+    jigasi_password: String,
 }
 
 impl std::fmt::Debug for JitsiSecrets {
@@ -55,6 +64,7 @@ impl JitsiSecrets {
             admin_token: keep_or_else(admin, ADMIN_TOKEN_KEY, || password(rng)),
             shard_key: derive("roompin shard key"),
             turn_credentials: derive("roompin TURN secret"),
+            jigasi_password: derive("roompin Jigasi password"),
             mesh_key,
         }
     }
@@ -67,6 +77,11 @@ impl JitsiSecrets {
     /// Keeps the shard key that `existing` holds, if there is one.
     pub(crate) fn keep_shard_key(self, existing: Option<&Secret>) -> Self {
         Self { shard_key: keep_or_else(existing, SHARD_KEY_KEY, || self.shard_key), ..self }
+    }
+
+    /// Keeps the Jigasi password that `existing` holds, if there is one.
+    pub(crate) fn keep_jigasi_password(self, existing: Option<&Secret>) -> Self {
+        Self { jigasi_password: keep_or_else(existing, JIGASI_PASSWORD_KEY, || self.jigasi_password), ..self }
     }
 
     /// Returns the bearer token for the proxies' admin API.
@@ -86,6 +101,10 @@ impl JitsiSecrets {
         &self.turn_credentials
     }
 
+    pub(crate) fn jigasi_password(&self) -> &str {
+        &self.jigasi_password
+    }
+
     /// Returns empty values, for objects that are only inspected and never applied.
     pub(crate) fn empty() -> Self {
         Self {
@@ -93,6 +112,7 @@ impl JitsiSecrets {
             admin_token: String::new(),
             shard_key: String::new(),
             turn_credentials: String::new(),
+            jigasi_password: String::new(),
         }
     }
 }

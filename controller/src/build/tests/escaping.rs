@@ -38,6 +38,7 @@ fn containers_receive_values_as_written() {
         "domain": "m.org",
         "variables": {
             "MATOMO_ENDPOINT": "pa$$word", "JIGASI_CONFIGURATION": "a=$$", "MATOMO_SITE_ID": "^a$|$b$", "ETHERPAD_TITLE": "$(TZ)",
+            "BOSH_URL_PATTERN": "https://m.org/http-bind",
         },
         "jwt": {
             "appId": "a\"$$", "asapKeyServer": "https://k/\"", "acceptedIssuers": ["\"", "b"], "acceptedAudiences": ["c\\"],

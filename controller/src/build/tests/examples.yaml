@@ -166,13 +166,15 @@
   jigasi:
     env:
       SHUTDOWN_REST_ENABLED: "true"
-      JIGASI_XMPP_PASSWORD: {secretKeyRef: {name: meet-0-secrets}}
+      JIGASI_XMPP_PASSWORD: {secretKeyRef: {name: meet-jigasi-password}}
       # Otherwise the REST API binds to loopback.
       JIGASI_ENABLE_REST: "true"
       # The load is 1 when all ports are in use.
       JIGASI_PORT_MIN: "20000"
       JIGASI_PORT_MAX: "20399"
-      JIGASI_CONFIGURATION: org.jitsi.jigasi.CONFERENCES_THRESHOLD=100
+      JIGASI_CONFIGURATION: "org.jitsi.jigasi.CONFERENCES_THRESHOLD=100,\
+        net.java.sip.communicator.impl.protocol.jabber.acc-0.BOSH_URL_PATTERN=\
+        http://meet-0-web{subdomain}/http-bind?room={roomName}"
     container:
       envFrom: [{configMapRef: {name: meet-0-env}}, {secretRef: {name: sip}}]
       # /about/health succeeds only after a test call, which needs a configured SIP address.
@@ -180,7 +182,7 @@
     # A full disk volume would evict the pod.
     pod: {terminationGracePeriodSeconds: 3720, volumes: [{name: tmp, emptyDir: {medium: Memory, sizeLimit: 128Mi}}]}
   ConfigMap meet-0-env: {data: {JIGASI_BREWERY_MUC: jigasibrewery}}
-  prosody: {env: {JIGASI_XMPP_PASSWORD: {secretKeyRef: {name: meet-0-secrets}}}}
+  prosody: {env: {JIGASI_XMPP_PASSWORD: {secretKeyRef: {name: meet-jigasi-password}}}}
   jicofo:
     env: {JIGASI_XMPP_PASSWORD: null, JIGASI_SIP_URI: {secretKeyRef: {name: sip, key: JIGASI_SIP_URI, optional: true}}}
 - why: Jigasi's call limit follows from its port range
@@ -188,12 +190,14 @@
     jigasi: {enabled: true, sipSecret: {name: sip}}
     variables:
       {JIGASI_PORT_MIN: "30000", JIGASI_PORT_MAX: "30050", JIGASI_CONFIGURATION: "a=b,c=d",
-       JIGASI_HEALTH_CHECK_SIP_URI: echo@sip.org}
+       JIGASI_HEALTH_CHECK_SIP_URI: echo@sip.org, BOSH_URL_PATTERN: "https://m.org/http-bind"}
   jigasi:
     env: {JIGASI_CONFIGURATION: "org.jitsi.jigasi.CONFERENCES_THRESHOLD=12,a=b,c=d", JIGASI_PORT_MAX: "30050"}
     container: {readinessProbe: {httpGet: {path: /about/health}}}
 - why: an invalid port range gives a limit of one call
-  spec: {jigasi: {enabled: true, sipSecret: {name: sip}}, variables: {JIGASI_PORT_MAX: "1"}}
+  spec:
+    jigasi: {enabled: true, sipSecret: {name: sip}}
+    variables: {JIGASI_PORT_MAX: "1", BOSH_URL_PATTERN: "https://m.org/http-bind"}
   jigasi: {env: {JIGASI_CONFIGURATION: org.jitsi.jigasi.CONFERENCES_THRESHOLD=1}}
 
 - why: a recorder records once and may finish; Chrome's /tmp is in memory, because a full disk volume would evict it

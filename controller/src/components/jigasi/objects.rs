@@ -2,6 +2,7 @@
 
 use k8s_openapi::api::core::v1::{Container, EnvFromSource, EnvVar, Pod, PodTemplateSpec, Probe, SecretEnvSource};
 
+use super::dial_in;
 use crate::{
     model::{Component, JigasiModel, PodModel, ShardModel},
     resources::{
@@ -11,13 +12,14 @@ use crate::{
         object::checksum,
         overlay,
         pod::{self, Parts},
+        secrets::JIGASI_PASSWORD_KEY,
         shard::WiredShard,
     },
 };
 
 const JIGASI: Component = Component::Jigasi;
 pub(super) const HTTP_PORT: i32 = 8788;
-pub(super) const PASSWORDS: &[&str] = &["JIGASI_XMPP_PASSWORD"];
+pub(super) const PASSWORDS: &[&str] = &[JIGASI_PASSWORD_KEY];
 
 /// Requests a graceful shutdown when the pod is deleted or evicted without the controller's involvement.
 const SHUTDOWN_COMMAND: &str = "\
@@ -85,7 +87,12 @@ fn settings(model: &ShardModel, pod: &PodModel) -> EnvVar {
     };
     let (first, last) = (port("JIGASI_PORT_MIN", PORTS.0), port("JIGASI_PORT_MAX", PORTS.1));
     let calls = (last.saturating_add(1).saturating_sub(first) / PORTS_PER_CALL).max(1);
-    let defaults = format!("org.jitsi.jigasi.CONFERENCES_THRESHOLD={calls}");
+
+    let mut defaults = format!("org.jitsi.jigasi.CONFERENCES_THRESHOLD={calls}");
+    if let Some(property) = dial_in::dial_out_property(model, custom_variable(model, pod, dial_in::URL_PATTERN)) {
+        defaults = format!("{defaults},{property}");
+    }
+
     // Custom properties come last, because the last value of a property wins.
     let custom =
         model.variables.get(SETTINGS).map(|custom| format!(",{}", env::with_references(custom))).unwrap_or_default();

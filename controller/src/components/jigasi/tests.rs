@@ -1,10 +1,17 @@
 use std::fs;
 
-use serde_json::json;
+use k8s_openapi::api::core::v1::EnvVar;
+use serde_json::{Value, json};
 
-use crate::build::{
-    InstanceSettings, jigasi_pod,
-    tests::{shell::Shell, *},
+use crate::{
+    api::Jitsi,
+    build::{
+        InstanceSettings, jigasi_pod,
+        tests::{shell::Shell, *},
+    },
+    components,
+    model::ShardModel,
+    resources::env,
 };
 
 #[test]
@@ -75,4 +82,87 @@ fn liveness_probe_fails_when_disconnected_without_calls() {
         shell.run(&script, &[("XMPP_SERVER", "elsewhere.org,other.org:5223")]),
         "an external Prosody is not checked"
     );
+}
+
+const PROXY_URL: &str = "http://meet-proxy{subdomain}/http-bind?room={roomName}";
+
+/// Returns the Jitsi of the example in the manual, with these fields added or replaced.
+fn with_jigasi(fields: &Value) -> Jitsi {
+    let mut spec = json!({"domain": "m.org", "shards": 2, "jigasi": {"enabled": true, "sipSecret": {"name": "sip"}}});
+    spec.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    from_spec(&spec)
+}
+
+fn jigasi_variable(model: &ShardModel, name: &str) -> Option<EnvVar> {
+    let pod = jigasi_pod(model, model.gateways.as_ref().unwrap(), &InstanceSettings::default(), true);
+    pod.spec.unwrap().containers.remove(0).env.unwrap().into_iter().find(|variable| variable.name == name)
+}
+
+/// Returns the URL in the shared environment, and whether outgoing calls have their own.
+fn urls(jitsi: &Jitsi) -> (Option<String>, bool) {
+    let model = shard_model(jitsi);
+    let properties = jigasi_variable(&model, "JIGASI_CONFIGURATION").unwrap().value.unwrap();
+    let dial_out = ".jabber.acc-0.BOSH_URL_PATTERN=http://meet-0-web{subdomain}/http-bind?room={roomName}";
+
+    (components::wire(&model).shared_env.remove("BOSH_URL_PATTERN"), properties.contains(dial_out))
+}
+
+#[test]
+fn incoming_calls_join_through_the_proxies_and_outgoing_calls_on_their_own_shard() {
+    let routes = json!([{"path": "/*/room-size", "allow": "10.0.0.0/8"}, {"host": "a.org", "respond": 403}]);
+    let harmless = json!({"front": {"redirect_https": "off"}, "routes": routes});
+
+    for fields in [json!({}), json!({"variables": {"BOSH_URL_PATTERN": ""}}), json!({"proxy": {"config": harmless}})] {
+        assert_eq!(urls(&with_jigasi(&fields)), (Some(PROXY_URL.to_owned()), true), "{fields}");
+    }
+}
+
+#[test]
+fn custom_url_and_transcriber_are_left_alone() {
+    let custom = with_jigasi(&json!({"variables": {"BOSH_URL_PATTERN": "https://a"}, "proxy": {"enabled": false}}));
+    assert_eq!(urls(&custom), (Some("https://a".to_owned()), false));
+    assert_eq!(jitsi_model(&custom).warnings, []);
+
+    let transcriber = with_jigasi(&json!({"variables": {"JIGASI_MODE": "transcriber"}}));
+    assert_eq!(jitsi_model(&transcriber).template, transcriber.spec.template);
+}
+
+#[test]
+fn unsuitable_proxies_cause_a_warning_and_change_no_shard() {
+    for (proxy, reason) in [
+        (json!({"enabled": false}), "'proxy.enabled' is false"),
+        (json!({"config": {"front": {"redirect_https": true}}}), "requires HTTPS"),
+        (json!({"config": {"front": {"accept_proxy": ["[::]:8080"]}}}), "PROXY protocol"),
+        (json!({"config": {"routes": [{"allow": "192.0.2.0/24"}]}}), "a route"),
+        (json!({"config": {"routes": [{"path": ["/*/http-bind"], "allow": "192.0.2.0/24"}]}}), "a route"),
+        (json!({"image": "roompin:old"}), "shard module"),
+        (json!({"config": {"shard_module": "off"}}), "shard module"),
+    ] {
+        let jitsi = with_jigasi(&json!({"proxy": proxy}));
+        let model = jitsi_model(&jitsi);
+
+        let warning = model.warnings.iter().find(|one| one.path == "spec.variables.BOSH_URL_PATTERN").unwrap();
+        assert!(warning.advice.contains(reason), "{warning}");
+        assert_eq!(model.template, jitsi.spec.template);
+    }
+}
+
+#[test]
+fn jigasi_and_the_prosody_of_another_shard_read_the_same_password() {
+    const PASSWORD: &str = "JIGASI_XMPP_PASSWORD";
+
+    for (fields, secret) in [(json!({}), "meet-jigasi-password"), (json!({"existingSecret": "own"}), "own")] {
+        let jitsi = jitsi_model(&with_jigasi(&fields));
+        let [first, second] = ["meet-0", "meet-1"].map(|name| named_shard(name, jitsi.shard_spec(None), Some(&jitsi)));
+        let expected = env::secret(PASSWORD, secret, PASSWORD);
+
+        assert_eq!(jigasi_variable(&first, PASSWORD).as_ref(), Some(&expected));
+
+        let prosody = components::prosody::objects::template(&components::wire(&second), false);
+        let variables = prosody.spec.unwrap().containers.remove(0).env.unwrap();
+        assert_eq!(variables.into_iter().filter(|one| one.name == PASSWORD).collect::<Vec<_>>(), [expected]);
+
+        let is_generated = build_jitsi(&jitsi).all().iter().any(|object| object.name() == "meet-jigasi-password");
+        assert_eq!(is_generated, secret != "own");
+    }
 }

@@ -7,7 +7,7 @@ use crate::{
         input::{DEFAULT_SHUTDOWN_TIMEOUT, SpecInput, duration},
         pod::requests,
         problems::Problems,
-        strategy,
+        strategy, variables,
     },
     model::{JigasiModel, Strategy},
 };
@@ -17,17 +17,23 @@ pub(super) fn enabled(spec: &ShardTemplate) -> Option<&JigasiSpec> {
     spec.jigasi.as_ref().filter(|jigasi| jigasi.enabled)
 }
 
+/// Returns the non-empty value that Jigasi's `env` or `spec.variables` gives to a variable.
+pub(super) fn variable<'a>(spec: &'a ShardTemplate, jigasi: &'a JigasiSpec, name: &str) -> Option<&'a str> {
+    let shared = spec.variables.get(name).map(String::as_str);
+    variables::value(&jigasi.pod.env, name).or(shared).filter(|value| !value.is_empty())
+}
+
+/// Returns whether Jigasi transcribes conferences instead of connecting calls.
+pub(super) fn is_transcriber(spec: &ShardTemplate, jigasi: &JigasiSpec) -> bool {
+    variable(spec, jigasi, "JIGASI_MODE").is_some_and(|mode| mode.eq_ignore_ascii_case("transcriber"))
+}
+
 /// Warns if Jigasi has no usable SIP account. The Secret's keys are not checked if `existing` is `None`.
 pub(super) fn sip_account(spec: &ShardTemplate, existing: Option<&Existing>, problems: &mut Problems) {
     let Some(jigasi) = enabled(spec) else { return };
-    let variable = |name: &str| spec.variables.get(name).filter(|value| !value.is_empty());
     // The contents of custom `envFrom` sources are unknown, so they are assumed to set the variable.
-    let is_set = |name: &str| {
-        variable(name).is_some()
-            || !jigasi.pod.env_from.is_empty()
-            || jigasi.pod.env.iter().any(|variable| variable.name == name)
-    };
-    if variable("JIGASI_MODE").is_some_and(|mode| mode.eq_ignore_ascii_case("transcriber")) {
+    let is_set = |name: &str| variable(spec, jigasi, name).is_some() || !jigasi.pod.env_from.is_empty();
+    if is_transcriber(spec, jigasi) {
         return;
     }
     let Some(secret) = &jigasi.sip_secret else {

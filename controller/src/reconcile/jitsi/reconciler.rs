@@ -13,7 +13,7 @@ use crate::{
     build::signalling_revision,
     kube_client::pass,
     reconcile::{Context, Error, retained::is_retained},
-    resources::secrets::shard_key_name,
+    resources::secrets::{jigasi_secret_name, shard_key_name},
     status::Rejection,
     validate,
     validate::JitsiModel,
@@ -50,8 +50,9 @@ impl<'a> JitsiReconciler<'a> {
             .await?
             .trimmed();
         let turn = model.sample.turn_server.as_ref().map(|_| build::turn_secret_name(&model.name));
+        let jigasi = model.sample.gateways.as_ref().map(|_| jigasi_secret_name(&model.name));
         let of_proxies = ["mesh-key", "admin"].map(|suffix| format!("{}-proxy-{suffix}", model.name));
-        let names = of_proxies.into_iter().chain([shard_key_name(&model.name)]).chain(turn);
+        let names = of_proxies.into_iter().chain([shard_key_name(&model.name)]).chain(turn).chain(jigasi);
         let secrets: Vec<_> = names.map(|name| (GroupVersionKind::gvk("", "v1", "Secret"), name)).collect();
         live.look_for(&context.client, &model.namespace, &secrets).await?;
         live.retain_own(&model.owner);

@@ -14,7 +14,7 @@ use crate::{
         disruption,
         groups::balancer::{delete_if_unused, ingress_hosts},
     },
-    resources::secrets::shard_key_name,
+    resources::secrets::{jigasi_secret_name, shard_key_name},
 };
 
 impl JitsiReconciler<'_> {
@@ -22,12 +22,14 @@ impl JitsiReconciler<'_> {
         let secret = |suffix: &str| self.live.typed("Secret", &format!("{}-proxy-{suffix}", self.model.name));
         let turn_secret = self.live.typed("Secret", &build::turn_secret_name(&self.model.name));
         let shard_key = self.live.typed("Secret", &shard_key_name(&self.model.name));
+        let jigasi_secret = self.live.typed("Secret", &jigasi_secret_name(&self.model.name));
         let secrets = JitsiSecrets::keep_or_generate(
             secret("mesh-key").as_ref(),
             secret("admin").as_ref(),
             &mut crate::random::generator(),
         )
         .keep_shard_key(shard_key.as_ref())
+        .keep_jigasi_password(jigasi_secret.as_ref())
         .keep_turn_credentials(turn_secret.as_ref(), build::TURN_CREDENTIALS_KEY);
 
         let mut objects = build::jitsi(JitsiInput { model: &self.model, secrets: &secrets, kinds: self.kinds });
@@ -64,8 +66,9 @@ impl JitsiReconciler<'_> {
         let is_obsolete = |kind: &str, name: &str| {
             self.live.get(kind, name).is_some() && !desired.iter().any(|one| one.kind() == kind && one.name() == name)
         };
-        // The generated TURN secret is never pruned, because the Prosody of a draining shard needs it to restart.
-        let mut in_use = vec![Secret { metadata: named(build::turn_secret_name(jitsi)), ..Secret::default() }.into()];
+        // These Secrets are never pruned, because the Prosody of a draining shard needs them to restart.
+        let secrets = [build::turn_secret_name(jitsi), jigasi_secret_name(jitsi)];
+        let mut in_use = Vec::from(secrets.map(|name| Secret { metadata: named(name), ..Secret::default() }.into()));
         let (media, turn) = (build::name(jitsi, Component::Media), build::name(jitsi, Component::Turn));
         if is_obsolete("Deployment", &media) && self.has_pods(&build::routed_bridges(jitsi)).await? {
             in_use.extend(build::routers(&self.model, self.kinds));
