@@ -80,8 +80,10 @@ impl Import {
         let converted = convert(self.from, &files, &self.name, validate)?;
         let Imported { jitsi, others, withheld_shards, .. } = &converted.imported;
 
+        let has_passwords =
+            others.iter().any(|object| object["stringData"].as_object().is_some_and(|data| !data.is_empty()));
         let mut report = summary::lines(&converted, self.quiet);
-        if self.out.is_none() && others.iter().any(|object| object["kind"] == "Secret") {
+        if self.out.is_none() && has_passwords {
             report
                 .insert(0, "warning: the result contains passwords; --out writes a file that only you can read".into());
         }

@@ -11,8 +11,10 @@ use crate::{
 pub(crate) fn is_env_file(text: &str) -> bool {
     let lines: Vec<_> = text.lines().map(str::trim_end).filter(|line| !is_ignored(line.trim_start())).collect();
 
-    // Indented lines can be part of a text in YAML.
-    let is_assignment = |line: &str| !line.starts_with(' ') && assignment(line).is_some();
+    // YAML has colons, and indented lines can be part of a text in it.
+    let is_assignment = |line: &str| {
+        !line.starts_with(' ') && assignment(line).is_some_and(|(name, _)| !line.starts_with(&format!("{name}:")))
+    };
     lines.iter().filter(|line| is_assignment(line)).count() * 2 > lines.len()
 }
 
@@ -68,12 +70,15 @@ fn unread_line(line: &str) -> Verdict {
     Verdict::decision_about(may_restrict_access(line), "not imported, because the line is not of the form NAME=VALUE")
 }
 
-/// Splits a line into the name and the rest of the line after the equals sign.
+/// Splits a line into the name and the rest of the line after the separator.
 fn assignment(line: &str) -> Option<(&str, &str)> {
     let line = line.trim_start();
     let line = line.strip_prefix("export").filter(|rest| rest.starts_with([' ', '\t'])).unwrap_or(line);
 
-    let (name, raw) = line.split_once('=')?;
+    // Compose also accepts a colon.
+    let with_colon =
+        line.split_once(": ").filter(|(name, _)| name.chars().all(|c| is_name_character(c) && !c.is_lowercase()));
+    let (name, raw) = with_colon.or_else(|| line.split_once('='))?;
     let name = name.trim();
 
     // The second line of a wrapped base64 secret must not appear in the report as a name.

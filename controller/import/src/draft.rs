@@ -31,7 +31,7 @@ pub(crate) enum Content {
     /// The `valueFrom` of a Kubernetes `EnvVar`.
     Reference(Value),
     /// A value that the importer could not determine. The variable refers to a key that the operator must add to the
-    /// Secret, so the controller starts no shard without it.
+    /// Secret, so no container starts without it.
     Missing,
 }
 
@@ -130,14 +130,23 @@ impl Draft {
 
     /// Keeps a login that is configured but not enabled, which the controller accepts only with an explicit choice.
     fn disabled_login(&mut self) {
-        let is_login_setting = |name: &str| LOGIN_SETTINGS.contains(&name) && self.prosody_value(name) != Some("");
-        let setting = self.variables.iter().find(|((_, name), _)| is_login_setting(name));
+        if self.prosody_value("ENABLE_AUTH") != Some("") {
+            return;
+        }
 
-        let (Some(""), Some((_, (_, origin)))) = (self.prosody_value("ENABLE_AUTH"), setting) else { return };
+        // This value is the default, so it is no sign of a login.
+        let is_internal = |content: &Content| matches!(content, Content::Plain(text) if text == "internal");
+        let unused =
+            self.variables.extract_if(.., |(_, name), (content, _)| name == "AUTH_TYPE" && is_internal(content));
+        self.report.extend(unused.map(|(_, (_, origin))| (origin, Verdict::Unneeded("ENABLE_AUTH is not set"))));
+
+        let is_login_setting = |name: &str| LOGIN_SETTINGS.contains(&name) && self.prosody_value(name) != Some("");
+        let Some((_, (_, origin))) = self.variables.iter().find(|((_, name), _)| is_login_setting(name)) else {
+            return;
+        };
         let origin = origin.clone();
 
-        let advice =
-            "it has no effect, because ENABLE_AUTH is not set; to require the login, change ENABLE_AUTH to '1'";
+        let advice = "ENABLE_AUTH is not set here, but may be set elsewhere; to require this login, change it to '1'";
         self.note(&origin, Verdict::blocking(advice));
         self.set_variable(&Origin::new("default", 0, "ENABLE_AUTH"), None, "ENABLE_AUTH", Content::Plain("0".into()));
     }
@@ -248,6 +257,7 @@ impl Draft {
         self.disabled_login();
         self.accounts();
 
+        let lacks_values = self.variables.values().any(|(content, _)| matches!(content, Content::Missing));
         let secrets = self.environment();
         let metadata = json!({"name": self.object_name()});
         let Self { name, mut spec, web_files, mut report, origins, .. } = self;
@@ -267,7 +277,7 @@ impl Draft {
 
         let others = [("Secret", "stringData", secrets), ("ConfigMap", "data", web_files)]
             .into_iter()
-            .filter(|(.., data)| !data.is_empty())
+            .filter(|(kind, _, data)| !data.is_empty() || (*kind == "Secret" && lacks_values))
             .map(|(kind, key, data)| json!({"apiVersion": "v1", "kind": kind, "metadata": metadata, key: data}))
             .collect();
         let jitsi =

@@ -255,7 +255,7 @@ const ALL_CHARTS: &[Rule] = &[
     ("@.extraVolumes", Refer(&Field("@.volumes"))),
     ("@.extraVolumeMounts", Advise(&Field("@.volumeMounts"), "check the paths against the current images")),
     ("@.extraEnvs", Environment),
-    ("enabled global sops *VALUES", Skip("it is not a value of the chart")),
+    ("enabled global sops x-* *VALUES", Skip("it is not a value of the chart")),
 ];
 
 const DOCKER: &[Rule] = &[

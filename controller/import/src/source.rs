@@ -6,6 +6,7 @@ use clap::ValueEnum;
 
 use crate::{
     dotenv, parent,
+    release::{self, NO_VALUES},
     report::{EMPTY, Origin, Report, Verdict},
     setting::{Setting, Settings, path},
     variables::{mentions, readers},
@@ -101,12 +102,30 @@ pub(crate) fn load(source: Option<Source>, files: &[(String, String)]) -> Result
         }
         Source::Docker
     } else {
-        settings = wrapper::values(&files, &mut report)?;
+        settings = values(&files, &mut report)?;
         chart(source, &settings).map_err(|reason| format!("{first_file}: {reason}"))?
     };
 
     let settings = effective(source, settings, &mut report)?;
     Ok(Input { source, settings, report })
+}
+
+/// Returns the merged Helm values of the files.
+fn values(files: &[(String, String)], report: &mut Report) -> Result<Settings, String> {
+    let mut releases = Vec::new();
+    for (index, (file, text)) in files.iter().enumerate() {
+        releases.extend(wrapper::releases(file, text, report)?.into_iter().map(|release| (index, release)));
+    }
+
+    let settings = release::merge(releases, report);
+    if !settings.0.is_empty() {
+        return Ok(settings);
+    }
+
+    let first_file = files.first().map_or("", |(file, _)| file);
+    let unread = report.iter().filter(|(_, verdict)| verdict.withholds_shards());
+    let hints: Vec<_> = unread.take(3).map(|(origin, verdict)| format!("\n{origin}: {verdict}")).collect();
+    Err(format!("{first_file}: {NO_VALUES}{}", hints.concat()))
 }
 
 fn is_jitsi_variable(name: &str) -> bool {

@@ -7,6 +7,8 @@ pub(crate) const PLACEHOLDER: &str =
 
 /// The beginnings of encrypted values and of references to secret stores.
 const REFERENCES: [&str; 6] = ["ENC[", "ref+", "vault:", "op://", "encrypted:", "@Microsoft.KeyVault("];
+/// The delimiters between which CI systems and scripts replace an upper-case name.
+const DELIMITERS: [(&str, &str); 5] = [("__", "__"), ("%", "%"), ("@", "@"), ("$(", ")"), ("[[", "]]")];
 /// The openings of statements and expressions in Go, Jinja and Terraform templates.
 const DIRECTIVES: [&str; 5] = ["{{", "{%", "{#", "%{", "${"];
 
@@ -30,7 +32,14 @@ pub(crate) fn has_placeholder(text: &str) -> bool {
         |inner: &str| !inner.is_empty() && inner.chars().all(|c| c.is_alphanumeric() || "_-.:/# ".contains(c));
     let has_name = !text.contains('\n') && !text.contains("</") && between(text, "<", ">").any(is_name);
 
-    has_expression || has_name || text.contains("{%") || REFERENCES.iter().any(|start| text.starts_with(start))
+    let has_token = text.contains("#{") && text.contains("}#")
+        || DELIMITERS.iter().any(|(opening, closing)| between(text, opening, closing).any(is_upper_case_name));
+
+    has_expression
+        || has_name
+        || has_token
+        || text.contains("{%")
+        || REFERENCES.iter().any(|start| text.starts_with(start))
 }
 
 /// Returns whether a text contains a variable for `envsubst`, Flux or Terraform.
@@ -42,12 +51,21 @@ pub(crate) fn has_shell_variable(text: &str) -> bool {
     let has_braces = between(text, "${", "}").any(|name| is_short || starts_with_capitals(name));
 
     let first_word = text.strip_prefix('$').and_then(|rest| rest.split([';', '.', '/']).next());
-    let is_name = |name: &str| name.chars().all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_');
-    has_braces || first_word.is_some_and(|name| starts_with_capitals(name) && is_name(name))
+    has_braces || first_word.is_some_and(is_upper_case_name)
+}
+
+fn is_upper_case_name(text: &str) -> bool {
+    let is_name_character = |c: char| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_';
+    text.len() >= 3 && text.starts_with(|first: char| first.is_ascii_uppercase()) && text.chars().all(is_name_character)
 }
 
 fn between<'a>(text: &'a str, opening: &'a str, closing: &'a str) -> impl Iterator<Item = &'a str> {
-    text.split(opening).skip(1).filter_map(move |rest| Some(rest.split_once(closing)?.0))
+    const MAX_BYTES: usize = 1024;
+
+    text.match_indices(opening).filter_map(move |(start, _)| {
+        let rest = &text[start + opening.len()..];
+        Some(rest[..rest.floor_char_boundary(MAX_BYTES)].split_once(closing)?.0)
+    })
 }
 
 /// Makes a template valid YAML with the same line numbers. Returns the text, and the lines that were removed.

@@ -107,6 +107,7 @@ fn docker_login_is_kept_and_has_no_guests_by_default() {
         ("ENABLE_AUTH=1", "/accounts/guests", "false"),
         ("JWT_TOKEN_AUTH_MODULE=token_verification", "/variables/JWT_TOKEN_AUTH_MODULE", "token_verification"),
         ("XMPP_MUC_MODULES=token_affiliation,muc_size", "/variables/XMPP_MUC_MODULES", "token_affiliation,muc_size"),
+        ("AUTH_TYPE=internal", "/variables", "XMPP_DOMAIN: meet.jitsi"),
         ("ENABLE_AUTH=1\nLDAP_URL=ldap://a", "/variables", "XMPP_DOMAIN: meet.jitsi"),
         (
             "JVB_AUTH_PASSWORD=${A:-b}\nstray text\nCSP='self' a\nETHERPAD_TITLE=$B",
@@ -130,7 +131,7 @@ fn lost_access_restriction_leaves_the_jitsi_without_shards() {
         (Docker, "AUTH_TYPE=jwt", 1),
         (Docker, "ENABLE_AUTH='1", 1),
         (Docker, "ENABLE_AUTH=${A:-0}", 1),
-        (Docker, "TZ=UTC\nENABLE_AUTH: 1", 1),
+        (Docker, "TZ=UTC\nENABLE_AUTH 1", 1),
         (Docker, "TZ=UTC\n{% if a %}", 1),
         (JitsiHelm, "enableAuth: 'false'", 1),
         (JitsiHelm, "web: {ingress: {enabled: true, annotations: {whitelist-source-range: '${OFFICE}'}}}", 1),
@@ -154,8 +155,21 @@ fn lost_access_restriction_leaves_the_jitsi_without_shards() {
 
 #[test]
 fn placeholder_never_becomes_the_signing_key() {
-    let helm =
-        ["'${JWT_SECRET}'", "$JWT_SECRET", "'{{ key }}'", "<path:a#b>", "ENC[a]", "ref+vault://a", "!vault a", "123"];
+    let helm = [
+        "'${JWT_SECRET}'",
+        "$JWT_SECRET",
+        "'{{ key }}'",
+        "<path:a#b>",
+        "ENC[a]",
+        "ref+vault://a",
+        "!vault a",
+        "__KEY__",
+        "'#{Key}#'",
+        "$(KEY)",
+        "'%KEY%'",
+        "'@KEY@'",
+        "123",
+    ];
     let helm = helm.map(|value| (JitsiHelm, format!("prosody:\n  jwt:\n    secret: {value}")));
     let docker =
         ["${KEY}", "a$b", "$(openssl rand)", "<your key>"].map(|value| (Docker, format!("JWT_APP_SECRET={value}")));
@@ -165,7 +179,7 @@ fn placeholder_never_becomes_the_signing_key() {
         let reference = &imported.jitsi["spec"]["prosody"]["env"][0]["valueFrom"]["secretKeyRef"];
 
         assert_eq!(*reference, json!({"name": "meet-imported", "key": "JWT_APP_SECRET"}), "{text}");
-        assert_eq!((imported.others.len(), imported.withheld_shards), (0, Some(1)), "{text}");
+        assert_eq!((&imported.others[0]["stringData"], imported.withheld_shards), (&json!({}), Some(1)), "{text}");
         assert!(report(&imported).contains("add its value to the Secret 'meet-imported'"), "{text}");
     }
 }

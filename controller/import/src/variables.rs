@@ -2,9 +2,16 @@
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
-/// The space-separated variables that each component's image reads.
-static READ: LazyLock<BTreeMap<&str, &str>> =
-    LazyLock::new(|| serde_json::from_str(include_str!("variables.json")).unwrap_or_default());
+/// The components whose images read each variable.
+static READERS: LazyLock<BTreeMap<&str, Vec<&str>>> = LazyLock::new(|| {
+    let read: BTreeMap<&str, &str> = serde_json::from_str(include_str!("variables.json")).unwrap_or_default();
+
+    let mut readers = BTreeMap::<_, Vec<_>>::new();
+    for (component, names) in read.into_iter().chain(READ_DIRECTLY) {
+        names.split(' ').for_each(|name| readers.entry(name).or_default().push(component));
+    }
+    readers
+});
 
 /// The variables that the programs read themselves, and that the images' templates and scripts do not mention.
 const READ_DIRECTLY: [(&str, &str); 2] = [("jicofo", "TZ JICOFO_MAX_MEMORY"), ("jvb", "TZ VIDEOBRIDGE_MAX_MEMORY")];
@@ -35,8 +42,7 @@ pub(crate) fn is_bundled_module(name: &str) -> bool {
 
 /// Returns the components whose images read the variable.
 pub(crate) fn readers(name: &str) -> Vec<&'static str> {
-    let all = READ.iter().map(|(component, names)| (*component, *names)).chain(READ_DIRECTLY);
-    all.filter(|(_, names)| names.split(' ').any(|one| one == name)).map(|(component, _)| component).collect()
+    READERS.get(name).cloned().unwrap_or_default()
 }
 
 /// Returns whether the images treat the value as true.

@@ -8,8 +8,9 @@ use serde_json::Value;
 
 use crate::{
     parent,
+    release::{Layer, NO_VALUES, Release},
     report::{Origin, Report, Verdict},
-    setting::{Path, Setting, Settings},
+    setting::{Path, Setting},
     template,
     variables::mentions,
     yaml::{self, Content, Node, Position},
@@ -23,21 +24,24 @@ enum Role {
     References,
     /// Single values, as with `helm --set`.
     Parameters,
+    /// Values from elsewhere in the document, or another way to merge them.
+    Unevaluated,
 }
 
 /// The keys of a release, from the lowest to the highest precedence.
-const RELEASE_KEYS: [(Role, &str); 5] = [
-    (Role::References, "valuesFrom valueFiles valuesFiles valuesFile values_files"),
+const RELEASE_KEYS: [(Role, &str); 6] = [
+    (Role::References, "valuesFrom valueFiles valuesFile values_files"),
     (Role::Values, "values valuesContent valuesInline valuesObject release_values"),
-    (Role::References, "secrets valuesSecrets additionalValuesFiles"),
+    (Role::References, "valuesFiles secrets valuesSecrets additionalValuesFiles"),
     (Role::Parameters, "parameters set setString set_values"),
     (Role::References, "fileParameters"),
+    (Role::Unevaluated, "inherit valuesTemplate setTemplate valuesMerge templateValues"),
 ];
 /// The keys with which a release names its chart.
 const CHART_KEYS: [&str; 3] = ["chart", "chartRef", "chart_ref"];
 /// The keys with which a release or its document changes the chart's output.
 const PATCH_KEYS: &str = "postRenderers postRenderer post_renderer patches patchesStrategicMerge patchesJson6902 \
-    strategicMergePatches jsonPatches";
+    strategicMergePatches jsonPatches replacements components";
 /// The kinds of objects that cannot affect who joins.
 const HARMLESS_KINDS: [&str; 4] = ["Namespace", "HelmRepository", "OCIRepository", "GitRepository"];
 /// Words of which the values of a Jitsi, or the release around them, contain at least one.
@@ -58,109 +62,11 @@ const MAX_EMBEDDED_DOCUMENTS: usize = 32;
 /// Maximum number of keys in the name of a parameter.
 const MAX_PARAMETER_DEPTH: usize = 32;
 
-const NO_VALUES: &str = "no values of a Jitsi chart were found; import the output of 'helm get values --all RELEASE'";
-const NOT_GIVEN: &str = "it names values that were not read; add their file to the command, or carry them over";
-const OTHER_RELEASE: &str = "not imported, because the file has another set of values; put each set in its own file";
+const UNEVALUATED: &str = "it can change the chart's values or objects, but is not evaluated; carry its effect over";
 
-/// The values that one Helm release receives.
-struct Release {
-    origin: Origin,
-    /// The name by which another release can refer to these values: that of their file, ConfigMap or Secret.
-    name: String,
-    layers: Vec<Layer>,
-}
-
-enum Layer {
-    Values(Vec<(Path, Setting)>),
-    Reference { origin: Origin, name: String },
-}
-
-/// Returns the merged values of the files, which are given as name and text.
-pub(crate) fn values(files: &[(String, String)], report: &mut Report) -> Result<Settings, String> {
-    let mut releases = Vec::new();
-    for (index, (file, text)) in files.iter().enumerate() {
-        let found = Reader { file, report, embedded_documents: 0 }.read_file(text)?;
-        releases.extend(found.into_iter().map(|release| (index, release)));
-    }
-    resolve_references(&mut releases);
-
-    let mut settings = Settings::default();
-    let mut prefix = Path::new();
-    for index in 0..files.len() {
-        let of_file = releases.extract_if(.., |(file, _)| *file == index).map(|(_, release)| release);
-        let Some((release, place)) = choose(of_file.collect(), &prefix, report) else { continue };
-        prefix = place.prefix;
-
-        for layer in release.layers {
-            match layer {
-                Layer::Reference { origin, .. } => report.push((origin, Verdict::blocking(NOT_GIVEN))),
-                Layer::Values(values) => {
-                    for (path, setting) in parent::extract(values, &prefix, report) {
-                        settings.insert(path, setting, report);
-                    }
-                }
-            }
-        }
-    }
-
-    if settings.0.is_empty() {
-        let unread = report.iter().filter(|(_, verdict)| verdict.withholds_shards());
-        let hints: Vec<_> = unread.take(3).map(|(origin, verdict)| format!("\n{origin}: {verdict}")).collect();
-        let file = files.first().map_or("", |(file, _)| file);
-        return Err(format!("{file}: {NO_VALUES}{}", hints.concat()));
-    }
-    Ok(settings)
-}
-
-/// Moves the values that a release names to their place in that release, if they are among the inputs.
-fn resolve_references(releases: &mut Vec<(usize, Release)>) {
-    let has_references =
-        |release: &Release| release.layers.iter().any(|layer| matches!(layer, Layer::Reference { .. }));
-    let mut plain: Vec<_> = releases.extract_if(.., |(_, release)| !has_references(release)).collect();
-
-    for (_, release) in releases.iter_mut() {
-        for layer in std::mem::take(&mut release.layers) {
-            let target = match &layer {
-                Layer::Reference { name, .. } => plain.iter().position(|(_, other)| other.name == *name),
-                Layer::Values(_) => None,
-            };
-
-            match target {
-                Some(index) => release.layers.extend(plain.remove(index).1.layers),
-                None => release.layers.push(layer),
-            }
-        }
-    }
-    releases.append(&mut plain);
-}
-
-/// Chooses the release of a file that most likely is the Jitsi, and reports the other candidates.
-fn choose(releases: Vec<Release>, known_prefix: &[String], report: &mut Report) -> Option<(Release, parent::Place)> {
-    let locate = |release: Release| {
-        let values = release.layers.iter().filter_map(|layer| match layer {
-            Layer::Values(values) => Some(values),
-            Layer::Reference { .. } => None,
-        });
-        let place = parent::locate(values.flatten().map(|(path, _)| path), known_prefix);
-        (release, place)
-    };
-
-    let mut candidates: Vec<_> = releases.into_iter().map(locate).collect();
-    candidates.sort_by_key(|(release, place)| (std::cmp::Reverse(place.score), release.origin.line));
-
-    let mut candidates = candidates.into_iter();
-    let chosen = candidates.next();
-    for (release, place) in candidates {
-        // A document of plain values has no name, and may consist of keys that every chart has.
-        let may_be_jitsi = place.score > 0 || release.origin.name.is_empty();
-        let verdict = if may_be_jitsi { Verdict::blocking(OTHER_RELEASE) } else { Verdict::Unread("another release") };
-        report.push((release.origin, verdict));
-    }
-    chosen
-}
-
-fn base_name(path: &str) -> String {
-    path.rsplit('/').next().unwrap_or(path).to_owned()
+/// Returns the releases in a file that may be a Jitsi. A file of plain values counts as one.
+pub(crate) fn releases(file: &str, text: &str, report: &mut Report) -> Result<Vec<Release>, String> {
+    Reader { file, report, embedded_documents: 0 }.read_file(text)
 }
 
 /// Reads the releases of one file.
@@ -209,6 +115,14 @@ impl Reader<'_> {
             return Ok(releases);
         }
 
+        // A kustomization can patch a release that is in another file.
+        let lists_resources = document.get("resources").is_some_and(|list| matches!(list.content, Content::List(_)));
+        let kind = kind.or(lists_resources.then_some("Kustomization").filter(|_| !holds_values(document)));
+        if kind == Some("Kustomization") {
+            self.report_patches(document);
+            document.get("spec").into_iter().for_each(|spec| self.report_patches(spec));
+        }
+
         let is_compose_file =
             document.get("services").is_some_and(|all| all.children().any(|one| one.get("image").is_some()));
         let problem = match (kind, &document.content) {
@@ -220,7 +134,7 @@ impl Reader<'_> {
             _ if is_compose_file && !holds_values(document) => "Compose files are not read; import the .env file",
             (None, Content::Map(_)) => {
                 let layers = vec![Layer::Values(document.flatten(self.file, &[], self.report)?)];
-                return Ok(vec![Release { origin: self.origin(line, ""), name: base_name(self.file), layers }]);
+                return Ok(vec![Release { origin: self.origin(line, ""), name: self.file.to_owned(), layers }]);
             }
             (None, _) => "expected a YAML map of Helm values, or lines of the form NAME=VALUE",
         };
@@ -228,8 +142,9 @@ impl Reader<'_> {
     }
 
     /// Reads the entries of a ConfigMap or Secret that contain values.
-    fn read_stored_values(&mut self, object: &Node, kind: &str) -> Result<Option<Release>, String> {
-        let mut layers = Vec::new();
+    fn read_stored_values(&mut self, object: &Node, kind: &str) -> Result<Vec<Release>, String> {
+        let name = object.get("metadata").and_then(|metadata| metadata.get("name")?.text()).unwrap_or_default();
+        let mut releases = Vec::new();
 
         for field in ["data", "stringData"] {
             for (key, node) in object.get(field).into_iter().flat_map(Node::entries) {
@@ -244,15 +159,16 @@ impl Reader<'_> {
                 };
 
                 if mentions(&text, JITSI_WORDS) {
-                    layers.extend(self.read_embedded(&text, position)?);
+                    let layers = self.read_embedded(&text, position)?;
+                    releases.push(Release {
+                        origin: self.origin(node.line, key),
+                        name: format!("{name}/{key}"),
+                        layers,
+                    });
                 }
             }
         }
-
-        let name = object.get("metadata").and_then(|metadata| metadata.get("name"));
-        let origin = self.origin(name.map_or(object.line, |name| name.line), kind);
-        let name = name.and_then(Node::text).unwrap_or_default().to_owned();
-        Ok((!layers.is_empty()).then_some(Release { origin, name, layers }))
+        Ok(releases)
     }
 
     /// Adds the releases for Jitsi in and below `node`. `ancestors` are the nodes around it, outermost first.
@@ -293,24 +209,42 @@ impl Reader<'_> {
         }
 
         let mut layers = Vec::new();
+        let mut single_values = Vec::new();
+
         for (role, key, field) in &fields {
+            if *key == "values" && node.get("valuesObject").is_some() {
+                let reason = "Argo CD ignores it if 'valuesObject' is set";
+                self.report.push((self.origin(field.line, key), Verdict::Unneeded(reason)));
+                continue;
+            }
+
             for item in field.items() {
-                match role {
-                    Role::Values => layers.extend(self.read_values(key, item)?),
-                    Role::References => layers.extend(self.read_reference(key, item)),
-                    Role::Parameters => layers.extend(self.read_parameters(key, item)),
+                match (role, self.read_single_value(key, item)) {
+                    (Role::Values, _) => layers.extend(self.read_values(key, item)?),
+                    (Role::References, Some(layer)) => single_values.push(layer),
+                    (Role::References, None) => layers.extend(self.read_reference(key, item)),
+                    (Role::Parameters, _) => layers.extend(self.read_parameters(key, item)),
+                    (Role::Unevaluated, _) if item.text() == Some("override") => {}
+                    (Role::Unevaluated, _) => {
+                        self.report.push((self.origin(field.line, key), Verdict::blocking(UNEVALUATED)));
+                    }
                 }
             }
         }
+        layers.append(&mut single_values);
 
-        for (key, patches) in lineage.iter().flat_map(|node| node.entries()) {
-            if PATCH_KEYS.split(' ').any(|patch_key| patch_key == key) && patches.value() != Value::Array(Vec::new()) {
-                let advice = "these changes to the chart's objects are not imported; carry them over";
-                self.report.push((self.origin(patches.line, key), Verdict::blocking(advice)));
+        for node in lineage {
+            self.report_patches(node);
+        }
+        Ok(Some(Release { origin: self.origin(first_field.line, first_key), name: String::new(), layers }))
+    }
+
+    fn report_patches(&mut self, node: &Node) {
+        for key in PATCH_KEYS.split(' ') {
+            if let Some(patches) = node.get(key).filter(|patches| !patches.items().is_empty()) {
+                self.report.push((self.origin(patches.line, key), Verdict::blocking(UNEVALUATED)));
             }
         }
-
-        Ok(Some(Release { origin: self.origin(first_field.line, first_key), name: String::new(), layers }))
     }
 
     fn read_values(&mut self, key: &str, item: &Node) -> Result<Vec<Layer>, String> {
@@ -340,18 +274,22 @@ impl Reader<'_> {
             return None;
         }
 
-        // Flux and Argo CD can set a single value from an object or a file.
-        let target = item.get("targetPath").or(item.get("name").filter(|_| key == "fileParameters"));
-        if let Some(path) = target.and_then(Node::text).and_then(parameter_path) {
-            let setting = Setting::new(self.origin(item.line, &path.join(".")), Value::Bool(true));
-            return Some(Layer::Values(vec![(
-                path,
-                Setting { defect: Some("not imported, because another object or file has its value"), ..setting },
-            )]));
-        }
+        // Flux names an object and its key.
+        let object = item.get("name").and_then(Node::text).filter(|_| key == "valuesFrom");
+        let object_key = item.get("valuesKey").and_then(Node::text).unwrap_or("values.yaml");
+        let name = object.map(|object| format!("{object}/{object_key}")).or(item.text().map(str::to_owned));
 
-        let name = item.get("name").unwrap_or(item).text().unwrap_or("?");
-        Some(Layer::Reference { origin: self.origin(item.line, key), name: base_name(name) })
+        Some(Layer::Reference { origin: self.origin(item.line, key), name })
+    }
+
+    /// Reads a reference with which Flux or Argo CD overrides one value with the content of an object or a file.
+    fn read_single_value(&self, key: &str, item: &Node) -> Option<Layer> {
+        let target = item.get("targetPath").or(item.get("name").filter(|_| key == "fileParameters"));
+        let path = parameter_path(target?.text()?)?;
+
+        let origin = self.origin(item.line, &path.join("."));
+        let defect = Some("not imported, because another object or file has its value");
+        Some(Layer::Values(vec![(path, Setting { defect, ..Setting::new(origin, true.into()) })]))
     }
 
     /// Reads a map of parameters, or one parameter with `name` and `value`.

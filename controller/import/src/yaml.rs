@@ -102,25 +102,26 @@ fn documents(text: &str) -> Result<Vec<Node>, serde_saphyr::Error> {
 fn describe(error: &serde_saphyr::Error) -> &'static str {
     match error {
         serde_saphyr::Error::AliasError { error, .. } => describe(error),
-        serde_saphyr::Error::Budget { .. } => "too large or too deeply nested when its aliases are expanded",
+        serde_saphyr::Error::Budget { .. } => "too large or too deeply nested",
         _ => "not valid YAML; check the indentation, quotes and aliases",
     }
 }
 
-const UNUSUAL_SPACE: &str = "the indentation has a no-break or typographic space; replace it with an ordinary space";
+const UNUSUAL_SPACE: &str = "the line has a no-break or typographic space; replace it with an ordinary space";
 
 fn is_unusual_space(character: char) -> bool {
     !character.is_ascii() && (character.is_whitespace() || character == '\u{200b}')
 }
 
-/// Finds the last line up to `error_line` whose indentation YAML does not accept. The parser notices a tab at once, but
-/// another space only in a later line.
+/// Finds a tab or an unusual space that may have caused an error in `error_line`. The parser may notice an unusual space
+/// in the indentation only many lines later.
 fn bad_indentation(text: &str, error_line: u64) -> Option<(u64, &'static str)> {
     let lines = (1..).zip(text.lines()).take_while(|(line, _)| *line <= error_line.saturating_add(1));
 
     let faults = lines.filter_map(|(line, content)| match content.trim_start_matches(' ').chars().next()? {
         '\t' if line + 1 >= error_line => Some((line, "the indentation has a tab; replace it with spaces")),
         first if is_unusual_space(first) => Some((line, UNUSUAL_SPACE)),
+        _ if line + 1 >= error_line && content.contains(is_unusual_space) => Some((line, UNUSUAL_SPACE)),
         _ => None,
     });
     faults.min()

@@ -43,6 +43,12 @@ fn wrapped_values_give_the_same_jitsi_as_plain_values() {
 
     let cases: &[&[&str]] = &[
         &["---\nVALUES\n---\n"],
+        &["x-auth: &auth {enableAuth: true, enableGuests: false}\n<<: *auth\npublicURL: meet.example.org"],
+        &["calls:\n  VALUES", "redis: {auth: true}"],
+        &[&format!("{APPLICATION}    helm:\n      values: 'tz: UTC'\n      valuesObject:\n        VALUES")],
+        &[&format!("{APPLICATION}    helm: {{valueFiles: [2.yaml, 1.yaml]}}"), "VALUES", "enableGuests: true"],
+        &["helm: {chart: jitsi-meet, values: {enableGuests: true}, valuesFiles: [1.yaml]}", "VALUES"],
+        &[&format!("{RELEASE}  valuesFrom: [{{name: generated, valuesKey: 1.yaml}}]"), "VALUES"],
         &["USER-SUPPLIED VALUES:\nVALUES"],
         &["enableAuth: false\nVALUES"],
         &["jitsi-meet:\n  enabled: true\n  VALUES\nredis: {auth: {enabled: true}}"],
@@ -56,7 +62,7 @@ fn wrapped_values_give_the_same_jitsi_as_plain_values() {
         )],
         &[
             &format!(
-                "{APPLICATION}    helm:\n      valueFiles: [$values/a/1.yaml]\n      valuesObject:\n        VALUES"
+                "{APPLICATION}    helm:\n      valueFiles: [$values/a/b/1.yaml]\n      valuesObject:\n        VALUES"
             ),
             "enableGuests: true",
         ],
@@ -106,6 +112,17 @@ fn values_that_were_not_read_withhold_the_shards() {
             "7: parameters",
         ),
         ("releases:\n- chart: jitsi-meet\n  secrets: [a.yaml]\n  values:\n  -\n    VALUES".to_owned(), "3: secrets"),
+        (
+            format!("{RELEASE}  valuesFrom: [{{name: base, valuesKey: a.yaml}}]\n---\n{CONFIG_MAP}    VALUES"),
+            "5: valuesFrom",
+        ),
+        (
+            format!("{RELEASE}  valuesFrom: [{{name: a, targetPath: enableGuests}}]\n  values:\n    VALUES"),
+            "5: enableGuests",
+        ),
+        ("releases:\n- chart: jitsi-meet\n  inherit: [a]\n  values:\n  -\n    VALUES".to_owned(), "3: inherit"),
+        ("helmCharts:\n- valuesMerge: merge\n  valuesInline:\n    VALUES".to_owned(), "2: valuesMerge"),
+        ("resources: [a.yaml]\npatches: [a]\n---\nVALUES".to_owned(), "2: patches"),
         ("VALUES\n---\nweb: {extraFiles: [a]}".to_owned(), "5"),
         ("jitsi-meet:\n  VALUES\nother: {enableAuth: true}".to_owned(), "5: other.enableAuth"),
         ("VALUES\n{{- if .Values.sso }}\ntz: UTC\n{{- end }}".to_owned(), "4"),
@@ -116,6 +133,20 @@ fn values_that_were_not_read_withhold_the_shards() {
 
         assert_eq!(imported.withheld_shards, Some(1), "{text}");
         assert!(report.contains(&format!("0.yaml:{expected}: DECIDE (may restrict access)")), "{text}\n{report}");
+    }
+}
+
+#[test]
+fn files_that_helm_would_not_combine_withhold_the_shards() {
+    let application =
+        format!("{APPLICATION}    helm:\n      valueFiles: [prod/values.yaml]\n      valuesObject:\n        VALUES");
+
+    for files in [
+        [("a.yaml", "calls:\n  VALUES"), ("b.yaml", "enableGuests: true")],
+        [("staging/values.yaml", "tz: UTC"), ("application.yaml", &application)],
+    ] {
+        let files = files.map(|(name, text)| (name.to_owned(), wrap(text)));
+        assert_eq!(convert(None, &files, "meet", accept).unwrap().imported.withheld_shards, Some(1), "{files:?}");
     }
 }
 

@@ -11,6 +11,7 @@ use crate::{Import, setting::MAX_BYTES};
 fn env_files_are_read_as_compose_reads_them() {
     for (text, expected) in [
         ("\u{feff}# comment\r\n\r\n  export JWT_APP_ID = a b # comment\r\n", "a b"),
+        ("JWT_APP_ID: a=b", "a=b"),
         ("JWT_APP_ID=a#b=c", "a#b=c"),
         (r#"JWT_APP_ID="a # \"b\"\n\$c" # comment"#, "a # \"b\"\n$c"),
         (r"JWT_APP_ID='$a\n'", r"$a\n"),
@@ -32,8 +33,9 @@ fn errors_give_the_position_but_not_the_value() {
         (JitsiHelm, &aliases, "1:1: too large"),
         (JitsiHelm, "a: b\nc: *hunter2", "1:2: not valid YAML"),
         (JitsiHelm, "a:\n  b: c\n\td: hunter2", "1:3: the indentation has a tab"),
-        (JitsiHelm, "a:\n\u{a0}\u{a0}b: hunter2", "1:2: the indentation has a no-break"),
-        (JitsiHelm, "a:\n  b: c\n \u{a0}d:\n    e: hunter2", "1:3: the indentation has a no-break"),
+        (JitsiHelm, "a:\n\u{a0}\u{a0}b: hunter2", "1:2: the line has a no-break"),
+        (JitsiHelm, "a:\n  b: c\n \u{a0}d:\n    e: hunter2", "1:3: the line has a no-break"),
+        (JitsiHelm, "a: b\nc:\u{a0}hunter2\nd: e", "1:2: the line has a no-break"),
         (JitsiHelm, "A=hunter2", "1:1: expected a YAML map"),
     ] {
         let error = convert(source, &[text]).err().unwrap_or_default();
