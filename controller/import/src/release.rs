@@ -63,10 +63,11 @@ pub(crate) fn merge(mut releases: Vec<(usize, Release)>, report: &mut Report) ->
 }
 
 fn not_given(name: Option<&str>) -> Verdict {
-    let file = name.and_then(|name| name.rsplit('/').next());
-    let other_way = file.map(|file| format!(", or add them to the command as the file {}", file.escape_debug()));
-
-    Verdict::Blocking(format!("it names values that were not read; carry them over{}", other_way.unwrap_or_default()))
+    let advice = match name {
+        Some(name) => format!("add {} to the command, or carry its values over", name.escape_debug()),
+        None => "carry them over".to_owned(),
+    };
+    Verdict::Blocking(format!("it names values that were not read; {advice}"))
 }
 
 /// Moves the values that a release names to their place in that release, if they are among the inputs.
