@@ -4,6 +4,7 @@ mod access;
 mod api_faults;
 mod availability;
 mod cordon;
+mod dial_in;
 pub(crate) mod drift;
 mod load;
 mod module;
