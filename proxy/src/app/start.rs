@@ -235,6 +235,12 @@ impl Components {
         }
         if let Some((port, peering_metrics)) = self.haproxy.take() {
             haproxy::join(config, port, &self.shared.routing, peering_metrics, DeciderId(base.replica.0)).await;
+
+            // A switch is safe only once a snapshot has been written, so do not wait for the first interval.
+            if let Some(snapshots) = &self.snapshots {
+                let writer = Arc::clone(&snapshots.writer);
+                tokio::spawn(async move { writer.write_now().await });
+            }
         }
     }
 
