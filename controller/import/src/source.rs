@@ -192,6 +192,8 @@ fn effective(source: Source, mut settings: Settings, report: &mut Report) -> Res
 /// Moves the values of jitsi-scaler's first enabled shard to the top level, and reports where the others differ.
 fn first_shard(all: &Settings, report: &mut Report) -> Settings {
     const DIFFERS: &str = "the shards differ, but those of a Jitsi are alike; the first enabled shard was imported";
+    const PLACEMENT: [&str; 4] = ["affinity", "nodeSelector", "tolerations", "resources"];
+
     let mut shards = Vec::new();
     for number in 0..10 {
         if all.is_on(&format!("shard{number}.enabled")).unwrap_or(number < 2) {
@@ -212,11 +214,13 @@ fn first_shard(all: &Settings, report: &mut Report) -> Settings {
             let value = |shard: &String| all.0.get(&[std::slice::from_ref(shard), rest].concat()).map(|one| &one.value);
             let differs = shards.iter().any(|shard| value(shard) != Some(&setting.value));
             let is_first = *section == shards[0];
-            match rest[0].as_str() {
-                "jvb" | "coturn" if differs => note(Verdict::decision(DIFFERS)),
-                _ if differs => note(Verdict::blocking(DIFFERS)),
-                _ if !is_first => note(Verdict::Unneeded("the first shard has the same value")),
-                _ => {}
+            let is_placement = rest.get(1).is_some_and(|key| PLACEMENT.contains(&key.as_str()));
+            let may_restrict_access = !is_placement && !["jvb", "coturn"].contains(&rest[0].as_str());
+
+            if differs {
+                note(Verdict::decision_about(may_restrict_access, DIFFERS));
+            } else if !is_first {
+                note(Verdict::Unneeded("the first shard has the same value"));
             }
             if is_first {
                 kept.0.insert(rest.to_vec(), setting.clone());

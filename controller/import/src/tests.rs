@@ -82,6 +82,7 @@ fn scaler_imports_only_what_its_shards_use() {
         (".jitsiDefaults: {tz: A}", "/timezone", "UTC"),
         ("jitsi: &a {tz: A, enableGuests: true, jvb: {UDPPort: 1}}\nshard0: *a\nshard1: *a", "/timezone", "A"),
         (".a: &a {tz: A}\nshard0: {tz: B, <<: *a}\nshard1: {<<: *a}", "/timezone", "A"),
+        ("shard0: {prosody: {nodeSelector: {zone: a}}}", "/prosody/nodeSelector/zone", "a"),
         ("shard0: {jvb: {UDPPort: 1}}\nshard1: {jvb: {UDPPort: 2}}", "/jvb/ports/udp", "1"),
     ];
     check(JitsiScaler, &cases);
