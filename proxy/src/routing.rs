@@ -3,6 +3,7 @@
 
 mod bridges;
 pub(crate) mod decider;
+mod dotted_tenants;
 pub(crate) mod overrides;
 pub(crate) mod service;
 #[cfg(test)]
@@ -172,20 +173,20 @@ impl Routing {
         let roomless = |shard: Option<ShardId>| Ok((None, shard.ok_or(Refusal::NoShard)?, PinOutcome::Roomless));
         let (key, shard, pin) = match target {
             Target::Room(name) => {
-                let key = self.hasher.key(name);
+                let key = self.room_key(name);
                 let (shard, pin) = self.resolve_and_pin(key, || self.preference(key, name, releases)).await?;
                 self.notify_haproxy(key, name, shard, pin);
                 (Some(key), shard, pin)
             }
             Target::Page(name) => {
-                let key = self.hasher.key(name);
+                let key = self.room_key(name);
                 let shard = self.page_shard(key, name, releases).await?;
                 if let Some(announcement) = self.record_page(key, shard) {
                     Box::pin(announcement).await;
                 }
                 (Some(key), shard, PinOutcome::Previewed)
             }
-            Target::File(name) => roomless(Some(self.page_shard(self.hasher.key(name), name, releases).await?))?,
+            Target::File(name) => roomless(Some(self.page_shard(self.room_key(name), name, releases).await?))?,
             Target::Session(id) => {
                 let (shard, pin) = self.resolve_and_pin(self.hasher.session(id), || None).await?;
                 (None, shard, pin)
@@ -218,7 +219,12 @@ impl Routing {
 
     /// Returns the placement preference for a room that has no shard yet.
     fn preference(&self, key: RoomKey, name: &RoomName, releases: &Releases) -> Option<Preference> {
-        self.router.wish(key, name, releases, self.clock.now())
+        let preference = self.router.wish(key, name, releases, self.clock.now());
+
+        match self.shard_of_jid_spelling(name) {
+            None => preference,
+            shard => Some(Preference { shard, ..preference.unwrap_or_default() }),
+        }
     }
 
     /// Returns the shard that serves a room's page and files.

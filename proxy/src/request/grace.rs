@@ -45,5 +45,5 @@ pub(super) async fn wait_for_shard(
 /// Returns whether the replicas are still choosing the room's shard, which takes about a second at most.
 fn is_contested(routing: &Routing, request: &RequestTarget) -> bool {
     let (Target::Room(name) | Target::Page(name) | Target::File(name)) = &request.target else { return false };
-    routing.router.is_contested(routing.hasher.key(name), routing.clock.now())
+    routing.router.is_contested(routing.room_key(name), routing.clock.now())
 }

@@ -20,3 +20,19 @@ async fn no_room_is_placed_during_a_hand_over() {
     routing.decider.search();
     assert_eq!(locate("new").await.map(|(_, pin)| pin), Ok(PinOutcome::Created));
 }
+
+#[tokio::test]
+async fn both_spellings_of_a_dotted_tenant_reach_one_shard_in_either_order() {
+    let routing = fixtures::routing(&["a", "b", "c"]);
+    let shard = async |tenant: &str, room: &str| {
+        let target = Target::Room(RoomName::new(tenant, room));
+        routing.locate(&RequestTarget { target, releases: Releases::default() }).await.unwrap().shard
+    };
+
+    for (first, second) in [("x.y", "x_y"), ("x_y", "x.y"), ("x_y.z", "x_y_z"), ("x_y_z", "x.y_z")] {
+        for number in 0..10 {
+            let room = format!("{first}-{number}");
+            assert_eq!(shard(first, &room).await, shard(second, &room).await, "{first} before {second}");
+        }
+    }
+}

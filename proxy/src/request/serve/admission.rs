@@ -150,7 +150,7 @@ impl ConnectionHandler {
         let level = TableLevel { pins: routing.router.len(), max: routing.router.limits().1 };
         let key = match &*target {
             _ if !level.is_under_pressure() => return Ok(()),
-            Target::Room(name) => routing.hasher.key(name),
+            Target::Room(name) => routing.room_key(name),
             Target::Session(id) => routing.hasher.session(id),
             _ => return Ok(()),
         };
