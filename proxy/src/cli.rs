@@ -20,7 +20,7 @@ use crate::{
     app,
     config::{Advertise, Checked, Config, ConfigErrors, Extensions, Loaded, Login, report_warnings},
     log::StderrWriter,
-    upgrade,
+    snapshot, upgrade,
 };
 
 /// `EX_USAGE` of sysexits.h: the command line or the configuration is invalid, so a restart will not help.
@@ -212,6 +212,14 @@ fn execute(
         }
     };
     let _ = report_warnings(&file, &warnings, err);
+
+    // `upgrade` only sends a command to the running process, and may run as another user.
+    let stored = config.snapshot.as_ref().filter(|_| !matches!(task, Task::Upgrade { .. }));
+    if let Some(Err(error)) = stored.map(|stored| snapshot::check_readable(&stored.path)) {
+        let _ = writeln!(err, "{}: {error}", file.display());
+        return ExitCode::from(EXIT_USAGE);
+    }
+
     match task {
         Task::Check => {
             let _ = write!(out, "{}: ok\n{}", file.display(), config.summary());

@@ -2,7 +2,8 @@
 //! overrides are stored in a second file beside it.
 //!
 //! A missing, truncated, corrupt or incompatible snapshot never keeps the proxy from serving, and neither does a full
-//! disk. A snapshot is used only if the whole file is valid.
+//! disk. A snapshot is used only if the whole file is valid. A file that the process may not open is probably intact,
+//! so it prevents the start instead of being discarded.
 
 pub(crate) mod addresses;
 mod file;
@@ -15,7 +16,7 @@ mod scan;
 mod tests;
 
 use std::{
-    io,
+    fs, io,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -56,6 +57,25 @@ pub enum Restore {
         /// New path of the file, or the original path if it was not renamed.
         to: PathBuf,
     },
+}
+
+/// Checks that this process can open the snapshot at `path` and the overrides beside it, if they exist.
+///
+/// # Errors
+/// Returns a message that names the file and the cure.
+pub(crate) fn check_readable(path: &Path) -> Result<(), String> {
+    let paths = [path.to_owned(), file::with_suffix(path, overrides::SUFFIX)];
+
+    for path in paths.iter().filter(|path| path.is_file()) {
+        if let Err(error) = fs::File::open(path) {
+            return Err(format!(
+                "snapshot.path: cannot read {}: {error}; run as the user who owns the file, change its owner, or \
+                 delete it to start without its content",
+                path.display()
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Loads the snapshot at `path` into the router. Performs blocking I/O, and must be called before serving.

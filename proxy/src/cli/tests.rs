@@ -1,6 +1,7 @@
-use std::{cell::Cell, fs};
+use std::{cell::Cell, fs, os::unix::fs::PermissionsExt};
 
 use clap::CommandFactory;
+use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 
 use super::*;
 
@@ -120,4 +121,32 @@ fn check_mentions_systemd_only_for_absent_settings() {
         let out = roompin(&["check", &path]).out;
         assert!(out.contains("upgrade  off") && out.contains("in memory only") && !out.contains("systemd"), "{out}");
     }
+}
+
+#[test]
+fn unreadable_snapshot_fails_the_check_and_the_start() {
+    let test = || {
+        // Root can read any file. Capabilities belong to a thread, so other tests keep theirs.
+        let mut sets = capabilities(None).unwrap();
+        sets.effective = CapabilitySet::empty();
+        set_capabilities(None, sets).unwrap();
+
+        for name in ["pins", "pins.overrides"] {
+            let (directory, path) = file(&format!("{GOOD}snapshot: {{path: pins}}\n"));
+            let stored = directory.path().join(name);
+            fs::write(&stored, "").unwrap();
+            assert!(roompin(&["run", "--config", &path]).served.is_some());
+
+            fs::set_permissions(&stored, fs::Permissions::from_mode(0o000)).unwrap();
+            for command in ["check", "run"] {
+                let outcome = roompin(&[command, "--config", &path]);
+
+                assert_eq!(outcome.code, ExitCode::from(EXIT_USAGE), "{command} {name}");
+                assert!(outcome.err.contains(&format!("{name}: Permission denied")), "{}", outcome.err);
+                assert!(outcome.served.is_none() && outcome.out.is_empty());
+            }
+        }
+    };
+
+    std::thread::spawn(test).join().unwrap();
 }

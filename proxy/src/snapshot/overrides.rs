@@ -27,6 +27,8 @@ use crate::{
     metrics::{Metrics, Success},
 };
 
+pub(super) const SUFFIX: &str = "overrides";
+
 /// Interval at which overrides from other replicas are saved and failed writes are retried.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum file size. The largest possible set of overrides takes less than 2 MiB.
@@ -61,7 +63,7 @@ struct FileState {
 impl OverrideStore {
     /// Creates the store for the snapshot at `snapshot`. It writes nothing until [`Self::enable`] is called.
     pub(crate) fn new(snapshot: &Path, router: Arc<Router>, metrics: Arc<Metrics>, events: Events) -> Arc<Self> {
-        let path = file::with_suffix(snapshot, "overrides");
+        let path = file::with_suffix(snapshot, SUFFIX);
         Arc::new(Self { path, router, metrics, events, enabled: AtomicBool::new(false), state: Arc::default() })
     }
 
@@ -97,6 +99,11 @@ impl OverrideStore {
         self.enabled.store(true, Ordering::SeqCst);
     }
 
+    /// Returns whether this process may write the snapshot's files.
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.enabled.load(Ordering::SeqCst)
+    }
+
     /// Prevents further writes, and waits for a write in progress.
     pub(crate) async fn disable(&self) {
         self.enabled.store(false, Ordering::SeqCst);
@@ -115,7 +122,7 @@ impl OverrideStore {
     pub(crate) async fn save(self: &Arc<Self>) {
         let mut state = Arc::clone(&self.state).lock_owned().await;
         let content = Content { overrides: self.router.orders() };
-        if !self.enabled.load(Ordering::SeqCst) || state.saved.as_ref() == Some(&content.overrides) {
+        if !self.is_enabled() || state.saved.as_ref() == Some(&content.overrides) {
             return;
         }
         let this = Arc::clone(self);
