@@ -53,7 +53,7 @@ use crate::{
     routing::Routing,
     shard_module::Modules,
     shards::{connect::Connector, updates::ShardUpdates},
-    snapshot::OverrideStore,
+    snapshot::{OverrideStore, SnapshotWriter},
 };
 
 /// Maximum size of a request body. Bodies contain only a shard name or a weight.
@@ -61,7 +61,7 @@ const MAX_BODY_BYTES: usize = 64 * 1024;
 /// Time allowed between receiving the request head and sending the response. Listing a million pins takes well under a
 /// second.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time for which the response to an override waits for the disk. A slower write completes in the background.
+/// Time for which a response waits for the disk. A slower write completes in the background.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent pin table scans and metrics scrapes.
 const MAX_SCANS: usize = 2;
@@ -82,6 +82,8 @@ pub(crate) struct AdminState {
     media: Option<Arc<MediaMetrics>>,
     /// `None` if no snapshot is configured.
     overrides: Option<Arc<OverrideStore>>,
+    /// `None` if no snapshot is configured.
+    snapshots: Option<Arc<SnapshotWriter>>,
     reloads: Option<mpsc::Sender<ReloadRequest>>,
     /// Set while the most recent reload was refused.
     refused_reload: Arc<ArcSwapOption<ReloadNotice>>,
@@ -125,6 +127,7 @@ impl From<AdminParts> for AdminState {
             live: Live::default(),
             media: None,
             overrides: None,
+            snapshots: None,
             reloads: None,
             refused_reload: Arc::default(),
             certificates: Arc::new(Vec::new),
@@ -153,6 +156,11 @@ impl AdminState {
     /// Sets the store that operator overrides are saved to.
     pub(crate) fn with_override_store(self, overrides: Option<Arc<OverrideStore>>) -> Self {
         Self { overrides, ..self }
+    }
+
+    /// Sets the writer with which `GET /v1/haproxy` saves the pins.
+    pub(crate) fn with_snapshot_writer(self, snapshots: Option<Arc<SnapshotWriter>>) -> Self {
+        Self { snapshots, ..self }
     }
 
     /// Sets the channel that `POST /v1/reload` sends its requests to.

@@ -148,6 +148,7 @@ impl Components {
             .with_meeting_check(meeting_check)
             .with_reloads(reload_requests)
             .with_connector(connector.clone())
+            .with_snapshot_writer(snapshots.as_ref().map(|snapshots| Arc::clone(&snapshots.writer)))
             .with_override_store(snapshots.as_ref().map(|snapshots| Arc::clone(&snapshots.overrides)));
         state.configure(config, &extensions);
         metrics.relays.configure(config);
@@ -235,12 +236,6 @@ impl Components {
         }
         if let Some((port, peering_metrics)) = self.haproxy.take() {
             haproxy::join(config, port, &self.shared.routing, peering_metrics, DeciderId(base.replica.0)).await;
-
-            // A switch is safe only once a snapshot has been written, so do not wait for the first interval.
-            if let Some(snapshots) = &self.snapshots {
-                let writer = Arc::clone(&snapshots.writer);
-                tokio::spawn(async move { writer.write_now().await });
-            }
         }
     }
 

@@ -281,7 +281,9 @@ impl Task {
             UpdateOutcome::Unusable if self.unusable < MAX_LOGGED => {
                 self.unusable += 1;
                 let key = String::from_utf8_lossy(&update.key).into_owned();
-                tracing::warn!(key, cut = update.truncated, "key in HAProxy's table is not a valid room name");
+                let problem =
+                    if update.truncated { "is truncated to the table's len" } else { "is not a valid room name" };
+                tracing::warn!(key, cut = update.truncated, "key in HAProxy's table {problem}");
             }
             UpdateOutcome::Split => {
                 let key = String::from_utf8_lossy(&update.key).into_owned();
@@ -364,7 +366,10 @@ impl Task {
     /// Describes the rooms of HAProxy that this replica may not know.
     fn obstacles(&mut self) -> Vec<String> {
         let describe = |PeerView { name, state, .. }: &PeerView| match state {
-            PeerState::Away => Some(format!("The peer {name} is not connected, so its new rooms are unknown.")),
+            PeerState::Away => Some(format!(
+                "The peer {name} is not connected, so its new rooms are unknown. If you have stopped it permanently, \
+                 remove it from haproxy.peers and restart this replica."
+            )),
             PeerState::Learning => Some(format!("The peer {name} has not sent its complete table yet.")),
             PeerState::Joined => None,
         };

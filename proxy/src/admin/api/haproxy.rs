@@ -1,17 +1,19 @@
 //! `/v1/haproxy`: state of the peer sessions with a running HAProxy, and the obstacles to switching traffic.
 
+use std::sync::Arc;
+
 use axum::{Json, extract::State, http::StatusCode};
 
 use super::ApiError;
 use crate::{
-    admin::AdminState,
+    admin::{AdminState, SAVE_TIMEOUT},
     findings::{Finding, Severity},
     haproxy::View,
-    metrics::Success,
+    snapshot::SnapshotWriter,
 };
 
 /// The kinds of finding that put rooms at risk during a switch, even if they are not critical.
-const BLOCKING_KINDS: [&str; 4] = ["not_listed", "not_ready", "replicas_apart", "snapshot"];
+const BLOCKING_KINDS: [&str; 3] = ["not_listed", "not_ready", "replicas_apart"];
 
 /// `GET /v1/haproxy`
 pub(in crate::admin) async fn show(State(state): State<AdminState>) -> Result<Json<View>, ApiError> {
@@ -23,7 +25,7 @@ pub(in crate::admin) async fn show(State(state): State<AdminState>) -> Result<Js
     let findings = state.monitor.lock().evaluate(&state).findings;
     let is_blocking = |it: &&Finding| it.severity == Severity::Critical || BLOCKING_KINDS.contains(&it.kind);
     view.obstacles.extend(findings.iter().filter(is_blocking).map(describe));
-    view.obstacles.extend(restart_obstacle(&state).map(str::to_owned));
+    view.obstacles.extend(restart_obstacle(&state).await);
 
     Ok(Json(view))
 }
@@ -33,15 +35,29 @@ fn describe(Finding { subjects, cause, cure, .. }: &Finding) -> String {
     format!("{subject}: {cause}. {cure}")
 }
 
-/// Returns why the pins would not survive the restart that removes the `haproxy` section.
-fn restart_obstacle(state: &AdminState) -> Option<&'static str> {
-    let has_snapshot = state.overrides.is_some();
-    if has_snapshot {
-        let is_written = state.routing.metrics.snapshot.writes.get(Success::Ok).get() > 0;
-        return (!is_written).then_some("No snapshot has been written yet, so a restart would move rooms.");
+/// Returns why the pins would not survive the restart that a switch on HAProxy's machine needs.
+async fn restart_obstacle(state: &AdminState) -> Option<String> {
+    if let Some(writer) = &state.snapshots {
+        let cause = write_snapshot(state, writer).await.err()?;
+        return Some(format!("The pins cannot be saved, so a restart would move rooms: {cause}."));
     }
 
     let cluster = state.routing.cluster.as_ref();
     let has_replica = cluster.is_some_and(|cluster| cluster.view().members.iter().any(|it| it.link.is_some()));
-    (!has_replica).then_some("There is no snapshot, so a restart would move rooms. Set 'snapshot: on'.")
+    (!has_replica).then(|| "There is no snapshot, so a restart would move rooms. Set 'snapshot: on'.".to_owned())
+}
+
+/// Writes a snapshot now. An earlier one lacks the newest rooms, and does not prove that the disk is still writable.
+async fn write_snapshot(state: &AdminState, writer: &Arc<SnapshotWriter>) -> Result<(), String> {
+    // During a hand-over, the files belong to the new process.
+    let may_write = state.overrides.as_ref().is_some_and(|overrides| overrides.is_enabled());
+    if !may_write {
+        return Err("this process is being replaced or stopped".to_owned());
+    }
+
+    match tokio::time::timeout(SAVE_TIMEOUT, writer.write_now()).await {
+        Ok(Ok(_)) => Ok(()),
+        Ok(Err(error)) => Err(format!("{error}. Check the permissions and the free space of snapshot.path")),
+        Err(_) => Err(format!("the write did not finish within {SAVE_TIMEOUT:?}")),
+    }
 }

@@ -53,9 +53,12 @@ impl Unlearned {
 impl Cause {
     fn describe(&self) -> String {
         match self {
-            Self::Truncated => "HAProxy has truncated the names of rooms, which the log lists. Raise the stick \
-                table's len, or switch when these rooms are empty."
-                .into(),
+            Self::Truncated => {
+                "HAProxy has truncated the names of rooms, which the log lists. Switch when these rooms \
+                are empty, or add a second stick table: docs/migrate-haproxy.md#long-room-names. Do not change len, \
+                because HAProxy would lose its table."
+                    .into()
+            }
             Self::Full => "The stick table has more rooms than haproxy.max_rooms. Raise that limit.".into(),
             Self::UnknownServer(Server { id, text }) => {
                 let name = text.as_deref().map_or_else(|| id.unwrap_or(0).to_string(), str::to_owned);

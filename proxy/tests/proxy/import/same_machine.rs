@@ -1,6 +1,6 @@
 //! Follows `docs/migrate-haproxy.md` on HAProxy's machine, without systemd.
 
-use std::net::SocketAddr;
+use std::{fs, net::SocketAddr};
 
 use loadtest::stub::StubShard;
 
@@ -90,7 +90,7 @@ async fn switch_is_not_called_safe_if_rooms_would_move() {
 
     for (part, replacement, obstacle) in [
         ("snapshot: on", "", "There is no snapshot"),
-        ("snapshot: on", "snapshot: {path: missing/pins}", "the pins cannot be saved"),
+        ("snapshot: on", "snapshot: {path: missing/pins}", "The pins cannot be saved"),
         ("name: b,", "name: renamed,", "the server b, which matches no shard"),
         (shard_address.as_str(), closed_port.as_str(), "b: the shard is down"),
     ] {
@@ -100,4 +100,30 @@ async fn switch_is_not_called_safe_if_rooms_would_move() {
         let output = until_ctl_haproxy(&proxy, obstacle).await;
         assert!(output.contains("do NOT switch"), "{output}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs HAProxy: make test-all"]
+async fn switch_is_called_safe_only_after_a_current_snapshot() {
+    let migration = Migration::start().await;
+    let yaml = migration.on_free_port().replace("snapshot: on", "snapshot: {path: pins, interval: 1h}");
+    let mut proxy = TestProxy::start(&yaml).await;
+    until_ctl_haproxy(&proxy, SAFE).await;
+
+    // A directory in place of the temporary file makes writes fail, even for root.
+    fs::create_dir(proxy.file("pins.tmp")).unwrap();
+    let output = until_ctl_haproxy(&proxy, "synchronized").await;
+    assert!(output.contains("do NOT switch") && output.contains("The pins cannot be saved"), "{output}");
+
+    fs::remove_dir(proxy.file("pins.tmp")).unwrap();
+    proxy.visit("late").await;
+    until_ctl_haproxy(&proxy, SAFE).await;
+
+    // Without peering, the pins can come only from the snapshot.
+    let pins = proxy.pins().await;
+    proxy.process.kill();
+    proxy.write(yaml.split_once("haproxy:\n").unwrap().0);
+    proxy.restart().await;
+
+    assert_eq!(proxy.pins().await, pins);
 }
