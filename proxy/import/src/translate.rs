@@ -54,6 +54,8 @@ use crate::{
 
 const TCP_ADVICE: &str = "this TCP section is not imported. Keep HAProxy for it, or give the service its own address. To \
     share port 443 with TURN, set tls.turn or tls.passthrough.";
+const REJECT_ADVICE: &str = "this TCP section is not imported, so Roompin does not reject these clients. If Roompin \
+    takes over the port, keep the rule in the HTTP section that you import, or list the networks in front.deny.";
 const PASSTHROUGH_ADVICE: &str = "this TCP frontend is not imported. If it passes Jitsi's TLS through, Roompin needs a \
     certificate to see the rooms: in a copy of the input, set `mode http`, add `ssl crt FILE` to this line and `ssl` \
     with a `verify` option to Jitsi's servers, and repeat the import. Move other servers to tls.passthrough.";
@@ -134,6 +136,7 @@ fn remaining_lines(input: &Input<'_>, report: &mut Report) {
                     None if input.is_http(at) => known::verdict(tokens),
                     None if is_port_443(line) && !line.has("ssl") => not_carried(PASSTHROUGH_ADVICE),
                     None if matches!(line.word(0), "bind" | "server" | "server-template") => not_carried(TCP_ADVICE),
+                    None if passthrough::rejects(line) => not_carried(REJECT_ADVICE),
                     None => tokens.not_needed("this TCP section is not imported; see its bind and server lines"),
                 },
                 "mailers" | "ring" | "traces" | "userlist" | "cache" | "http-errors" => {

@@ -61,3 +61,21 @@ fn only_lines_that_change_a_result_need_a_decision() {
         assert_eq!(yaml.unwrap().contains(DISTRUST), distrusts, "{text}");
     }
 }
+
+#[test]
+fn exception_from_a_list_of_denied_networks_is_a_decision() {
+    const ACCEPT: &str = "tcp-request connection accept if { src 10.0.0.100 }";
+    const REJECT: &str = "tcp-request connection reject if { src 10.0.0.0/24 }";
+    const ALLOW: &str = "http-request allow if { path /open }";
+    const DENY: &str = "http-request deny if { src 10.0.0.0/24 }";
+
+    for (first, second, is_lost) in
+        [(ACCEPT, REJECT, true), (ALLOW, DENY, true), (REJECT, ACCEPT, false), (ACCEPT, DENY, false)]
+    {
+        let text = BASE.replace(FRONTEND, &format!("{FRONTEND}\n{first}\n{second}"));
+        let notes = imported(&text, None, Path::new("/")).notes;
+        let exception = notes.iter().find(|note| [ACCEPT, ALLOW].contains(&note.text.as_str())).unwrap();
+
+        assert_eq!(exception.to_string().contains("exception is lost"), is_lost, "{text}\n{exception}");
+    }
+}

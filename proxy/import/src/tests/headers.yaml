@@ -52,7 +52,7 @@ snapshot: on
 #      2. Reload HAProxy and wait 5 minutes. Clients in a call send their room every minute or two, which fills the table. If config.js disables websocketKeepAlive, wait until the running calls have ended.
 #      3. Repeat the import with: --join roompin-1
 #      4. Start Roompin, on free ports if it shares HAProxy's machine, and wait until `roompin-proxy ctl haproxy` reports that it is safe to switch.
-#      5. Switch the traffic. On a shared machine, stop HAProxy, restore the ports, remove the haproxy section and restart Roompin, which keeps its rooms in its snapshot (docs/migrate-haproxy.md).
+#      5. Switch the traffic. On a shared machine, stop HAProxy, restore the ports and restart Roompin, which keeps its rooms in its snapshot. Keep the haproxy section while any HAProxy runs (docs/migrate-haproxy.md).
 # 22: carried over: server alpha 10.0.0.1:80 ssl verify required ca-file "${CERTIFICATES}/one.pem" sni str(meet.example.org) check-sni meet.example.org
 #      shards.static
 # 23: carried over: server beta 10.0.0.2:80 ssl verify required ca-file "${CERTIFICATES}/one.pem" sni str(meet.example.org) check-sni meet.example.org

@@ -4,7 +4,7 @@ use super::*;
 
 const BASE: &str = "global\nstats socket ipv4@127.0.0.1:9091\n\
     frontend stats\nbind :9090\nstats enable\n\
-    listen meet\nbind 10.0.0.80:80\nstick-table type string size 1k peers all\nstick on urlp(room)\n\
+    listen meet\nbind 10.0.0.80:80\nstick-table type string len 128 size 1k peers all\nstick on urlp(room)\n\
     server a 10.0.1.1:80\nserver b 10.0.1.2:80\n\
     peers all\npeer haproxy 10.0.0.5:1024\n";
 
@@ -47,5 +47,16 @@ fn drain_window_fits_into_the_stop_timeout_of_systemd() {
         let (config, _) = joined(&format!("global\nhard-stop-after {time}"));
 
         assert_eq!(config.shutdown.drain_window.as_secs(), seconds, "{time}");
+    }
+}
+
+#[test]
+fn table_that_truncates_ordinary_room_names_is_a_decision() {
+    for (len, truncates) in [("", true), ("len 48", true), ("len 64", false)] {
+        let imported = imported(&BASE.replace("len 128", len), None, Path::new("/"));
+        let table = imported.notes.iter().find(|note| note.text.starts_with("stick-table")).unwrap();
+
+        assert_eq!(table.verdict.needs_decision(), truncates, "{table}");
+        assert_eq!(table.to_string().contains("truncates room names"), truncates, "{table}");
     }
 }

@@ -130,3 +130,24 @@ fn steps_for_passthrough_name_the_backend_of_the_web_site() {
         assert!(notes[1].to_string().contains("server web 10.0.0.1:443 send-proxy ssl verify none"), "{}", notes[1]);
     }
 }
+
+#[test]
+fn steps_for_passthrough_keep_the_rules_that_reject_clients() {
+    let front = "frontend f\nmode tcp\nbind :443\ntcp-request connection reject if { src 192.0.2.1 }\n\
+        tcp-request content accept if { req.ssl_hello_type 1 }\ndefault_backend web\n";
+    let back = "backend web\nmode tcp\nacl banned src 192.0.2.2\ntcp-request content reject if banned\n\
+        server web 10.0.0.1:443\n";
+    let directory = certificates();
+
+    let notes = imported(&format!("{front}{back}"), None, directory.path()).notes;
+    for note in notes.iter().filter(|note| note.text.contains("reject")) {
+        assert!(note.to_string().contains("NOT carried over"), "{note}");
+    }
+
+    let steps = notes[1].to_string();
+    let printed: Vec<_> = steps.lines().filter(|line| line.starts_with("          ")).collect();
+    let replacement = printed.join("\n").replace("FILE", "\"${CERTIFICATES}\"");
+    let yaml = imported(&format!("{front}{replacement}\n"), None, directory.path()).yaml.unwrap();
+
+    assert!(yaml.contains(r#"deny: ["192.0.2.1/32", "192.0.2.2/32"]"#), "{steps}\n{yaml}");
+}

@@ -252,6 +252,11 @@ fn read_turn_server(
     Ok(())
 }
 
+/// Whether a line is a `tcp-request` rule that rejects clients.
+pub(super) fn rejects(line: &Line) -> bool {
+    line.word(0) == "tcp-request" && matches!(line.word(2), "reject" | "silent-drop")
+}
+
 /// The TCP sections that accept connections and have no servers of their own.
 fn tcp_frontends(input: &Input<'_>) -> impl Iterator<Item = usize> {
     let is_candidate = |at: &usize| {

@@ -147,6 +147,8 @@ impl<'a> Rules<'a> {
         let is_denial = |rule: &Rule<'_>| matches!(&rule.action, Action::Reply(reply) if reply == FORBIDDEN);
         let mut lists = Vec::new();
         for (at, section) in self.sections.iter_mut().filter(|(at, _)| frontends.contains(at)) {
+            report_exceptions(&section.rules, |rule| is_denial(rule) && rule.condition.is_source_list(), report);
+
             let mut is_first = true;
             section.rules.retain(|rule| {
                 is_first &= is_denial(rule);
@@ -178,6 +180,19 @@ impl<'a> Rules<'a> {
         }
         if !listed.is_empty() {
             draft.set("front", "deny", quoted_list::<&ipnet::IpNet>(&listed));
+        }
+    }
+}
+
+/// Marks the rules that exempt clients from a later list of denied networks, because `front.deny` has no exceptions.
+fn report_exceptions(rules: &[Rule<'_>], is_list: impl Fn(&Rule<'_>) -> bool, report: &mut Report) {
+    let reason = "this exception is lost: front.deny applies first, so remove the clients that this rule accepts from \
+        its networks";
+
+    for phase in rules.chunk_by(|a, b| a.phase == b.phase) {
+        let last_list = phase.iter().rposition(&is_list).unwrap_or(0);
+        for rule in phase[..last_list].iter().filter(|rule| rule.action == Action::Allow) {
+            report.decide(rule.line, reason);
         }
     }
 }

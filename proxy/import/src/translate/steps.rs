@@ -42,8 +42,8 @@ pub(super) fn leave_hash_balancing(input: &Input<'_>, backend: usize, key: &str,
          3. Repeat the import with: --join {own_name}\n\
          4. Start Roompin, on free ports if it shares HAProxy's machine, and wait until `roompin-proxy ctl haproxy` \
          reports that it is safe to switch.\n\
-         5. Switch the traffic. On a shared machine, stop HAProxy, restore the ports, remove the haproxy section and \
-         restart Roompin, which keeps its rooms in its snapshot (docs/migrate-haproxy.md).",
+         5. Switch the traffic. On a shared machine, stop HAProxy, restore the ports and restart Roompin, which keeps \
+         its rooms in its snapshot. Keep the haproxy section while any HAProxy runs (docs/migrate-haproxy.md).",
         appended.join("\n       ")
     )
 }

@@ -22,6 +22,10 @@ use crate::{
 };
 
 const WEEK: u64 = 7 * 86_400_000;
+/// HAProxy's default for the `len` of a table with string keys.
+const DEFAULT_KEY_LENGTH: u64 = 32;
+/// The shortest `len` that holds ordinary room names. Jitsi Meet generates names of four words, which often exceed 32.
+const MIN_KEY_LENGTH: u64 = 64;
 const PLACEMENT: &str = "new rooms are placed on ready shards by a hash of their name, up to 1.25 times the mean load";
 const NOT_BY_ROOM: &str = "HAProxy does not select the server by the room, and Roompin does, so clients may change \
     servers: switch when no conference is running";
@@ -225,6 +229,15 @@ fn table(tokens: &mut Tokens<'_>, block: &Block, has_peers: bool, draft: &mut Dr
             _ => tokens.skip(word),
         }
     }
+
+    let key_length = tokens.line.after("len").and_then(size).unwrap_or(DEFAULT_KEY_LENGTH);
+    if key_length < MIN_KEY_LENGTH {
+        tokens.decide(format!(
+            "HAProxy truncates room names at len {key_length}, and Roompin cannot learn such rooms: switch when \
+             no conference is running, or add a second table (docs/migrate-haproxy.md#long-room-names)"
+        ));
+    }
+
     if !has_peers {
         tokens.decide(
             "without peers, Roompin cannot learn this table, and running conferences may be split: switch when there \

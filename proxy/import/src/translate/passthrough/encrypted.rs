@@ -3,12 +3,12 @@
 //! Roompin must terminate TLS to see the rooms, and the input names no certificate. The report prints sections that
 //! turn the frontend into a [`SharedPort`], so that its other servers still receive unchanged connections.
 
-use super::{SharedPort, binds, is_named_turn, local_bind, selections, server_names, tcp_frontends};
+use super::{SharedPort, binds, is_named_turn, local_bind, rejects, selections, server_names, tcp_frontends};
 use crate::{
     draft::Draft,
     report::Report,
     sections::Line,
-    translate::{input::Input, ports::is_port_443, steps::word},
+    translate::{condition::Acls, input::Input, ports::is_port_443, steps::word},
     verdict::not_carried,
 };
 
@@ -24,7 +24,7 @@ pub(in crate::translate) fn explain(input: &Input<'_>, draft: &mut Draft, report
 
     draft.lacks_certificate = true;
     for line in binds(input, frontend) {
-        report.translate(line, |_| not_carried(steps(input, backend)));
+        report.translate(line, |_| not_carried(steps(input, frontend, backend)));
     }
 }
 
@@ -49,7 +49,36 @@ fn web_backend(input: &Input<'_>, frontend: usize) -> Option<usize> {
     candidates.max_by_key(|(rule, _)| mentions_jitsi(rule)).map(|(_, at)| at)
 }
 
-fn steps(input: &Input<'_>, backend: usize) -> String {
+/// Returns a section's rules that accept or reject clients by their address, preceded by its ACLs.
+///
+/// The rules of one phase stay together, because they depend on each other, as in `accept if { src … }` and `reject`.
+fn access_rules<'a>(input: &Input<'a>, at: usize) -> Vec<&'a Line> {
+    let acls = Acls::of(input, at);
+    let is_rule = |line: &&Line| rejects(line) || (line.word(0), line.word(2)) == ("tcp-request", "accept");
+
+    let mut rules = Vec::new();
+    for phase in ["connection", "session", "content"] {
+        let of_phase: Vec<_> = input.lines(at).iter().filter(is_rule).filter(|line| line.word(1) == phase).collect();
+        if of_phase.iter().any(|line| acls.mention(&line.words, "src")) {
+            rules.extend(of_phase);
+        }
+    }
+
+    let definitions = input.lines(at).iter().filter(|line| line.word(0) == "acl" && !rules.is_empty());
+    definitions.chain(rules.iter().copied()).collect()
+}
+
+/// Rewrites a backend's `tcp-request` rule as an `http-request` rule, which no `accept` of the frontend skips.
+fn as_http_rule(line: &Line) -> String {
+    let action = if rejects(line) { "deny" } else { "allow" };
+
+    match line.text.split_once(line.word(2)) {
+        Some((_, condition)) if line.word(0) == "tcp-request" => format!("http-request {action}{condition}"),
+        _ => line.text.clone(),
+    }
+}
+
+fn steps(input: &Input<'_>, frontend: usize, backend: usize) -> String {
     let block = &input.blocks[backend];
     let name = word(&block.name);
     let site = word(&format!("{}_https", block.name));
@@ -62,6 +91,9 @@ fn steps(input: &Input<'_>, backend: usize) -> String {
         "  mode http".to_owned(),
         "  bind abns@roompin accept-proxy ssl crt FILE".to_owned(),
     ];
+    lines.extend(access_rules(input, frontend).into_iter().map(|line| format!("  {}", line.text)));
+    lines.extend(access_rules(input, backend).into_iter().map(|line| format!("  {}", as_http_rule(line))));
+
     for line in &block.lines {
         let text = line.words.iter().map(|text| word(text)).collect::<Vec<_>>().join(" ");
         match line.word(0) {
