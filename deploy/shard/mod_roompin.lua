@@ -24,6 +24,8 @@ local REMOVED = { ["301"] = true, ["307"] = true, ["321"] = true, ["322"] = true
 local JICOFO_TIMEOUT = 5;
 -- Participants who return at once. Each join is sent to all occupants, so more would stall the shard's other meetings.
 local MAX_UNLIMITED_JOINS = 100;
+-- Seconds for which Prosody holds a BOSH request of Jigasi. A stopping proxy serves requests for 5 seconds by default.
+local GATEWAY_BOSH_WAIT = 3;
 
 local domain = module:get_option_string("muc_mapper_domain_base", module.host:match("%.(.+)"));
 local meetings = tracker.meetings;
@@ -39,6 +41,14 @@ local jicofo_has_login = false;
 local function refuse(event)
     event.origin.send(st.error_reply(event.stanza, "cancel", "not-allowed", "Room creation is restricted"));
     return true;
+end
+
+-- Jigasi's URL says that it can follow a room to another shard.
+for _, event_name in ipairs({ "bosh-session", "websocket-session" }) do
+    module:hook_global(event_name, function(event)
+        local query = "&" .. (event.request.url.query or "") .. "&";
+        event.session.roompin_is_gateway = query:find("&roompin=gateway&", 1, true) ~= nil;
+    end);
 end
 
 -- Nobody enters or creates a room before it is known whether the room has rules.
@@ -66,6 +76,15 @@ module:hook("muc-occupant-pre-join", function(event)
     local room = event.room;
     local session = event.origin;
     if event.occupant.nick == room.jid .. "/focus" and rooms.is_admin(event.occupant.bare_jid) then return; end
+
+    local reason = session.roompin_is_gateway and tracker.gateway_refusal(room.jid, session);
+    if reason then
+        module:log("warn", "Refusing a telephone call to %s, because %s", room.jid, reason);
+        return refuse(event);
+    end
+
+    -- Jigasi does not repeat a request that was cut off, so each must end before a proxy or web server has stopped.
+    if session.roompin_is_gateway and session.bosh_wait then session.bosh_wait = GATEWAY_BOSH_WAIT; end
 
     room._data.roompin_used = true;
     local meeting = meetings[room.jid];

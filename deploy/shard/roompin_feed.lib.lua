@@ -34,7 +34,9 @@ local PAGE_ITEMS = 500;
 
 ---@class Answer
 ---@field pinned boolean? Whether the room is pinned to this shard. It is absent if no replica has answered.
+---@field moved number? Seconds since the room moved to this shard.
 ---@field record Record?
+---@field is_refused boolean? Whether the room is protected, and belongs on another shard.
 ---@field serial number? The position of the feed at the time of the question.
 
 local key_file = module:get_option_path("roompin_key_file", "/etc/roompin/shard.key", "config");
@@ -166,6 +168,7 @@ local function merge_answers(follower_id, answers)
         if answer then
             local merged = lookup.answer;
             merged.pinned = merged.pinned or answer.pinned;
+            merged.moved = merged.moved or answer.moved;
             if answer.record and is_newer(answer.record, merged.record) then merged.record = answer.record; end
 
             lookup.answered[follower_id] = true;

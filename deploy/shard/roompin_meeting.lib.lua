@@ -29,6 +29,7 @@ local seat_timeout = module:get_option_number("roompin_seat_timeout", 120);
 ---@field reserved Seats The seats of participants who have yet to return.
 ---@field reserved_until number? The time until which the meeting waits for them.
 ---@field has_room boolean? Whether a room with these rules exists.
+---@field lost_rules_at number? The time at which the room moved here without all of its rules.
 ---@field rights table<string, Rights> The rights at the last update, by real JID.
 ---@field away table<string, { nick: string, deadline: number? }> The participants in breakout rooms, by real JID.
 ---@field outage { seats: Seats, rights: table, ends: number, rules_id: string, is_reserved: boolean? }?
@@ -79,6 +80,7 @@ function Meeting.restore(room_jid, record)
             module:log("warn", "%s loses its %s, which is not enabled on this shard", room_jid, protection);
             meeting.rules[rule] = nil;
             meeting.rules_id = id.medium();
+            meeting.lost_rules_at = time.monotonic();
         end
     end
     return meeting;

@@ -11,6 +11,8 @@ local tasks = module:require "roompin_tasks";
 local SWEEP_INTERVAL = 2;
 -- Mean seconds between checks of a quiet meeting, because other modules can change a room without an event.
 local CHECK_INTERVAL = 30;
+-- Seconds within which Jigasi tries to rejoin. It waits up to 300 between its attempts.
+local GATEWAY_RETRY_WINDOW = 310;
 -- Seconds by which a departure is delayed. It may be the effect of a move of which some replicas do not know yet.
 local DEPARTURE_DELAY = 2;
 -- Seconds per participant between two records of a room, which limits the cost of a large room.
@@ -152,6 +154,7 @@ local function apply_answer(room_jid, answer)
     elseif not meeting and rooms.focus(room) then
         meetings[room_jid] = Meeting.new(room_jid, record);
         meetings[room_jid].has_room = true;
+        meetings[room_jid].lost_rules_at = answer.moved and now() - answer.moved;
     end
 
     attach(tracker.room(room_jid));
@@ -162,7 +165,12 @@ end
 ---@param room_jid string
 ---@return table
 local function look_up(room_jid)
-    return feed.look_up(room_jid):next(function(answer) return apply_answer(room_jid, answer); end)
+    local function apply(answer)
+        answer.is_refused = apply_answer(room_jid, answer);
+        return answer;
+    end
+
+    return feed.look_up(room_jid):next(apply)
         :catch(function(problem) module:log("error", "Failed to restore %s: %s", room_jid, problem); end);
 end
 
@@ -178,7 +186,28 @@ function tracker.resolve(room_jid, session)
     if is_running and not may_need_seat or not async.ready() then return false; end
 
     session.roompin_resolved = room_jid;
-    return async.wait_for(look_up(room_jid)) == true;
+    session.roompin_answer = nil;
+
+    local answer = async.wait_for(look_up(room_jid)) or {};
+    session.roompin_answer = { pinned = answer.pinned, moved = answer.moved };
+    return answer.is_refused == true;
+end
+
+--- Returns why a telephone caller must not enter a room. After a lost connection Jigasi rejoins by itself, also for a
+--- caller who was waiting in the lobby, and that join looks like a new call.
+---@param room_jid string
+---@param session table
+---@return string?
+function tracker.gateway_refusal(room_jid, session)
+    local meeting = meetings[room_jid];
+    local answer = session.roompin_resolved == room_jid and session.roompin_answer or {};
+    if not meeting and not answer.pinned then return "no proxy has confirmed its rules"; end
+
+    -- A caller can arrive before Jicofo, and so before the meeting exists.
+    local since_loss = answer.moved;
+    if meeting then since_loss = meeting.lost_rules_at and now() - meeting.lost_rules_at; end
+
+    return since_loss and since_loss < GATEWAY_RETRY_WINDOW and "it has just moved without its rules" or nil;
 end
 
 local function sweep()

@@ -134,7 +134,7 @@ impl Modules {
 
     /// Stores the records of a page, and returns the answers to its lookups.
     fn exchange(&self, shard: &ShardName, page: Page) -> impl Iterator<Item = (String, Answer)> {
-        let Routing { router, hasher, clock, .. } = &*self.routing;
+        let Routing { router, clock, .. } = &*self.routing;
         let now = Instant::now();
         let is_home = |room, shard: &ShardName| self.is_home(room, shard);
 
@@ -143,16 +143,20 @@ impl Modules {
 
         self.store.lock().connect(shard, page.supported);
         for (jid, record) in page.records {
-            let meeting = MeetingId::new(&jid, hasher);
+            let meeting = MeetingId::new(&jid, &self.routing);
             if !self.store.lock().report(meeting, shard, record, now, is_home) {
                 self.metrics.refused.inc();
             }
         }
 
         let answer = move |(jid, id): (String, String)| {
-            let meeting = MeetingId::new(&jid, hasher);
-            let pinned = router.lookup(meeting.room, clock.now()).is_some_and(|view| view.pin.shard == *shard);
-            (id, Answer { pinned, record: self.store.lock().record(meeting, pinned.then_some(shard)) })
+            let meeting = MeetingId::new(&jid, &self.routing);
+            let pin = router.lookup(meeting.room, clock.now()).map(|view| view.pin).filter(|pin| pin.shard == *shard);
+
+            let pinned = pin.is_some();
+            let moved = pin.filter(|pin| pin.epoch > 1).map(|pin| clock.now().since(pin.created).as_secs());
+            let record = self.store.lock().record(meeting, pinned.then_some(shard));
+            (id, Answer { pinned, moved, record })
         };
         page.lookups.into_iter().map(answer)
     }

@@ -6,8 +6,10 @@ use ring::{
     aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
     hmac,
 };
-use router_core::room::{KeyHasher, RoomKey, RoomName};
+use router_core::room::{RoomKey, RoomName};
 use serde::{Deserialize, Serialize};
+
+use crate::routing::Routing;
 
 /// Size of the answers after which the rest wait for the next request. nginx accepts 1 MiB by default.
 const MAX_ANSWER_BYTES: usize = 256 * 1024;
@@ -26,11 +28,11 @@ pub(super) struct MeetingId {
 
 impl MeetingId {
     /// `jid` has the form `room@domain` or `[tenant]room@domain`.
-    pub(super) fn new(jid: &str, hasher: &KeyHasher) -> Self {
+    pub(super) fn new(jid: &str, routing: &Routing) -> Self {
         let node = jid.split_once('@').map_or(jid, |(node, _)| node);
         let (tenant, room) = node.strip_prefix('[').and_then(|rest| rest.split_once(']')).unwrap_or(("", node));
 
-        Self { room: hasher.key(&RoomName::new(tenant, room)), jid: blake3::hash(jid.as_bytes()).into() }
+        Self { room: routing.room_key(&RoomName::new(tenant, room)), jid: blake3::hash(jid.as_bytes()).into() }
     }
 }
 
@@ -106,6 +108,9 @@ impl Health {
 pub(super) struct Answer {
     /// Whether the room is pinned to the shard that asks.
     pub(super) pinned: bool,
+    /// Seconds since the room came to that shard, if it replaced an earlier pin.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) moved: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) record: Option<Record>,
 }

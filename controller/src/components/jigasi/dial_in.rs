@@ -29,8 +29,14 @@ fn url_pattern(origin: &str) -> String {
     format!("{origin}{{subdomain}}/http-bind?room={{roomName}}")
 }
 
+/// Returns a pattern that leads through the proxies. Its last parameter makes the shard module refuse a call to a room
+/// that has just lost its protection, because Jigasi follows a moved room by itself.
+fn routed_pattern(origin: &str) -> String {
+    format!("{}&roompin=gateway", url_pattern(origin))
+}
+
 fn proxy_pattern(jitsi: &str) -> String {
-    url_pattern(&format!("http://{}", name(jitsi, Component::Proxy)))
+    routed_pattern(&format!("http://{}", name(jitsi, Component::Proxy)))
 }
 
 /// Adds the URL and the common password to the shards' spec, or warns about an obstacle.
@@ -43,7 +49,7 @@ pub(super) fn configure(model: &mut JitsiModel, problems: &mut Problems) {
     let has_custom_url = validate::variable(&model.template, jigasi, URL_PATTERN).is_some();
     if !has_custom_url {
         if let Some(obstacle) = obstacle(model) {
-            let example = url_pattern(&format!("https://{}", model.domain));
+            let example = routed_pattern(&format!("https://{}", model.domain));
             let advice = format!(
                 "incoming calls do not pass through the proxies, because {obstacle}, so a caller can end up alone in \
                  a second copy of the room; set this to a URL that Jigasi can reach, such as '{example}'"
@@ -74,7 +80,6 @@ fn obstacle(model: &JitsiModel) -> Option<&'static str> {
     } else if routes.into_iter().flatten().any(may_intercept_bosh) {
         Some("a route in 'proxy.config' applies to /http-bind")
     } else if !has_shard_module(&model.sample, proxy) {
-        // Jigasi rejoins a moved room by itself.
         Some("a moved room loses its protection without the shard module")
     } else {
         None

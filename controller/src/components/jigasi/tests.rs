@@ -84,7 +84,7 @@ fn liveness_probe_fails_when_disconnected_without_calls() {
     );
 }
 
-const PROXY_URL: &str = "http://meet-proxy{subdomain}/http-bind?room={roomName}";
+const PROXY_URL: &str = "http://meet-proxy{subdomain}/http-bind?room={roomName}&roompin=gateway";
 
 /// Returns the Jitsi of the example in the manual, with these fields added or replaced.
 fn with_jigasi(fields: &Value) -> Jitsi {

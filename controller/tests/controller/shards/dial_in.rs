@@ -13,7 +13,10 @@ async fn jigasi_password_is_kept_while_an_old_shard_needs_it() {
     kit.wait_ready(1).await;
 
     let variables = kit.api().get("v1/configmaps/jitsi-sample-0-env").await.ok()["data"].clone();
-    assert_eq!(variables["BOSH_URL_PATTERN"], "http://jitsi-sample-proxy{subdomain}/http-bind?room={roomName}");
+    assert_eq!(
+        variables["BOSH_URL_PATTERN"],
+        "http://jitsi-sample-proxy{subdomain}/http-bind?room={roomName}&roompin=gateway"
+    );
 
     // A restored Secret can have another password than the one that the controller would derive.
     let restored = kit.api().patch(path, MERGE, &json!({"stringData": {"JIGASI_XMPP_PASSWORD": "old"}})).await.ok();

@@ -108,6 +108,16 @@ impl Site {
         Person { client, base, name: name.into(), room: format!("{room}@{CONFERENCE}"), request: "", seen: Vec::new() }
     }
 
+    /// Enters a room with the URL that Jigasi has, and returns the result.
+    pub(super) async fn call(&self, room: &str) -> String {
+        let user = format!("caller{}", rand::random::<u32>());
+        let mut caller = self.person(0, &user, room).await;
+
+        let client = ResumableClient::log_in_with_query(&caller.base, user, room.into(), "&roompin=gateway");
+        caller.client = client.await.unwrap();
+        caller.enter("").await
+    }
+
     /// Starts a meeting on shard `a`, and returns its moderator.
     pub(super) async fn host(&self, room: &str) -> Person {
         self.pin(room, "a").await;
