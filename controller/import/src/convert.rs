@@ -12,11 +12,11 @@ use crate::{
 /// Maximum number of attempts. Each leaves out at least one more setting that the controller rejects.
 const MAX_ATTEMPTS: usize = 32;
 
-/// What the controller finds in a valid Jitsi.
+/// The controller's findings about a valid Jitsi.
 pub struct Accepted {
     /// Warnings, each in the form `FIELD: MESSAGE`.
     pub warnings: Vec<String>,
-    /// Who can start and join meetings.
+    /// The login that the Jitsi requires.
     pub access: Access,
     /// Whether `access` holds regardless of the values and files that the controller does not evaluate.
     pub is_access_certain: bool,
@@ -24,7 +24,7 @@ pub struct Accepted {
     pub ports: String,
 }
 
-/// Who can start and join meetings. A login is named as in "a valid token".
+/// The login that participants need. The text names the credential, such as "a valid token".
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Access {
     /// No login is needed to start a meeting.

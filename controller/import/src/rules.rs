@@ -1,8 +1,8 @@
 //! The tables that assign an action to each chart value and variable.
 //!
 //! A row lists patterns, separated by spaces. A pattern matches a path and everything below it. `@` matches a
-//! component, and stands for it in the action's field. `*`, at most twice, matches any part of a key. The first matching row applies.
-//! Rows are applied in order, so a later row wins if two of them set the same field or variable.
+//! component, and stands for it in the action's field. `*` matches any part of a key, and may occur twice. The first
+//! matching row applies. Rows are applied in order, so a later row wins if two of them set the same field or variable.
 
 use self::Action::{
     Advise, Block, Decide, Domain, Environment, EnvironmentSources, Field, Hosts, IngressTls, Jigasi, Joined,

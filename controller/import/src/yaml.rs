@@ -39,7 +39,7 @@ pub(crate) enum Content {
     Map(BTreeMap<String, Node>),
 }
 
-/// Where the text of a document is in its file.
+/// The position of a document's text in its file.
 #[derive(Clone, Copy)]
 pub(crate) enum Position {
     /// The text begins after this many lines.
