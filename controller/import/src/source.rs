@@ -80,7 +80,8 @@ const SWITCHES: &str = "coturn.enabled etherpad.enabled excalidraw.enabled jibri
     opusTranscriberProxy.enabled skynet.enabled transcriber.enabled uvs.enable ingress.enabled web.ingress.enabled \
     web.gateway.enabled haproxy.ingress.enabled haproxy.gateway.enabled jibri.persistence.enabled \
     web.gateway.tls.enabled prosody.ingress.enabled etherpad.ingress.enabled excalidraw.metrics.enabled \
-    global.releaseSecretsOverride.enabled prosody.persistence.enabled prosody.metrics.enabled jicofo.metrics.enabled jvb.metrics.enabled";
+    global.releaseSecretsOverride.enabled prosody.persistence.enabled prosody.metrics.enabled \
+    jicofo.metrics.enabled jvb.metrics.enabled";
 
 /// Parses the files, given as name and text. Without `source`, the files must show which it is.
 pub(crate) fn load(source: Option<Source>, files: &[(String, String)]) -> Result<Input, String> {

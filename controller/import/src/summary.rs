@@ -115,7 +115,8 @@ fn who_can_join(converted: &Converted) -> String {
 
 pub(crate) fn withheld_advice(shards: u64) -> String {
     format!(
-        "Nobody can join yet: make the decisions marked 'may restrict access' or 'required', then set 'shards: {shards}'."
+        "Nobody can join yet: make the decisions marked 'may restrict access' or 'required', then set \
+         'shards: {shards}'."
     )
 }
 

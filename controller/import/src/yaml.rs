@@ -113,8 +113,8 @@ fn is_unusual_space(character: char) -> bool {
     !character.is_ascii() && (character.is_whitespace() || character == '\u{200b}')
 }
 
-/// Finds a tab or an unusual space that may have caused an error in `error_line`. The parser may notice an unusual space
-/// in the indentation only many lines later.
+/// Finds a tab or an unusual space that may have caused an error in `error_line`. The parser may notice an unusual
+/// space in the indentation only many lines later.
 fn bad_indentation(text: &str, error_line: u64) -> Option<(u64, &'static str)> {
     let lines = (1..).zip(text.lines()).take_while(|(line, _)| *line <= error_line.saturating_add(1));
 
