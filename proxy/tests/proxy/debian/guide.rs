@@ -95,7 +95,10 @@ async fn write_configuration(proxy: &Machine, mut configuration: Value) {
 async fn verify(proxy: &Machine) {
     let response = poll_until("https", async || proxy.try_run(&blocks("verify")).await, Result::is_ok).await.unwrap();
     assert!(response.to_lowercase().contains("x-jitsi-shard: shard-"), "{response}");
-    assert_eq!(proxy.run("roompin-proxy ctl shards").await.matches("no problem found").count(), 2);
+
+    // The last meeting check may have run while Prosody was restarting.
+    let shards = async || proxy.run("roompin-proxy ctl shards").await;
+    poll_until("both shards pass", shards, |table| table.matches("no problem found").count() == 2).await;
 }
 
 /// Starts conferences of two WebSocket clients and one BOSH client until both shards have one.
