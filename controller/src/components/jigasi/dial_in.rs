@@ -23,16 +23,22 @@ use crate::{
 
 /// The variable with the URL through which Jigasi joins a room.
 pub(super) const URL_PATTERN: &str = "BOSH_URL_PATTERN";
+/// The query parameter that keeps a caller from following a room that has lost its protection.
+const CALL_MARK: &str = "roompin=gateway";
 
 /// Returns the pattern for an origin. It has no `{host}` placeholder, because a caller's SIP header can set that.
 fn url_pattern(origin: &str) -> String {
     format!("{origin}{{subdomain}}/http-bind?room={{roomName}}")
 }
 
-/// Returns a pattern that leads through the proxies. Its last parameter makes the shard module refuse a call to a room
-/// that has just lost its protection, because Jigasi follows a moved room by itself.
+/// Returns a pattern that leads through the proxies.
 fn routed_pattern(origin: &str) -> String {
-    format!("{}&roompin=gateway", url_pattern(origin))
+    format!("{}&{CALL_MARK}", url_pattern(origin))
+}
+
+/// Returns whether a pattern names the room, so that Jigasi can follow it to another shard, but lacks the mark.
+fn is_unguarded(pattern: &str) -> bool {
+    pattern.contains("{roomName}") && !pattern.split(['?', '&']).any(|pair| pair == CALL_MARK)
 }
 
 fn proxy_pattern(jitsi: &str) -> String {
@@ -46,8 +52,16 @@ pub(super) fn configure(model: &mut JitsiModel, problems: &mut Problems) {
         return;
     }
 
-    let has_custom_url = validate::variable(&model.template, jigasi, URL_PATTERN).is_some();
-    if !has_custom_url {
+    let custom_url = validate::variable(&model.template, jigasi, URL_PATTERN);
+    if custom_url.is_some_and(is_unguarded) {
+        let advice = format!(
+            "a caller who waits in a lobby can follow a moved room that has lost its protection, and be heard there; \
+             append '&{CALL_MARK}'"
+        );
+        problems.warn(format!("spec.variables.{URL_PATTERN}"), advice);
+    }
+
+    if custom_url.is_none() {
         if let Some(obstacle) = obstacle(model) {
             let example = routed_pattern(&format!("https://{}", model.domain));
             let advice = format!(
@@ -80,7 +94,7 @@ fn obstacle(model: &JitsiModel) -> Option<&'static str> {
     } else if routes.into_iter().flatten().any(may_intercept_bosh) {
         Some("a route in 'proxy.config' applies to /http-bind")
     } else if !has_shard_module(&model.sample, proxy) {
-        Some("a moved room loses its protection without the shard module")
+        Some("a restart of a proxy would interrupt them without the shard module")
     } else {
         None
     }

@@ -128,6 +128,17 @@ fn custom_url_and_transcriber_are_left_alone() {
 }
 
 #[test]
+fn custom_url_that_follows_rooms_needs_the_mark() {
+    for (query, warnings) in [("", 1), ("&roompin=gateways", 1), ("&roompin=gateway", 0)] {
+        let url = format!("https://a/http-bind?room={{roomName}}{query}");
+        let model = jitsi_model(&with_jigasi(&json!({"variables": {"BOSH_URL_PATTERN": url}})));
+
+        let asks_for_mark = model.warnings.iter().filter(|one| one.advice.ends_with("append '&roompin=gateway'"));
+        assert_eq!(asks_for_mark.count(), warnings, "{url}");
+    }
+}
+
+#[test]
 fn unsuitable_proxies_cause_a_warning_and_change_no_shard() {
     for (proxy, reason) in [
         (json!({"enabled": false}), "'proxy.enabled' is false"),
