@@ -44,12 +44,10 @@ local function refuse(event)
 end
 
 -- Jigasi's URL says that it can follow a room to another shard.
-for _, event_name in ipairs({ "bosh-session", "websocket-session" }) do
-    module:hook_global(event_name, function(event)
-        local query = "&" .. (event.request.url.query or "") .. "&";
-        event.session.roompin_is_gateway = query:find("&roompin=gateway&", 1, true) ~= nil;
-    end);
-end
+module:hook_global("bosh-session", function(event)
+    local query = "&" .. (event.request.url.query or "") .. "&";
+    event.session.roompin_is_gateway = query:find("&roompin=gateway&", 1, true) ~= nil;
+end);
 
 -- Nobody enters or creates a room before it is known whether the room has rules.
 module:hook("presence/full", function(event)
@@ -84,7 +82,7 @@ module:hook("muc-occupant-pre-join", function(event)
     end
 
     -- Jigasi does not repeat a request that was cut off, so each must end before a proxy or web server has stopped.
-    if session.roompin_is_gateway and session.bosh_wait then session.bosh_wait = GATEWAY_BOSH_WAIT; end
+    if session.roompin_is_gateway then session.bosh_wait = GATEWAY_BOSH_WAIT; end
 
     room._data.roompin_used = true;
     local meeting = meetings[room.jid];

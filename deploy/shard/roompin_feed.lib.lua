@@ -34,7 +34,7 @@ local PAGE_ITEMS = 500;
 
 ---@class Answer
 ---@field pinned boolean? Whether the room is pinned to this shard. It is absent if no replica has answered.
----@field moved number? Seconds since the room moved to this shard.
+---@field moved number? Seconds since the room moved to this shard, or may have done so.
 ---@field record Record?
 ---@field is_refused boolean? Whether the room is protected, and belongs on another shard.
 ---@field serial number? The position of the feed at the time of the question.
@@ -168,7 +168,7 @@ local function merge_answers(follower_id, answers)
         if answer then
             local merged = lookup.answer;
             merged.pinned = merged.pinned or answer.pinned;
-            merged.moved = merged.moved or answer.moved;
+            merged.moved = answer.moved and math.min(answer.moved, merged.moved or math.huge) or merged.moved;
             if answer.record and is_newer(answer.record, merged.record) then merged.record = answer.record; end
 
             lookup.answered[follower_id] = true;

@@ -4,6 +4,7 @@
 //! empty or protected room, the module asks all replicas for that record. Client requests and the mesh are not involved.
 //! `docs/reference/shard-module.md` specifies the protocol.
 
+mod calls;
 mod connection;
 mod follow;
 mod metrics;
@@ -31,6 +32,7 @@ pub(crate) use self::{
 use crate::{
     config::{Config, Extensions},
     events::{Category, Severity},
+    log::LogThrottle,
     routing::Routing,
 };
 
@@ -52,6 +54,7 @@ pub(crate) struct Modules {
     store: Mutex<Store>,
     statuses: Mutex<HashMap<ShardName, Status>>,
     reports: Mutex<HashMap<ShardName, Arc<ShardReport>>>,
+    refused_calls: LogThrottle,
     metrics: ModuleMetrics,
 }
 
@@ -63,6 +66,7 @@ impl Modules {
             store: Mutex::default(),
             statuses: Mutex::default(),
             reports: Mutex::default(),
+            refused_calls: LogThrottle::default(),
             metrics: ModuleMetrics::new(routing.metrics.registry()),
         })
     }
@@ -151,10 +155,9 @@ impl Modules {
 
         let answer = move |(jid, id): (String, String)| {
             let meeting = MeetingId::new(&jid, &self.routing);
-            let pin = router.lookup(meeting.room, clock.now()).map(|view| view.pin).filter(|pin| pin.shard == *shard);
+            let pinned = router.lookup(meeting.room, clock.now()).is_some_and(|view| view.pin.shard == *shard);
 
-            let pinned = pin.is_some();
-            let moved = pin.filter(|pin| pin.epoch > 1).map(|pin| clock.now().since(pin.created).as_secs());
+            let moved = pinned.then(|| self.time_since_move(meeting.room)).flatten().map(|time| time.as_secs());
             let record = self.store.lock().record(meeting, pinned.then_some(shard));
             (id, Answer { pinned, moved, record })
         };

@@ -1,9 +1,12 @@
-//! Session affinity for BOSH (XEP-0124) requests that name no room: a session stays on the shard that created it.
+//! Recognises the BOSH (XEP-0124) requests that need special handling: those of Jigasi, and those that name no room,
+//! whose session stays on the shard that created it.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use http::Method;
+use http::{HeaderValue, Method};
 use router_core::room::{Request, Target};
+
+use super::http1::response::LocalResponse;
 
 /// Maximum length of a session ID. Prosody's IDs have 36 characters.
 const MAX_ID_LEN: usize = 256;
@@ -12,6 +15,19 @@ const MAX_ID_LEN: usize = 256;
 pub(crate) fn is_roomless(method: &[u8], request: &Request<'_>, target: &Target) -> bool {
     let is_bosh = request.path.split(|&byte| byte == b'/').rfind(|part| !part.is_empty()) == Some(b"http-bind");
     is_bosh && method == Method::POST.as_str().as_bytes() && matches!(target, Target::Roomless | Target::File(_))
+}
+
+/// Returns whether the URL has the parameter that marks a telephone call.
+pub(crate) fn is_call(request: &Request<'_>) -> bool {
+    request.query.is_some_and(|query| query.split(|&byte| byte == b'&').any(|pair| pair == b"roompin=gateway"))
+}
+
+/// Returns a session that offers no login mechanism. Jigasi then gives up, whereas it retries after any HTTP error.
+pub(crate) fn call_refusal() -> LocalResponse {
+    let body = "<body xmlns='http://jabber.org/protocol/httpbind' xmlns:stream='http://etherx.jabber.org/streams' \
+                sid='refused' wait='60' requests='2' hold='1' ver='1.6'><stream:features/></body>";
+
+    LocalResponse::uncached(200, HeaderValue::from_static("text/xml; charset=utf-8"), body)
 }
 
 /// Returns the session ID (`sid`) from the `<body>` tag of a request or response. A request without an ID creates a

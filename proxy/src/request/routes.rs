@@ -95,7 +95,7 @@ pub(crate) struct Reply {
 pub(crate) enum ReplyKind {
     /// The redirect of `front.redirect_https`.
     ToHttps,
-    /// The client is in `front.deny`, or is not in the route's `allow`.
+    /// The client is in `front.deny` or is not in the route's `allow`, or its telephone call is refused.
     Denied,
     /// `Content-Length` exceeds the route's `max_body`.
     TooLarge,

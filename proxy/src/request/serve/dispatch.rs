@@ -159,6 +159,16 @@ impl ConnectionHandler {
                 return Err(NotForwarded::Reply(reply));
             }
         };
+        if is_post && bosh::is_call(&request.url) {
+            if mem::take(&mut needs_continue) {
+                client.send_continue(settings.front.write_timeout).await;
+            }
+
+            if let Some(reply) = self.call_refusal(&routed, client.buffer().await?) {
+                self.record_reply(&reply, request, arrival.peer, started);
+                return Err(NotForwarded::Reply(reply));
+            }
+        }
         if !R::FORWARDS_EXPECT && mem::take(&mut needs_continue) {
             client.send_continue(settings.front.write_timeout).await;
         }

@@ -8,6 +8,7 @@ use crate::{
     request::{
         access_log,
         access_log::{EndedRequest, Served},
+        bosh,
         http1::{
             client::{ClientStream, ReadHeadError},
             refusal::Refusal,
@@ -16,6 +17,7 @@ use crate::{
         routes::{Arrival, Decision, ProcessState, Reply, ReplyKind},
         settings::Settings,
     },
+    routing::Routed,
 };
 
 impl ConnectionHandler {
@@ -35,6 +37,15 @@ impl ConnectionHandler {
         }
         let state = ProcessState { readiness: &self.shared.readiness, acme_thumbprint: &self.shared.acme_thumbprint };
         settings.routes.decide(request, arrival, state)
+    }
+
+    /// Returns the reply to a telephone call's BOSH request, if the request creates a session that must be refused.
+    pub(super) fn call_refusal(&self, routed: &Routed, body: &[u8]) -> Option<Box<Reply>> {
+        let room = routed.key()?;
+        let shard = routed.shard()?;
+
+        let is_refused = bosh::session(body).is_none() && self.shared.modules.refuses_call(room, &shard.name);
+        is_refused.then(|| Box::new(Reply { response: bosh::call_refusal(), kind: ReplyKind::Denied, route: None }))
     }
 
     /// Updates the metrics and writes the access log line for a response of the proxy itself.

@@ -77,11 +77,16 @@ impl Bosh {
             if let Some(element) = self.inbox.pop_front() {
                 return Ok(element);
             }
-            if self.in_flight.is_empty() {
-                self.request("", "").await?;
-            }
-            self.read_oldest_response().await?;
+            self.poll().await?;
         }
+    }
+
+    /// Waits for the next response, and returns the number of its elements.
+    pub(crate) async fn poll(&mut self) -> anyhow::Result<usize> {
+        if self.in_flight.is_empty() {
+            self.request("", "").await?;
+        }
+        Ok(self.read_oldest_response().await?.children.len())
     }
 
     async fn request(&mut self, attributes: &str, payload: &str) -> anyhow::Result<()> {

@@ -1,5 +1,6 @@
 //! With the shard module, a meeting keeps its rules and roles. The tests use real Prosody and two replicas.
 
+mod calls;
 mod feed;
 mod site;
 
@@ -127,34 +128,6 @@ async fn outsiders_stay_out_and_the_moderator_keeps_the_role() {
     };
 
     join_all([Event::Move, Event::Kill, Event::Restart("KILL"), Event::Restart("TERM")].map(run)).await;
-}
-
-#[tokio::test]
-#[ignore = "needs Prosody: make test-all"]
-async fn telephone_caller_follows_a_moved_room_only_if_it_keeps_its_rules() {
-    const REFUSED: &str = "not-allowed";
-
-    let run = async |keys: [Option<&str>; 2], in_moved_room: &str, in_new_room: &str| {
-        let mut site = Site::with_keys(keys).await;
-        let mut meeting = Meeting::start(&site, ROOMS[0]).await;
-        assert_eq!(site.call(meeting.room).await, IN_LOBBY);
-
-        if keys == [Some(KEY); 2] {
-            site.sync("a").await;
-        }
-        site.interrupt(Event::Move, &[meeting.room]).await;
-        meeting.host.come_back().await;
-        assert_eq!(site.call(meeting.room).await, in_moved_room, "{keys:?}");
-
-        site.pin("new", "b").await;
-        assert_eq!(site.call("new").await, in_new_room, "{keys:?}");
-    };
-
-    tokio::join!(
-        run([Some(KEY), Some(KEY)], IN_LOBBY, PARTICIPANT),
-        run([None, Some(KEY)], REFUSED, PARTICIPANT),
-        run([Some(KEY), Some(OTHER_KEY)], REFUSED, REFUSED),
-    );
 }
 
 #[tokio::test]

@@ -41,11 +41,7 @@ impl ResumableClient {
     }
 
     pub(super) async fn log_in_as(base: &str, user: String, room: String) -> anyhow::Result<Self> {
-        Self::log_in_with_query(base, user, room, "").await
-    }
-
-    pub(super) async fn log_in_with_query(base: &str, user: String, room: String, query: &str) -> anyhow::Result<Self> {
-        let mut session = Self::connect(base, &room, &user, query).await?;
+        let mut session = Self::connect(base, &room, &user, "").await?;
         let jid = session.bind().await?;
         let id = timeout(STEP_TIMEOUT, session.stream().enable_resumption()).await??;
         Ok(Self { session, user, room, jid, id, unsent: None })

@@ -6,7 +6,13 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::{
-    prosody::{rejoin::REJOIN, resumption::ResumableClient, xml::Element},
+    prosody::{
+        bosh::Bosh,
+        rejoin::REJOIN,
+        resumption::ResumableClient,
+        session::{Session, Transport},
+        xml::Element,
+    },
     support::{CONFERENCE, Prosody, cluster::TestCluster, poll_until, shards::named, until},
     upgrade::upgrades::UPGRADE_SOCKET,
 };
@@ -19,6 +25,8 @@ pub(super) const PARTICIPANT: &str = "participant";
 pub(super) const IN_LOBBY: &str = "registration-required";
 pub(super) const NEEDS_PASSWORD: &str = "not-authorized";
 pub(super) const NEEDS_HOST: &str = "waiting for a host";
+/// The result of [`Site::call`] if the proxy refuses the call.
+pub(super) const NO_LOGIN: &str = "no login mechanism";
 
 const MUC: &str = "http://jabber.org/protocol/muc";
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -56,11 +64,16 @@ impl Site {
         cluster.start_replicas(2, |_, config| config.shards.clone_from(&sections)).await;
 
         let site = Self { cluster, shards };
+        site.until_modules(keys).await;
+        site
+    }
+
+    /// Waits until the replicas report the states that follow from the shards' keys.
+    pub(super) async fn until_modules(&self, keys: [Option<&str>; 2]) {
         for (shard, key) in ["a", "b"].into_iter().zip(keys) {
-            site.until_module(shard, key.map_or("missing", |key| if key == KEY { "connected" } else { "wrong_key" }))
+            self.until_module(shard, key.map_or("missing", |key| if key == KEY { "connected" } else { "wrong_key" }))
                 .await;
         }
-        site
     }
 
     pub(super) async fn until_module(&self, shard: &str, status: &str) {
@@ -108,14 +121,26 @@ impl Site {
         Person { client, base, name: name.into(), room: format!("{room}@{CONFERENCE}"), request: "", seen: Vec::new() }
     }
 
-    /// Enters a room with the URL that Jigasi has, and returns the result.
-    pub(super) async fn call(&self, room: &str) -> String {
+    /// Logs in by BOSH with the URL that Jigasi has. Returns `None` if the proxy refuses the call.
+    pub(super) async fn caller(&self, room: &str) -> Option<Person> {
         let user = format!("caller{}", rand::random::<u32>());
         let mut caller = self.person(0, &user, room).await;
+        let url = format!("{}/http-bind?room={room}&roompin=gateway", caller.base);
 
-        let client = ResumableClient::log_in_with_query(&caller.base, user, room.into(), "&roompin=gateway");
-        caller.client = client.await.unwrap();
-        caller.enter("").await
+        let mut probe = Session::Bosh(Bosh::open(&url, async {}).await.unwrap());
+        probe.expect("features").await.unwrap().child("mechanisms")?;
+
+        caller.client.session = Session::connect(Transport::Bosh, &url, Some(&user), async {}).await.unwrap();
+        caller.client.session.bind().await.unwrap();
+        Some(caller)
+    }
+
+    /// Enters a room as Jigasi does, and returns the result.
+    pub(super) async fn call(&self, room: &str) -> String {
+        match self.caller(room).await {
+            Some(mut caller) => caller.enter("").await,
+            None => NO_LOGIN.into(),
+        }
     }
 
     /// Starts a meeting on shard `a`, and returns its moderator.
