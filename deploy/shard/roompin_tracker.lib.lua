@@ -207,7 +207,8 @@ function tracker.gateway_refusal(room_jid, session)
     local since_loss = answer.moved;
     if meeting then since_loss = meeting.lost_rules_at and now() - meeting.lost_rules_at; end
 
-    return since_loss and since_loss < GATEWAY_RETRY_WINDOW and "it may have just lost its rules" or nil;
+    local is_recent = since_loss and since_loss < GATEWAY_RETRY_WINDOW;
+    return is_recent and "it may have just lost its rules in a move, or in a start of all proxies without pins" or nil;
 end
 
 local function sweep()

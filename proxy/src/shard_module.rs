@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use router_core::{room::RoomKey, router::Route, shard::ShardName};
 
 use self::{
+    calls::Gaps,
     connection::Settings,
     metrics::ModuleMetrics,
     protocol::{Answer, MeetingId, Page},
@@ -54,6 +55,7 @@ pub(crate) struct Modules {
     store: Mutex<Store>,
     statuses: Mutex<HashMap<ShardName, Status>>,
     reports: Mutex<HashMap<ShardName, Arc<ShardReport>>>,
+    gaps: Mutex<Gaps>,
     refused_calls: LogThrottle,
     metrics: ModuleMetrics,
 }
@@ -66,6 +68,7 @@ impl Modules {
             store: Mutex::default(),
             statuses: Mutex::default(),
             reports: Mutex::default(),
+            gaps: Mutex::new(Gaps::new(routing.clock.started())),
             refused_calls: LogThrottle::default(),
             metrics: ModuleMetrics::new(routing.metrics.registry()),
         })
@@ -150,6 +153,7 @@ impl Modules {
             let meeting = MeetingId::new(&jid, &self.routing);
             if !self.store.lock().report(meeting, shard, record, now, is_home) {
                 self.metrics.refused.inc();
+                self.note_lost_record();
             }
         }
 
@@ -157,7 +161,7 @@ impl Modules {
             let meeting = MeetingId::new(&jid, &self.routing);
             let pinned = router.lookup(meeting.room, clock.now()).is_some_and(|view| view.pin.shard == *shard);
 
-            let moved = pinned.then(|| self.time_since_move(meeting.room)).flatten().map(|time| time.as_secs());
+            let moved = pinned.then(|| self.since_unrecorded_move(meeting.room)).flatten().map(|time| time.as_secs());
             let record = self.store.lock().record(meeting, pinned.then_some(shard));
             (id, Answer { pinned, moved, record })
         };
@@ -202,8 +206,12 @@ impl Modules {
             decider.is_local() && status.is_some_and(Status::is_unusable)
         };
 
+        self.update_gaps();
+
         let mut store = self.store.lock();
-        store.sweep(Instant::now(), |room, shard| self.is_home(room, shard), is_unreported);
+        if store.sweep(Instant::now(), |room, shard| self.is_home(room, shard), is_unreported) {
+            self.note_lost_record();
+        }
 
         self.metrics.records.set(store.count().try_into().unwrap_or(i64::MAX));
         self.metrics.bytes.set(store.bytes().try_into().unwrap_or(i64::MAX));

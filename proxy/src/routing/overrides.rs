@@ -39,12 +39,9 @@ impl Routing {
     pub(crate) async fn unpin(&self, room: RoomKey) -> Result<bool, OverrideError> {
         let existed = {
             let _deciding = self.decider.decide().ok_or(OverrideError::HandOverInProgress)?;
-            let now = self.clock.now();
-            match &self.cluster {
-                // Mark the pin as ended instead of deleting it, so that the change can be replicated.
-                Some(_) => self.router.end(room, now).is_some(),
-                None => self.router.unpin(room, now),
-            }
+
+            // The ended pin can be replicated, and shows that the room's next pin is a move.
+            self.router.end(room, self.clock.now()).is_some()
         };
         if existed {
             self.replicate(room).await;

@@ -6,18 +6,51 @@
 
 use std::time::{Duration, Instant};
 
-use router_core::{room::RoomKey, shard::ShardName};
+use router_core::{room::RoomKey, shard::ShardName, time::Timestamp};
 
 use super::{Modules, Status};
+use crate::replicas::ClusterHandle;
 
 /// Time within which Jigasi tries to rejoin. It waits up to 300 s between its attempts.
 const RETRY_WINDOW: Duration = Duration::from_secs(310);
 
+/// What this process may not know about recent meetings.
+#[derive(Clone, Copy)]
+pub(super) struct Gaps {
+    /// The start of the process, unless it has taken its pins from a snapshot, a predecessor or another replica.
+    pins: Option<Timestamp>,
+    /// The last time at which a meeting could exist without a record in this process.
+    records: Timestamp,
+}
+
+impl Gaps {
+    pub(super) fn new(started: Timestamp) -> Self {
+        Self { pins: Some(started), records: started }
+    }
+
+    /// Returns the time since a room may have come from another shard, if that was recently. `moved` is the time at
+    /// which its pin replaced an earlier one.
+    fn since_move(self, moved: Option<Timestamp>, now: Timestamp) -> Option<Duration> {
+        moved.or(self.pins).map(|time| now.since(time)).filter(|elapsed| *elapsed < RETRY_WINDOW)
+    }
+
+    /// Like [`Self::since_move`], unless a missing record proves that the room had no meeting.
+    fn since_unrecorded_move(self, moved: Option<Timestamp>, now: Timestamp) -> Option<Duration> {
+        self.since_move(moved, now).filter(|_| now.since(self.records) < RETRY_WINDOW)
+    }
+}
+
 impl Modules {
+    /// Notes that this process knows the pins from before its start.
+    pub(crate) fn set_inherited_pins(&self) {
+        self.gaps.lock().pins = None;
+    }
+
     /// Returns whether the proxy must refuse a new call to a room on `shard`, and logs the reason.
     pub(crate) fn refuses_call(&self, room: RoomKey, shard: &ShardName) -> bool {
         let is_guarded = self.status(shard) == Some(Status::Connected);
-        let is_refused = !is_guarded && self.time_since_move(room).is_some_and(|time| time < RETRY_WINDOW);
+        let now = self.routing.clock.now();
+        let is_refused = !is_guarded && self.update_gaps().since_move(self.moved_at(room), now).is_some();
 
         if is_refused && let Some(times) = self.refused_calls.due(Instant::now()) {
             tracing::warn!(
@@ -29,34 +62,77 @@ impl Modules {
         is_refused
     }
 
-    /// Returns the time since a room came from another shard, or may have done so.
-    pub(super) fn time_since_move(&self, room: RoomKey) -> Option<Duration> {
-        let now = self.routing.clock.now();
-        let pin = self.routing.router.lookup(room, now).map(|view| view.pin);
-        if let Some(pin) = pin.filter(|pin| pin.epoch > 1) {
-            return Some(now.since(pin.created));
+    /// Returns the time since a room may have left a meeting behind of which this process has no record.
+    pub(super) fn since_unrecorded_move(&self, room: RoomKey) -> Option<Duration> {
+        self.update_gaps().since_unrecorded_move(self.moved_at(room), self.routing.clock.now())
+    }
+
+    /// Notes that the store has lost a record or had no space for it.
+    pub(super) fn note_lost_record(&self) {
+        self.gaps.lock().records = self.routing.clock.now();
+    }
+
+    /// Updates the gaps from the states of the feeds and of the cluster, and returns them.
+    pub(super) fn update_gaps(&self) -> Gaps {
+        // An unreachable shard starts no meetings.
+        let shards = self.routing.router.shards();
+        if shards.iter().any(|shard| self.status(&shard.name).is_none_or(Status::is_unusable)) {
+            self.note_lost_record();
         }
 
-        // Without the earlier pins, any room may have come from a shard that does not report its meetings.
-        let uptime = now.since(self.routing.clock.started());
-        let may_have_moved = uptime < RETRY_WINDOW && !self.follows_all_shards() && !self.has_earlier_pins();
-        may_have_moved.then_some(uptime)
+        let started = self.routing.clock.started();
+        let view = self.routing.cluster.as_ref().map(ClusterHandle::view);
+        if view.is_some_and(|view| view.members.iter().any(|peer| peer.link.is_some() && peer.node.started < started)) {
+            self.set_inherited_pins();
+        }
+
+        *self.gaps.lock()
     }
 
-    fn follows_all_shards(&self) -> bool {
-        self.routing.router.shards().iter().all(|shard| self.status(&shard.name) == Some(Status::Connected))
+    fn moved_at(&self, room: RoomKey) -> Option<Timestamp> {
+        let pin = self.routing.router.lookup(room, self.routing.clock.now())?.pin;
+        (pin.epoch > 1).then_some(pin.created)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::fixtures;
+
+    #[test]
+    fn room_is_in_doubt_only_if_it_may_have_left_an_unknown_meeting_recently() {
+        let now = Timestamp(1_000_000);
+        let ago = |seconds: u64| Timestamp(now.0 - seconds * 1000);
+
+        for (case, pins, records, moved, expected) in [
+            ("never moved", None, 0, None, None),
+            ("moved while a shard had no module", None, 0, Some(20), Some(20)),
+            ("moved long ago", None, 0, Some(310), None),
+            ("moved while all meetings were known", None, 310, Some(20), None),
+            ("started without pins", Some(60), 60, None, Some(60)),
+            ("started without pins long ago", Some(310), 0, None, None),
+        ] {
+            let gaps = Gaps { pins: pins.map(ago), records: ago(records) };
+            assert_eq!(gaps.since_unrecorded_move(moved.map(ago), now), expected.map(Duration::from_secs), "{case}");
+        }
     }
 
-    /// Returns whether this process has inherited pins from a snapshot, another replica or its predecessor.
-    fn has_earlier_pins(&self) -> bool {
-        let clock = self.routing.clock;
+    #[tokio::test]
+    async fn room_that_is_placed_again_after_an_unpin_has_moved() {
+        let routing = Arc::new(fixtures::routing(&["a"]));
+        let modules = Modules::new(&routing);
+        let room = RoomKey(1);
+        let place = || routing.router.decide(room, routing.clock.now(), &[], None).unwrap();
 
-        (0..=u8::MAX).any(|group| {
-            let mut is_found = false;
-            self.routing.router.for_each_pin_of(group, clock.now(), |_, view| {
-                is_found |= view.pin.created < clock.started();
-            });
-            is_found
-        })
+        place();
+        assert_eq!(modules.moved_at(room), None);
+
+        routing.unpin(room).await.unwrap();
+        routing.router.expire(routing.clock.now());
+        place();
+        assert!(modules.moved_at(room).is_some());
     }
 }

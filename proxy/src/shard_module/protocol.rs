@@ -108,7 +108,7 @@ impl Health {
 pub(super) struct Answer {
     /// Whether the room is pinned to the shard that asks.
     pub(super) pinned: bool,
-    /// Seconds since the room came to that shard, if it may have come from another.
+    /// Seconds since the room came to that shard, if it may have left a meeting behind that has no record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) moved: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -152,21 +152,26 @@ impl Store {
     }
 
     /// Follows changes of the pins, and removes expired records. `is_unreported` tells whether a room is on a shard that
-    /// responds without a usable module.
+    /// responds without a usable module. Returns whether the record of a protected meeting has expired.
     pub(super) fn sweep(
         &mut self,
         now: Instant,
         is_home: impl Fn(RoomKey, &ShardName) -> bool,
         is_unreported: impl Fn(RoomKey) -> bool,
-    ) {
+    ) -> bool {
+        let mut has_lost_protection = false;
+
         self.update_all(|id, meeting| {
             meeting.expire_newest(now);
             meeting.select(now, |shard| is_home(id.room, shard));
-            meeting.current.take_if(|current| {
+
+            let expired = meeting.current.take_if(|current| {
                 let age = now.duration_since(current.confirmed);
                 age > RECORD_TTL || age > UNREPORTED_TTL && is_unreported(id.room)
             });
+            has_lost_protection |= expired.is_some_and(|current| !current.record.protections.is_empty());
         });
+        has_lost_protection
     }
 
     /// Ignores what `shard` reports about the room's meetings for a while, unless it restores them.
@@ -235,7 +240,7 @@ impl Store {
         }
     }
 
-    fn update_all(&mut self, update: impl Fn(MeetingId, &mut Meeting)) {
+    fn update_all(&mut self, mut update: impl FnMut(MeetingId, &mut Meeting)) {
         self.bytes = 0;
         self.meetings.retain(|id, meeting| {
             update(*id, meeting);
