@@ -73,7 +73,7 @@ impl Lease {
     pub(super) fn peer(self: &Arc<Self>) -> HttpPeer {
         let mut peer = HttpPeer::new(self.address, false, String::new());
         peer.options.custom_l4 = Some(Arc::<Self>::clone(self));
-        // Pingora puts the socket into its own pool afterwards. No other request must find it there.
+        // Pingora may put the socket into its own pool afterwards. No other request must find it there.
         peer.group_key = rand::random();
         peer.options.idle_timeout = Some(Duration::ZERO);
         peer
@@ -97,6 +97,11 @@ impl Lease {
             // The server has accepted the request early, and a reset would discard the end of the body.
             socket_options::reset_on_close(stream.get_ref().tcp(), false);
         }
+    }
+
+    /// Records that pingora has read the end of the response.
+    pub(super) fn set_complete(&self) {
+        self.upstream.lock().is_complete = true;
     }
 
     /// Returns the reservation to `ctx`, and the connection to the pool. Must be called when pingora has finished the

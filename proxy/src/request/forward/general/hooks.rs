@@ -264,10 +264,15 @@ impl ProxyHttp for PingoraHooks {
         &self,
         session: &mut Session,
         _body: &mut Option<Bytes>,
-        _end: bool,
+        end: bool,
         ctx: &mut Context,
     ) -> Result<Option<Duration>> {
-        attached(ctx)?.served.bytes = session.body_bytes_sent() as u64;
+        let ctx = attached(ctx)?;
+        ctx.served.bytes = session.body_bytes_sent() as u64;
+
+        if let Some(lease) = ctx.lease.as_ref().filter(|_| end) {
+            lease.set_complete();
+        }
         Ok(None)
     }
 

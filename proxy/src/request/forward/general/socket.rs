@@ -65,6 +65,10 @@ pub(super) struct Upstream {
     pub(super) has_responded: bool,
     /// Status of the final response, once pingora has read it.
     pub(super) status: Option<u16>,
+    /// Whether pingora has read the whole response.
+    pub(super) is_complete: bool,
+    /// Whether pingora has found the connection fit for another request.
+    is_reusable: bool,
     /// Response bytes that pingora has not read yet.
     pub(super) unread: BytesMut,
     new_session: NewSession,
@@ -91,6 +95,8 @@ impl Upstream {
             reservation,
             has_responded: false,
             status: None,
+            is_complete: false,
+            is_reusable: false,
             unread: BytesMut::new(),
             new_session,
             burst: 0,
@@ -132,6 +138,13 @@ impl Upstream {
 
     fn poll_read(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.unread.is_empty() && self.poll_fill(cx)?.is_pending() {
+            // Pingora reads past the response only to test a connection that it is about to pool. An end of file saves
+            // it the pool entry and the task that watches that entry.
+            if self.is_complete && !self.awaits_client {
+                self.is_reusable = true;
+                return Poll::Ready(Ok(()));
+            }
+
             if self.quiet.get_or_insert_with(|| Box::pin(sleep(QUIET_TIMEOUT))).poll_unpin(cx).is_ready() {
                 self.reservation.release_buffers();
                 (self.burst, self.unread) = (0, BytesMut::new());
@@ -178,13 +191,17 @@ impl fmt::Debug for Upstream {
     }
 }
 
-/// Pingora's handle to a leased connection. Dropping it closes the connection, unless the lease has been released.
+/// Pingora's handle to a leased connection. Dropping it closes the connection, unless it is reusable or the
+/// lease has been released.
 #[derive(Debug)]
 pub(super) struct LentSocket(pub(super) Arc<Mutex<Upstream>>);
 
 impl Drop for LentSocket {
     fn drop(&mut self) {
-        self.0.lock().stream = None;
+        let mut upstream = self.0.lock();
+        if !upstream.is_reusable {
+            upstream.stream = None;
+        }
     }
 }
 
