@@ -146,6 +146,9 @@ struct StubArgs {
     /// Omit X-Jitsi-Shard, so that the proxy has to add it
     #[arg(long)]
     no_jitsi_header: bool,
+    /// Serve the feed of the shard module with made-up meetings, under the key roompin-loadtest-stub-shard-feed
+    #[arg(long)]
+    feed: bool,
     /// Delay each response, including WebSocket handshakes, to simulate a real shard's latency
     #[arg(long, value_name = "TIME", value_parser = duration)]
     delay: Option<Duration>,
@@ -258,6 +261,7 @@ impl StubArgs {
         let interrupted = interruption()?;
         let shard = StubShard::start_with(&self.name, self.listen, options).await?;
         shard.set_delay(self.delay.unwrap_or_default());
+        shard.set_feed(self.feed);
         let agent = shard.agent_addr().map(|agent| format!(", agent {agent}")).unwrap_or_default();
         print(&format!("{} serves http://{}{agent}", shard.name, shard.addr))?;
         interrupted.await;

@@ -21,7 +21,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 pub(crate) use certificate::{certificate, rsa_certificate};
 pub(crate) use child::{Child, READY_TIMEOUT};
 pub(crate) use coturn::Coturn;
@@ -101,6 +101,8 @@ pub(crate) enum Proxy {
     /// HAProxy, with one of the templates in [`haproxy`].
     Haproxy(PathBuf, &'static str),
     Nginx(PathBuf),
+    /// The minimal proxy in `loadtest/pingora`.
+    Pingora(PathBuf),
     /// A deliberately broken proxy that reads Roompin's configuration.
     Random,
 }
@@ -182,13 +184,16 @@ impl Fleet {
         let (host, name) = (self.hosts[number - 1].clone(), Self::name(number));
         let config = self.configure(number)?;
         let mut command = match &self.proxy {
-            Proxy::Roompin(binary) | Proxy::Haproxy(binary, _) | Proxy::Nginx(binary) => self.command(binary),
+            Proxy::Roompin(binary) | Proxy::Haproxy(binary, _) | Proxy::Nginx(binary) | Proxy::Pingora(binary) => {
+                self.command(binary)
+            }
             Proxy::Random => self.command(&env::current_exe()?),
         };
         match &self.proxy {
             Proxy::Roompin(_) => command.args(["run", "--config"]),
             Proxy::Haproxy(..) => command.args(["-db", "-L", &name, "-f"]),
             Proxy::Nginx(_) => command.args(["-e", "stderr", "-p"]).arg(self.dir.path()).arg("-c"),
+            Proxy::Pingora(_) => &mut command,
             Proxy::Random => command.args(["random-proxy", "run", "--config"]),
         };
         command.arg(&config).envs(self.environment.iter().copied());
@@ -198,7 +203,9 @@ impl Fleet {
             Child::start(&name, command)
         });
         let ready = match &self.proxy {
-            Proxy::Haproxy(..) | Proxy::Nginx(_) => format!("http://{}{}", host.serve, haproxy::READY_PATH),
+            Proxy::Haproxy(..) | Proxy::Nginx(_) | Proxy::Pingora(_) => {
+                format!("http://{}{}", host.serve, haproxy::READY_PATH)
+            }
             Proxy::Roompin(_) | Proxy::Random => format!("http://{}/readyz", host.admin),
         };
         let http = reqwest::Client::builder().no_proxy().timeout(ADMIN_TIMEOUT).build()?;
@@ -316,6 +323,17 @@ impl Replica {
 
     pub(crate) async fn metrics(&self) -> anyhow::Result<Metrics> {
         Ok(Metrics(self.admin_get("/metrics").await?))
+    }
+
+    /// Waits until the replica follows the feeds of this many shards.
+    pub(crate) async fn await_feeds(&self, shards: usize) -> anyhow::Result<()> {
+        let began = Instant::now();
+
+        while self.metrics().await?.count("roompin_module_connected") < shards as u64 {
+            ensure!(began.elapsed() < READY_TIMEOUT, "{} does not follow the feeds of its shards", self.name);
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
     }
 
     /// Returns the number of ready, connected cluster members, including this replica.

@@ -1,12 +1,13 @@
 //! Load generators that are efficient enough for the proxy to be the bottleneck.
 //!
-//! Each generator runs on a dedicated thread, so its cost is a single number: `generator_cpu`. Only HTTP/2
-//! and TURN use tokio; the others use [`reactor`]. The thread inherits the caller's CPU affinity. The plan bounds the
-//! duration and the number of sockets, and its timeout bounds each operation. Generators connect only to the addresses
-//! in the plan.
+//! Each generator runs on a dedicated thread, so its cost is a single number: `generator_cpu`. Only HTTP/2,
+//! joins and TURN use tokio; the others use [`reactor`]. The thread inherits the caller's CPU affinity. The plan bounds
+//! the duration and the number of sockets, and its timeout bounds each operation. Generators connect only to the
+//! addresses in the plan.
 
 mod clock;
 pub(crate) mod http2;
+pub(crate) mod join;
 mod pacer;
 mod plan;
 mod pool;

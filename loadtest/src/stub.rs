@@ -5,6 +5,7 @@
 
 mod agent;
 mod echo;
+mod feed;
 pub mod ice;
 mod protocol;
 mod response;
@@ -32,7 +33,7 @@ pub(crate) use routes::attribute;
 use state::State;
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 
-pub(crate) use self::protocol::HOLD_PARAM;
+pub(crate) use self::{feed::FEED_KEY, protocol::HOLD_PARAM};
 
 /// Startup options of a stub.
 #[derive(Clone, Debug)]
@@ -151,6 +152,11 @@ impl StubShard {
     /// Sets whether `X-Jitsi-Shard` is sent.
     pub fn set_jitsi_header(&self, send: bool) {
         self.state.settings().jitsi_header = send;
+    }
+
+    /// Sets whether the stub serves the feed of the shard module.
+    pub(crate) fn set_feed(&self, serve: bool) {
+        self.state.settings().feed = serve;
     }
 
     /// Stops the stub and closes all connections abruptly, as if it were killed. The port is free when this returns.

@@ -41,6 +41,7 @@ use crate::{
     },
     machine::Machine,
     progress::Progress,
+    stub::FEED_KEY,
 };
 
 /// The glibc setting that Roompin applies to itself on AMD processors, where it speeds up large copies. The other
@@ -56,6 +57,10 @@ struct Setup {
     large_bodies: bool,
     /// Whether Roompin's fast path is off.
     pingora: bool,
+    /// Whether Roompin follows the feeds of the shard modules.
+    follows_feeds: bool,
+    /// Whether Roompin reads the XMPP sessions, as it does for the silent rejoin.
+    observes_sessions: bool,
     /// Address of the TURN server.
     turn: Option<SocketAddr>,
 }
@@ -69,6 +74,8 @@ struct Bench {
     cores: Option<Cores>,
     is_amd: bool,
     is_training: bool,
+    /// The key file for the shards' feeds, unless Roompin's configuration must have no optional sections.
+    feed_key: Option<NamedTempFile>,
     shards: Vec<Shard>,
     /// The TLS certificate and key for all proxies.
     certificate: NamedTempFile,
@@ -115,21 +122,43 @@ impl Bench {
         }
     }
 
+    /// Returns the sections of Roompin's configuration that a setup needs.
+    fn sections(&self, setup: Setup) -> String {
+        let mut sections = String::new();
+        if setup.pingora {
+            sections += "\nupstream: { fast_path: false }\n";
+        }
+
+        let Some(key) = &self.feed_key else { return sections };
+        if setup.follows_feeds {
+            sections += &format!("\nshard_module: {{ key_file: {:?} }}\n", key.path());
+        }
+        if setup.observes_sessions {
+            sections += "\ntunnels: { rejoin: { muc_domains: [conference.localhost] } }\n";
+        }
+        sections
+    }
+
     /// Starts `count` replicas of a proxy and waits until they are ready and connected. Apart from the single worker
-    /// thread, TLS and logging, they use default settings.
+    /// thread, TLS and the setup, they use default settings.
     async fn start(&self, subject: usize, count: usize, setup: Setup) -> anyhow::Result<(Fleet, Vec<Replica>)> {
         let Subject { proxy, extra_config, host, .. } = &self.subjects[subject];
         let needs_tunables = self.is_amd && !matches!(proxy, Proxy::Roompin(_));
         let environment = if needs_tunables { vec![AMD_TUNABLES] } else { Vec::new() };
         let core = self.cores.as_ref().map(|cores| cores.proxy);
-        let Setup { access_log, rsa, large_bodies, pingora, turn } = setup;
-        let upstream =
-            if pingora && matches!(proxy, Proxy::Roompin(_)) { "\nupstream: { fast_path: false }\n" } else { "" };
+        let Setup { access_log, rsa, large_bodies, turn, .. } = setup;
+        let is_roompin = matches!(proxy, Proxy::Roompin(_));
+        let sections = if is_roompin { self.sections(setup) } else { String::new() };
+
         let hosts = if count == 1 { vec![host.clone()] } else { loopback_hosts(count)? };
-        let fleet = Fleet::new(proxy.clone(), hosts, self.shards.clone(), &format!("{extra_config}{upstream}"))?;
+        let fleet = Fleet::new(proxy.clone(), hosts, self.shards.clone(), &format!("{extra_config}{sections}"))?;
         let certificate = Some(self.certificate(rsa));
         let fleet = Fleet { core, certificate, access_log, large_bodies, turn, environment, ..fleet };
+
         let mut replicas = fleet.start_all().await?;
+        if is_roompin && setup.follows_feeds && self.feed_key.is_some() {
+            replicas[0].await_feeds(self.shards.len()).await?;
+        }
         if count > 1 {
             fleet.wait_for_cluster(&mut replicas).await?;
         }
@@ -177,6 +206,7 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<VersusRun> {
         subjects,
         cores,
         is_training: options.train,
+        feed_key: (!options.is_custom()).then(feed_key).transpose()?,
         is_amd: machine.cpu.contains("AMD"),
         shards,
         certificate: certificate()?,
@@ -209,6 +239,12 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<VersusRun> {
         half,
         subjects: runs,
     })
+}
+
+fn feed_key() -> io::Result<NamedTempFile> {
+    let mut file = NamedTempFile::new()?;
+    file.write_all(FEED_KEY.as_bytes())?;
+    Ok(file)
 }
 
 #[expect(clippy::disallowed_methods, reason = "the time only labels the report and affects no decision")]

@@ -39,7 +39,7 @@ pub(crate) async fn stub_processes_at(
         let name = format!("shard-{number}");
         let mut command = Command::new(env::current_exe()?);
         // Omit the `X-Jitsi-Shard` header, so that every proxy under test incurs the cost of adding it.
-        command.args(["stub", "--no-jitsi-header", "--name", &name, "--listen", &format!("{ip}:0")]);
+        command.args(["stub", "--no-jitsi-header", "--feed", "--name", &name, "--listen", &format!("{ip}:0")]);
         if !delay.is_zero() {
             command.arg("--delay").arg(format!("{}ms", delay.as_millis()));
         }

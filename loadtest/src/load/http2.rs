@@ -1,12 +1,12 @@
 //! Sends requests over HTTP/2 with TLS, in a closed loop.
 
-use std::{cell::RefCell, sync::Arc};
+use std::{cell::RefCell, net::SocketAddr, sync::Arc};
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use h2::client::{Builder, SendRequest};
-use hyper::Request;
+use hyper::{Request, header::HeaderValue};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use rustls::ClientConfig;
 
@@ -22,7 +22,7 @@ use crate::{
     stub::SHARD_HEADER,
 };
 
-const ALPN: &[u8] = b"h2";
+pub(super) const ALPN: &[u8] = b"h2";
 /// Flow control windows of a stream and of a connection, as in Chromium.
 const STREAM_WINDOW: u32 = 6 << 20;
 const CONNECTION_WINDOW: u32 = 15 << 20;
@@ -88,34 +88,54 @@ impl<'p> Generator<'p> {
     }
 
     async fn connect(&self) -> anyhow::Result<SendRequest<Bytes>> {
-        let stream = tasks::connect(self.plan.target, &self.tls).await?;
-        ensure!(stream.get_ref().1.alpn_protocol() == Some(ALPN), "the server does not offer HTTP/2");
-        let mut builder = Builder::new();
-        builder.initial_window_size(STREAM_WINDOW).initial_connection_window_size(CONNECTION_WINDOW);
-        let (sender, connection) = builder.handshake(stream).await?;
-        // A connection error also fails the connection's next request, which reports it.
-        tokio::spawn(connection);
-        Ok(sender)
+        connect(self.plan.target, &self.tls).await
     }
 
-    /// Sends a request, and checks the status, the shard and the body length of the response.
+    /// Sends a request, and records the shard that responds.
     async fn request(&self, connection: &mut SendRequest<Bytes>, room: usize) -> anyhow::Result<()> {
-        let uri = format!("https://{}{}", self.plan.target, request_target(self.plan, room));
-        std::future::poll_fn(|context| connection.poll_ready(context)).await?;
-        let (response, _) = connection.send_request(Request::get(uri).body(())?, true)?;
-        let (head, mut body) = response.await?.into_parts();
-        let shard = head.headers.get(SHARD_HEADER).and_then(|name| self.shards.borrow_mut().id(name.as_bytes()));
-        let shard = shard
-            .filter(|_| head.status.is_success())
-            .with_context(|| format!("expected a 2xx response from a stub shard, got status {}", head.status))?;
-        let mut length = 0;
-        while let Some(data) = body.data().await {
-            let received = data?.len();
-            body.flow_control().release_capacity(received)?;
-            length += received;
-        }
-        ensure!(self.plan.answer.is_none_or(|expected| expected == length), "unexpected body of {length} bytes");
+        let url = format!("https://{}{}", self.plan.target, request_target(self.plan, room));
+        let shard = get(connection, url, self.plan.answer).await?;
+
+        let shard = self.shards.borrow_mut().id(shard.as_bytes()).context("too many shards")?;
         self.placements.borrow_mut().record(room, shard);
         Ok(())
     }
+}
+
+pub(super) async fn connect(target: SocketAddr, tls: &Arc<ClientConfig>) -> anyhow::Result<SendRequest<Bytes>> {
+    let stream = tasks::connect(target, tls).await?;
+    ensure!(stream.get_ref().1.alpn_protocol() == Some(ALPN), "the server does not offer HTTP/2");
+
+    let mut builder = Builder::new();
+    builder.initial_window_size(STREAM_WINDOW).initial_connection_window_size(CONNECTION_WINDOW);
+    let (sender, connection) = builder.handshake(stream).await?;
+
+    // A connection error also fails the connection's next request, which reports it.
+    tokio::spawn(connection);
+    Ok(sender)
+}
+
+/// Sends a request, checks the status and the body length of the response, and returns the name of its stub shard.
+pub(super) async fn get(
+    connection: &mut SendRequest<Bytes>,
+    url: String,
+    expected_bytes: Option<usize>,
+) -> anyhow::Result<HeaderValue> {
+    std::future::poll_fn(|context| connection.poll_ready(context)).await?;
+    let (response, _) = connection.send_request(Request::get(url).body(())?, true)?;
+
+    let (mut head, mut body) = response.await?.into_parts();
+    let shard = head.headers.remove(SHARD_HEADER).filter(|_| head.status.is_success());
+    let shard =
+        shard.with_context(|| format!("expected a 2xx response from a stub shard, got status {}", head.status))?;
+
+    let mut length = 0;
+    while let Some(data) = body.data().await {
+        let received = data?.len();
+        body.flow_control().release_capacity(received)?;
+        length += received;
+    }
+
+    ensure!(expected_bytes.is_none_or(|expected| expected == length), "unexpected body of {length} bytes");
+    Ok(shard)
 }

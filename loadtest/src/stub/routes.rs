@@ -8,6 +8,7 @@ use hyper::{Method, Request, Response, StatusCode, body::Incoming, upgrade::OnUp
 use tokio::sync::mpsc;
 
 use super::{
+    feed::{self, FEED_HEADER},
     protocol::{HOLD_PARAM, JITSI_HEADER, MAX_RESPONSE_BYTES, RESPONSE_SIZE_PARAM, SHARD_HEADER},
     response::{Body, plain, typed},
     state::State,
@@ -61,6 +62,9 @@ async fn route(
     match path.rsplit('/').next().unwrap_or_default() {
         "xmpp-websocket" => tunnel::accept(request, tunnels).unwrap_or_else(|refusal| *refusal),
         _ if path.starts_with("/colibri-ws/") => tunnel::accept(request, tunnels).unwrap_or_else(|refusal| *refusal),
+        "http-bind" if request.headers().contains_key(FEED_HEADER) && state.settings().feed => {
+            feed::respond(request, name).await
+        }
         "http-bind" => bosh(request, state).await,
         "config.js" => {
             typed("application/javascript", format!("var config = {{ deploymentInfo: {{ shard: '{name}' }} }};\n"))

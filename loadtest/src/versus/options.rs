@@ -40,6 +40,12 @@ pub(crate) struct Options {
     /// Like --proxy-config, for the baseline
     #[arg(long, value_name = "FILE", requires = "baseline")]
     pub(super) baseline_config: Option<PathBuf>,
+    /// Also measure this Roompin binary, which is built without link-time and profile-guided optimisation
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["baseline", "train"])]
+    pub(super) plain: Option<PathBuf>,
+    /// Also measure this bare-pingora binary, which is the limit for the rows of pingora
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["baseline", "train"])]
+    pub(super) pingora: Option<PathBuf>,
     /// Path to the HAProxy binary
     #[arg(long, value_name = "PATH", env = "HAPROXY", default_value = "/usr/sbin/haproxy")]
     pub(super) haproxy: PathBuf,
@@ -82,7 +88,7 @@ pub(crate) struct Options {
     /// Use a few short runs, which check the setup but give no reliable figures
     #[arg(long)]
     pub(super) quick: bool,
-    /// Run only Roompin and stop it gracefully, so that an instrumented build writes its profile
+    /// Run only Roompin and stop it gracefully, so that an instrumented build writes its profile; omits complete joins
     #[arg(long, conflicts_with = "baseline")]
     pub(super) train: bool,
     /// Parts of the labels of rows that are omitted because a program is missing.
@@ -106,9 +112,7 @@ impl Options {
             && !self.train
             && self.nginx == Path::new(DEFAULT_NGINX)
             && is_missing(DEFAULT_NGINX, "nginx").await;
-        // A baseline may lack `upstream.fast_path`, and an appended file may have its own `upstream` section.
-        let is_custom = self.baseline.is_some() || self.proxy_config.is_some();
-        if is_custom && !self.rows.iter().any(|text| label_contains(text, "pingora")) {
+        if self.is_custom() && !self.rows.iter().any(|text| label_contains(text, "pingora")) {
             self.omitted_rows.push("pingora");
         }
         if self.rows.is_empty() {
@@ -120,6 +124,12 @@ impl Options {
             }
         }
         self
+    }
+
+    /// Returns whether the benchmark must not add optional sections to Roompin's configuration. A baseline may lack
+    /// them, and an appended file may have its own.
+    pub(super) fn is_custom(&self) -> bool {
+        self.baseline.is_some() || self.proxy_config.is_some()
     }
 
     pub(super) fn settings(&self, cores: Option<&Cores>) -> anyhow::Result<Settings> {
@@ -169,7 +179,10 @@ impl Options {
     }
 
     pub(super) fn workloads(&self) -> Vec<Workload> {
-        Workload::ALL.into_iter().filter(|workload| self.selects(&workload.label())).collect()
+        // One row must show what the profile gains on other work than its training.
+        let is_held_out = |workload: &Workload| self.train && *workload == Workload::Joins;
+
+        Workload::ALL.into_iter().filter(|workload| self.selects(&workload.label()) && !is_held_out(workload)).collect()
     }
 
     /// Returns the memory measurements to run, each with its number of connections. A duplicate entry repeats the

@@ -128,6 +128,9 @@ pub(crate) struct ShardChangeRun {
 /// Results of one round for one proxy. A workload that was not measured has no result.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Round {
+    /// Complete joins at peak load, each counted as one request. Absent in older results.
+    #[serde(default)]
+    pub(crate) joins_peak: Option<Measured<RequestRun>>,
     /// Tunnel round trips at peak load.
     pub(crate) tunnels_peak: Option<Measured<TunnelRun>>,
     /// Opening of many tunnels at peak load. The CPU use refers to the opening. Absent in older results.

@@ -14,12 +14,12 @@ use super::{
 };
 use crate::{
     launch::{self, Coturn, Host},
-    load::{self, Pace, RequestPlan, TunnelPlan, Watch, defaults, turn},
+    load::{self, Pace, RequestPlan, TunnelPlan, Watch, defaults, join, turn},
     process::precise_cpu_time,
     stats::median,
 };
 
-/// Number of concurrent large responses. It is low, so that transfers cut off by the start or end of the measurement
+/// Number of concurrent large responses or joins. It is low, so that transfers cut off by the start or end of the measurement
 /// barely affect the result.
 const LARGE_CONCURRENCY: usize = 4;
 /// Number of concurrent TLS handshakes.
@@ -57,16 +57,19 @@ impl Bench {
 
     /// Measures one workload with fresh processes, and stores each proxy's result in its entry of `results`.
     async fn measure(&self, workload: Workload, round: usize, results: &mut [Round]) -> anyhow::Result<()> {
-        let mut order = self.subjects_where(|subject| subject.load && (workload != Workload::Turn || subject.turn));
+        let mut order = self.subjects_where(|subject| subject.runs(workload));
         // Rotating the order cancels out any advantage of a position.
         let shift = round % order.len();
         order.rotate_left(shift);
         let coturn = if workload == Workload::Turn { Some(Coturn::start(&self.coturn).await?) } else { None };
         let kind = if let Workload::Requests(kind) = workload { kind } else { SMALL };
+        let is_large = kind.is_large() || workload == Workload::Joins;
         let setup = Setup {
             access_log: kind.access_log,
             rsa: kind.handshake == Some(KeyType::Rsa),
-            large_bodies: kind.is_large(),
+            large_bodies: is_large,
+            observes_sessions: workload == Workload::Joins,
+            follows_feeds: true,
             pingora: kind.pingora,
             turn: coturn.as_ref().map(|coturn| coturn.address),
         };
@@ -79,9 +82,18 @@ impl Bench {
         let (settings, cores) = (&self.settings, self.cores.as_ref());
         let time = Duration::from_secs_f64(settings.peak_seconds.unwrap_or(settings.seconds));
         // Few large responses complete per turn, so they need more time for the same precision.
-        let extent = Extent::Time(if kind.is_large() { 2 * time } else { time });
+        let extent = Extent::Time(if is_large { 2 * time } else { time });
         let mut store = |index: usize, update: &dyn Fn(&mut Round)| update(&mut results[order[index]]);
         match workload {
+            Workload::Joins => {
+                let load = async |index, watch: &Arc<Watch>| {
+                    let plan = self.request_plan(host(index), RequestKind { tls: true, ..SMALL }, until_stopped(None));
+                    join::joins(RequestPlan { connections: LARGE_CONCURRENCY, ..plan }, watch).await
+                };
+                for (index, run) in alternate::measure(&proxies, cores, extent, load).await?.iter().enumerate() {
+                    store(index, &|round| round.joins_peak = Some(run.clone()));
+                }
+            }
             Workload::RoundTrips => {
                 let load = async |index, watch: &Arc<Watch>| {
                     load::tunnels(&self.tunnel_plan(host(index), until_stopped(None)), watch).await
@@ -152,7 +164,7 @@ impl Bench {
         let pace = |rate| Pace::new(Some(rate), (time / 4).min(Duration::from_millis(500)), time);
         for round in 0..self.settings.rounds {
             self.next_step(&format!("half load, round {} of {}", round + 1, self.settings.rounds));
-            for subject in self.subjects_where(|subject| subject.load) {
+            for subject in self.subjects_where(|subject| subject.runs(Workload::RoundTrips)) {
                 let (_fleet, replicas) = self.start(subject, 1, Setup::default()).await?;
                 let (host, pid, result) =
                     (&replicas[0].host, replicas[0].process.pid(), &mut runs[subject].rounds[round]);

@@ -269,19 +269,20 @@ impl Round {
             };
             Some(Peak { workload, rate, core: measured.core, failures: run.errors })
         };
-        let requests = |kind, measured: &Measured<RequestRun>| Peak {
-            workload: Workload::Requests(kind),
+        let requests = |workload, measured: &Measured<RequestRun>| Peak {
+            workload,
             rate: measured.per_core(|run| run.per_second),
             core: measured.core,
             failures: measured.run.errors + measured.run.wrong_shard,
         };
         let first = [
+            self.joins_peak.as_ref().map(|measured| requests(Workload::Joins, measured)),
             tunnels(Workload::RoundTrips, self.tunnels_peak.as_ref()),
             tunnels(Workload::Opening, self.tunnels_opened.as_ref()),
-            self.requests_peak.as_ref().map(|measured| requests(SMALL, measured)),
-            self.posts_peak.as_ref().map(|measured| requests(POST, measured)),
+            self.requests_peak.as_ref().map(|measured| requests(Workload::Requests(SMALL), measured)),
+            self.posts_peak.as_ref().map(|measured| requests(Workload::Requests(POST), measured)),
         ];
-        let kinds = self.kinds_peak.iter().map(move |run| requests(run.kind, &run.measured));
+        let kinds = self.kinds_peak.iter().map(move |run| requests(Workload::Requests(run.kind), &run.measured));
         first.into_iter().flatten().chain(kinds).chain(tunnels(Workload::Turn, self.turn_peak.as_ref()))
     }
 

@@ -9,7 +9,11 @@ use std::{
 use anyhow::{Context, bail};
 use tokio::process::Command;
 
-use super::{Options, workloads::SPLITS_LABEL};
+use super::{
+    Options,
+    result::RequestKind,
+    workloads::{SPLITS_LABEL, Workload},
+};
 use crate::{
     haproxy::{CONSISTENT_HASH, HASH_ONLY, KUBERNETES, TUNED, TUNED_FOR_LARGE_BODIES},
     launch::{Host, Proxy},
@@ -18,6 +22,8 @@ use crate::{
 
 /// IDs of the subjects that have their own column in the summary table.
 pub(super) const BASELINE_ID: &str = "roompin-baseline";
+pub(super) const PLAIN_ID: &str = "roompin-plain";
+pub(super) const PINGORA_ID: &str = "pingora";
 pub(super) const NGINX_ID: &str = "nginx";
 pub(super) const TUNED_ID: &str = "haproxy-tuned";
 pub(super) const HASH_ONLY_ID: &str = "haproxy-hash-only";
@@ -54,6 +60,16 @@ impl Subject {
         let (extra_config, host) = (String::new(), Host::loopback(0)?);
         Ok(Self { id, name, version, proxy, extra_config, host, load: true, memory: true, turn: true, splits: false })
     }
+
+    /// Returns whether the proxy is measured under a workload.
+    pub(super) fn runs(&self, workload: Workload) -> bool {
+        match workload {
+            Workload::Requests(RequestKind { pingora: true, .. }) => self.load,
+            _ if self.id == PINGORA_ID => false,
+            Workload::Turn => self.load && self.turn,
+            _ => self.load,
+        }
+    }
 }
 
 /// Returns the subjects, with the Roompin under test first.
@@ -68,6 +84,10 @@ pub(super) async fn select(options: &Options) -> anyhow::Result<Vec<Subject>> {
     }
     let (all, with_splits) = (options.is_complete(), options.selects(SPLITS_LABEL));
     let mut subjects = vec![Subject { splits: with_splits, ..ours }];
+    if let Some(binary) = &options.plain {
+        let plain = roompin(PLAIN_ID, "Roompin, plain build", binary, options.proxy_config.as_ref()).await?;
+        subjects.push(Subject { memory: false, ..plain });
+    }
     let haproxy = version(&options.haproxy, "-v").await?;
     // The version line has the form `HAProxy version 3.2.0-…`.
     let number = haproxy.split([' ', '-']).nth(2).unwrap_or_default();
@@ -89,6 +109,11 @@ pub(super) async fn select(options: &Options) -> anyhow::Result<Vec<Subject>> {
         let nginx = nginx.replace("nginx version: nginx/", "nginx ");
         let subject = Subject::new(NGINX_ID, nginx.clone(), nginx, Proxy::Nginx(options.nginx.clone()))?;
         subjects.push(Subject { memory: false, turn: false, ..subject });
+    }
+    if let Some(binary) = &options.pingora {
+        let name = "bare pingora".to_owned();
+        let subject = Subject::new(PINGORA_ID, name.clone(), name, Proxy::Pingora(binary.clone()))?;
+        subjects.push(Subject { memory: false, ..subject });
     }
     Ok(subjects)
 }

@@ -5,8 +5,8 @@ use super::{
     result::{ShardChange, SubjectRun, VersusRun},
     rows::Better,
     splits::{GAPS_MS, TYPICAL_REPLICAS},
-    subjects::{BASELINE_ID, HAPROXY_ID_PREFIX, HASH_ONLY_ID, KUBERNETES_ID, NGINX_ID, TUNED_ID},
-    workloads::Idle,
+    subjects::{BASELINE_ID, HAPROXY_ID_PREFIX, HASH_ONLY_ID, KUBERNETES_ID, NGINX_ID, PINGORA_ID, PLAIN_ID, TUNED_ID},
+    workloads::{Idle, Workload},
 };
 use crate::{
     stats::{median, ratio},
@@ -20,11 +20,24 @@ const MIN_BUSY: f64 = 0.95;
 /// Marks a rate that was measured below [`MIN_BUSY`].
 const UNSATURATED_MARK: &str = "†";
 
-/// The proxies that Roompin is compared with: the prefix of their IDs, and the headings of their figure and ratio.
-const PEERS: [(&str, [&str; 2]); 3] = [
-    (BASELINE_ID, ["Baseline", "Roompin ÷ baseline"]),
-    (HAPROXY_ID_PREFIX, ["HAProxy, tuned", "Roompin ÷ HAProxy"]),
-    (NGINX_ID, ["nginx", "Roompin ÷ nginx"]),
+/// A group of columns that compares a build of Roompin with another proxy.
+struct Comparison {
+    /// Whether the ratio refers to the plain build instead of the one under test.
+    is_plain: bool,
+    /// The prefix of the IDs of the other proxy's configurations.
+    peer: &'static str,
+    /// The heading of the other proxy's figure, unless an earlier column has it.
+    figure: Option<&'static str>,
+    ratio: &'static str,
+}
+
+const COMPARISONS: [Comparison; 4] = [
+    Comparison { is_plain: false, peer: BASELINE_ID, figure: Some("Baseline"), ratio: "Roompin ÷ baseline" },
+    Comparison {
+        is_plain: false, peer: HAPROXY_ID_PREFIX, figure: Some("HAProxy, tuned"), ratio: "Roompin ÷ HAProxy"
+    },
+    Comparison { is_plain: true, peer: HAPROXY_ID_PREFIX, figure: None, ratio: "Plain build ÷ HAProxy" },
+    Comparison { is_plain: false, peer: NGINX_ID, figure: Some("nginx"), ratio: "Roompin ÷ nginx" },
 ];
 
 /// One value for each round or run of a proxy.
@@ -33,10 +46,11 @@ type Values<'a> = &'a dyn Fn(&SubjectRun) -> Vec<f64>;
 impl VersusRun {
     /// Renders the tables that have rows, separated by blank lines.
     pub(crate) fn summary(&self, render: impl Fn(&Table) -> String) -> String {
-        let mut speed = Table::new(["", "Roompin"].into_iter().chain(self.peers().flat_map(|(_, headings)| headings)));
+        let headings = self.comparisons().flat_map(|(_, columns)| columns.figure.into_iter().chain([columns.ratio]));
+        let mut speed = Table::new(["", "Roompin"].into_iter().chain(headings));
         speed.add_section("Operations per second on one core", self.throughput_rows());
         speed.add_section("Process memory (RSS), KiB", self.memory_rows());
-        let tables = [speed, self.split_table()];
+        let tables = [speed, self.pingora_table(), self.split_table()];
         tables.iter().filter(|table| !table.rows.is_empty()).map(render).collect::<Vec<_>>().join("\n\n")
     }
 
@@ -86,42 +100,61 @@ impl VersusRun {
         self.subjects.iter().find(|subject| subject.id == id)
     }
 
-    fn peers(&self) -> impl Iterator<Item = (&'static str, [&'static str; 2])> {
-        PEERS.into_iter().filter(|(prefix, _)| self.subjects.iter().any(|subject| subject.id.starts_with(prefix)))
+    /// Returns the comparisons whose proxies were measured, each with its build of Roompin.
+    fn comparisons(&self) -> impl Iterator<Item = (&SubjectRun, &'static Comparison)> {
+        COMPARISONS.iter().filter_map(|comparison| {
+            let build = if comparison.is_plain { self.subject(PLAIN_ID) } else { self.subjects.first() };
+            let has_peer = self.subjects.iter().any(|subject| subject.id.starts_with(comparison.peer));
+            build.filter(|_| has_peer).map(|build| (build, comparison))
+        })
     }
 
     /// Builds a row that compares Roompin with the configuration of each peer that has the best median, or returns
     /// `None` if Roompin has no values. `busy` gives the use of the proxy's core in measurements that should saturate it.
     fn comparison(&self, label: &str, better: Better, values: Values<'_>, busy: Values<'_>) -> Option<Vec<Cell>> {
         let ours = self.subjects.first().filter(|ours| !values(ours).is_empty())?;
-        let gain = |value: f64| if better == Better::Higher { value } else { 1.0 / value };
         let cell = |subject: &SubjectRun| {
             let mark = if median(&busy(subject)).is_some_and(|busy| busy < MIN_BUSY) { UNSATURATED_MARK } else { "" };
             Cell::number(format!("{}{mark}", format_number(median(&values(subject)).unwrap_or(f64::NAN))))
         };
-        let ratio_cell = |(ratio, [low, high]): (f64, [f64; 2])| {
-            let tone = better.judge((ratio, [low, high]));
-            let verdict = match tone {
-                Tone::Good => "better: ",
-                Tone::Bad => "worse: ",
-                _ => "",
-            };
-            let [low, high] = [low, high].map(|bound| format!("{bound:.2}"));
-            let spread = if low == high { String::new() } else { format!(" ({low} to {high})") };
-            Cell::number(format!("{verdict}{ratio:.2}{spread}")).with_tone(tone)
-        };
+
         let mut row = vec![Cell::text(label), cell(ours)];
-        for (prefix, _) in self.peers() {
-            let configurations = self.subjects.iter().filter(|subject| subject.id.starts_with(prefix));
-            let measured = configurations.filter_map(|other| Some((gain(median(&values(other))?), other)));
-            row.extend(match measured.max_by(|a, b| a.0.total_cmp(&b.0)) {
-                Some((_, best)) => {
-                    [cell(best), ratio(&values(ours), &values(best)).map(ratio_cell).unwrap_or_default()]
-                }
-                None => [Cell::number("—"), Cell::default()],
-            });
+        for (build, comparison) in self.comparisons() {
+            let best = self.best(comparison.peer, better, values);
+            row.extend(comparison.figure.map(|_| best.map_or_else(|| Cell::number("—"), cell)));
+            row.push(best.map(|best| ratio_cell(better, &values(build), &values(best))).unwrap_or_default());
         }
         Some(row)
+    }
+
+    /// Returns the configuration with the best median among those whose ID has this prefix.
+    fn best(&self, prefix: &str, better: Better, values: Values<'_>) -> Option<&SubjectRun> {
+        let gain = |value: f64| if better == Better::Higher { value } else { 1.0 / value };
+
+        let configurations = self.subjects.iter().filter(|subject| subject.id.starts_with(prefix));
+        let measured = configurations.filter_map(|other| Some((gain(median(&values(other))?), other)));
+        measured.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, best)| best)
+    }
+
+    /// Compares bare pingora with HAProxy, and with the build of Roompin that is compiled in the same way.
+    fn pingora_table(&self) -> Table {
+        let mut table = Table::new(["The limit of pingora", "Bare pingora", "Bare ÷ HAProxy", "Plain build ÷ bare"]);
+        let plain = self.subject(PLAIN_ID).or(self.subjects.first());
+        let Some((bare, plain)) = self.subject(PINGORA_ID).zip(plain) else { return table };
+
+        let row = |workload: Workload| {
+            let rates = bare.rates(workload);
+            let haproxy = self.best(HAPROXY_ID_PREFIX, Better::Higher, &|subject| subject.rates(workload))?;
+
+            Some(vec![
+                Cell::text(workload.label()),
+                Cell::number(format_number(median(&rates)?)),
+                ratio_cell(Better::Higher, &rates, &haproxy.rates(workload)),
+                ratio_cell(Better::Higher, &plain.rates(workload), &rates),
+            ])
+        };
+        table.rows.extend(self.workloads().into_iter().filter_map(row));
+        table
     }
 
     fn throughput_rows(&self) -> Vec<Vec<Cell>> {
@@ -168,4 +201,19 @@ impl VersusRun {
         table.rows.extend(races.into_iter().chain(changes));
         table
     }
+}
+
+/// Formats the median and the spread of the rounds' ratios. The cell is empty if either proxy has no values.
+fn ratio_cell(better: Better, ours: &[f64], theirs: &[f64]) -> Cell {
+    let Some((ratio, spread)) = ratio(ours, theirs) else { return Cell::default() };
+    let tone = better.judge((ratio, spread));
+    let verdict = match tone {
+        Tone::Good => "better: ",
+        Tone::Bad => "worse: ",
+        _ => "",
+    };
+
+    let [low, high] = spread.map(|bound| format!("{bound:.2}"));
+    let spread = if low == high { String::new() } else { format!(" ({low} to {high})") };
+    Cell::number(format!("{verdict}{ratio:.2}{spread}")).with_tone(tone)
 }

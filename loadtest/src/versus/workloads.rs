@@ -28,6 +28,7 @@ pub(super) const SPLITS_LABEL: &str = "Split rooms";
 /// A workload that is measured at peak load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Workload {
+    Joins,
     RoundTrips,
     Opening,
     Requests(RequestKind),
@@ -35,7 +36,8 @@ pub(super) enum Workload {
 }
 
 impl Workload {
-    pub(super) const ALL: [Self; 20] = [
+    pub(super) const ALL: [Self; 21] = [
+        Self::Joins,
         Self::RoundTrips,
         Self::Opening,
         Self::Requests(SMALL),
@@ -60,6 +62,7 @@ impl Workload {
 
     pub(super) fn label(self) -> String {
         match self {
+            Self::Joins => "Complete joins".to_owned(),
             Self::RoundTrips => "WebSocket round trips".to_owned(),
             Self::Opening => "WebSockets opened".to_owned(),
             Self::Requests(kind) => kind.label(),

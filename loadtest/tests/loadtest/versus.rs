@@ -37,6 +37,7 @@ fn quick_comparison_is_complete_and_shows_haproxy_splits() {
         for measured in kinds.iter().chain([&round["requests_peak"], &round["posts_peak"]]) {
             assert!(measured["run"]["requests"].as_u64() > Some(0), "{id}: {measured}");
         }
+        assert!(round["joins_peak"]["run"]["requests"].as_u64() > Some(0), "{id}");
         assert!(round["tunnels_peak"]["run"]["round_trips"].as_u64() > Some(0), "{id}");
     }
     for subject in [ours, tuned, large] {
@@ -99,6 +100,21 @@ fn only_selected_rows_are_measured() {
 }
 
 #[test]
+fn plain_build_and_bare_pingora_get_their_own_ratios() {
+    let pingora = proxy().with_file_name("bare-pingora");
+    let output = run(
+        "versus haproxy --quick --rows pingora --rows trips --summary-only --proxy",
+        &[&proxy(), &"--plain", &proxy(), &"--pingora", &pingora],
+    );
+    let text = output_text(&output);
+    assert!(output.status.success(), "{text}");
+
+    let (speed, limit) = text.split_once("The limit of pingora").expect(&text);
+    assert!(speed.contains("Plain build ÷ HAProxy") && speed.contains("WebSocket round trips"), "{text}");
+    assert!(limit.contains("HTTP/2, small response, TLS, pingora") && !limit.contains("WebSocket"), "{text}");
+}
+
+#[test]
 fn cost_is_measured_for_each_number_of_shards() {
     let output = run("shards --shards 2,10 --rounds 1 --duration 200ms --json --proxy", &[&proxy()]);
     assert!(output.status.success(), "{}", output_text(&output));
@@ -123,8 +139,9 @@ fn training_runs_only_roompin_and_lets_it_exit() {
     let (config, snapshot) = (dir.path().join("extra.yaml"), dir.path().join("pins"));
     fs::write(&config, format!("snapshot: {{ path: {}, interval: 1h }}", snapshot.display())).unwrap();
     let output = run(
-        "versus haproxy --train --quick --rows streams --haproxy /missing --proxy",
+        "versus haproxy --train --quick --rows streams --rows joins --haproxy /missing --proxy",
         &[&proxy(), &"--proxy-config", &config],
     );
     assert!(output.status.success() && fs::metadata(snapshot).unwrap().len() > 1000, "{}", output_text(&output));
+    assert!(!output_text(&output).contains("Complete joins"), "joins are kept out of the training");
 }

@@ -1,0 +1,132 @@
+//! Joins meetings as a browser does on its first visit, in a closed loop.
+//!
+//! A join is a full TLS handshake, the page and its files over HTTP/2, and a WebSocket on a second TLS connection that
+//! carries a login. Stub shards echo the login's messages.
+
+use std::{cell::RefCell, iter, sync::Arc};
+
+use anyhow::{Context, ensure};
+use futures_util::{SinkExt, StreamExt, future::try_join_all};
+use hyper::header::HeaderValue;
+use rustls::{ClientConfig, client::Resumption};
+use tokio_tungstenite::{
+    client_async,
+    tungstenite::{Message, client::IntoClientRequest},
+};
+
+use super::{Placements, RequestPlan, Watch, http2, on_thread, room_name, tasks, tls};
+use crate::{
+    http::Shards,
+    result::RequestRun,
+    runtime::one_thread,
+    stub::{RESPONSE_SIZE_PARAM, SHARD_HEADER},
+    xmpp,
+};
+
+/// Sizes and numbers of the page's files, which total 5 MB.
+pub(crate) const PAGE: [(usize, usize); 4] = [(3_500_000, 1), (1_000_000, 1), (300_000, 1), (10_000, 20)];
+/// Sizes and numbers of the queries, presences and session descriptions with which a client enters a room.
+const STANZAS: [(&str, usize, usize); 3] = [("iq", 300, 12), ("presence", 800, 6), ("iq", 8_000, 2)];
+/// Number of consecutive joins that enter the same room.
+const ROOM_SIZE: usize = 5;
+/// The smallest cache in which rustls keeps a server's session tickets.
+const SESSION_CACHE_SIZE: usize = 16;
+
+/// Measures complete joins, with `plan.connections` in progress at a time. It counts each join as one request.
+pub(crate) async fn joins(plan: RequestPlan, watch: &Arc<Watch>) -> anyhow::Result<RequestRun> {
+    on_thread("joins", watch, move |watch| {
+        let browser = Browser::new(&plan)?;
+        let next_number = RefCell::new(0..);
+        let join = async |(): &mut ()| {
+            let number = next_number.borrow_mut().next().unwrap_or_default();
+            browser.join(number / ROOM_SIZE % plan.rooms).await
+        };
+
+        let wrong_shard = || browser.placements.borrow().wrong;
+        let load = tasks::closed_loop(vec![(); plan.connections], &plan.pace, watch, join, wrong_shard);
+        let (measured, errors) = one_thread()?.block_on(load);
+        Ok(measured.into_request_run(&plan, errors, wrong_shard()))
+    })
+    .await
+}
+
+struct Browser<'p> {
+    plan: &'p RequestPlan,
+    tls: ClientConfig,
+    login: Vec<Message>,
+    shards: RefCell<Shards>,
+    placements: RefCell<Placements>,
+}
+
+impl<'p> Browser<'p> {
+    fn new(plan: &'p RequestPlan) -> anyhow::Result<Self> {
+        let tls = tls::client_config(plan.certificate.as_deref().context("a join needs a certificate")?)?;
+        let placements = Placements::new(plan.rooms).into();
+
+        Ok(Self { plan, tls, login: login(), shards: RefCell::default(), placements })
+    }
+
+    async fn join(&self, room: usize) -> anyhow::Result<()> {
+        // The WebSocket may resume the TLS session of its own page, but not that of another join.
+        let mut tls = self.tls.clone();
+        tls.resumption = Resumption::in_memory_sessions(SESSION_CACHE_SIZE);
+
+        let name = room_name(self.plan.seed, room);
+        self.load_page(&name, tls.clone()).await?;
+
+        let shard = self.log_in(&name, tls).await?;
+        let shard = self.shards.borrow_mut().id(shard.as_bytes()).context("too many shards")?;
+        self.placements.borrow_mut().record(room, shard);
+        Ok(())
+    }
+
+    async fn load_page(&self, room: &str, mut tls: ClientConfig) -> anyhow::Result<()> {
+        let target = self.plan.target;
+        tls.alpn_protocols = vec![http2::ALPN.to_vec()];
+        let mut connection = http2::connect(target, &Arc::new(tls)).await?;
+        http2::get(&mut connection, format!("https://{target}/{room}"), None).await?;
+
+        let load_file = async |size| {
+            let url = format!("https://{target}/libs/_unlock?{RESPONSE_SIZE_PARAM}={size}");
+            http2::get(&mut connection.clone(), url, Some(size)).await
+        };
+        let sizes = PAGE.into_iter().flat_map(|(size, count)| iter::repeat_n(size, count));
+        try_join_all(sizes.map(load_file)).await.map(drop)
+    }
+
+    /// Returns the name of the shard that has served the WebSocket.
+    async fn log_in(&self, room: &str, tls: ClientConfig) -> anyhow::Result<HeaderValue> {
+        let target = self.plan.target;
+        let mut request = format!("ws://{target}/xmpp-websocket?room={room}").into_client_request()?;
+        request.headers_mut().insert("sec-websocket-protocol", HeaderValue::from_static("xmpp"));
+        request.headers_mut().insert("user-agent", HeaderValue::from_static("Mozilla/5.0"));
+        let (mut socket, response) = client_async(request, tasks::connect(target, &Arc::new(tls)).await?).await?;
+
+        for message in &self.login {
+            socket.send(message.clone()).await?;
+            let echo = socket.next().await.context("the WebSocket was closed")??;
+            ensure!(echo == *message, "the echo differs from the message");
+        }
+
+        socket.close(None).await?;
+        response.headers().get(SHARD_HEADER).cloned().context("the response is not from a stub shard")
+    }
+}
+
+/// Returns the messages with which a client logs in and enters a room.
+fn login() -> Vec<Message> {
+    let open = xmpp::open("localhost");
+    let negotiation = [
+        &open,
+        "<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='ANONYMOUS'/>",
+        &open,
+        "<iq xmlns='jabber:client' type='set' id='bind'><bind xmlns='urn:ietf:params:xml:ns:xmpp-bind'/></iq>",
+        "<enable xmlns='urn:xmpp:sm:3' resume='true'/>",
+    ];
+
+    let stanzas = STANZAS.into_iter().flat_map(|(name, size, count)| {
+        let child = "<parameter xmlns='urn:xmpp:jingle:1' name='a' value='b'/>";
+        iter::repeat_n(format!("<{name} xmlns='jabber:client'>{}</{name}>", child.repeat(size / child.len())), count)
+    });
+    negotiation.into_iter().map(String::from).chain(stanzas).map(Message::text).collect()
+}
