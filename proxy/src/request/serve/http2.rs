@@ -127,6 +127,7 @@ async fn run<'a>(
         h2_wakeup: Wakeup::new(),
         requests,
         requests_wakeup: Wakeup::new(),
+        has_polled_requests: false,
         origin: Origin::new(endpoints.peer, settings.trusted()).over_tls(true),
         settings,
         source: permit.reservation.source(),
@@ -194,6 +195,8 @@ struct Connection<'a, 's> {
     h2_wakeup: Wakeup,
     requests: &'s mut Requests<'a>,
     requests_wakeup: Wakeup,
+    /// Whether the last poll ran the requests instead of `h2`.
+    has_polled_requests: bool,
     /// The settings at the time of the last request, and the origin that was derived from them.
     settings: Arc<Settings>,
     origin: Origin,
@@ -246,22 +249,44 @@ impl Connection<'_, '_> {
         }
     }
 
-    /// Polls the requests and `h2` in turn until neither can make progress, and then sends their frames. Returns
-    /// `Ready` when the connection has closed. Tokio's cooperative budget ends the loop on a busy connection.
+    /// Polls either the requests or `h2`, and sends their frames once neither can make progress. Returns `Ready` when
+    /// the connection has closed.
+    ///
+    /// If one part wakes the other, the task is scheduled again. A busy thread then runs the same part of many
+    /// connections in a row, which keeps that part's code in the processor's caches.
     fn poll_streams(&mut self) -> Poll<Result<(), ConnectionError>> {
-        let mut has_polled_h2 = false;
-        loop {
-            while let Some(mut cx) = self.requests_wakeup.take() {
-                while let Poll::Ready(Some(outcome)) = self.requests.poll_next_unpin(&mut cx) {
-                    self.idle_since = Instant::now();
-                    self.cancelled = self.cancelled.saturating_add(u32::from(outcome == Outcome::Cancelled));
-                }
+        let is_h2_due = self.has_polled_requests && self.h2_wakeup.is_woken();
+        self.has_polled_requests = !is_h2_due && self.requests_wakeup.is_woken();
+
+        if self.has_polled_requests {
+            self.poll_requests()?;
+        } else if self.poll_h2()?.is_ready() {
+            return Poll::Ready(Ok(()));
+        }
+
+        let is_idle = !self.h2_wakeup.is_woken() && !self.requests_wakeup.is_woken();
+        if is_idle {
+            let _ = self.socket.poll_send(&mut self.h2_wakeup.context())?;
+        }
+        Poll::Pending
+    }
+
+    /// Runs the requests that have been woken. Tokio's cooperative budget limits the time for which they run.
+    fn poll_requests(&mut self) -> Result<(), ConnectionError> {
+        while let Some(mut cx) = self.requests_wakeup.take() {
+            while let Poll::Ready(Some(outcome)) = self.requests.poll_next_unpin(&mut cx) {
+                self.idle_since = Instant::now();
+                self.cancelled = self.cancelled.saturating_add(u32::from(outcome == Outcome::Cancelled));
             }
-            if self.cancelled > MAX_CANCELLED.max(self.accepted / 2) {
-                return Poll::Ready(Err(ConnectionError::TooManyResets));
-            }
-            let Some(mut cx) = self.h2_wakeup.take() else { break };
-            has_polled_h2 = true;
+        }
+
+        let cancels_too_many = self.cancelled > MAX_CANCELLED.max(self.accepted / 2);
+        if cancels_too_many { Err(ConnectionError::TooManyResets) } else { Ok(()) }
+    }
+
+    /// Reads and writes frames, and accepts new streams.
+    fn poll_h2(&mut self) -> Poll<Result<(), ConnectionError>> {
+        while let Some(mut cx) = self.h2_wakeup.take() {
             match self.h2.poll_accept(&mut cx)? {
                 Poll::Ready(Some((request, respond))) => {
                     self.h2_wakeup.wake();
@@ -270,9 +295,6 @@ impl Connection<'_, '_> {
                 Poll::Ready(None) => return Poll::Ready(Ok(())),
                 Poll::Pending => {}
             }
-        }
-        if has_polled_h2 {
-            let _ = self.socket.poll_send(&mut self.h2_wakeup.context())?;
         }
         Poll::Pending
     }

@@ -46,6 +46,10 @@ impl Wakeup {
         self.waker.wake_by_ref();
     }
 
+    pub(super) fn is_woken(&self) -> bool {
+        self.state.is_woken.load(SeqCst)
+    }
+
     /// Stops waking the task, which must call [`Self::suspend`] before it returns `Pending`.
     pub(super) fn resume(&self) {
         self.state.task.take();
@@ -63,7 +67,7 @@ impl Wakeup {
     /// Makes the part wake the task again.
     pub(super) fn suspend(&self, task: &Waker) {
         self.state.task.register(task);
-        if self.state.is_woken.load(SeqCst) {
+        if self.is_woken() {
             task.wake_by_ref();
         }
     }
