@@ -2,7 +2,10 @@
 
 use std::{
     any::Any,
+    future::poll_fn,
+    mem,
     sync::Arc,
+    task::Poll,
     time::{Duration, Instant},
 };
 
@@ -58,6 +61,22 @@ fn attached(ctx: &mut Context) -> Result<&mut HookContext> {
 /// Returns the error with which a hook ends a request.
 fn refuse(refusal: Refusal) -> Box<Error> {
     Error::because(InternalError, "request refused", refusal)
+}
+
+/// Lets the other tasks that are ready run first. A busy thread then runs the same stage of many requests in a row, which
+/// keeps that stage's code in the processor's caches. Tokio's `yield_now` would also wait for the next poll of the sockets.
+async fn end_stage() {
+    let mut has_yielded = false;
+
+    poll_fn(|cx| {
+        if mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
 }
 
 #[async_trait]
@@ -176,6 +195,8 @@ impl ProxyHttp for PingoraHooks {
         upstream: &mut RequestHeader,
         ctx: &mut Context,
     ) -> Result<()> {
+        end_stage().await;
+
         let HookContext { request, request_id, lease, .. } = attached(ctx)?;
         let headers = &session.req_header().headers;
         for name in headers.keys().filter(|name| request.origin.forbids(name.as_str())) {
@@ -233,6 +254,8 @@ impl ProxyHttp for PingoraHooks {
         response: &mut ResponseHeader,
         ctx: &mut Context,
     ) -> Result<()> {
+        end_stage().await;
+
         responses::validate(response)
             .map_err(|error| Error::explain(InvalidHTTPHeader, error.to_string()).into_up())?;
         if response.status.is_informational() {
