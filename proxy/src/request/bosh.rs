@@ -3,13 +3,16 @@
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use http::{HeaderValue, Method};
+use http::Method;
 use router_core::room::{Request, Target};
-
-use super::http1::response::LocalResponse;
 
 /// Maximum length of a session ID. Prosody's IDs have 36 characters.
 const MAX_ID_LEN: usize = 256;
+
+/// A response that creates a session without any login mechanism. Jigasi then gives up, whereas it retries after any HTTP
+/// error.
+pub(crate) const CALL_REFUSAL: &str = "<body xmlns='http://jabber.org/protocol/httpbind' sid='refused' wait='60' \
+    requests='2' hold='1' ver='1.6' xmlns:stream='http://etherx.jabber.org/streams'><stream:features/></body>";
 
 /// Returns whether this is a BOSH request without a room, which must be routed by the session ID in its body.
 pub(crate) fn is_roomless(method: &[u8], request: &Request<'_>, target: &Target) -> bool {
@@ -20,14 +23,6 @@ pub(crate) fn is_roomless(method: &[u8], request: &Request<'_>, target: &Target)
 /// Returns whether the URL has the parameter that marks a telephone call.
 pub(crate) fn is_call(request: &Request<'_>) -> bool {
     request.query.is_some_and(|query| query.split(|&byte| byte == b'&').any(|pair| pair == b"roompin=gateway"))
-}
-
-/// Returns a session that offers no login mechanism. Jigasi then gives up, whereas it retries after any HTTP error.
-pub(crate) fn call_refusal() -> LocalResponse {
-    let body = "<body xmlns='http://jabber.org/protocol/httpbind' xmlns:stream='http://etherx.jabber.org/streams' \
-                sid='refused' wait='60' requests='2' hold='1' ver='1.6'><stream:features/></body>";
-
-    LocalResponse::uncached(200, HeaderValue::from_static("text/xml; charset=utf-8"), body)
 }
 
 /// Returns the session ID (`sid`) from the `<body>` tag of a request or response. A request without an ID creates a

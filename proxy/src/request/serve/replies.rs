@@ -2,6 +2,8 @@
 
 use std::{net::SocketAddr, time::Instant};
 
+use http::HeaderValue;
+
 use super::ConnectionHandler;
 use crate::{
     metrics::{FrontRefusal, RequestOutcome},
@@ -12,6 +14,7 @@ use crate::{
         http1::{
             client::{ClientStream, ReadHeadError},
             refusal::Refusal,
+            response::LocalResponse,
         },
         info::{GeneratedId, RequestInfo},
         routes::{Arrival, Decision, ProcessState, Reply, ReplyKind},
@@ -44,8 +47,14 @@ impl ConnectionHandler {
         let room = routed.key()?;
         let shard = routed.shard()?;
 
-        let is_refused = bosh::session(body).is_none() && self.shared.modules.refuses_call(room, &shard.name);
-        is_refused.then(|| Box::new(Reply { response: bosh::call_refusal(), kind: ReplyKind::Denied, route: None }))
+        let is_new_session = bosh::session(body).is_none();
+        if !is_new_session || !self.shared.modules.refuses_call(room, &shard.name) {
+            return None;
+        }
+
+        let content_type = HeaderValue::from_static("text/xml; charset=utf-8");
+        let response = LocalResponse::uncached(200, content_type, bosh::CALL_REFUSAL);
+        Some(Box::new(Reply { response, kind: ReplyKind::Denied, route: None }))
     }
 
     /// Updates the metrics and writes the access log line for a response of the proxy itself.
