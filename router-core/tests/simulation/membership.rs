@@ -111,6 +111,22 @@ fn distant_replicas_do_not_suspect_each_other() {
     }
 }
 
+/// Round trips suddenly rise from almost nothing to between 400 and 800 ms, as after a route change.
+#[test]
+fn sudden_rise_in_latency_marks_no_replica_down() {
+    for seed in 0..SEEDS {
+        let latency = [200, 250, 300, 400][usize::try_from(seed % 4).expect("small")] * MS;
+        let mut world = World::settled(seed, replicas(seed));
+
+        let hosts = world.hosts.len();
+        let paths = (0..hosts).flat_map(|from| (0..hosts).map(move |to| (from, to)));
+        world.net.slow = paths.map(|path| (path, latency - 10 * MS..=latency + 10 * MS)).collect();
+
+        world.run_for(15 * SECOND);
+        world.assert_stable_membership();
+    }
+}
+
 /// Two replicas that lose their connection reach each other indirectly. A replica with no indirect path stays up if it
 /// reconnects in time.
 #[test]

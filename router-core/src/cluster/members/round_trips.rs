@@ -23,8 +23,8 @@ pub(super) struct RoundTrips {
     /// Send times of messages awaiting a response, by peer and probe number (`None` for an announcement).
     sent_at: BTreeMap<(ReplicaId, Option<u8>), Timestamp>,
     samples: BTreeMap<ReplicaId, Vec<Duration>>,
-    /// Round-trip time of the most distant replica, plus a 50 % margin.
-    rtt_allowance: Duration,
+    /// Round-trip time of the most distant replica.
+    farthest: Duration,
 }
 
 impl RoundTrips {
@@ -39,38 +39,50 @@ impl RoundTrips {
         self.sent_at.insert((to, probe), now);
     }
 
-    /// Records a received datagram. Returns `true` if the timeouts must grow as a result.
-    pub(super) fn received(&mut self, from: ReplicaId, message: &Message<Identity>, now: Timestamp) -> bool {
+    /// Records a received datagram. Returns its round-trip time if it is a response.
+    pub(super) fn received(
+        &mut self,
+        from: ReplicaId,
+        message: &Message<Identity>,
+        now: Timestamp,
+    ) -> Option<Duration> {
         let probe = match message {
             Message::Feed => None,
             Message::Ack(number) => Some(*number),
-            _ => return false,
+            _ => return None,
         };
-        let Some(at) = self.sent_at.remove(&(from, probe)) else { return false };
+        let round_trip = now.since(self.sent_at.remove(&(from, probe))?);
+
         let samples = self.samples.entry(from).or_default();
-        samples.insert(0, now.since(at));
+        samples.insert(0, round_trip);
         samples.truncate(SAMPLE_COUNT);
-        self.update_allowance()
+        self.update_farthest();
+
+        Some(round_trip)
     }
 
     /// Discards the samples of a disconnected replica.
     pub(super) fn forget(&mut self, replica: ReplicaId) {
         self.samples.remove(&replica);
         self.sent_at.retain(|(to, _), _| *to != replica);
-        self.update_allowance();
+        self.update_farthest();
     }
 
-    fn update_allowance(&mut self) -> bool {
-        let farthest =
-            self.samples.values().filter_map(|samples| samples.iter().min()).max().copied().unwrap_or_default();
-        let before = std::mem::replace(&mut self.rtt_allowance, farthest.min(MAX_RTT) * 3 / 2);
-        self.rtt_allowance > before.max(BASE_RTT)
+    fn update_farthest(&mut self) {
+        let farthest = self.samples.values().filter_map(|samples| samples.iter().min()).max();
+        self.farthest = farthest.copied().unwrap_or_default();
     }
 
-    /// Scales one of foca's timeouts to the measured round-trip time.
+    /// Scales one of foca's timeouts to the round-trip time of the most distant replica.
     pub(super) fn scaled(&self, time: Duration) -> Duration {
-        time.mul_f64(self.rtt_allowance.max(BASE_RTT).as_secs_f64() / BASE_RTT.as_secs_f64())
+        scale_to(self.farthest, time)
     }
+}
+
+/// Scales one of foca's timeouts to a round-trip time, with a margin of 50 %.
+pub(super) fn scale_to(round_trip: Duration, time: Duration) -> Duration {
+    let allowance = round_trip.min(MAX_RTT) * 3 / 2;
+    time.mul_f64(allowance.max(BASE_RTT).as_secs_f64() / BASE_RTT.as_secs_f64())
 }
 
 /// Returns whether a timer waits for a response from other replicas.

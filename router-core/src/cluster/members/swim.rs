@@ -8,13 +8,13 @@ use std::{
 };
 
 use bytes::{Buf, BufMut};
-use foca::{Codec as _, Config, Header, Identity as _, Member, PeriodicParams, State};
+use foca::{Codec as _, Config, Header, Identity as _, Member, PeriodicParams, State, Timer};
 
 use super::{
     DIAL_INTERVAL, DOWN_MEMBER_TTL, MAX_DATAGRAM, MAX_KNOWN_MEMBERS, MemberEffect, Members, RENEW_INTERVAL,
     SUSPICION_TIMEOUT, Swim,
     identity::{Codec, Identity},
-    round_trips::awaits_response,
+    round_trips::{awaits_response, scale_to},
     timers::FocaActions,
 };
 use crate::cluster::{Node, ReplicaId};
@@ -92,14 +92,19 @@ impl Members {
 
     /// Updates the round-trip time from a response. If the timeouts grow, running timers are extended in proportion.
     pub(super) fn measure_round_trip(&mut self, from: ReplicaId, mut datagram: &[u8]) {
-        let now = self.timers.now();
+        let Ok(header) = Codec.decode_header(&mut datagram) else { return };
         let before = self.round_trips.scaled(SUSPICION_TIMEOUT);
-        if let Ok(header) = Codec.decode_header(&mut datagram)
-            && self.round_trips.received(from, &header.message, now)
-        {
-            let factor = self.round_trips.scaled(SUSPICION_TIMEOUT).as_secs_f64() / before.as_secs_f64();
-            self.timers.scale(factor, awaits_response);
+        let Some(round_trip) = self.round_trips.received(from, &header.message, self.timers.now()) else { return };
+
+        let after = self.round_trips.scaled(SUSPICION_TIMEOUT);
+        if after > before {
+            self.timers.scale(after.as_secs_f64() / before.as_secs_f64(), awaits_response);
         }
+
+        // The estimate follows a rise in latency only after several probes. A suspect that responds late is alive, and
+        // its refutation will be just as late.
+        let is_suspicion = |timer: &Timer<Identity>| matches!(timer, Timer::ChangeSuspectToDown { member_id, .. } if member_id.node.id == from);
+        self.timers.postpone(scale_to(round_trip, SUSPICION_TIMEOUT), is_suspicion);
     }
 
     pub(super) fn apply(&mut self, member: Member<Identity>) {

@@ -47,11 +47,21 @@ impl Timers {
 
     /// Multiplies the remaining time of the selected timers by a factor.
     pub(super) fn scale(&mut self, factor: f64, filter: impl Fn(&Timer<Identity>) -> bool) {
+        self.reschedule(filter, |remaining| remaining.mul_f64(factor));
+    }
+
+    /// Extends the remaining time of the selected timers to at least `minimum`.
+    pub(super) fn postpone(&mut self, minimum: Duration, filter: impl Fn(&Timer<Identity>) -> bool) {
+        self.reschedule(filter, |remaining| remaining.max(minimum));
+    }
+
+    fn reschedule(&mut self, filter: impl Fn(&Timer<Identity>) -> bool, change: impl Fn(Duration) -> Duration) {
         for (at, timer) in &mut self.queue {
             if filter(timer) {
-                *at = self.now + at.since(self.now).mul_f64(factor);
+                *at = self.now + change(at.since(self.now));
             }
         }
+
         self.queue.sort_by(|(at, timer), (other_at, other)| (at, timer).cmp(&(other_at, other)));
     }
 
