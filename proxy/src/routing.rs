@@ -112,6 +112,8 @@ pub(crate) struct Routed {
     pub(crate) service: Option<Arc<Service>>,
     /// The path and query that the service receives, if the route changes them.
     pub(crate) target: Option<Box<[u8]>>,
+    /// Whether the request was admitted for this shard only, so that a retry must not send it to another.
+    pub(crate) is_bound: bool,
 }
 
 /// The result of a routing decision.
@@ -140,7 +142,7 @@ impl Routed {
             Target::Room(name) | Target::Page(name) => key.map(|key| (key, name)),
             _ => None,
         };
-        Self { room, shard, pin, shards, releases, service: None, target: None }
+        Self { room, shard, pin, shards, releases, service: None, target: None, is_bound: false }
     }
 
     /// Returns the index of the route, if the request goes to a service.
@@ -162,7 +164,16 @@ impl Routing {
     /// Returns the destination of a request that a route forwards to a service.
     pub(crate) fn to_service(&self, service: &Arc<Service>, target: Option<Box<[u8]>>) -> Routed {
         let (shards, releases, service) = (self.router.shards(), Releases::default(), Some(Arc::clone(service)));
-        Routed { room: None, shard: NO_SHARD, pin: PinOutcome::Roomless, shards, releases, service, target }
+        Routed {
+            room: None,
+            shard: NO_SHARD,
+            pin: PinOutcome::Roomless,
+            shards,
+            releases,
+            service,
+            target,
+            is_bound: false,
+        }
     }
 
     /// Chooses the shard for a request. A known room costs one table lookup.
@@ -437,7 +448,7 @@ impl Routing {
             None => self.router.preference(routed.releases.with_page(None).as_ref(), None),
         };
         let (shard, pin) = match (routed.pin, routed.key()) {
-            _ if routed.service.is_some() => return None,
+            _ if routed.service.is_some() || routed.is_bound => return None,
             (PinOutcome::Found, _) => return None,
             (PinOutcome::Previewed, Some(key)) if self.router.look(key, self.clock.now()) != Route::Unknown => {
                 return None;

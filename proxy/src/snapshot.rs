@@ -6,6 +6,7 @@
 //! so it prevents the start instead of being discarded.
 
 pub(crate) mod addresses;
+mod completeness;
 mod file;
 mod format;
 #[cfg(any(fuzzing, test))]
@@ -118,6 +119,11 @@ fn try_restore(
         // valid.
         return Err(error.into());
     }
+
+    if counts.refused == 0 && completeness::is_complete(path, now.since(written_at)) {
+        router.set_complete();
+    }
+
     tracing::info!(
         path = %path.display(), pins, restored = counts.restored, expired = counts.expired, refused = counts.refused,
         age_s = now.since(written_at).as_secs(), "pins restored from the snapshot"
@@ -193,6 +199,12 @@ impl SnapshotWriter {
     }
 
     fn write(&self) -> io::Result<Written> {
+        // The marker is created before the snapshot and removed after it, so that a crash in between fails closed.
+        let is_complete = self.router.is_complete();
+        if !is_complete {
+            completeness::mark_incomplete(&self.path)?;
+        }
+
         // Read the clock here, because it belongs to the tokio runtime and the scan thread runs outside it.
         let (now, to_wall) = (self.clock.now(), self.clock.to_wall());
         let (sender, chunks) = std::sync::mpsc::sync_channel(scan::MAX_QUEUED_CHUNKS);
@@ -206,6 +218,10 @@ impl SnapshotWriter {
         match scanned {
             Ok(pins) => {
                 staged.commit()?;
+                if is_complete {
+                    completeness::mark_complete(&self.path)?;
+                }
+
                 addresses::save(&self.path, &self.router.shards())?;
                 Ok(Written { pins, bytes })
             }

@@ -33,7 +33,7 @@ mod votes;
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -135,6 +135,7 @@ pub struct Router {
     max_pins: AtomicUsize,
     /// Earliest Unix time, in milliseconds, at which sweeping a full table is worthwhile.
     next_sweep: AtomicU64,
+    is_complete: AtomicBool,
 }
 
 /// Availability of the shard that a room is pinned to.
@@ -162,6 +163,7 @@ impl Router {
             ttl: AtomicU64::new(millis(settings.ttl)),
             max_pins: AtomicUsize::new(settings.max_pins),
             next_sweep: AtomicU64::new(0),
+            is_complete: AtomicBool::new(false),
         }
     }
 
@@ -238,6 +240,18 @@ impl Router {
     pub fn missed(&self, decision: Decision, preference: Option<&Preference>) -> Option<Missed> {
         let preference = preference.filter(|_| decision.outcome != Outcome::Found)?;
         preference.missed(self.set.load().get(decision.shard)?)
+    }
+
+    /// Returns whether the table has the pins of all recent rooms. Until it has, a room that looks new may have come from
+    /// another shard.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        self.is_complete.load(Relaxed)
+    }
+
+    /// Notes that the table has the pins of all recent rooms, because it is old enough or was copied from a complete one.
+    pub fn set_complete(&self) {
+        self.is_complete.store(true, Relaxed);
     }
 
     /// Returns the current time to live and maximum number of pins.

@@ -79,8 +79,6 @@ pub(super) struct Bound {
     pub(super) haproxy: Option<TcpListener>,
     pub(super) media: Option<MediaPort>,
     pub(super) socket: Option<UpgradeSocket>,
-    /// Whether [`Self::load_table`] has found a predecessor or a snapshot.
-    pub(super) has_earlier_pins: bool,
 }
 
 impl Bound {
@@ -127,21 +125,19 @@ impl Bound {
         });
         let media = media.transpose()?;
         let socket = takeover.socket(config.upgrade.as_ref()).context("upgrade.socket")?;
-        Ok(Self { takeover, admin, front, tls, acme, mesh, haproxy, media, socket, has_earlier_pins: false })
+        Ok(Self { takeover, admin, front, tls, acme, mesh, haproxy, media, socket })
     }
 
     /// Loads the pins and operator overrides from the process being replaced, or else from disk. Returns the snapshot
     /// writer, if configured.
     pub(super) async fn load_table(&mut self, config: &Config, base: &Base) -> anyhow::Result<Option<Snapshots>> {
         self.takeover.take_table(&base.router, base.clock).await?;
-        self.has_earlier_pins = self.takeover.is_some();
         let (room_key, metrics) = (base.hasher.fingerprint(), &base.metrics);
         let Some(settings) = &config.snapshot else { return Ok(None) };
         let (path, router) = (&settings.path, &base.router);
         let overrides = OverrideStore::new(path, Arc::clone(router), Arc::clone(metrics), base.events.clone());
         if !self.takeover.is_some() {
-            let outcome = snapshot::restore(path, router, room_key, config.rooms.max_pins, base.clock, metrics);
-            self.has_earlier_pins = matches!(outcome, snapshot::Restore::Restored { .. });
+            snapshot::restore(path, router, room_key, config.rooms.max_pins, base.clock, metrics);
             overrides.restore(base.clock.now()).await;
         }
         let writer = SnapshotWriter::new(path.clone(), room_key, Arc::clone(router), base.clock, Arc::clone(metrics));

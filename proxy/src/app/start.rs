@@ -92,7 +92,7 @@ impl Components {
         mut snapshots: Option<Snapshots>,
         capacity: Capacity,
     ) -> anyhow::Result<Self> {
-        let Bound { takeover, admin, front, tls, acme, mut mesh, haproxy, media, socket, has_earlier_pins } = bound;
+        let Bound { takeover, admin, front, tls, acme, mut mesh, haproxy, media, socket } = bound;
         let Base { clock, metrics, events, router, .. } = base;
         let readiness = initial_readiness(config);
         let tunnels = Arc::new(Tunnels::default());
@@ -142,9 +142,6 @@ impl Components {
         let (discovery, prober, connector) =
             watch_shards(config, extensions.probe_ports, base, &updates, discovery_events, &failure_reports)?;
         let modules = start_modules(config, &extensions, &meeting_check, &routing, &connector, &updates);
-        if has_earlier_pins {
-            modules.set_inherited_pins();
-        }
         let (reload_requests, reloads) = mpsc::channel(1);
         let state = admin_state(config, &routing, &modules, &updates, &readiness, tls.clone())?
             .with_media(media.as_ref().map(|(_, parts)| Arc::clone(&parts.metrics)))

@@ -71,6 +71,9 @@ pub(crate) struct Condition {
     pub(super) can_serve: bool,
     /// Whether it reaches no shard, although another replica does.
     pub(crate) is_isolated: bool,
+    /// See [`router_core::router::Router::is_complete`].
+    #[serde(default)]
+    pub(crate) has_complete_pins: bool,
 }
 
 #[derive(Deserialize, Serialize)]

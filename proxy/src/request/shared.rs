@@ -100,7 +100,7 @@ impl ProxyState {
     /// changes, `permit` is replaced with a permit for the new shard.
     ///
     /// # Errors
-    /// Fails if the room has moved to a shard that has no free permit.
+    /// Fails if the room has moved to a shard that has no free permit, or if the request is bound to its shard.
     pub(crate) async fn route_again(
         &self,
         routed: &mut Routed,
@@ -110,6 +110,10 @@ impl ProxyState {
         if self.routing.is_pinned_to(key, routed.shard) {
             return Ok(());
         }
+        if routed.is_bound {
+            return Err(Refusal::Unreachable);
+        }
+
         let target = if routed.pin == PinOutcome::Previewed { Target::Page(name) } else { Target::Room(name) };
         let request = RequestTarget { target, releases: routed.releases.clone() };
         // If routing fails at the moment, retry on the previous shard.

@@ -6,10 +6,10 @@
 
 use std::time::{Duration, Instant};
 
-use router_core::{room::RoomKey, shard::ShardName, time::Timestamp};
+use router_core::{cluster::ReplicaState, room::RoomKey, shard::ShardName, time::Timestamp};
 
 use super::{Modules, Status};
-use crate::replicas::ClusterHandle;
+use crate::{replicas::Member, routing::Routing};
 
 /// Time within which Jigasi tries to rejoin. It waits up to 300 s between its attempts.
 const RETRY_WINDOW: Duration = Duration::from_secs(310);
@@ -17,7 +17,7 @@ const RETRY_WINDOW: Duration = Duration::from_secs(310);
 /// What this process may not know about recent meetings.
 #[derive(Clone, Copy)]
 pub(super) struct Gaps {
-    /// The start of the process, unless it has taken its pins from a snapshot, a predecessor or another replica.
+    /// The start of the process, for as long as its pin table is incomplete.
     pins: Option<Timestamp>,
     /// The last time at which a meeting could exist without a record in this process.
     records: Timestamp,
@@ -41,11 +41,6 @@ impl Gaps {
 }
 
 impl Modules {
-    /// Notes that this process knows the pins from before its start.
-    pub(crate) fn set_inherited_pins(&self) {
-        self.gaps.lock().pins = None;
-    }
-
     /// Returns whether the proxy must refuse a new call to a room on `shard`, and logs the reason.
     pub(crate) fn refuses_call(&self, room: RoomKey, shard: &ShardName) -> bool {
         let is_guarded = self.status(shard) == Some(Status::Connected);
@@ -80,13 +75,33 @@ impl Modules {
             self.note_lost_record();
         }
 
-        let started = self.routing.clock.started();
-        let view = self.routing.cluster.as_ref().map(ClusterHandle::view);
-        if view.is_some_and(|view| view.members.iter().any(|peer| peer.link.is_some() && peer.node.started < started)) {
-            self.set_inherited_pins();
+        let Routing { router, clock, .. } = &*self.routing;
+        if !router.is_complete()
+            && (clock.now().since(clock.started()) >= RETRY_WINDOW || self.peer_has_complete_pins())
+        {
+            router.set_complete();
         }
 
-        *self.gaps.lock()
+        let mut gaps = self.gaps.lock();
+        gaps.pins.take_if(|_| router.is_complete());
+        *gaps
+    }
+
+    fn peer_has_complete_pins(&self) -> bool {
+        let Some(cluster) = &self.routing.cluster else { return false };
+        let reports = cluster.reports();
+        let now = self.routing.clock.now();
+
+        let has_complete_pins = |peer: &Member| match reports.of(peer.node.id) {
+            Some(report) => report.condition.has_complete_pins,
+            // Earlier releases send no reports.
+            None => now.since(peer.node.started) >= RETRY_WINDOW,
+        };
+
+        // This replica has the peer's pins only once it has joined.
+        let view = cluster.view();
+        let has_joined = view.members.iter().any(|member| member.own && member.state != ReplicaState::Joining);
+        has_joined && view.members.iter().filter(|member| member.link.is_some()).any(has_complete_pins)
     }
 
     fn moved_at(&self, room: RoomKey) -> Option<Timestamp> {

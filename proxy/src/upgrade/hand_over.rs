@@ -101,7 +101,8 @@ impl HandOver {
         let bosh = self.shared.routing.router.shards_with_bosh_calls();
         let in_use = known.iter().filter(|shard| tunnels.contains_key(&shard.id) || bosh.contains(&shard.id));
         let shards = in_use.map(|shard| (shard.name.clone(), shard.addresses.to_vec())).collect();
-        wire::send(&mut stream, &Message::Welcome { version, generation: self.generation, shards }).await?;
+        let incomplete = !self.shared.routing.router.is_complete();
+        wire::send(&mut stream, &Message::Welcome { version, generation: self.generation, shards, incomplete }).await?;
 
         let mut sockets = self.ports.copies()?;
         sockets.push((Role::Upgrade, socket.path().display().to_string(), socket.socket()?));

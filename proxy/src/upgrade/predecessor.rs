@@ -51,6 +51,8 @@ pub(crate) struct Predecessor {
     pub(super) in_use: Vec<(ShardName, Vec<SocketAddr>)>,
     /// Number of processes that preceded this one.
     pub(super) generation: u32,
+    /// See [`Router::is_complete`].
+    pub(super) has_complete_pins: bool,
     /// PID of the old process, or 0 if unknown.
     pub(super) pid: i32,
 }
@@ -73,9 +75,18 @@ impl Predecessor {
         }
         let pid = stream.peer_cred()?.pid().unwrap_or(0);
         wire::send(&mut stream, &socket::hello(Intent::Takeover, room_key)).await?;
-        let mut this = Self { stream, sockets: Vec::new(), down: Vec::new(), in_use: Vec::new(), generation: 0, pid };
+        let mut this = Self {
+            stream,
+            sockets: Vec::new(),
+            down: Vec::new(),
+            in_use: Vec::new(),
+            generation: 0,
+            has_complete_pins: false,
+            pid,
+        };
         match this.receive_message().await? {
-            Message::Welcome { version, generation, shards } => {
+            Message::Welcome { version, generation, shards, incomplete } => {
+                this.has_complete_pins = !incomplete;
                 this.in_use = shards;
                 tracing::info!(pid, version, "taking over from the running process");
                 this.generation = generation + 1;

@@ -82,6 +82,10 @@ impl Takeover {
     pub(crate) async fn take_table(&mut self, router: &Router, clock: Clock) -> anyhow::Result<()> {
         if let Some(predecessor) = &mut self.predecessor {
             let pins = predecessor.take_table(router, clock).await?;
+            if predecessor.has_complete_pins {
+                router.set_complete();
+            }
+
             tracing::info!(pins, pid = predecessor.pid, "received pins from the old process");
         }
         Ok(())

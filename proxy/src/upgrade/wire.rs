@@ -75,6 +75,9 @@ pub(crate) enum Message {
         /// Addresses of the shards that have tunnels. Earlier releases neither send nor read this field.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         shards: Vec<(ShardName, Vec<std::net::SocketAddr>)>,
+        /// Whether the pin table may lack recent rooms. Earlier releases neither send nor read this field.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        incomplete: bool,
     },
     /// Rejects a hello, or tells an operator why the upgrade failed.
     No(String),

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod acme;
+mod calls;
 mod cluster;
 mod debian;
 mod health;

@@ -82,8 +82,8 @@ impl Router {
     /// Removes a room's pin at an operator's request, and returns whether there was one. The next request places the
     /// room again.
     ///
-    /// Open tunnels remain counted until they close. This is for standalone replicas. In a cluster, use
-    /// [`Router::end`], whose result can be replicated.
+    /// Open tunnels remain counted until they close. Prefer [`Router::end`]: its result can be replicated, and the
+    /// room's next pin shows that the room has moved.
     pub fn unpin(&self, key: RoomKey, now: Timestamp) -> bool {
         let mut entry = self.table.lock_slot(key);
         let Some(slot) = entry.slot() else {

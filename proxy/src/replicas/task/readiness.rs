@@ -14,12 +14,11 @@ impl Task {
     pub(super) fn send_report(&self) {
         let has_joined = self.cluster.state() != ReplicaState::Joining;
         let can_serve = self.parts.readiness.is_ready() && self.parts.router.shards().is_any_reachable();
+        let is_isolated = self.isolated_since.is_some();
+        let has_complete_pins = self.parts.router.is_complete();
 
-        self.reports.send(
-            &self.mesh,
-            self.parts.clock.now(),
-            Condition { has_joined, can_serve, is_isolated: self.isolated_since.is_some() },
-        );
+        let condition = Condition { has_joined, can_serve, is_isolated, has_complete_pins };
+        self.reports.send(&self.mesh, self.parts.clock.now(), condition);
     }
 
     /// Keeps a joining replica unready, and logs why, while a peer rejects it or its clock is wrong. A replica that is

@@ -168,6 +168,9 @@ impl ConnectionHandler {
                 self.record_reply(&reply, request, arrival.peer, started);
                 return Err(NotForwarded::Reply(reply));
             }
+
+            // If the room moves, Jigasi gets an error and sends a new request, which is checked for the new shard.
+            routed.is_bound = true;
         }
         if !R::FORWARDS_EXPECT && mem::take(&mut needs_continue) {
             client.send_continue(settings.front.write_timeout).await;

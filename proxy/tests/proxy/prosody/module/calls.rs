@@ -8,30 +8,16 @@ use super::{
     Meeting, ROOMS,
     site::{Event, IN_LOBBY, KEY, NO_LOGIN, OTHER_KEY, PARTICIPANT, Site},
 };
-use crate::{prosody::session::Session, upgrade::upgrades::Upgrades};
+use crate::prosody::session::Session;
 
 /// The module's refusal.
 const REFUSED: &str = "not-allowed";
-
-/// Replaces both replicas with processes that have inherited their pins.
-async fn inherit_pins(site: &mut Site) -> Upgrades {
-    let mut upgrades = Upgrades::default();
-
-    for replica in 0..2 {
-        upgrades.upgrade(site.cluster.proxy(replica)).await;
-        site.cluster.replicas[replica].proxy.process.wait(Duration::from_secs(30)).await;
-        site.cluster.wait_for_full_mesh().await;
-    }
-    upgrades
-}
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
 async fn caller_follows_a_moved_room_only_if_it_keeps_its_rules() {
     let run = async |keys: [Option<&str>; 2], in_moved_room: &str, in_new_room: &str| {
-        let mut site = Site::with_keys(keys).await;
-        let _successors = inherit_pins(&mut site).await;
-        site.until_modules(keys).await;
+        let mut site = Site::for_calls(keys).await;
 
         let mut meeting = Meeting::start(&site, ROOMS[0]).await;
         assert_eq!(site.call(meeting.room).await, IN_LOBBY);
@@ -66,25 +52,8 @@ async fn calls_are_refused_after_all_replicas_have_started_without_pins() {
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
-async fn calls_continue_to_work_after_a_rolling_restart_without_snapshots() {
-    let mut site = Site::start().await;
-    for replica in 0..2 {
-        site.cluster.replicas[replica].proxy.process.kill();
-        site.cluster.replicas[replica].proxy.process.restart();
-        site.cluster.ready().await;
-        site.until_modules([Some(KEY); 2]).await;
-        site.sync("a").await;
-    }
-
-    assert_eq!(site.call("new").await, PARTICIPANT);
-}
-
-#[tokio::test]
-#[ignore = "needs Prosody: make test-all"]
 async fn requests_of_a_call_end_before_a_stopping_replica_cuts_them_off() {
-    let mut site = Site::start().await;
-    let _successors = inherit_pins(&mut site).await;
-    site.until_modules([Some(KEY); 2]).await;
+    let site = Site::for_calls([Some(KEY); 2]).await;
     let _host = site.host("call").await;
     let mut caller = site.caller("call").await.unwrap();
     assert_eq!(caller.enter("").await, PARTICIPANT);

@@ -6,6 +6,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::{
+    calls::{SNAPSHOT, restart_with_complete_pins},
     prosody::{
         bosh::Bosh,
         rejoin::REJOIN,
@@ -52,6 +53,22 @@ impl Site {
 
     /// A shard without a key has no module.
     pub(super) async fn with_keys(keys: [Option<&str>; 2]) -> Self {
+        Self::with_settings(keys, "").await
+    }
+
+    /// Like [`Self::with_keys`], but the replicas have run for long enough to accept telephone calls.
+    pub(super) async fn for_calls(keys: [Option<&str>; 2]) -> Self {
+        let mut site = Self::with_settings(keys, SNAPSHOT).await;
+        for replica in 0..2 {
+            restart_with_complete_pins(&mut site.cluster.replicas[replica].proxy).await;
+            site.cluster.wait_for_full_mesh().await;
+        }
+
+        site.until_modules(keys).await;
+        site
+    }
+
+    async fn with_settings(keys: [Option<&str>; 2], more: &str) -> Self {
         let shards: [Prosody; 2] =
             tokio::join!(Prosody::as_jitsi("a", keys[0]), Prosody::as_jitsi("b", keys[1])).into();
         let mut cluster = TestCluster::with(Vec::new());
@@ -60,7 +77,7 @@ impl Site {
 
         let addresses = named(&shards.each_ref().map(|shard| (shard.name(), shard.address())));
         let sections =
-            format!("{addresses}{REJOIN}{UPGRADE_SOCKET}shard_module: {{key_file: {}}}\n", key_file.display());
+            format!("{addresses}{REJOIN}{UPGRADE_SOCKET}{more}shard_module: {{key_file: {}}}\n", key_file.display());
         cluster.start_replicas(2, |_, config| config.shards.clone_from(&sections)).await;
 
         let site = Self { cluster, shards };
