@@ -1,5 +1,6 @@
 # Builds one image that contains both the proxy and the controller:
 #     docker build -f deploy/Dockerfile -t roompin .
+# This is the plain build. For production, `make dist` writes a build context with optimised binaries.
 # The entry point is `roompin-proxy`. The controller's pods set their command to `/usr/local/bin/roompin-controller`.
 
 FROM docker.io/library/rust:1.95-slim-bookworm AS build
