@@ -118,6 +118,7 @@ impl JicofoStats {
             bridges: all.bridges.max(one.bridges),
             stopping_bridges: all.stopping_bridges.max(one.stopping_bridges),
         });
+
         all.ok_or_else(|| match responses.first() {
             Some(Err(why)) => why.clone(),
             _ => "it has no running pod".to_owned(),
@@ -229,9 +230,11 @@ impl View {
         let left = self
             .outage_timeout()
             .map_or(IDLE_OUTAGE_TIMEOUT, |outage_timeout| outage_timeout.saturating_sub(self.outage_duration()));
+
         if state(self) == Some(ShardState::Draining) && self.elsewhere {
             return left.min(FALLBACK_CHECK_INTERVAL);
         }
+
         // The timeout has expired, but no other shard is available. Keep polling, because another shard may become
         // available.
         if left.is_zero() { OCCUPIED_OUTAGE_TIMEOUT } else { left }
@@ -249,6 +252,7 @@ pub fn state(view: &View) -> Option<ShardState> {
     if view.is_up() {
         return Some(up);
     }
+
     match view.told {
         None => view.draining.then_some(up),
         Some(ShardState::Down) => Some(ShardState::Down),
@@ -320,6 +324,7 @@ pub fn signalling(change: &Change<'_>) -> Signalling {
     if change.owned {
         return Signalling::Hold("its Jitsi to replace it, because prosody or jicofo would have to restart".to_owned());
     }
+
     match change.conferences {
         Some(Ok(0)) => Signalling::Apply,
         Some(Ok(number)) => Signalling::Hold(format!(

@@ -20,6 +20,7 @@ pub fn plan(
 ) -> Vec<Action> {
     let mut actions = Vec::new();
     let all = || recorders.iter().zip(states.iter().copied());
+
     for (recorder, state) in all() {
         let wanted = match state {
             RecorderState::Busy => Busy::Busy,
@@ -35,6 +36,7 @@ pub fn plan(
             actions.push(Action::Mark { name: recorder.name.clone(), uid: recorder.uid.clone(), busy: wanted });
         }
     }
+
     for (recorder, state) in all() {
         if let RecorderState::Over(why) = state {
             actions.extend(deletion_event(recorder, why).map(Action::Note));
@@ -44,6 +46,7 @@ pub fn plan(
             }
         }
     }
+
     if tally.deaf {
         let text = format!(
             "None of the running recorders ({}) reports or responds. Scale-down is suspended, and ready pods count as \
@@ -52,6 +55,7 @@ pub fn plan(
         );
         actions.push(Action::Note(Note::warning("RecordersUnreachable", text)));
     }
+
     if rules.launch {
         scale(prefix, recorders, states, tally, rules, now, &mut actions);
     }
@@ -80,6 +84,7 @@ pub fn deletion_event(recorder: &Recorder, why: DeleteReason) -> Option<Note> {
     if recorder.deleting {
         return None;
     }
+
     let recorded = matches!(recorder.label, Some(Busy::Busy | Busy::Expired));
     let name = &recorder.name;
     let finished =
@@ -91,6 +96,7 @@ pub fn deletion_event(recorder: &Recorder, why: DeleteReason) -> Option<Note> {
             format!("Recorder {name} did not report whether its recording was stored. {advice}."),
         )
     };
+
     let note = match why {
         _ if recorder.outcome.is_some() => finished(),
         DeleteReason::Expired if recorder.reports_outcome => unconfirmed(),
@@ -156,10 +162,12 @@ fn scale(
         .filter(|(recorder, state)| *state == RecorderState::Spare && !recorder.current && !is_protected(recorder, now))
         .map(|(recorder, _)| recorder)
         .collect();
+
     // While there are outdated spares, allow one extra recorder, so that each replacement starts before the outdated
     // spare is deleted.
     let replaces = !old_spares.is_empty() && !tally.deaf && desired > tally.busy + tally.unknown;
     let surge = i32::from(replaces);
+
     // Pods that hold a recording awaiting upload or collection must not block new recordings, so they do not count
     // towards the maximum. They still use node resources, so at most `max` of them are left out of the count.
     let pods = tally.pods - tally.waiting.min(rules.max);
@@ -169,15 +177,18 @@ fn scale(
     {
         actions.push(Action::Create { name, protected_until: rules.protect_until });
     }
+
     // Delete outdated pods that have not started. They are of no use, and the new template may fix their startup.
     for (recorder, _) in
         all().filter(|(recorder, state)| *state == RecorderState::Starting && !recorder.current && !recorder.is_ready())
     {
         actions.push(delete(recorder, DeleteReason::Outdated));
     }
+
     if tally.deaf {
         return;
     }
+
     if replaces {
         // Delete an outdated spare once the extra recorder has started. If there is no capacity for both, delete the
         // spare first. The extra recorder need not be up to date, because the template may have changed again.
@@ -185,6 +196,7 @@ fn scale(
         let first = old_spares.into_iter().min_by_key(|recorder| (!recorder.cordoned, recorder.created));
         actions.extend(first.filter(|_| can_delete).map(|recorder| delete(recorder, DeleteReason::Outdated)));
     }
+
     let mut victims: Vec<_> = all()
         .filter(|(recorder, state)| {
             matches!(state, RecorderState::Spare | RecorderState::Starting) && !is_protected(recorder, now)
@@ -193,6 +205,7 @@ fn scale(
             !actions.iter().any(|done| matches!(done, Action::Delete { uid, .. } if *uid == recorder.uid))
         })
         .collect();
+
     // Delete starting pods first, then outdated pods, then pods on cordoned nodes, and then the newest pods.
     victims.sort_by_key(|(recorder, state)| {
         (
@@ -203,6 +216,7 @@ fn scale(
             recorder.name.clone(),
         )
     });
+
     for (recorder, _) in victims.into_iter().take(non_negative(count - desired - surge)) {
         actions.push(delete(recorder, DeleteReason::Surplus));
     }

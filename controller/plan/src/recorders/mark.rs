@@ -38,6 +38,7 @@ pub fn patch(uid: &str, version: Option<&str>, busy: Option<Busy>, report: Optio
     if let Some(version) = version.filter(|_| !is_recording) {
         metadata["resourceVersion"] = json!(version);
     }
+
     if let Some(busy) = busy {
         metadata["labels"] = json!({
             STATE_LABEL: match busy { Busy::Idle => "idle", Busy::Busy => "busy", Busy::Expired => "expired" },
@@ -45,10 +46,12 @@ pub fn patch(uid: &str, version: Option<&str>, busy: Option<Busy>, report: Optio
         });
         metadata["annotations"] = eviction(busy).into_iter().collect();
     }
+
     if let Some(report) = report {
         // A report has only a few short fields. If serialisation fails, the empty value is read as no report.
         metadata["annotations"][REPORT] = json!(serde_json::to_string(report).unwrap_or_default());
     }
+
     json!({"metadata": metadata})
 }
 

@@ -21,6 +21,7 @@ pub fn track(
         )
     };
     let mut notes: Vec<_> = gone.map(|(_, name)| lost(name)).collect();
+
     let mut pending = BTreeMap::new();
     for (recorder, state) in recorders.iter().zip(states) {
         let was_pending = before.contains_key(&recorder.uid);
@@ -36,9 +37,11 @@ pub fn track(
             // A recording can start just as its pod is deleted.
             (None, answer) => was_pending || answer.as_ref().is_some_and(|answer| answer.session == Some(true)),
         };
+
         if is_pending {
             pending.insert(recorder.uid.clone(), recorder.name.clone());
         }
     }
+
     (pending, notes)
 }

@@ -78,6 +78,7 @@ impl Tally {
 #[must_use]
 pub fn classify_all(recorders: &[Recorder], now: Timestamp) -> (Vec<RecorderState>, Tally) {
     let states: Vec<RecorderState> = recorders.iter().map(|recorder| classify(recorder, now)).collect();
+
     let mut tally = Tally::default();
     for (recorder, state) in recorders.iter().zip(&states) {
         let counter = match state {
@@ -90,10 +91,12 @@ pub fn classify_all(recorders: &[Recorder], now: Timestamp) -> (Vec<RecorderStat
             RecorderState::Leaving | RecorderState::Over(_) => &mut tally.leaving,
         };
         *counter += 1;
+
         if !matches!(recorder.pod, PodPhase::Succeeded | PodPhase::Failed) {
             tally.pods += 1;
         }
     }
+
     let any_reported = recorders.iter().any(|recorder| latest_status(recorder, now).is_some());
     tally.deaf = tally.unknown > 0 && !any_reported;
     (states, tally)
@@ -114,11 +117,13 @@ fn classify(recorder: &Recorder, now: Timestamp) -> RecorderState {
     if matches!(recorder.pod, PodPhase::Succeeded | PodPhase::Failed) {
         return if recorder.deleting { RecorderState::Leaving } else { RecorderState::Over(DeleteReason::Ended) };
     }
+
     let unready =
         recorder.unready_since.map(|at| elapsed(at.max(recorder.created), now)).filter(|_| !recorder.unreachable);
     if recorder.deleting {
         return classify_terminating(recorder, unready, now);
     }
+
     let awaits_outcome =
         recorder.reports_outcome && recorder.expired_since.is_none_or(|at| elapsed(at, now) < OUTCOME_TIMEOUT);
     match (latest_status(recorder, now), recorder.label) {

@@ -71,10 +71,12 @@ impl<'a> DecisionBuilder<'a> {
         let model = input.model;
         let schedule = model.schedule.as_ref().filter(|_| model.scheduler);
         let active = schedule.and_then(|schedule| schedule::active(schedule, input.now));
+
         let mut options =
             active.map_or(model.options, |period| schedule::overlay(&model.options, &period.scaling_options));
         options.min = options.min.max(0);
         options.max = options.max.max(options.min);
+
         let before = input.memory.desired.unwrap_or_else(|| input.count.clamp(options.min, options.max));
         Self {
             input,
@@ -97,13 +99,16 @@ impl<'a> DecisionBuilder<'a> {
         let options = self.active.and_then(|period| serde_json::to_string(&period.scaling_options).ok());
         let previous = std::mem::replace(&mut self.state.period, name.clone());
         let before = std::mem::replace(&mut self.state.period_options, options);
+
         if previous == name && (before.is_none() || before == self.state.period_options) {
             return;
         }
+
         if self.scheduled_count().is_some() && self.state.base.is_none() {
             self.state.base = Some(self.desired);
         }
         let to = self.clamp_to_bounds(self.scheduled_count().or(self.state.base).unwrap_or(self.desired));
+
         let text = match (previous, name) {
             (None, Some(current)) => format!("scheduled period '{current}' started"),
             (Some(previous), None) => format!("scheduled period '{previous}' ended"),
@@ -111,6 +116,7 @@ impl<'a> DecisionBuilder<'a> {
             (Some(previous), Some(current)) => format!("scheduled period '{current}' started, after '{previous}'"),
             (None, None) => return,
         };
+
         let from = self.desired;
         self.state.edge = None;
         let over = self.smooth().filter(|_| to < from);
@@ -122,9 +128,11 @@ impl<'a> DecisionBuilder<'a> {
             None if to == from => format!("unchanged at {to}"),
             None => format!("from {from} to {to}"),
         };
+
         if over.is_none() {
             self.moved(ScaleCause::Schedule, to, text.clone());
         }
+
         self.reason.get_or_insert(text.clone());
         self.note("SchedulePeriod", &format!("{text}: {effect}"));
         self.start_grace_period();
@@ -136,6 +144,7 @@ impl<'a> DecisionBuilder<'a> {
         if self.state.heard.as_ref() == Some(override_id) {
             return;
         }
+
         self.state.heard = Some(override_id.clone());
         self.cancel_ramp();
         let (from, to) = (self.desired, self.clamp_to_bounds(*count));
@@ -143,6 +152,7 @@ impl<'a> DecisionBuilder<'a> {
         if to != *count {
             text.push_str(&format!(", limited to between {} and {}", self.options.min, self.options.max));
         }
+
         self.moved(ScaleCause::Word, to, text.clone());
         self.reason = Some(text.clone());
         self.note("DesiredTaken", &format!("{text}: from {from} to {to}"));
@@ -158,11 +168,13 @@ impl<'a> DecisionBuilder<'a> {
             if self.ramp_count.is_none() {
                 self.state.edge = None;
             }
+
             let level = self.ramp_count.unwrap_or(to);
             if self.desired > level {
                 self.moved(ScaleCause::Schedule, level, format!("gradual scheduled scale-down from {from} to {to}"));
             }
         }
+
         if self.state.edge.is_none() && self.scheduled_count().is_none() {
             // The count from before the period has been restored, or is no longer needed.
             self.state.base = None;
@@ -184,6 +196,7 @@ impl<'a> DecisionBuilder<'a> {
         if self.state.grace_until.is_some_and(|until| until <= self.input.now) {
             self.state.grace_until = None;
         }
+
         if !self.input.model.autoscale {
             self.set_default_reason(|_| "autoscaling is off".to_owned());
         } else if let Some(spares) = self.input.model.spares {
@@ -204,6 +217,7 @@ impl<'a> DecisionBuilder<'a> {
         let to = self.clamp_to_bounds(wanted);
         let limit_note = if to < wanted { format!(", limited to {to}") } else { String::new() };
         let reason = format!("{} busy and {spares} spare{limit_note}", self.input.busy);
+
         if self.desired < to && self.options.up_quantity == 0 || self.desired > to && self.options.down_quantity == 0 {
             self.set_default_reason(|_| "unchanged: the scaling quantity is 0".to_owned());
         } else if self.desired < to {
@@ -225,6 +239,7 @@ impl<'a> DecisionBuilder<'a> {
         let number = options.up_periods.max(options.down_periods);
         let found = periods(input.samples, input.model.basis, options.period, number, input.now);
         let values: Vec<_> = found.iter().map(|period| period.value).collect();
+
         let verdict_for = |inhibited| {
             verdict(&options, input.model.basis, self.desired, input.count, &values, inhibited, Empty::Unknown)
         };
@@ -263,11 +278,13 @@ impl<'a> DecisionBuilder<'a> {
             (Basis::Availability, ScaleCause::Up) => format!("{newest:.3} idle < {}", options.up_threshold),
             (Basis::Availability, _) => format!("{newest:.3} idle > {}", options.down_threshold),
         };
+
         let text = format!("{reason} for {}", crate::count(number as u64, "period"));
         let from = self.desired;
         let to = to.clamp(self.options.min, self.effective_max());
         self.periods = values.iter().take(number).copied().collect();
         self.moved(by, to, text.clone());
+
         if from != to {
             let event_reason = if by == ScaleCause::Up { "ScaledUp" } else { "ScaledDown" };
             self.note(event_reason, &format!("{text}: from {from} to {to}"));
@@ -350,6 +367,7 @@ impl<'a> DecisionBuilder<'a> {
     fn finish(mut self) -> Decision {
         self.state.desired = Some(self.desired);
         self.options.max = self.effective_max();
+
         let (from, to) = (self.before, self.desired);
         let change = self.moved.filter(|_| from != to).map(|by| Change {
             by,
@@ -357,6 +375,7 @@ impl<'a> DecisionBuilder<'a> {
             to,
             periods: std::mem::take(&mut self.periods),
         });
+
         Decision {
             desired: self.desired,
             options: self.options,

@@ -114,6 +114,7 @@ pub fn full_scaling(request: &FullRequest, groups: &[FullGroup]) -> FullPlan {
             && group.region.eq_ignore_ascii_case(&request.region)
             && group.environment.eq_ignore_ascii_case(&request.environment)
     });
+
     let mut plan = FullPlan::default();
     for group in matching {
         if group.scheduled {
@@ -123,6 +124,7 @@ pub fn full_scaling(request: &FullRequest, groups: &[FullGroup]) -> FullPlan {
             plan.changes.push(change(request, group));
         }
     }
+
     plan
 }
 
@@ -133,6 +135,7 @@ fn change(request: &FullRequest, group: &FullGroup) -> FullChange {
         (Some(wanted), Direction::Down) => group.desired.min(wanted),
         (None, _) => group.desired,
     };
+
     // The bounds are widened to include the desired count.
     let max = options.max_desired.unwrap_or(group.max).max(desired);
     let min = options.min_desired.unwrap_or(group.min).min(desired);
@@ -147,6 +150,7 @@ impl FullChange {
         spec.min_desired = Some(self.min);
         spec.max_desired = Some(self.max);
         spec.desired = Some(DesiredOverride { count: self.desired, said_at: said_at.to_owned() });
+
         let given = &self.options;
         let other = ScalingSpec {
             scale_up_quantity: given.scale_up_quantity,
@@ -161,6 +165,7 @@ impl FullChange {
         if other == ScalingSpec::default() {
             return;
         }
+
         let scaling = spec.scaling.get_or_insert_default();
         macro_rules! take {
             ($($field:ident),*) => {

@@ -47,6 +47,7 @@ pub fn verdict(
     if desired != count {
         return Verdict::Wait;
     }
+
     let all = |number: u32, crosses_threshold: &dyn Fn(Option<f64>) -> bool| {
         let number = usize::try_from(number).unwrap_or(usize::MAX);
         let known = |value: &Option<f64>| value.or((empty == Empty::Zero).then_some(0.0));
@@ -60,6 +61,7 @@ pub fn verdict(
         Basis::Stress => value < options.down_threshold,
         Basis::Availability => value > options.down_threshold,
     };
+
     // A quantity of 0 disables scaling in that direction. jitsi-autoscaler would still start the grace period, which
     // would block scaling in the other direction.
     let up = options.up_quantity > 0;
@@ -68,10 +70,12 @@ pub fn verdict(
     {
         return Verdict::Up(desired.saturating_add(options.up_quantity).min(options.max));
     }
+
     let down = options.down_quantity > 0 && !inhibit_down;
     if down && all(options.down_periods, &|value| count > options.min && value.is_some_and(too_many)) {
         return Verdict::Down(desired.saturating_sub(options.down_quantity).max(options.min));
     }
+
     Verdict::Stay
 }
 

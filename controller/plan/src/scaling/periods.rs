@@ -38,6 +38,7 @@ pub fn periods(samples: &[Sample], basis: Basis, length: Duration, number: u32, 
     let number = usize::try_from(number).unwrap_or(usize::MAX).clamp(1, MAX_PERIODS);
     // An `i128` easily holds the nanoseconds of any timestamp (years -9999 to 9999) and of a period of days.
     let length = i128::try_from(length.as_nanos()).unwrap_or(i128::MAX).max(1);
+
     let mut by_period: Vec<BTreeMap<&str, InstanceSamples>> = vec![BTreeMap::new(); number];
     for sample in samples {
         let age = now.as_nanosecond() - sample.at.as_nanosecond();
@@ -45,6 +46,7 @@ pub fn periods(samples: &[Sample], basis: Basis, length: Duration, number: u32, 
         else {
             continue;
         };
+
         let entry = period.entry(&sample.instance).or_default();
         entry.sum += sample.value;
         entry.number += 1.0;
@@ -52,6 +54,7 @@ pub fn periods(samples: &[Sample], basis: Basis, length: Duration, number: u32, 
             entry.last = Some((sample.at, sample.value));
         }
     }
+
     (0..number).map(|index| aggregate(&by_period, index, basis)).collect()
 }
 
@@ -66,11 +69,13 @@ fn aggregate(by_period: &[BTreeMap<&str, InstanceSamples>], index: usize, basis:
         let reported_later = newer.is_none_or(|newer| newer.contains_key(instance));
         (silent && reported_later).then_some(older.last?.1)
     });
+
     let (mut sum, mut instances) = (0.0, 0_usize);
     for value in own.chain(filled) {
         sum += value;
         instances += 1;
     }
+
     let value = match basis {
         _ if instances == 0 => None,
         Basis::Availability => Some(sum),

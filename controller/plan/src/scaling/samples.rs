@@ -33,12 +33,14 @@ impl Samples {
         if !value.is_finite() || value < 0.0 || (!has_capacity && !self.instances.contains_key(&instance)) {
             return false;
         }
+
         let ring = self.instances.entry(instance).or_default();
         // The sample is usually the newest, but reports received by different replicas can arrive out of order.
         let position = ring.iter().rposition(|(other, _)| *other <= at);
         if position.is_some_and(|index| ring[index].0 == at) {
             return false;
         }
+
         ring.insert(position.map_or(0, |index| index + 1), (at, value));
         if ring.len() > MAX_SAMPLES_PER_INSTANCE {
             thin(ring);

@@ -25,10 +25,12 @@ pub fn decide_with_guard(input: &ScalingInput<'_>) -> Decision {
     if input.model.basis != Basis::Stress {
         return decision;
     }
+
     let highest = change.periods.iter().copied().flatten().fold(0.0, f64::max);
     let limit = decision.options.up_threshold * (1.0 - HEADROOM);
     let from = change.from;
     let spread = |remaining: i32| highest * f64::from(from) / f64::from(remaining);
+
     // Allow scaling to zero only if the group has a single instance. An empty group reports no load, so load cannot
     // scale it up again.
     let fits = |remaining: i32| if remaining == 0 { from == 1 } else { spread(remaining) < limit };
@@ -43,6 +45,7 @@ pub fn decide_with_guard(input: &ScalingInput<'_>) -> Decision {
         );
         return decision;
     };
+
     if to != change.to {
         let text = format!("{}: {}: from {from} to {to}", input.model.kind.as_str(), decision.why);
         decision.notes.retain(|note| note.reason != "ScaledDown");
@@ -51,6 +54,7 @@ pub fn decide_with_guard(input: &ScalingInput<'_>) -> Decision {
         decision.desired = to;
         decision.memory.desired = Some(to);
     }
+
     decision
 }
 

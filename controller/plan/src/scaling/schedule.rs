@@ -31,8 +31,10 @@ pub fn active(schedule: &ScheduleSpec, now: Timestamp) -> Option<&PeriodSpec> {
     if !schedule.enabled {
         return None;
     }
+
     // Validation has already rejected unknown time zones, so UTC is only a fallback.
     let zone = schedule.timezone.as_deref().and_then(|name| TimeZone::get(name).ok()).unwrap_or(TimeZone::UTC);
+
     let mut best: Option<&PeriodSpec> = None;
     for period in schedule.periods.iter().filter(|period| is_active_at(period, &zone, now)) {
         if best.is_none_or(|best| period.priority > best.priority) {
@@ -59,12 +61,14 @@ fn span(period: &PeriodSpec, day: Date, zone: &TimeZone) -> Option<(Timestamp, T
     let (start, end) =
         (time_of_day(period.start_hour, period.start_minute)?, time_of_day(period.end_hour, period.end_minute)?);
     let tomorrow = day.tomorrow().ok()?;
+
     let (from, to) = match start.cmp(&end) {
         std::cmp::Ordering::Less => (day.to_datetime(start), day.to_datetime(end)),
         std::cmp::Ordering::Greater => (day.to_datetime(start), tomorrow.to_datetime(end)),
         // Equal start and end times mean the whole day, regardless of the hour.
         std::cmp::Ordering::Equal => (day.to_datetime(Time::midnight()), tomorrow.to_datetime(Time::midnight())),
     };
+
     Some((to_timestamp(zone, from, Occurrence::First)?, to_timestamp(zone, to, Occurrence::Last)?))
 }
 
@@ -114,6 +118,7 @@ pub fn overlay(base: &Options, period: &OptionsSpec) -> Options {
         up_periods: count(period.scale_up_periods_count, base.up_periods),
         down_periods: count(period.scale_down_periods_count, base.down_periods),
     };
+
     if let Some(desired) = period.desired_count {
         options.max = options.max.max(desired);
     }
@@ -121,6 +126,7 @@ pub fn overlay(base: &Options, period: &OptionsSpec) -> Options {
         // A bound that the period sets takes precedence. If the period sets both bounds, the maximum takes precedence.
         if period.max_desired.is_some() { options.min = options.max } else { options.max = options.min }
     }
+
     options
 }
 
@@ -137,6 +143,7 @@ pub(super) fn ramp_count_at(from: i32, to: i32, since: Timestamp, duration: Dura
     if from <= to || elapsed >= duration {
         return None;
     }
+
     // Round up, so that an instance stays until its step is complete.
     let left = (i128::from(from) - i128::from(to)) * (duration - elapsed);
     let left = left / duration + i128::from(left % duration != 0);

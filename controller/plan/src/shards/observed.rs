@@ -121,6 +121,7 @@ impl Observed {
             !shard.current && failures(resource, now).any(|failure| failure.reason == NODE_UNREACHABLE);
         let is_abandoned =
             !is_used && !is_last_resort && failures(resource, now).any(|failure| failure.age >= ABANDON_TIMEOUT);
+
         Self { shard, health: Health::of(resource, now), has_outdated_login: false, is_abandoned }
     }
 
