@@ -157,7 +157,8 @@ fn scale(
     actions: &mut Vec<Action>,
 ) {
     let all = || recorders.iter().zip(states.iter().copied());
-    let (desired, count) = (rules.desired.min(rules.max).max(0), tally.count());
+    let desired = rules.desired.min(rules.max).max(0);
+    let count = tally.count();
     let old_spares: Vec<_> = all()
         .filter(|(recorder, state)| *state == RecorderState::Spare && !recorder.current && !is_protected(recorder, now))
         .map(|(recorder, _)| recorder)
@@ -171,17 +172,18 @@ fn scale(
     // Pods that hold a recording awaiting upload or collection must not block new recordings, so they do not count
     // towards the maximum. They still use node resources, so at most `max` of them are left out of the count.
     let pods = tally.pods - tally.waiting.min(rules.max);
-    let (missing, free_slots) = (desired + surge - count, (rules.max - pods).max(0));
-    for name in
-        free_names(prefix, recorders).take(non_negative(missing.min(free_slots).min(MAX_CREATIONS_PER_RECONCILE)))
-    {
+    let missing = desired + surge - count;
+    let free_slots = (rules.max - pods).max(0);
+
+    let to_create = non_negative(missing.min(free_slots).min(MAX_CREATIONS_PER_RECONCILE));
+    for name in free_names(prefix, recorders).take(to_create) {
         actions.push(Action::Create { name, protected_until: rules.protect_until });
     }
 
     // Delete outdated pods that have not started. They are of no use, and the new template may fix their startup.
-    for (recorder, _) in
-        all().filter(|(recorder, state)| *state == RecorderState::Starting && !recorder.current && !recorder.is_ready())
-    {
+    let outdated_starting = all()
+        .filter(|(recorder, state)| *state == RecorderState::Starting && !recorder.current && !recorder.is_ready());
+    for (recorder, _) in outdated_starting {
         actions.push(delete(recorder, DeleteReason::Outdated));
     }
 

@@ -16,8 +16,10 @@ pub const REFRESH_INTERVAL: Duration = Duration::from_secs(45);
 /// soon be too old to use.
 #[must_use]
 pub fn is_due(before: Option<&Report>, report: &Report, now: Timestamp) -> bool {
-    before
-        .is_none_or(|before| differs(before, report) || before.at.is_none_or(|at| elapsed(at, now) >= REFRESH_INTERVAL))
+    before.is_none_or(|before| {
+        let needs_refresh = || before.at.is_none_or(|at| elapsed(at, now) >= REFRESH_INTERVAL);
+        differs(before, report) || needs_refresh()
+    })
 }
 
 /// Returns whether two reports differ in anything but their time.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::{Recorder, RecorderState};
 use crate::{Note, report::Busy};
 
-/// Returns the names of the recorders whose outcome is pending, by UID, and the events for pods that somebody else has
-/// deleted. `before` is the previous result. A pod that the controller deletes is reported with that deletion.
+/// Returns the names of the recorders whose outcome is pending, by UID, and the events for pods that the controller did
+/// not delete. `before` is the previous result. A pod that the controller deletes is reported with that deletion.
 #[must_use]
 pub fn track(
     before: &BTreeMap<String, String>,

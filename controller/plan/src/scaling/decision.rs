@@ -100,7 +100,8 @@ impl<'a> DecisionBuilder<'a> {
         let previous = std::mem::replace(&mut self.state.period, name.clone());
         let before = std::mem::replace(&mut self.state.period_options, options);
 
-        if previous == name && (before.is_none() || before == self.state.period_options) {
+        let has_same_options = before.is_none() || before == self.state.period_options;
+        if previous == name && has_same_options {
             return;
         }
 
@@ -147,7 +148,9 @@ impl<'a> DecisionBuilder<'a> {
 
         self.state.heard = Some(override_id.clone());
         self.cancel_ramp();
-        let (from, to) = (self.desired, self.clamp_to_bounds(*count));
+
+        let from = self.desired;
+        let to = self.clamp_to_bounds(*count);
         let mut text = format!("override of {count}");
         if to != *count {
             text.push_str(&format!(", limited to between {} and {}", self.options.min, self.options.max));
@@ -184,7 +187,9 @@ impl<'a> DecisionBuilder<'a> {
     /// Clamps the desired count to its bounds.
     fn apply_bounds(&mut self) {
         let max = self.effective_max();
-        let (from, to) = (self.desired, self.desired.clamp(self.options.min, max));
+        let from = self.desired;
+        let to = self.desired.clamp(self.options.min, max);
+
         if from != to {
             let text = format!("the count must be between {} and {max}", self.options.min);
             self.moved(ScaleCause::Bounds, to, text.clone());
@@ -218,7 +223,9 @@ impl<'a> DecisionBuilder<'a> {
         let limit_note = if to < wanted { format!(", limited to {to}") } else { String::new() };
         let reason = format!("{} busy and {spares} spare{limit_note}", self.input.busy);
 
-        if self.desired < to && self.options.up_quantity == 0 || self.desired > to && self.options.down_quantity == 0 {
+        let is_direction_disabled =
+            self.desired < to && self.options.up_quantity == 0 || self.desired > to && self.options.down_quantity == 0;
+        if is_direction_disabled {
             self.set_default_reason(|_| "unchanged: the scaling quantity is 0".to_owned());
         } else if self.desired < to {
             self.moved(ScaleCause::Up, to, reason);
@@ -235,7 +242,9 @@ impl<'a> DecisionBuilder<'a> {
 
     /// Applies jitsi-autoscaler's rule.
     fn by_load(&mut self) {
-        let (input, options) = (self.input, self.options);
+        let input = self.input;
+        let options = self.options;
+
         let number = options.up_periods.max(options.down_periods);
         let found = periods(input.samples, input.model.basis, options.period, number, input.now);
         let values: Vec<_> = found.iter().map(|period| period.value).collect();
@@ -280,6 +289,7 @@ impl<'a> DecisionBuilder<'a> {
         };
 
         let text = format!("{reason} for {}", crate::count(number as u64, "period"));
+
         let from = self.desired;
         let to = to.clamp(self.options.min, self.effective_max());
         self.periods = values.iter().take(number).copied().collect();
@@ -368,7 +378,8 @@ impl<'a> DecisionBuilder<'a> {
         self.state.desired = Some(self.desired);
         self.options.max = self.effective_max();
 
-        let (from, to) = (self.before, self.desired);
+        let from = self.before;
+        let to = self.desired;
         let change = self.moved.filter(|_| from != to).map(|by| Change {
             by,
             from,

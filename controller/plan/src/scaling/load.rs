@@ -65,14 +65,14 @@ pub fn verdict(
     // A quantity of 0 disables scaling in that direction. jitsi-autoscaler would still start the grace period, which
     // would block scaling in the other direction.
     let up = options.up_quantity > 0;
-    if up
-        && all(options.up_periods, &|value| (count < options.max && value.is_some_and(too_few)) || count < options.min)
-    {
+    let needs_more = |value: Option<f64>| (count < options.max && value.is_some_and(too_few)) || count < options.min;
+    if up && all(options.up_periods, &needs_more) {
         return Verdict::Up(desired.saturating_add(options.up_quantity).min(options.max));
     }
 
     let down = options.down_quantity > 0 && !inhibit_down;
-    if down && all(options.down_periods, &|value| count > options.min && value.is_some_and(too_many)) {
+    let needs_fewer = |value: Option<f64>| count > options.min && value.is_some_and(too_many);
+    if down && all(options.down_periods, &needs_fewer) {
         return Verdict::Down(desired.saturating_sub(options.down_quantity).max(options.min));
     }
 

@@ -70,7 +70,8 @@ fn aggregate(by_period: &[BTreeMap<&str, InstanceSamples>], index: usize, basis:
         (silent && reported_later).then_some(older.last?.1)
     });
 
-    let (mut sum, mut instances) = (0.0, 0_usize);
+    let mut sum = 0.0;
+    let mut instances = 0_usize;
     for value in own.chain(filled) {
         sum += value;
         instances += 1;

@@ -29,8 +29,9 @@ impl Samples {
     /// its successor.
     pub fn push(&mut self, sample: Sample) -> bool {
         let Sample { instance, at, value } = sample;
+        let is_invalid = !value.is_finite() || value < 0.0;
         let has_capacity = self.instances.len() < MAX_INSTANCES;
-        if !value.is_finite() || value < 0.0 || (!has_capacity && !self.instances.contains_key(&instance)) {
+        if is_invalid || (!has_capacity && !self.instances.contains_key(&instance)) {
             return false;
         }
 

@@ -58,8 +58,8 @@ fn is_active_at(period: &PeriodSpec, zone: &TimeZone, now: Timestamp) -> bool {
 
 /// Returns the start and end of the period's occurrence that starts on `day`.
 fn span(period: &PeriodSpec, day: Date, zone: &TimeZone) -> Option<(Timestamp, Timestamp)> {
-    let (start, end) =
-        (time_of_day(period.start_hour, period.start_minute)?, time_of_day(period.end_hour, period.end_minute)?);
+    let start = time_of_day(period.start_hour, period.start_minute)?;
+    let end = time_of_day(period.end_hour, period.end_minute)?;
     let tomorrow = day.tomorrow().ok()?;
 
     let (from, to) = match start.cmp(&end) {

@@ -116,7 +116,7 @@ impl Observed {
         };
 
         let is_used = status.is_some_and(|status| status.tunnels.max(status.conferences) > Some(0));
-        // The node may return, whereas the new template may never work.
+        // Keep an outdated shard on an unreachable node: the node may return, whereas the new template may never work.
         let is_last_resort =
             !shard.current && failures(resource, now).any(|failure| failure.reason == NODE_UNREACHABLE);
         let is_abandoned =
@@ -136,7 +136,10 @@ impl Observed {
     #[must_use]
     pub fn has_timer(&self) -> bool {
         let is_newly_ready = self.ready() && self.health == Health::Working;
-        is_newly_ready || matches!(self.health, Health::Failing | Health::Lost) || (self.urgent && !self.interrupted)
+        let is_unhealthy = matches!(self.health, Health::Failing | Health::Lost);
+        let awaits_node_deadline = self.urgent && !self.interrupted;
+
+        is_newly_ready || is_unhealthy || awaits_node_deadline
     }
 
     /// Returns whether the shard's replacement cannot wait for that of other shards.
@@ -194,7 +197,7 @@ fn has_finalizer(resource: &JitsiShard) -> bool {
     resource.metadata.finalizers.iter().flatten().any(|finalizer| finalizer == DRAIN_FINALIZER)
 }
 
-/// A restored shard has its finalizer, but no status.
+/// Returns whether the shard was ever announced to the proxies. A restored shard has its finalizer, but no status.
 fn is_announced(resource: &JitsiShard) -> bool {
     has_finalizer(resource) || resource.status.as_ref().is_some_and(|status| status.state.is_some())
 }

@@ -116,7 +116,7 @@ fn target_rank(shard: &Observed, wanted: Wanted, all: &[Observed]) -> impl Ord +
     (shard.retire, tier, shard.drain, by_load, shard.ordinal.is_none(), shard.ordinal)
 }
 
-/// Returns a sort key that puts the shards first that can serve best until the targets do.
+/// Returns a sort key for interim shards. Those best able to serve until the targets are ready come first.
 fn interim_rank(shard: &Observed, wanted: Wanted) -> impl Ord + use<> {
     (shard.health, shard.interrupted, shard.urgent, shard.retire, shard.cordoned, !updatable(shard, wanted))
 }

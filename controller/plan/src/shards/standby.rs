@@ -14,7 +14,9 @@ pub(super) fn rank(shard: &Shard, all: &[Observed]) -> impl Ord + use<> {
     // A shard with unknown load may be full.
     let emptiness = |shard: &Shard| (shard.load.is_some(), Reverse(shard.load), shard.ordinal);
     let mut same_region = all.iter().filter(|other| other.active() && other.works() && other.region == shard.region);
-    (!shard.announced, !shard.works(), same_region.any(|other| emptiness(other) < emptiness(shard)), emptiness(shard))
+    let has_fuller_in_region = same_region.any(|other| emptiness(other) < emptiness(shard));
+
+    (!shard.announced, !shard.works(), has_fuller_in_region, emptiness(shard))
 }
 
 fn stands_by(shard: &&Observed) -> bool {
