@@ -208,6 +208,7 @@ impl Routing {
             }
             Target::Roomless => roomless(self.any_shard(releases))?,
         };
+
         // Load the shard set after the decision, because another replica may have chosen a shard that this replica has
         // only just discovered.
         let shards = self.router.shards();
@@ -284,6 +285,7 @@ impl Routing {
         {
             return answer;
         }
+
         let known = || match self.router.route(key, self.clock.now()) {
             Route::Pinned(shard) => Some((shard, PinOutcome::Found)),
             _ => None,
@@ -293,6 +295,7 @@ impl Routing {
         {
             return Ok(found);
         }
+
         match Box::pin(self.decider.query(Query::Pin(key), preference())).await {
             Reply::QueryResult(answer) => Ok((self.shard_id(&answer?)?, PinOutcome::Found)),
             Reply::Local => match self.pin_locally(key, &preference).await {
@@ -319,6 +322,7 @@ impl Routing {
         {
             return Ok((self.shard_id(&answer?)?, PinOutcome::Previewed));
         }
+
         let now = self.clock.now();
         let shard = match self.router.look(key, now) {
             Route::Pinned(shard) => shard,
@@ -357,6 +361,7 @@ impl Routing {
             Route::Awaited(_) => return Some(Err(Refusal::Awaited)),
             Route::Unknown | Route::Lost(_) => {}
         }
+
         if let Some(cluster) = &self.cluster {
             // The replica that makes the decision updates the placement metrics.
             let decision = match Box::pin(cluster.place_room(key, preference())).await {
@@ -368,6 +373,7 @@ impl Routing {
                     return Some(Err(refusal));
                 }
             };
+
             if decision.outcome == Outcome::Found {
                 // The room's owner may not know yet that the shard is down.
                 if self.router.shards().get(decision.shard).is_some_and(|shard| !shard.can_carry_calls()) {
@@ -377,6 +383,7 @@ impl Routing {
             }
             return Some(Ok((decision.shard, PinOutcome::from_outcome(decision.outcome))));
         }
+
         let _deciding = self.decider.decide()?;
         Some(self.place_standalone(key, preference().as_ref(), now))
     }
@@ -405,6 +412,7 @@ impl Routing {
         if let Some(missed) = self.router.missed(decision, preference) {
             self.metrics.missed.record(&missed, self.router.shards().name(shard));
         }
+
         match outcome {
             Outcome::Found => self.metrics.pins_found.inc(),
             Outcome::Made => {}
@@ -447,6 +455,7 @@ impl Routing {
             Some((key, name)) => self.preference(*key, name, &routed.releases),
             None => self.router.preference(routed.releases.with_page(None).as_ref(), None),
         };
+
         let (shard, pin) = match (routed.pin, routed.key()) {
             _ if routed.service.is_some() || routed.is_bound => return None,
             (PinOutcome::Found, _) => return None,
@@ -463,6 +472,7 @@ impl Routing {
             (_, key) => {
                 let key = key.unwrap_or_else(|| RoomKey(rand::random()));
                 let mut order = placement::order(key, &shards, preference.as_ref());
+
                 // Browsers cache a script for a year, so it must not come from another release than its page.
                 let release = routed.shard().map(|shard| &shard.labels.release);
                 let is_equivalent = |id| {
@@ -471,6 +481,7 @@ impl Routing {
                 (order.find(|shard| !tried.contains(shard) && is_equivalent(*shard))?, routed.pin)
             }
         };
+
         match (&routed.room, pin) {
             (Some((key, name)), PinOutcome::Moved) => self.notify_haproxy(*key, name, shard, pin),
             (Some((key, _)), PinOutcome::Previewed) => drop(self.record_page(*key, shard).map(tokio::spawn)),

@@ -90,6 +90,7 @@ impl Worker {
             tokio::spawn(serve(tcp));
             return Ok(());
         }
+
         // Re-register the socket with this worker's runtime, so that its readiness events go to that thread.
         let tcp = tcp.into_std()?;
         let _runtime_guard = self.runtime.enter();

@@ -22,6 +22,7 @@ impl Routing {
             let draining = || shards.iter().find(|shard| self.serves_rooms(shard)).map(|shard| shard.id);
             return Some((self.any_shard(releases).or_else(draining)?, PinOutcome::SearchesBridge));
         }
+
         let own = shards.of_bridge(id).filter(|shard| self.serves_rooms(shard)).map(|shard| shard.id);
         Some((own.or_else(|| self.any_shard(releases))?, PinOutcome::Roomless))
     }
@@ -29,9 +30,11 @@ impl Routing {
     /// Returns the next shard to try after those in `tried` have rejected a WebSocket for the default `server-id`.
     pub(crate) fn next_bridge_shard(&self, routed: &Routed, tried: &[ShardId]) -> Option<Routed> {
         static WARNING: Once = Once::new();
+
         let shards = self.router.shards();
         let mut candidates = shards.iter().filter(|shard| self.serves_rooms(shard)).map(|shard| shard.id);
         let shard = candidates.find(|shard| !tried.contains(shard)).filter(|_| tried.len() < MAX_SEARCHED_SHARDS)?;
+
         WARNING.call_once(|| {
             tracing::warn!(
                 "a bridge has the server-id {DEFAULT_SERVER_ID}, so its WebSockets must be tried on up to \

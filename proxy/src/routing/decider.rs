@@ -121,6 +121,7 @@ impl Decider {
     pub(crate) async fn query(&self, query: Query, preference: Option<Preference>) -> Reply {
         let deadline = Instant::now() + QUERY_TIMEOUT;
         let mut state = self.state.subscribe();
+
         loop {
             let now = state.borrow_and_update().clone();
             match now {
@@ -136,6 +137,7 @@ impl Decider {
                         queries.send((query, preference.clone(), answer)).await.ok()?;
                         response_rx.await.ok()
                     };
+
                     match timeout_at(deadline, round_trip).await {
                         Ok(Some(answer)) => return Reply::QueryResult(answer),
                         // The other process has exited or has itself handed over.

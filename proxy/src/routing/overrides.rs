@@ -57,6 +57,7 @@ impl Routing {
         if let Some(cluster) = &self.cluster {
             return if cluster.order(input).await { Ok(Vec::new()) } else { Err(OverrideError::HandOverInProgress) };
         }
+
         let _deciding = self.decider.decide().ok_or(OverrideError::HandOverInProgress)?;
         Ok(self.router.handle(input, self.clock.now()))
     }

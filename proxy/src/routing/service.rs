@@ -78,6 +78,7 @@ impl Service {
         let connector = Connector::default();
         connector.set(tls.map_err(|(field, error)| format!("routes[{route}].tls.{field}: {error}"))?);
         connector.set_send_proxy(backend.send_proxy);
+
         let server = |peer: &Peer| match peer {
             Peer::Address(address) => Server::Address(*address),
             Peer::Name { host, port } => Server::Name(HostName::shared(host, *port)),
@@ -103,6 +104,7 @@ impl Service {
         if let Some(address) = self.first_untried(tried, lookup_timeout).await {
             return Some(address);
         }
+
         // The request is about to fail, but a lookup in progress may find a name that is new or has a new address.
         for server in &self.servers {
             if let Server::Name(name) = server {
@@ -120,6 +122,7 @@ impl Service {
                 Server::Address(address) => vec![*address],
                 Server::Name(name) => name.addresses(lookup_timeout).await,
             };
+
             for address in addresses.into_iter().filter(|address| !tried.contains(address)) {
                 if self.failures.lock().get(&address).is_none_or(|failed| failed.elapsed() >= FAILURE_MEMORY) {
                     return Some(address);
@@ -163,6 +166,7 @@ impl HostName {
         if is_due {
             tokio::spawn(Arc::clone(self).resolve());
         }
+
         let is_recent = |cache: &Cache| cache.finished.is_some_and(|finished| finished.elapsed() < MAX_AGE);
         // After a timeout, the old addresses are better than none.
         self.wait_until(is_recent, lookup_timeout).await;

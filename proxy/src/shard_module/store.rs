@@ -131,6 +131,7 @@ impl Store {
         let mut meeting = self.meetings.remove(&id).unwrap_or_default();
         self.bytes -= meeting.bytes();
         meeting.reports.retain(|(from, _)| from != shard);
+
         if meeting.newest.as_ref().is_none_or(|newest| newest.generation <= record.generation) {
             meeting.newest = Some(NewestPart::new(&record, now));
         }

@@ -100,36 +100,43 @@ impl Attempts {
     pub(crate) fn next(&mut self, shard: ShardId, addresses: &[SocketAddr], limits: &Upstream, now: Instant) -> Next {
         let began = *self.began.get_or_insert(now);
         let max = limits.connect_attempts;
+
         // A request that changes shards after each failure never completes an attempt, so the number of connect calls
         // is limited too.
         if self.completed >= max || self.connects as usize >= max as usize * MAX_SHARD_ADDRESSES {
             return Next::GiveUp;
         }
+
         let mut untried: Vec<_> = addresses.iter().filter(|at| !self.tried.contains(&(shard, **at))).collect();
         // Timeouts never cut an attempt short, because the last address may be the one that works.
         let in_progress = (1..addresses.len()).contains(&untried.len());
         if !in_progress && now >= began + limits.connect_timeout * max {
             return Next::GiveUp;
         }
+
         if untried.is_empty() {
             if self.single_round || addresses.is_empty() {
                 return Next::GiveUp;
             }
+
             let all_retries = self.retries + (max - self.completed);
             let due = began + limits.connect_timeout * (self.retries + 1) / all_retries;
             if now < due {
                 return Next::Wait(due);
             }
+
             self.retries += 1;
             self.tried.retain(|(other, _)| *other != shard);
             untried.extend(addresses);
         }
+
         // A random choice shares the load among the addresses.
         let Some(&&address) = untried.choose(&mut rand::rng()) else { return Next::GiveUp };
         self.completed += u32::from(untried.len() == 1);
         self.untried = untried.into_iter().filter(|other| **other != address).map(|other| (shard, *other)).collect();
         self.connects += 1;
         self.tried.push((shard, address));
+
         Next::Connect(address)
     }
 }
