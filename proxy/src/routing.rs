@@ -163,7 +163,10 @@ impl Routed {
 impl Routing {
     /// Returns the destination of a request that a route forwards to a service.
     pub(crate) fn to_service(&self, service: &Arc<Service>, target: Option<Box<[u8]>>) -> Routed {
-        let (shards, releases, service) = (self.router.shards(), Releases::default(), Some(Arc::clone(service)));
+        let shards = self.router.shards();
+        let releases = Releases::default();
+        let service = Some(Arc::clone(service));
+
         Routed {
             room: None,
             shard: NO_SHARD,

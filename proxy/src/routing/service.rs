@@ -124,7 +124,9 @@ impl Service {
             };
 
             for address in addresses.into_iter().filter(|address| !tried.contains(address)) {
-                if self.failures.lock().get(&address).is_none_or(|failed| failed.elapsed() >= FAILURE_MEMORY) {
+                let has_no_recent_failure =
+                    self.failures.lock().get(&address).is_none_or(|failed| failed.elapsed() >= FAILURE_MEMORY);
+                if has_no_recent_failure {
                     return Some(address);
                 }
                 last_resort.get_or_insert(address);
@@ -190,7 +192,9 @@ impl HostName {
                 }
                 Err(_) => {}
             }
-            (cache.finished, cache.is_running) = (Some(Instant::now()), false);
+
+            cache.finished = Some(Instant::now());
+            cache.is_running = false;
         });
     }
 }

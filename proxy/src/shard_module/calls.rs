@@ -76,9 +76,8 @@ impl Modules {
         }
 
         let Routing { router, clock, .. } = &*self.routing;
-        if !router.is_complete()
-            && (clock.now().since(clock.started()) >= RETRY_WINDOW || self.peer_has_complete_pins())
-        {
+        let has_outlasted_retries = || clock.now().since(clock.started()) >= RETRY_WINDOW;
+        if !router.is_complete() && (has_outlasted_retries() || self.peer_has_complete_pins()) {
             router.set_complete();
         }
 

@@ -22,7 +22,8 @@ use super::protocol::{MeetingId, Protections, Record};
 
 /// Time for which a record waits for its meeting to continue. It covers a reboot, a reload and a click.
 const RECORD_TTL: Duration = Duration::from_secs(300);
-/// The same, on a shard that works without reporting. The meeting continues there, perhaps under other rules.
+/// Replaces `RECORD_TTL` on a shard that works without reporting. The meeting continues there, perhaps under other
+/// rules.
 const UNREPORTED_TTL: Duration = Duration::from_secs(3);
 /// Time that a move may take. During it, a shard that the room has left cannot replace the record, even if the room
 /// returns there.
@@ -122,8 +123,9 @@ impl Store {
         // The last quarter is reserved for known meetings, so that they can grow and move.
         let limit = if is_known { self.max_bytes } else { self.max_bytes / 4 * 3 };
         let replaced = self.meetings.get(&id).filter(|_| is_home(id.room, shard)).map_or(0, |it| it.replaced_by(shard));
-        if !has_ended && (record.bytes() > MAX_RECORD_BYTES || self.bytes - replaced + record.bytes() > limit) {
-            // The old lock is better than none.
+        let is_too_large = || record.bytes() > MAX_RECORD_BYTES || self.bytes - replaced + record.bytes() > limit;
+        if !has_ended && is_too_large() {
+            // Keep the previous record, because outdated protection is better than none.
             self.meetings.entry(id).and_modify(|meeting| meeting.is_outdated = true);
             return false;
         }
