@@ -96,6 +96,7 @@ impl Connector {
         // Writes are small and latency-sensitive, so disable Nagle's algorithm.
         let _ = tcp.set_nodelay(true);
         socket_options::limit_unsent(&tcp);
+
         if let Some(version) = self.send_proxy.load_full() {
             tcp.write_all(&proxy_header::encode(*version, client)).await?;
         }

@@ -131,6 +131,7 @@ impl DiscoveryHandle {
         let mut desired: BTreeMap<_, _> = sources(config).into_iter().collect();
         let mut withdrawals = Vec::new();
         let mut known = BTreeMap::new();
+
         for (name, running) in std::mem::take(&mut self.running) {
             match desired.get(&name) {
                 Some(source) if *source == running.source => {
@@ -151,6 +152,7 @@ impl DiscoveryHandle {
                 }
             }
         }
+
         // Withdraw the shards of removed sources first, because the registry lets a source take over a shard only after
         // the previous source has stopped listing it.
         let hold_down = desired.values().map(Source::hold_down).max().unwrap_or_default();
@@ -160,6 +162,7 @@ impl DiscoveryHandle {
                 return;
             }
         }
+
         for (name, source) in desired {
             let known = known.remove(&name).unwrap_or_default();
             self.start(name, source, known);
@@ -176,12 +179,14 @@ impl DiscoveryHandle {
     fn start(&mut self, name: Arc<str>, source: Source, known: dns::KnownAddresses) {
         self.unsettled.send_modify(|n| *n += 1);
         let first = Arc::new(FirstReport { done: AtomicBool::new(false), unsettled: self.unsettled.clone() });
+
         let reporter = Reporter {
             source: name.clone(),
             inputs: self.inputs.clone(),
             events: self.events.clone(),
             first: first.clone(),
         };
+
         let (configured, addresses) = (source.clone(), known.clone());
         let start = move || configured.clone().run(reporter.clone(), addresses.clone());
         let task = tokio::spawn(TASKS.restarting(&format!("discovery {name}"), start));
@@ -308,6 +313,7 @@ fn sources(config: &Shards) -> Vec<(Arc<str>, Source)> {
     if !fixed.is_empty() {
         found.insert(0, (FIXED_SOURCE.into(), Source::Fixed(fixed)));
     }
+
     let mut seen: BTreeMap<String, u32> = BTreeMap::new();
     let mut add = |mut name: String, source| {
         let times = seen.entry(name.clone()).and_modify(|n| *n += 1).or_insert(1);
@@ -316,6 +322,7 @@ fn sources(config: &Shards) -> Vec<(Arc<str>, Source)> {
         }
         found.push((name.into(), source));
     };
+
     for dns in discovered {
         let name = match &dns.record {
             DnsRecord::Srv { service } => format!("dns:{}", canonical(service)),
@@ -327,6 +334,7 @@ fn sources(config: &Shards) -> Vec<(Arc<str>, Source)> {
         let namespace = kube.namespace.as_deref().map(|name| format!("{name}/")).unwrap_or_default();
         add(format!("kubernetes:{namespace}{}", kube.selector), Source::Kubernetes(kube.clone()));
     }
+
     found
 }
 
@@ -338,6 +346,7 @@ fn without_resolved(shards: &[ShardSpec], config: &Shards) -> Option<Vec<ShardSp
         DnsRecord::Srv { .. } => None,
     });
     let resolved: BTreeSet<_> = names.collect();
+
     let rest: Vec<_> = shards.iter().filter(|shard| !resolved.contains(&shard.name)).cloned().collect();
     (rest.len() < shards.len()).then_some(rest)
 }

@@ -166,10 +166,12 @@ async fn supervise(config: Probes, mut context: Context, mut new: bool) {
     .into_iter()
     .flatten()
     .collect();
+
     // The primary check notifies other replicas of failures and triggers the diagnosis. The HTTP check is preferred,
     // because the web server accepts TCP connections even if Prosody is down.
     let uses_web_port = |check: &Check| !matches!(check, Check::Agent(_)) && check.port(context.ports, None).is_none();
     let primary = checks.iter().rposition(uses_web_port);
+
     let mut tasks = JoinSet::new();
     let mut running: BTreeMap<(ShardName, usize), AbortHandle> = BTreeMap::new();
     loop {
@@ -183,6 +185,7 @@ async fn supervise(config: Probes, mut context: Context, mut new: bool) {
                 checks.map(|(index, _)| (shard.name.clone(), index))
             })
             .collect();
+
         running.retain(|key, task| {
             let keep = desired.contains(key);
             if !keep {
@@ -190,6 +193,7 @@ async fn supervise(config: Probes, mut context: Context, mut new: bool) {
             }
             keep
         });
+
         for key in desired {
             let check = checks[key.1].clone();
             let (shard, context, is_primary) = (key.0.clone(), context.clone(), primary == Some(key.1));
@@ -201,6 +205,7 @@ async fn supervise(config: Probes, mut context: Context, mut new: bool) {
                 tasks.spawn(TASKS.restarting(&name, start))
             });
         }
+
         new = true;
         while tasks.try_join_next().is_some() {}
         if context.shards.changed().await.is_err() {
@@ -229,6 +234,7 @@ async fn check_periodically(
 ) {
     let timing = check.timing().clone();
     tokio::time::sleep(timing.interval.mul_f64(FIRST_CHECK_FRACTION * rand::random::<f64>())).await;
+
     let mut agent_problem = None;
     let mut failure_reports: Option<passive_check::Listener> = None;
     let mut checked_early = false;
@@ -239,6 +245,7 @@ async fn check_periodically(
             if timing.fast && failure_reports.as_ref().is_none_or(|reports| reports.shard != id) {
                 failure_reports = Some(context.failure_reports.subscribe(id));
             }
+
             let transport = context.connector.transport();
             let port = check.port(context.ports, agent_port);
             let outcome = probe(&context.connector, shard, check, &addresses, port).await;
@@ -246,11 +253,13 @@ async fn check_periodically(
                 tokio::time::sleep_until(started + timing.interval).await;
                 continue;
             }
+
             let elapsed = started.elapsed();
             if let Some(observations) = observations {
                 let symptom = Symptom::of(check, outcome.as_ref().map(Success::status));
                 observations.send_if_modified(|last| last.update(addresses, transport, outcome.is_ok(), symptom));
             }
+
             let (result, input) = match outcome {
                 Ok(Success::Connected | Success::Status(_)) => (Ok(()), Some(Ok(()))),
                 Ok(Success::Agent(reply)) => {
@@ -270,6 +279,7 @@ async fn check_periodically(
                     (Err(error), Some(Err(failure)))
                 }
             };
+
             fraction = pace.next(result.as_ref().copied(), &timing);
             if let Some(result) = input {
                 let probed = ShardInput::Probed { shard: shard.clone(), probe: check.kind(), result };
@@ -277,6 +287,7 @@ async fn check_periodically(
                     return;
                 }
             }
+
             if !check.is_ignored(&result) {
                 if observations.is_some() && timing.fast && pace.is_falling(&timing) {
                     context.failure_reports.confirm(shard);
@@ -284,6 +295,7 @@ async fn check_periodically(
                 (context.events)(ProbeEvent { shard: shard.clone(), kind: check.kind(), result, elapsed });
             }
         }
+
         let jitter = 1.0 + JITTER * (2.0 * rand::random::<f64>() - 1.0);
         let next = started + timing.interval.mul_f64(fraction * jitter);
         if let Some(reports) = &mut failure_reports
@@ -314,6 +326,7 @@ fn log_agent_problem(shard: &ShardName, last: &mut Option<String>, problem: Opti
     if *last == problem {
         return;
     }
+
     match &problem {
         Some(problem) => tracing::warn!(%shard, problem, "agent check failed"),
         None => tracing::info!(%shard, "agent check recovered"),

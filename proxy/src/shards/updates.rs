@@ -71,6 +71,7 @@ impl ShardUpdates {
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut next_batch = Instant::now();
         let mut batch = Vec::new();
+
         loop {
             tokio::select! {
                 received = inbox.recv_many(&mut batch, MAX_BATCH_LEN) => if received == 0 {
@@ -83,16 +84,19 @@ impl ShardUpdates {
                     batch.push(ShardInput::Tick);
                 }
             }
+
             collect_until(next_batch, &mut inbox, &mut batch).await;
             // Apply check results before shard lists, because a result that follows a list forces an extra rebuild.
             // Results and lists come from different tasks, so their relative order has no meaning.
             batch.sort_by_key(|input| is_shard_list(input) || matches!(input, ShardInput::Tick));
             let before = self.router.shards();
+
             // Publish each list separately, so that a later list cannot hide that a shard was marked as down.
             while !batch.is_empty() {
                 let end = batch.iter().position(is_shard_list).map_or(batch.len(), |list| list + 1);
                 self.publish(&self.router.handle_all(batch.drain(..end), clock.now()));
             }
+
             let after = self.router.shards();
             if !Arc::ptr_eq(&before, &after) {
                 next_batch = Instant::now() + after.change_interval();
@@ -106,11 +110,13 @@ impl ShardUpdates {
         if events.is_empty() && Arc::ptr_eq(&self.router.shards(), &self.published.borrow()) {
             return;
         }
+
         for event in events {
             log_event(event);
         }
         self.notify_tunnels(events);
         self.events.shards(events);
+
         // Read the shard set while holding the channel's lock. The admin API publishes concurrently, and the last
         // publisher must not store an older shard set.
         self.published.send_modify(|published| {
@@ -131,6 +137,7 @@ impl ShardUpdates {
                 (ShardState::Down, _) => HealthChange::Recovered,
                 _ => continue,
             };
+
             let Some(shard) = shards.by_name(shard.as_str()) else { continue };
             if health_change == HealthChange::Down && shard.discovery == ShardState::Down {
                 // Unlike a failed health check, a down state from discovery is authoritative: the shard cannot host
@@ -141,6 +148,7 @@ impl ShardUpdates {
                 changes.insert(shard.id, health_change);
             }
         }
+
         if !changes.is_empty() {
             self.tunnels.notify_health(&changes);
         }
@@ -178,6 +186,7 @@ pub(crate) fn registry_settings(probes: &Probes) -> RegistrySettings {
     // Allow one extra interval, because the last check may have failed just before the shard recovered.
     let rises = [ProbeKind::Tcp, ProbeKind::Http].into_iter().filter_map(|kind| probes.timing(kind));
     let rises = rises.map(|timing| timing.interval.saturating_mul(timing.rise.saturating_add(1)));
+
     RegistrySettings {
         counts: ProbeKind::ALL.map(|kind| probes.timing(kind).map(|timing| (timing.rise, timing.fall))),
         http_may_lack: probes.http.as_ref().is_some_and(|probe| probe.may_lack),

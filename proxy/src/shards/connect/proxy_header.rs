@@ -19,8 +19,10 @@ pub(super) fn encode(version: ProxyVersion, client: Option<(SocketAddr, SocketAd
             ProxyVersion::V2 => [V2_SIGNATURE, &V2_LOCAL].concat(),
         };
     };
+
     let (from_port, to_port) = (source.port(), destination.port());
     let ports = [from_port.to_be_bytes(), to_port.to_be_bytes()].concat();
+
     // A dual-stack listener reports IPv4 clients as IPv4-mapped addresses, which the shard's rules would not match.
     match (version, source.ip().to_canonical(), destination.ip().to_canonical()) {
         (ProxyVersion::V1, IpAddr::V4(from), IpAddr::V4(to)) => {

@@ -64,6 +64,7 @@ impl TlsSettings {
             Purpose::Check => Arc::clone(&self.client.config),
         };
         let name = self.client.name.clone().unwrap_or_else(|| ServerName::from(address.ip()));
+
         let stream = TlsConnector::from(config).connect(name, tcp).await?;
         Ok(TlsToShard { stream, settings: Arc::downgrade(self) })
     }
@@ -73,6 +74,7 @@ impl TlsSettings {
         if by_address.len() >= MAX_SESSION_CACHES {
             by_address.clear();
         }
+
         Arc::clone(by_address.entry(address).or_insert_with(|| {
             let mut config = ClientConfig::clone(&self.client.config);
             config.resumption = Resumption::in_memory_sessions(SESSION_CACHE_SIZE);

@@ -39,6 +39,7 @@ impl Transport {
     pub(in crate::shards) fn unverified_connector(&self) -> Option<Connector> {
         let connector = Connector::default();
         connector.set_send_proxy(self.send_proxy);
+
         if let Some(hello) = &self.tls {
             let settings = ShardTls { verify: false, ca: None, name: None, sni: None, alpn: Vec::new() };
             let mut config = ClientConfig::clone(&ClientTls::new(&settings).ok()?.config);

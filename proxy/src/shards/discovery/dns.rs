@@ -55,6 +55,7 @@ pub(super) async fn run(source: DnsSource, static_hosts: Option<(StaticHosts, Kn
     {
         return;
     }
+
     let mut failures = 0_u32;
     loop {
         let round = tokio::time::timeout(ROUND_TIMEOUT, watcher.round(static_hosts.as_ref())).await;
@@ -64,11 +65,13 @@ pub(super) async fn run(source: DnsSource, static_hosts: Option<(StaticHosts, Kn
                 if !watcher.publish(round.shards, &reporter).await {
                     return;
                 }
+
                 watcher.log.report(round.problems.iter().map(ToString::to_string).collect(), &reporter.source);
                 if !round.negative {
                     reporter.answered(round.found);
                 }
                 round.problems.into_iter().for_each(|problem| reporter.failed(problem));
+
                 let ttl = round.ttl.unwrap_or_else(|| schedule::after_failure(&watcher.source, failures));
                 schedule::after_response(&watcher.source, ttl, watcher.is_missing())
             }
@@ -80,6 +83,7 @@ pub(super) async fn run(source: DnsSource, static_hosts: Option<(StaticHosts, Kn
                 schedule::after_failure(&watcher.source, failures)
             }
         };
+
         reporter.settled();
         tokio::time::sleep(schedule::with_jitter(&watcher.source, wait, rand::random())).await;
     }
@@ -134,12 +138,14 @@ impl Watcher {
         let servers = self.servers.take().filter(Servers::is_available);
         let servers = servers
             .unwrap_or_else(|| Servers::new(&self.query(), &self.source.servers).unwrap_or_else(Servers::unavailable));
+
         let round = match (static_hosts, self.source.record.clone()) {
             (Some((shard, known)), _) => shard.round(&servers, known).await,
             (None, DnsRecord::Srv { service }) => self.srv_round(&servers, &service).await,
             (None, DnsRecord::Host { shard, host, port }) => self.host_round(&servers, &shard, &host, port).await,
         };
         self.servers = Some(servers);
+
         match round {
             Err(LookupError::Negative(error, ttl)) => {
                 Ok(Round { shards: Vec::new(), found: 0, ttl, negative: true, problems: vec![error] })
@@ -155,6 +161,7 @@ impl Watcher {
         let mut ttl = found.srv.ttl;
         let records = answer::bounded(found.srv.records, &mut problems);
         let targets: BTreeSet<String> = records.iter().map(|record| record.target.clone()).collect();
+
         let known = &self.known;
         let resolved: Vec<_> = stream::iter(targets)
             .map(|target| async move {
@@ -167,6 +174,7 @@ impl Watcher {
             .buffer_unordered(CONCURRENT_TARGETS)
             .collect()
             .await;
+
         let mut addresses = BTreeMap::new();
         for (target, merged) in resolved {
             if !merged.addresses.is_empty() {
@@ -175,6 +183,7 @@ impl Watcher {
             ttl = merged.ttl.map_or(ttl, |target_ttl| ttl.min(target_ttl));
             problems.extend(merged.failure);
         }
+
         let defaults = self.defaults();
         let shards = answer::srv_shards(&found.service, &records, &addresses, &defaults, &mut problems);
         self.store_addresses(addresses);
@@ -192,6 +201,7 @@ impl Watcher {
             let shards: Vec<_> = answer::host_shard(shard, port, &[ip], &self.defaults()).into_iter().collect();
             return Ok(Round { found: 1, shards, ttl: Some(Duration::MAX), negative: false, problems: Vec::new() });
         }
+
         let (v4, v6) = resolve_both_families(servers, host).await;
         let (v4, v6) = match (v4, v6) {
             (Err(LookupError::Negative(error, ttl)), Err(LookupError::Negative(..))) => {
@@ -202,10 +212,12 @@ impl Watcher {
             }
             some => some,
         };
+
         let before = self.known.get(host).map(Vec::as_slice).unwrap_or_default();
         let merged = merge_families(v4, v6, before);
         let shards: Vec<_> = answer::host_shard(shard, port, &merged.addresses, &self.defaults()).into_iter().collect();
         self.store_addresses(BTreeMap::from([(host.to_owned(), merged.addresses)]));
+
         let problems = merged.failure.into_iter().collect();
         Ok(Round { found: shards.len(), shards, ttl: merged.ttl, negative: false, problems })
     }
@@ -213,6 +225,7 @@ impl Watcher {
     /// Sends the shard list of a response to the registry, and tracks the shards that are missing from it.
     async fn publish(&mut self, shards: Vec<ShardSpec>, reporter: &Reporter) -> bool {
         let update = self.listing.apply(shards, self.source.hold_down.is_zero());
+
         for shard in &update.newly_missing {
             tracing::info!(source = %reporter.source, %shard, "shard missing from DNS response, awaiting confirmation");
         }
@@ -222,6 +235,7 @@ impl Watcher {
                 "shard confirmed missing from DNS, removing after hold-down"
             );
         }
+
         if !update.newly_missing.is_empty() || !update.dropped.is_empty() {
             self.missing_until = Some(Instant::now() + self.source.hold_down);
         }

@@ -51,6 +51,7 @@ pub(super) async fn run(source: KubernetesSource, reporter: Reporter) {
             }
         }
     };
+
     Watcher::new(source, client, reporter, log).run().await;
 }
 
@@ -113,6 +114,7 @@ impl Watcher {
         api_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut publish_at: Option<Instant> = None;
         let resync = Instant::now() + RESYNC_INTERVAL;
+
         loop {
             tokio::select! {
                 event = events.next() => match event {
@@ -168,6 +170,7 @@ impl Watcher {
     /// Publishes the current shards if they have changed. Returns `false` if the receiver has been dropped.
     async fn publish(&mut self, services: &[Arc<Service>], slices: &[Arc<EndpointSlice>]) -> bool {
         let View { shards, problems } = view::shards(services, slices, &self.source, &self.published);
+
         let known: HashSet<_> = self.service_problems.iter().map(ToString::to_string).collect();
         for problem in &problems {
             if !known.contains(&problem.to_string()) {
@@ -176,6 +179,7 @@ impl Watcher {
         }
         self.service_problems = problems;
         self.report();
+
         if std::mem::take(&mut self.first) || shards != self.published {
             let list: Vec<ShardSpec> = shards.values().cloned().collect();
             self.published = shards;
@@ -183,6 +187,7 @@ impl Watcher {
                 return false;
             }
         }
+
         self.reporter.answered(self.published.len());
         self.reporter.settled();
         true

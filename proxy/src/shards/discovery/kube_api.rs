@@ -43,10 +43,12 @@ pub(crate) async fn connect(kubeconfig: Option<&Path>, section: &str) -> Result<
             Config::from_custom_kubeconfig(file, &options).await.map_err(|error| failed(error.to_string()))?
         }
     };
+
     config.connect_timeout = Some(API_CHECK_TIMEOUT);
     // The timeout outlasts an idle watch, but keeps a silently dropped connection from blocking the watch forever.
     config.read_timeout = Some(Duration::from_secs(u64::from(WATCH_TIMEOUT_SECS) + 5));
     config.reset_reader_on_write = true;
+
     let (host, port) = (config.cluster_url.host(), config.cluster_url.port_u16());
     tracing::info!(host, port, "discovering {section} through the Kubernetes API");
     Client::try_from(config).map_err(|error| failed(error.to_string()))

@@ -12,6 +12,7 @@ impl ProblemLog {
         if problems == self.last {
             return;
         }
+
         match problems.split_first() {
             None => tracing::info!(%source, "discovery recovered"),
             Some((problem, [])) => tracing::warn!(%source, problem, "discovery failed"),

@@ -13,10 +13,12 @@ const MAX_LINE: usize = 1_024;
 pub(super) async fn probe(mut stream: ShardStream) -> Result<AgentReply, ProbeError> {
     let mut line = [0; MAX_LINE];
     let mut filled = 0;
+
     loop {
         let read = stream.read(&mut line[filled..]).await.map_err(ProbeError::Io)?;
         let ended = line[filled..filled + read].iter().any(|&byte| matches!(byte, b'\r' | b'\n'));
         filled += read;
+
         // Like HAProxy, ignore an unterminated line: "weight:10" could be a truncated "weight:100".
         if ended {
             return agent_check::parse(&line[..filled]).map_err(ProbeError::Agent);

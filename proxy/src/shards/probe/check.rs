@@ -88,6 +88,7 @@ pub(super) async fn probe(
         Some(port) => addresses.iter().map(|at| SocketAddr::new(at.ip(), port)).collect(),
         None => addresses.iter().copied().collect(),
     };
+
     let end = Instant::now() + timeout;
     let mut attempts: FuturesUnordered<_> = addresses
         .into_iter()
@@ -99,8 +100,10 @@ pub(super) async fn probe(
                 true => ProbeError::Connect(LocalError::Stalled.record(address)),
                 false => error,
             };
+
             let connected = timeout_at(end, tcp::connect(connector, address)).await;
             let stream = connected.unwrap_or_else(|_| Err(timed_out(ProbeError::Unreachable(timeout))))?;
+
             let attempt = async {
                 match check {
                     Check::Tcp(_) => Ok(Success::Connected),
@@ -111,6 +114,7 @@ pub(super) async fn probe(
             timeout_at(end, attempt).await.unwrap_or_else(|_| Err(timed_out(ProbeError::Timeout(timeout))))
         })
         .collect();
+
     let mut failure = ProbeError::Closed;
     while let Some(outcome) = attempts.next().await {
         match outcome {

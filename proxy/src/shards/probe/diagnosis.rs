@@ -88,6 +88,7 @@ impl Observation {
         let has_passed = passed || (self.has_passed && self.addresses == addresses && self.transport == transport);
         // A shard that has worked and then times out is probably overloaded, so it gets no additional requests.
         let symptom = symptom.filter(|symptom| !(has_passed && *symptom == Symptom::Timeout));
+
         let new = Self { symptom, addresses, transport, has_passed };
         let changed = *self != new;
         *self = new;
@@ -105,6 +106,7 @@ pub(super) async fn run(
 ) -> Option<()> {
     // Until the first result, the registry keeps the diagnosis from before a reload.
     observations.changed().await.ok()?;
+
     let mut logged = None;
     loop {
         let observation = observations.borrow_and_update().clone();
@@ -117,13 +119,16 @@ pub(super) async fn run(
                 continue;
             }
         };
+
         // A request that failed for a local reason looks as if the shard had rejected the settings.
         let diagnosis = diagnosis.filter(|_| local_error::count() == local_errors);
+
         let problem = diagnosis.as_ref().map(|diagnosis| diagnosis.advice.clone());
         if let Some(problem) = problem.as_ref().filter(|_| problem != logged) {
             tracing::warn!(%shard, problem, "the configuration does not match the shard");
         }
         logged = problem;
+
         inputs.send(ShardInput::Diagnosed { shard: shard.clone(), diagnosis }).await.ok()?;
         match observation.symptom {
             Some(_) => timeout(REPEAT_INTERVAL, observations.changed()).await.unwrap_or(Ok(())).ok()?,

@@ -46,6 +46,7 @@ pub(super) async fn get(
     );
     stream.write_all(request.as_bytes()).await.map_err(ProbeError::Io)?;
     stream.flush().await.map_err(ProbeError::Io)?;
+
     let mut head = HeadParser::default();
     let mut chunk = [0; 2_048];
     loop {
@@ -74,8 +75,10 @@ impl HeadParser {
         while let (true, [b'\r' | b'\n', rest @ ..]) = (self.bytes.is_empty(), more) {
             more = rest;
         }
+
         let room = MAX_HEAD - self.bytes.len();
         self.bytes.extend_from_slice(&more[..more.len().min(room)]);
+
         // Parse only after a blank line, so that a response that arrives byte by byte is not reparsed for each byte.
         while let Some(end) = self.blank_line() {
             let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
@@ -98,6 +101,7 @@ impl HeadParser {
                 httparse::Status::Partial => self.searched = end,
             }
         }
+
         if self.bytes.len() == MAX_HEAD { Err(ProbeError::TooLong(MAX_HEAD)) } else { Ok(None) }
     }
 

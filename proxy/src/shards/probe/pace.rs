@@ -45,11 +45,13 @@ impl Pace {
         let healthy = result.is_ok();
         self.streak = if healthy == self.was_healthy { self.streak.saturating_add(1) } else { 1 };
         self.was_healthy = healthy;
+
         // A shard that responds slowly may be overloaded, so it is not checked more often.
         let slow = result.is_err_and(|error| error.sign() == Sign::Slow);
         let needed = if healthy { timing.rise } else { timing.fall.saturating_add(self.grace_checks) };
         let transitioning = timing.fast && !slow && self.streak < needed;
         let quick = self.initial_fast_checks > 0 || transitioning;
+
         self.initial_fast_checks = self.initial_fast_checks.saturating_sub(1);
         if quick { FAST_INTERVAL_FRACTION } else { 1.0 }
     }

@@ -49,6 +49,7 @@ pub(super) fn bounded(mut records: Vec<Srv>, problems: &mut Vec<DiscoveryError>)
     records.retain(|record| !record.target.is_empty());
     records.sort_unstable();
     records.dedup();
+
     if records.len() > MAX_RECORDS {
         problems.push(DiscoveryError::TooMany { found: records.len(), taken: MAX_RECORDS });
         records.truncate(MAX_RECORDS);
@@ -71,6 +72,7 @@ pub(super) fn srv_shards(
     for record in records {
         by_target.entry(&record.target).or_default().push(record);
     }
+
     let domain = domain(service);
     let preferred = records.iter().map(|record| record.priority).min();
     let mut shards = Vec::with_capacity(by_target.len());
@@ -82,6 +84,7 @@ pub(super) fn srv_shards(
                 continue;
             }
         };
+
         // For a target that is listed with several priorities, only the lowest number counts.
         let best = records.iter().map(|record| record.priority).min();
         let best: Vec<_> = records.into_iter().filter(|record| Some(record.priority) == best).collect();
@@ -92,6 +95,7 @@ pub(super) fn srv_shards(
             problems.push(DiscoveryError::NoAddress { target: target.to_owned() });
             continue;
         }
+
         let weight = best.iter().map(|record| record.weight).max().filter(|&weight| weight > 0);
         let is_preferred = best.first().map(|record| record.priority) == preferred;
         shards.push(ShardSpec {

@@ -21,6 +21,7 @@ pub(super) async fn resolve_both_families(servers: &Servers, host: &str) -> (Fam
         Ok(names) => names,
         Err(error) => return failed(error),
     };
+
     let mut families = failed(DiscoveryError::NoRecords { query: host.to_owned() });
     for name in names {
         families = tokio::join!(servers.addresses(&name, RecordType::A), servers.addresses(&name, RecordType::AAAA));
@@ -52,6 +53,7 @@ pub(super) struct Merged {
 pub(super) fn merge_families(v4: Family, v6: Family, before: &[IpAddr]) -> Merged {
     let mut merged = Merged { addresses: Vec::new(), ttl: None, failure: None };
     let mut fresh = false;
+
     for (family, is_v4) in [(v4, true), (v6, false)] {
         match family {
             Ok(found) => {
@@ -71,6 +73,7 @@ pub(super) fn merge_families(v4: Family, v6: Family, before: &[IpAddr]) -> Merge
             }
         }
     }
+
     if merged.addresses.len() > answer::MAX_ADDRESSES {
         // Sorting keeps the same addresses when a server rotates its records.
         merged.addresses.sort_unstable();

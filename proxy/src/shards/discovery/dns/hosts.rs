@@ -29,6 +29,7 @@ impl Hosts {
         // Recreate the resolvers on each call, because `/etc/resolv.conf` may have changed and calls are rare.
         let servers = Servers::new(host, &self.servers)?;
         let (v4, v6) = resolve_both_families(&servers, host).await;
+
         let merged = merge_families(v4, v6, before);
         match merged.failure {
             Some(error) if merged.addresses.is_empty() => Err(error),

@@ -39,10 +39,12 @@ impl Listing {
     pub(super) fn apply(&mut self, answer: Vec<ShardSpec>, remove_immediately: bool) -> ListingUpdate {
         let mut before = std::mem::take(&mut self.shards);
         let mut update = ListingUpdate { shards: Vec::new(), newly_missing: Vec::new(), dropped: Vec::new() };
+
         for spec in answer {
             before.remove(&spec.name);
             self.shards.insert(spec.name.clone(), Entry { spec, missing_once: false });
         }
+
         for (name, entry) in before {
             if entry.missing_once || remove_immediately {
                 update.dropped.push(name);
@@ -51,6 +53,7 @@ impl Listing {
                 self.shards.insert(name, Entry { spec: entry.spec, missing_once: true });
             }
         }
+
         update.shards = self.shards.values().map(|entry| entry.spec.clone()).collect();
         update
     }

@@ -87,11 +87,13 @@ impl Servers {
         } else {
             (servers.iter().copied().map(server_config).collect(), Vec::new(), 1, ResolveHosts::Never)
         };
+
         let resolvers = configs.into_iter().map(|server| resolver(server, hosts));
         let resolvers = resolvers.collect::<Result<Vec<_>, _>>().map_err(setup)?;
         if resolvers.is_empty() {
             return Err(DiscoveryError::Setup { name: name.to_owned(), why: "no DNS server is configured".into() });
         }
+
         let others = u32::try_from(resolvers.len() - 1).unwrap_or(u32::MAX);
         let stagger = LAST_SERVER_DELAY / others.max(1);
         Ok(Self { resolvers, stagger, preferred: AtomicUsize::new(0), search, ndots, setup_error: None })
@@ -110,6 +112,7 @@ impl Servers {
     /// Resolves the SRV records of a service, applying the search list.
     pub(super) async fn srv(&self, service: &str) -> Result<SrvAnswer, LookupError> {
         let (name, lookup) = self.search(service, RecordType::SRV).await?;
+
         let mut ttl = Duration::MAX;
         let mut records = Vec::new();
         for record in lookup.answers() {
@@ -119,6 +122,7 @@ impl Servers {
                 records.push(Srv { priority: srv.priority, target, port: srv.port, weight: srv.weight });
             }
         }
+
         match records.is_empty() {
             true => Err(LookupError::Negative(DiscoveryError::NoRecords { query: format!("SRV {service}") }, None)),
             false => Ok(SrvAnswer { service: canonical(&name), srv: Found { records, ttl } }),
@@ -128,6 +132,7 @@ impl Servers {
     /// Resolves the A or AAAA records of exactly this name, without the search list.
     pub(super) async fn addresses(&self, name: &Name, record: RecordType) -> Result<Found<IpAddr>, LookupError> {
         let lookup = self.query_servers(name, record).await?;
+
         let mut ttl = Duration::MAX;
         let mut records = Vec::new();
         // This includes addresses reached through a CNAME, regardless of their owner name.
@@ -135,6 +140,7 @@ impl Servers {
             ttl = ttl.min(time_to_live(answer));
             records.extend(answer.data.ip_addr());
         }
+
         match records.is_empty() {
             true => Err(LookupError::Negative(DiscoveryError::NoRecords { query: format!("{record} {name}") }, None)),
             false => Ok(Found { records, ttl }),
@@ -160,6 +166,7 @@ impl Servers {
                 Err(failed) => return Err(failed),
             }
         }
+
         let query = format!("{record} {name}");
         Err(negative.unwrap_or(LookupError::Negative(DiscoveryError::NoRecords { query }, None)))
     }
@@ -174,6 +181,7 @@ impl Servers {
             let result = timeout(SERVER_TIMEOUT, self.resolvers[index].lookup(name.clone(), record)).await;
             (index, result.unwrap_or(Err(NetError::Timeout)))
         });
+
         let mut pending = FuturesUnordered::new();
         let mut failure = None;
         loop {
@@ -188,6 +196,7 @@ impl Servers {
                 }
             }
         }
+
         let query = format!("{record} {name}");
         Err(LookupError::Failed(failure.unwrap_or(DiscoveryError::Timeout { query })))
     }
@@ -211,6 +220,7 @@ fn resolver(mut server: NameServerConfig, hosts: ResolveHosts) -> Result<TokioRe
     server.trust_negative_responses = true;
     let config = ResolverConfig::from_name_servers(vec![server]);
     let mut builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
+
     let options: &mut ResolverOpts = builder.options_mut();
     options.cache_size = 0;
     // Retransmit a lost datagram well within `SERVER_TIMEOUT`.
@@ -219,6 +229,7 @@ fn resolver(mut server: NameServerConfig, hosts: ResolveHosts) -> Result<TokioRe
     options.edns0 = true;
     options.edns_payload_len = UDP_PAYLOAD;
     options.use_hosts_file = hosts;
+
     builder.build()
 }
 
@@ -231,6 +242,7 @@ fn candidates(name: &str, search: &[Name], ndots: usize) -> Result<Vec<Name>, St
     if complete || search.is_empty() {
         return Ok(vec![absolute]);
     }
+
     let mut relative = absolute.clone();
     relative.set_fqdn(false);
     // Skip suffixes that make the name too long.
@@ -238,6 +250,7 @@ fn candidates(name: &str, search: &[Name], ndots: usize) -> Result<Vec<Name>, St
     for name in &mut names {
         name.set_fqdn(true);
     }
+
     let dots = name.matches('.').count();
     let position = if dots >= ndots { 0 } else { names.len() };
     names.insert(position, absolute);

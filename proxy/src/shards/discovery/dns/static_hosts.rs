@@ -55,6 +55,7 @@ impl StaticHosts {
             .iter()
             .flat_map(|(host, port)| known.get(host).into_iter().flatten().map(|ip| SocketAddr::new(*ip, *port)));
         let mut addresses: Vec<_> = resolved.collect();
+
         (!addresses.is_empty()).then(|| {
             addresses.extend(&self.shard.addresses);
             ShardSpec { addresses: normalize_addresses(addresses), ..self.shard.clone() }
@@ -74,8 +75,10 @@ impl StaticHosts {
             (host, port, families)
         });
         let responses: Vec<_> = lookups.buffered(CONCURRENT_TARGETS).collect().await;
+
         let mut known = known.lock();
         known.retain(|name, _| self.hosts.iter().any(|(host, _)| host == name));
+
         let mut addresses = self.shard.addresses.clone();
         let (mut ttls, mut failures, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
         for (host, port, (v4, v6)) in responses {
@@ -89,10 +92,12 @@ impl StaticHosts {
             }
             known.insert(host, merged.addresses);
         }
+
         let negative = addresses.is_empty();
         if negative && let Some(failure) = failures.pop() {
             return Err(LookupError::Failed(failure));
         }
+
         let shard = ShardSpec { addresses: normalize_addresses(addresses), ..self.shard.clone() };
         let shards = if negative { Vec::new() } else { vec![shard] };
         let problems = [failures, unknown].concat();

@@ -33,12 +33,15 @@ impl Targets {
         if round.is_err() {
             self.watcher.servers = None;
         }
+
         let found = round.as_ref().is_ok_and(|round| !round.negative);
         self.failures = if found { 0 } else { self.failures.saturating_add(1) };
+
         let source = &self.watcher.source;
         let ttl = round.as_ref().ok().and_then(|round| round.ttl);
         let wait = ttl.unwrap_or_else(|| schedule::after_failure(source, self.failures));
         let wait = schedule::with_jitter(source, schedule::after_response(source, wait, false), rand::random());
+
         let resolved = round.map(|round| Resolved {
             targets: round.shards.into_iter().map(|target| (target.name.to_string(), target.addresses)).collect(),
             negative: round.negative,

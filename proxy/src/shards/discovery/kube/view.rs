@@ -52,6 +52,7 @@ pub(super) fn shards(
             by_service.entry((namespace, name)).or_default().push(slice);
         }
     }
+
     let mut services: Vec<&Service> = services.iter().map(AsRef::as_ref).collect();
     services.sort_by_key(|service| (&service.metadata.namespace, &service.metadata.name));
     for service in services {
@@ -67,6 +68,7 @@ pub(super) fn shards(
             Err(problem) => view.problems.push(problem),
         }
     }
+
     if view.shards.len() > MAX_SHARDS {
         view.problems.push(DiscoveryError::TooMany { found: view.shards.len(), taken: MAX_SHARDS });
         view.shards = std::mem::take(&mut view.shards).into_iter().take(MAX_SHARDS).collect();
@@ -90,6 +92,7 @@ fn shard(
     let name = label(&source.shard_label).unwrap_or(service_name);
     let invalid_name = |why: String| DiscoveryError::Name { target: format!("service {service_name}"), why };
     let name = ShardName::new(name).map_err(|error| invalid_name(error.to_string()))?;
+
     let known = before.get(&name);
     let (state, mut problem) = match label(&source.state_label) {
         Some(STARTING) => return Ok(Found { shard: None, problem: None }),
@@ -107,6 +110,7 @@ fn shard(
             }
         },
     };
+
     let Pods { mut serving, all } = pods(service, slices, source.port.as_ref());
     if serving.is_empty() {
         serving = known.into_iter().flat_map(|shard| &shard.addresses).copied().filter(|at| all.contains(at)).collect();
@@ -115,16 +119,19 @@ fn shard(
         let problem = Some(DiscoveryError::NoAddress { target: format!("service {service_name}") });
         return Ok(Found { shard: None, problem });
     }
+
     if serving.len() > MAX_ADDRESSES {
         problem = Some(DiscoveryError::TooMany { found: serving.len(), taken: MAX_ADDRESSES });
     }
     let addresses = serving.into_iter().take(MAX_ADDRESSES).collect();
+
     // An empty Kubernetes label value is treated as absent. Every other value is a valid `Label`.
     let labelled = |key: &str| label(key).and_then(|text| Label::new(text).ok());
     let labels = Labels {
         release: labelled(&source.release_label).or_else(|| source.labels.release.clone()),
         region: labelled(&source.region_label).or_else(|| source.labels.region.clone()),
     };
+
     let (weight, agent_port) = (source.weight, source.agent_port);
     let shard = ShardSpec { name, addresses, weight, state, agent_port, labels };
     Ok(Found { shard: Some(shard), problem })
@@ -146,6 +153,7 @@ fn add(view: &mut View, shard: ShardSpec) {
         view.shards.insert(shard.name.clone(), shard);
         return;
     };
+
     known.state = known.state.max(shard.state);
     let both: BTreeSet<SocketAddr> = known.addresses.drain(..).chain(shard.addresses).collect();
     known.addresses = both.into_iter().take(MAX_ADDRESSES).collect();
@@ -161,12 +169,14 @@ struct Pods {
 
 fn pods(service: &Service, slices: &[&EndpointSlice], wanted: Option<&ServicePort>) -> Pods {
     let (mut ready, mut terminating, mut all) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+
     for slice in slices {
         let Some(port) = port(service, slice.ports.as_deref().unwrap_or_default(), wanted) else { continue };
         for endpoint in &slice.endpoints {
             // Kubernetes guarantees that all addresses of an endpoint belong to the same pod, so the first is enough.
             let address = endpoint.addresses.first().and_then(|address| address.parse::<IpAddr>().ok());
             let Some(address) = address.map(|ip| SocketAddr::new(ip, port)) else { continue };
+
             all.insert(address);
             match serving(endpoint) {
                 Serving::Ready => _ = ready.insert(address),
@@ -175,6 +185,7 @@ fn pods(service: &Service, slices: &[&EndpointSlice], wanted: Option<&ServicePor
             }
         }
     }
+
     Pods { serving: if ready.is_empty() { terminating } else { ready }, all }
 }
 
@@ -199,6 +210,7 @@ fn serving(endpoint: &Endpoint) -> Serving {
 fn port(service: &Service, ports: &[EndpointPort], wanted: Option<&ServicePort>) -> Option<u16> {
     let tcp = |port: &&EndpointPort| port.protocol.as_deref().unwrap_or("TCP") == "TCP";
     let named = |name: &str| ports.iter().filter(tcp).find(|port| port.name.as_deref().unwrap_or("") == name);
+
     let found = match wanted {
         Some(ServicePort::Name(name)) => named(name),
         Some(ServicePort::Number(number)) => {
@@ -212,6 +224,7 @@ fn port(service: &Service, ports: &[EndpointPort], wanted: Option<&ServicePort>)
         }
         None => named("http").or_else(|| ports.iter().find(tcp)),
     };
+
     found.and_then(|port| port.port).and_then(|port| u16::try_from(port).ok()).filter(|&port| port > 0)
 }
 

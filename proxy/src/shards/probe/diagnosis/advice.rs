@@ -19,12 +19,14 @@ pub(super) fn alternatives(current: &Transport, host: Option<&str>) -> Vec<Trans
     let hello = current.tls.clone().unwrap_or_default();
     let name = host.and_then(|host| ServerName::try_from(host.split(':').next()?.to_owned()).ok());
     let name = name.filter(|name| matches!(name, ServerName::DnsName(_)));
+
     let mut layers = vec![None];
     for sni in [hello.sni.clone(), name.or(hello.sni)] {
         for alpn in [hello.alpn.clone(), vec![HTTP_1_1.to_vec()]] {
             layers.push(Some(ClientHello { sni: sni.clone(), alpn }));
         }
     }
+
     let mut transports = Vec::new();
     for send_proxy in [None, current.send_proxy.or(Some(ProxyVersion::V1))] {
         for tls in &layers {
@@ -34,6 +36,7 @@ pub(super) fn alternatives(current: &Transport, host: Option<&str>) -> Vec<Trans
             }
         }
     }
+
     transports.sort_by_cached_key(|transport| changes(current, transport).len());
     transports
 }
@@ -46,6 +49,7 @@ pub(super) fn changes(current: &Transport, working: &Transport) -> Vec<String> {
         (Some(_), None) => changes.push("the port does not accept the PROXY header: remove shards.send_proxy".into()),
         _ => {}
     }
+
     match (&current.tls, &working.tls) {
         (None, Some(_)) => changes.push("the port expects TLS: set shards.tls".into()),
         (Some(_), None) => {
@@ -53,6 +57,7 @@ pub(super) fn changes(current: &Transport, working: &Transport) -> Vec<String> {
         }
         _ => {}
     }
+
     if let Some(working) = &working.tls {
         let current = current.tls.clone().unwrap_or_default();
         if let Some(name) = working.sni.as_ref().filter(|_| working.sni != current.sni) {
@@ -96,6 +101,7 @@ pub(super) fn no_bosh(current: &Transport, host: &str, is_default_check: bool) -
         ),
         false => format!("{problem}: set probes.http.host to Jitsi's domain"),
     };
+
     match current.tls {
         Some(_) => problem,
         None => format!("{problem}; with Jitsi's Debian packages, also use port 443 and set shards.tls"),

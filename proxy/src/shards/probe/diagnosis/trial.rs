@@ -51,6 +51,7 @@ impl<'a> Trial<'a> {
         let warning = |advice| Diagnosis { advice, is_fatal: false };
         let symptom = (*symptom)?;
         let address = self.reachable_address().await?;
+
         match symptom {
             // A redirect is never fatal: it may depend on the host or on other headers that only real requests have.
             Symptom::Redirect => {
@@ -61,6 +62,7 @@ impl<'a> Trial<'a> {
                 if self.speaks_http(address, transport).await {
                     return (symptom == Symptom::Certificate).then(|| warning(advice::CERTIFICATE.into()));
                 }
+
                 let Some(working) = self.working_alternative(address).await else {
                     return (!has_passed).then(|| warning(advice::no_alternative(transport, self.host)));
                 };
@@ -68,6 +70,7 @@ impl<'a> Trial<'a> {
                 if self.speaks_http(address, transport).await {
                     return None;
                 }
+
                 // The requests differed only in their transport, so clients' requests fail too. A configured check
                 // marks the shard as down by itself.
                 Some(Diagnosis {
@@ -91,6 +94,7 @@ impl<'a> Trial<'a> {
     async fn working_alternative(&self, address: SocketAddr) -> Option<Transport> {
         let current = &self.observation.transport;
         let mut alternatives = advice::alternatives(current, self.configured_host);
+
         // A web server may respond to a wrong protocol with a custom error page, which looks like a success. Layers that
         // demonstrably work are therefore kept.
         if current.tls.is_some() && self.connect(address, current).await.is_some() {
@@ -100,6 +104,7 @@ impl<'a> Trial<'a> {
         {
             alternatives.retain(|other| other.send_proxy.is_none());
         }
+
         for transport in alternatives {
             if self.speaks_http(address, &transport).await {
                 return Some(transport);
