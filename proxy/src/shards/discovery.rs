@@ -187,7 +187,8 @@ impl DiscoveryHandle {
             first: first.clone(),
         };
 
-        let (configured, addresses) = (source.clone(), known.clone());
+        let configured = source.clone();
+        let addresses = known.clone();
         let start = move || configured.clone().run(reporter.clone(), addresses.clone());
         let task = tokio::spawn(TASKS.restarting(&format!("discovery {name}"), start));
         self.running.insert(name, RunningSource { source, task, first, known });

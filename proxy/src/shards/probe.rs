@@ -196,7 +196,9 @@ async fn supervise(config: Probes, mut context: Context, mut new: bool) {
 
         for key in desired {
             let check = checks[key.1].clone();
-            let (shard, context, is_primary) = (key.0.clone(), context.clone(), primary == Some(key.1));
+            let shard = key.0.clone();
+            let context = context.clone();
+            let is_primary = primary == Some(key.1);
             running.entry(key).or_insert_with(|| {
                 let name = format!("probe {shard}");
                 let pace = Pace::new(new, check.timing(), config.grace);
@@ -289,7 +291,8 @@ async fn check_periodically(
             }
 
             if !check.is_ignored(&result) {
-                if observations.is_some() && timing.fast && pace.is_falling(&timing) {
+                let should_notify_replicas = observations.is_some() && timing.fast && pace.is_falling(&timing);
+                if should_notify_replicas {
                     context.failure_reports.confirm(shard);
                 }
                 (context.events)(ProbeEvent { shard: shard.clone(), kind: check.kind(), result, elapsed });

@@ -197,7 +197,9 @@ pub(crate) fn registry_settings(probes: &Probes) -> RegistrySettings {
 
 /// Returns a callback that records discovery events in the metrics and reports responding sources to `/readyz`.
 pub(crate) fn discovery_events(metrics: &Arc<Metrics>, readiness: &Readiness, clock: Clock) -> DiscoveryEvents {
-    let (metrics, readiness) = (Arc::clone(metrics), readiness.clone());
+    let metrics = Arc::clone(metrics);
+    let readiness = readiness.clone();
+
     Arc::new(move |event| match event {
         DiscoveryEvent::Answered { source, .. } => {
             metrics.discovery_answered(&source, clock.now());
@@ -231,7 +233,9 @@ pub(crate) fn awaiting_discovery(events: DiscoveryEvents, updates: &ShardUpdates
 
 /// Returns a callback that records health check results in the metrics.
 pub(crate) fn probe_events(router: &Arc<Router>, metrics: &Arc<Metrics>) -> ProbeEvents {
-    let (router, metrics) = (Arc::clone(router), Arc::clone(metrics));
+    let router = Arc::clone(router);
+    let metrics = Arc::clone(metrics);
+
     Arc::new(move |event| {
         if let Some(shard) = router.shards().by_name(event.shard.as_str()) {
             metrics.probed(shard.id, event.kind, event.ok(), event.elapsed);

@@ -20,7 +20,8 @@ pub(super) fn encode(version: ProxyVersion, client: Option<(SocketAddr, SocketAd
         };
     };
 
-    let (from_port, to_port) = (source.port(), destination.port());
+    let from_port = source.port();
+    let to_port = destination.port();
     let ports = [from_port.to_be_bytes(), to_port.to_be_bytes()].concat();
 
     // A dual-stack listener reports IPv4 clients as IPv4-mapped addresses, which the shard's rules would not match.

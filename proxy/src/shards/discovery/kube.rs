@@ -135,7 +135,8 @@ impl Watcher {
                     publish_at = None;
                     // Wait for both initial lists, because Services without their EndpointSlices would appear to have
                     // no addresses.
-                    if is_synced(&services) && is_synced(&slices) && !self.publish(&services.state(), &slices.state()).await {
+                    let has_both_lists = is_synced(&services) && is_synced(&slices);
+                    if has_both_lists && !self.publish(&services.state(), &slices.state()).await {
                         return WatchEnd::ReceiverDropped;
                     }
                 }

@@ -49,7 +49,8 @@ pub(crate) async fn connect(kubeconfig: Option<&Path>, section: &str) -> Result<
     config.read_timeout = Some(Duration::from_secs(u64::from(WATCH_TIMEOUT_SECS) + 5));
     config.reset_reader_on_write = true;
 
-    let (host, port) = (config.cluster_url.host(), config.cluster_url.port_u16());
+    let host = config.cluster_url.host();
+    let port = config.cluster_url.port_u16();
     tracing::info!(host, port, "discovering {section} through the Kubernetes API");
     Client::try_from(config).map_err(|error| failed(error.to_string()))
 }

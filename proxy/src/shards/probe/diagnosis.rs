@@ -85,7 +85,8 @@ impl Observation {
         passed: bool,
         symptom: Option<Symptom>,
     ) -> bool {
-        let has_passed = passed || (self.has_passed && self.addresses == addresses && self.transport == transport);
+        let had_passed = self.has_passed && self.addresses == addresses && self.transport == transport;
+        let has_passed = passed || had_passed;
         // A shard that has worked and then times out is probably overloaded, so it gets no additional requests.
         let symptom = symptom.filter(|symptom| !(has_passed && *symptom == Symptom::Timeout));
 

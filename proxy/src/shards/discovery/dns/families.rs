@@ -37,8 +37,12 @@ pub(super) async fn resolve_both_families(servers: &Servers, host: &str) -> (Fam
 fn should_try_next_name(families: &(Family, Family)) -> bool {
     let is_negative = |family: &Family| matches!(family, Err(LookupError::Negative(..)));
     let unknown = |family: &Family| matches!(family, Err(LookupError::Negative(DiscoveryError::NoSuchName { .. }, _)));
+
     let (v4, v6) = families;
-    v4.is_err() && v6.is_err() && (unknown(v4) || unknown(v6) || is_negative(v4) && is_negative(v6))
+    let both_failed = v4.is_err() && v6.is_err();
+    let name_is_unknown = unknown(v4) || unknown(v6);
+    let both_are_negative = is_negative(v4) && is_negative(v6);
+    both_failed && (name_is_unknown || both_are_negative)
 }
 
 /// The combined result of the A and AAAA lookups.

@@ -101,7 +101,8 @@ impl Servers {
 
     /// Creates an empty list of servers, whose lookups fail with `error`.
     pub(super) fn unavailable(error: DiscoveryError) -> Self {
-        let (stagger, preferred) = (Duration::ZERO, AtomicUsize::new(0));
+        let stagger = Duration::ZERO;
+        let preferred = AtomicUsize::new(0);
         Self { resolvers: Vec::new(), stagger, preferred, search: Vec::new(), ndots: 0, setup_error: Some(error) }
     }
 

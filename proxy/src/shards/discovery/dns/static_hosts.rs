@@ -80,7 +80,9 @@ impl StaticHosts {
         known.retain(|name, _| self.hosts.iter().any(|(host, _)| host == name));
 
         let mut addresses = self.shard.addresses.clone();
-        let (mut ttls, mut failures, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
+        let mut ttls = Vec::new();
+        let mut failures = Vec::new();
+        let mut unknown = Vec::new();
         for (host, port, (v4, v6)) in responses {
             let merged = merge_families(v4, v6, known.get(&host).map(Vec::as_slice).unwrap_or_default());
             addresses.extend(merged.addresses.iter().map(|ip| SocketAddr::new(*ip, port)));

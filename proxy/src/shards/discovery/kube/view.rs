@@ -132,7 +132,8 @@ fn shard(
         region: labelled(&source.region_label).or_else(|| source.labels.region.clone()),
     };
 
-    let (weight, agent_port) = (source.weight, source.agent_port);
+    let weight = source.weight;
+    let agent_port = source.agent_port;
     let shard = ShardSpec { name, addresses, weight, state, agent_port, labels };
     Ok(Found { shard: Some(shard), problem })
 }
@@ -168,7 +169,9 @@ struct Pods {
 }
 
 fn pods(service: &Service, slices: &[&EndpointSlice], wanted: Option<&ServicePort>) -> Pods {
-    let (mut ready, mut terminating, mut all) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let mut ready = BTreeSet::new();
+    let mut terminating = BTreeSet::new();
+    let mut all = BTreeSet::new();
 
     for slice in slices {
         let Some(port) = port(service, slice.ports.as_deref().unwrap_or_default(), wanted) else { continue };
