@@ -92,6 +92,7 @@ pub fn restore(
         Ok(outcome) => outcome,
         Err(error) => set_aside(path, error, clock),
     };
+
     if let Restore::Restored { restored, .. } = outcome {
         metrics.snapshot.restored_pins.set(i64::try_from(restored).unwrap_or(i64::MAX));
     }
@@ -109,6 +110,7 @@ fn try_restore(
         tracing::info!(path = %path.display(), "no pin snapshot found");
         return Ok(Restore::Fresh);
     };
+
     let now = clock.now();
     let (pins, written_at) = (snapshot.pins, snapshot.written_at);
     let mut read_error = None;
@@ -186,6 +188,7 @@ impl SnapshotWriter {
     pub async fn run(self: Arc<Self>, interval: Duration) {
         let mut ticks = tokio::time::interval_at(Instant::now() + interval, interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             ticks.tick().await;
             // The failure is already logged and counted, and the next write may succeed.
@@ -214,6 +217,7 @@ impl SnapshotWriter {
             let staged = Staged::write(&self.path, chunks);
             (staged, scan.join().unwrap_or_else(|_| Err(io::Error::other("the pin table scan panicked"))))
         });
+
         let (staged, bytes) = staged?;
         match scanned {
             Ok(pins) => {
@@ -246,6 +250,7 @@ impl SnapshotWriter {
             this.write()
         };
         let result = TASKS.file_io("snapshot", write).await.unwrap_or_else(Err);
+
         let metrics = &self.metrics.snapshot;
         metrics.writes.inc(result.is_ok().into());
         match &result {

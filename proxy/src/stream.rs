@@ -63,9 +63,11 @@ pub(crate) fn poll_read_large(
     if into.capacity() - into.len() >= SCRATCH_SIZE {
         return pin!(stream.read_buf(into)).poll(cx);
     }
+
     SPARE.with_borrow_mut(|spare| {
         spare.reserve(SCRATCH_SIZE);
         let read = ready!(pin!(stream.read_buf(spare)).poll(cx))?;
+
         if into.is_empty() && read >= MIN_UNCOPIED {
             *into = mem::take(spare);
         } else {

@@ -107,6 +107,7 @@ impl Tunnel {
         if self.health_change.load(Ordering::Relaxed) == 0 {
             return None;
         }
+
         let pending = self.health_change.swap(0, Ordering::Relaxed);
         [HealthChange::Down, HealthChange::Recovered].into_iter().find(|&change| change as u8 + 1 == pending)
     }
@@ -199,6 +200,7 @@ impl Tunnels {
             task: AtomicWaker::new(),
             tunnels: Arc::clone(self),
         });
+
         let mut group = self.groups.entry(key).or_default();
         if let (None, Some((_, name))) = (&group.name, room)
             && self.keep_names.load(Ordering::Relaxed)
@@ -208,6 +210,7 @@ impl Tunnels {
         group.tunnels.push(Arc::clone(&tunnel));
         drop(group);
         self.open.fetch_add(1, Ordering::Relaxed);
+
         // This method checks the flag after inserting the tunnel, and `drain` sets the flag before scanning the
         // tunnels, so at least one of them closes the tunnel.
         if self.draining.load(Ordering::SeqCst) {
@@ -278,6 +281,7 @@ impl Tunnels {
     pub(crate) fn tick(&self, uptime: Duration, idle: Duration, relay_idle: Duration) {
         let second = u32::try_from(uptime.as_secs()).unwrap_or(u32::MAX);
         self.second.store(second, Ordering::Relaxed);
+
         for group in &self.groups {
             for tunnel in &group.tunnels {
                 let idle = if tunnel.is_relay { relay_idle } else { idle };
@@ -346,6 +350,7 @@ impl Tunnels {
         let to_close =
             self.groups.iter().flat_map(|group| group.tunnels.iter().filter(on_shard).cloned().collect::<Vec<_>>());
         let to_close: Vec<_> = to_close.collect();
+
         let count = to_close.len();
         tokio::spawn(close_spread(to_close, CloseCause::Moved, SHARD_CLOSE_WINDOW));
         count + self.old_processes.close_shard(shard)
@@ -355,6 +360,7 @@ impl Tunnels {
 /// Closes tunnels in random order, spread evenly over `window`.
 async fn close_spread(mut tunnels: Vec<Arc<Tunnel>>, cause: CloseCause, window: Duration) {
     tunnels.shuffle(&mut rand::rng());
+
     let started = tokio::time::Instant::now();
     let count = u32::try_from(tunnels.len()).unwrap_or(u32::MAX).max(1);
     for (index, tunnel) in (0u32..).zip(tunnels) {
@@ -396,6 +402,7 @@ impl Drop for TunnelGuard {
                 group.remove();
             }
         }
+
         tunnels.open.fetch_sub(1, Ordering::Relaxed);
         if self.tunnel.is_relay {
             tunnels.relays.fetch_sub(1, Ordering::Relaxed);

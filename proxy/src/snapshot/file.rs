@@ -29,6 +29,7 @@ impl Staged {
     fn write_with<T>(path: &Path, write: impl FnOnce(File) -> io::Result<T>) -> io::Result<(Self, T)> {
         let staged = Self { temporary: with_suffix(path, "tmp"), path: path.into() };
         let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&staged.temporary)?;
+
         match write(file) {
             Ok(written) => Ok((staged, written)),
             Err(error) => {
@@ -61,6 +62,7 @@ fn write_and_sync(file: File, chunks: impl IntoIterator<Item = Vec<u8>>) -> io::
     for chunk in chunks {
         to.write_all(&chunk)?;
     }
+
     let (mut writer, bytes) = to.seal()?;
     writer.flush()?;
     writer.get_ref().sync_all()?;
@@ -122,16 +124,19 @@ pub(super) fn verify(path: &Path, fingerprint: u64, max_pins: usize) -> Result<O
         Ok(metadata) if !metadata.is_file() => return Err(LoadError::NotAFile),
         Ok(_) => {}
     }
+
     let file = File::open(path)?;
     let (len, bound) = (file.metadata()?.len(), max_len(max_pins));
     if len > bound {
         return Err(LoadError::TooLarge(len));
     }
+
     let (header, pins) = check(&file, bound)?;
     // Check this after the checksum, so that a corrupt fingerprint is reported as corruption.
     if header.fingerprint != fingerprint {
         return Err(LoadError::ForeignKey);
     }
+
     Ok(Some(Verified { file, written_at: header.written_at, pins }))
 }
 
@@ -165,6 +170,7 @@ pub(super) fn set_aside(path: &Path, now: Timestamp) -> io::Result<PathBuf> {
         .into_iter()
         .find(|aside| !aside.exists())
         .ok_or_else(|| io::Error::from(io::ErrorKind::AlreadyExists))?;
+
     fs::rename(path, &aside)?;
     Ok(aside)
 }

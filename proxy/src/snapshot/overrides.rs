@@ -91,6 +91,7 @@ impl OverrideStore {
                 self.events.record(Category::Proxy, Severity::Bad, None, text);
             }
         }
+
         self.state.lock().await.saved = Some(self.router.orders());
     }
 
@@ -125,6 +126,7 @@ impl OverrideStore {
         if !self.is_enabled() || state.saved.as_ref() == Some(&content.overrides) {
             return;
         }
+
         let this = Arc::clone(self);
         // The write holds the lock itself, because it continues even if the awaiting future is dropped.
         let work = move || match write(&this.path, &content) {
@@ -138,6 +140,7 @@ impl OverrideStore {
                 }
             }
         };
+
         // A panic is logged, and the next call tries again.
         let _ = TASKS.file_io("snapshot", work).await;
     }

@@ -30,12 +30,14 @@ pub(super) fn scan(
 ) -> io::Result<u64> {
     let header = Header { fingerprint, written_at: to_wall(now) };
     let mut encoder = Encoder::new(Chunks { full: Vec::new(), chunk: Vec::with_capacity(CHUNK_SIZE), to }, header)?;
+
     for group in 0..=u8::MAX {
         let mut result = Ok(());
         router.for_each_pin_of(group, now, |key, mut view| {
             if result.is_err() {
                 return;
             }
+
             if view.tunnels > 0 {
                 // Open tunnels keep a pin alive regardless of its last request. A restart closes them, and their
                 // clients need the pin in order to reconnect.
@@ -44,9 +46,11 @@ pub(super) fn scan(
             view.pin.last_seen = to_wall(view.pin.last_seen);
             result = encoder.push(key, &view.pin);
         });
+
         result?;
         encoder.writer().send()?;
     }
+
     let (mut chunks, pins) = encoder.finish()?;
     chunks.flush()?;
     Ok(pins)

@@ -157,6 +157,7 @@ impl OlderTunnels {
                 count += held.tunnels as usize;
                 name = Some(&held.shard);
             }
+
             if let Some(name) = name {
                 let _ = process.close_requests.send(RemoteClose::Shard(name.clone()));
             }
@@ -173,6 +174,7 @@ impl OldProcess {
         if !self.rooms.contains_key(&key) && self.rooms.len() >= MAX_ROOMS {
             return;
         }
+
         let held = self.rooms.entry(key).or_default();
         let before = match held.iter_mut().find(|held| held.id == id) {
             Some(known) => std::mem::replace(&mut known.tunnels, tunnels),
@@ -181,11 +183,13 @@ impl OldProcess {
                 0
             }
         };
+
         held.retain(|held| held.tunnels > 0);
         if held.is_empty() {
             self.rooms.remove(&key);
         }
         self.tunnels = self.tunnels + tunnels as usize - before as usize;
+
         let mut on_pinned_shard = true;
         for _ in before..tunnels {
             on_pinned_shard &= router.tunnel_opened(key, id, now);
@@ -193,6 +197,7 @@ impl OldProcess {
         for _ in tunnels..before {
             router.tunnel_closed(key, id, now);
         }
+
         if !on_pinned_shard {
             let at = router.lookup(key, now).filter(|view| !view.pin.ended).map(|view| view.shard);
             self.close_room(key, at);
@@ -206,6 +211,7 @@ impl OldProcess {
             count += held.tunnels as usize;
             shards.push(held.shard.clone());
         }
+
         if !shards.is_empty() {
             // A closed channel means that the link is down. The process sends a full report on its next link.
             let _ = self.close_requests.send(RemoteClose::Room { key, shards });

@@ -60,6 +60,7 @@ impl Snapshots {
     fn periodic_writes(&self) -> impl Future<Output = ()> + use<> {
         self.overrides.enable();
         let (writer, overrides, interval) = (Arc::clone(&self.writer), Arc::clone(&self.overrides), self.interval);
+
         TASKS.restarting("snapshot", move || {
             let (pins, overrides) = (Arc::clone(&writer).run(interval), Arc::clone(&overrides).run());
             async {
@@ -111,19 +112,23 @@ impl HandOver {
         let passed: Vec<_> = sockets.iter().map(|(.., socket)| socket).collect();
         wire::send_sockets(&stream, &passed).await?;
         drop(sockets);
+
         let orders = self.shared.routing.router.orders();
         wire::send(&mut stream, &Message::Orders(orders)).await?;
         let opinions = self.shared.routing.router.opinions(self.shared.routing.clock.now());
         let down = opinions.into_iter().filter(|(_, down, _)| *down).map(|(shard, ..)| shard).collect();
         wire::send(&mut stream, &Message::Down(down)).await?;
+
         let mut sent = PinSender::new(self.room_key);
         let (router, clock) = (Arc::clone(&self.shared.routing.router), self.shared.routing.clock);
         let pins = sent.send_changes(&router, clock, &mut stream).await?;
         wire::send(&mut stream, &Message::Table).await?;
         expect_message(&mut stream, READY_TIMEOUT, |message| matches!(message, Message::Ready)).await?;
+
         // Send the changed pins once more while requests are still being served, so that few remain to be sent while
         // placement is paused.
         let more = sent.send_changes(&router, clock, &mut stream).await?;
+
         if let Some(snapshots) = &mut self.snapshots {
             snapshots.stop().await;
         }
@@ -132,10 +137,12 @@ impl HandOver {
         if let Some(membership) = &mut self.membership {
             membership.leave().await;
         }
+
         wire::send(&mut stream, &Message::Orders(router.orders())).await?;
         let last = sent.send_changes(&router, clock, &mut stream).await?;
         wire::send(&mut stream, &Message::Yours).await?;
         expect_message(&mut stream, SERVING_TIMEOUT, |message| matches!(message, Message::Serving)).await?;
+
         // If the new process died after sending `Serving`, this send fails and the handover is rolled back.
         wire::send(&mut stream, &Message::Accept).await?;
         tracing::info!(pins, more, last, parked_ms = paused_at.elapsed().as_millis(), "handed over");
@@ -157,6 +164,7 @@ impl HandOver {
             tracing::error!("this replica failed to rejoin the cluster and must be restarted: {error:#}");
             TASKS.fail("membership");
         }
+
         self.shared.routing.decider.resume();
         if let Some(snapshots) = &mut self.snapshots
             && snapshots.running.is_none()

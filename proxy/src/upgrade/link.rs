@@ -44,9 +44,11 @@ pub(super) async fn serve_old(stream: UnixStream, shared: Arc<ProxyState>) {
     let older = &shared.tunnels.old_processes;
     let (closing, to_close) = mpsc::unbounded_channel();
     let process = older.register(pid, closing);
+
     let (replies, reply_rx) = mpsc::unbounded_channel();
     let (mut from, to) = stream.into_split();
     let writing = tokio::spawn(write(to, reply_rx, to_close));
+
     let permits = Arc::new(tokio::sync::Semaphore::new(MAX_CONCURRENT_QUERIES));
     let reading = async {
         loop {
@@ -69,6 +71,7 @@ pub(super) async fn serve_old(stream: UnixStream, shared: Arc<ProxyState>) {
             }
         }
     };
+
     tokio::select! {
         ended = TASKS.run("upgrade link", reading) => match ended.unwrap_or_else(|| Err(io::Error::other("task panicked"))) {
             Ok(()) => tracing::info!(pid, "an old process exited"),
@@ -76,6 +79,7 @@ pub(super) async fn serve_old(stream: UnixStream, shared: Arc<ProxyState>) {
         },
         () = older.released() => {}
     }
+
     writing.abort();
     older.unregister(process, &shared.routing.router, shared.routing.clock.now());
 }
@@ -101,6 +105,7 @@ async fn write(
 /// process exits, or closes the link after handing over itself.
 pub(crate) async fn follow_new(stream: UnixStream, shared: &ProxyState) -> io::Result<()> {
     let (mut from, mut to) = stream.into_split();
+
     // Reading a frame is not cancel-safe, so it runs in its own task.
     let (frames, mut frame_rx) = mpsc::channel(QUEUE_CAPACITY);
     let reading = tokio::spawn(async move {
@@ -112,13 +117,16 @@ pub(crate) async fn follow_new(stream: UnixStream, shared: &ProxyState) -> io::R
             }
         }
     });
+
     let (queries, mut query_rx) = mpsc::channel::<PendingQuery>(QUEUE_CAPACITY);
     let mut waiting: HashMap<u64, oneshot::Sender<QueryResult>> = HashMap::new();
     let (mut tickets, mut reported) = (0, BTreeMap::new());
     let mut tick = tokio::time::interval(REPORT_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
     report(shared, &mut reported, &mut to).await?;
     shared.routing.decider.follow(queries);
+
     let result = loop {
         tokio::select! {
             Some((question, wish, answer)) = query_rx.recv() => {
@@ -152,6 +160,7 @@ pub(crate) async fn follow_new(stream: UnixStream, shared: &ProxyState) -> io::R
             },
         }
     };
+
     shared.routing.decider.search();
     reading.abort();
     result
@@ -164,6 +173,7 @@ async fn close_room(routing: Arc<Routing>, key: RoomKey, shards: Vec<ShardName>)
         // If this process does not know the shard, the clients learn of the move when they try to resume.
         let _ = routing.router.pin(key, &current, routing.clock.now());
     }
+
     let set = routing.router.shards();
     for shard in shards.iter().filter_map(|shard| set.by_name(shard.as_str())) {
         routing.tunnels.close_room_on(key, shard.id);
@@ -177,6 +187,7 @@ async fn report(shared: &ProxyState, reported: &mut Reported, to: &mut OwnedWrit
     let mut held = shared.tunnels.counts_by_room();
     let gone = reported.keys().filter(|at| !held.contains_key(*at)).copied().collect::<Vec<_>>();
     held.retain(|at, (tunnels, _)| reported.get(at) != Some(&*tunnels));
+
     let set = shared.routing.router.shards();
     let mut rooms = Vec::new();
     let changed = gone.into_iter().map(|at| (at, (0, None))).chain(held);
@@ -189,6 +200,7 @@ async fn report(shared: &ProxyState, reported: &mut Reported, to: &mut OwnedWrit
             rooms.push(HeldRoom { key, shard: shard.clone(), tunnels, name });
         }
     }
+
     for part in rooms.chunks(ROOMS_PER_MESSAGE) {
         wire::send(to, &Message::Held(part.to_vec())).await?;
     }

@@ -60,6 +60,7 @@ impl NewProcess {
                 env::split_paths(&env::var_os("PATH").unwrap_or_default()).find_map(|dir| identity(&dir.join(&program)))
             }
         };
+
         installed.is_some() && installed == identity("/proc/self/exe".as_ref())
     }
 
@@ -90,6 +91,7 @@ pub(crate) fn original_command_line() -> Option<Vec<OsString>> {
     let bytes = fs::read("/proc/self/cmdline").ok()?;
     let words = bytes.strip_suffix(b"\0")?.split(|byte| *byte == 0);
     let words: Vec<_> = words.map(|word| OsString::from_vec(word.to_vec())).collect();
+
     // Old kernels and some sandboxes truncate the file.
     words.ends_with(&env::args_os().skip(1).collect::<Vec<_>>()).then_some(words)
 }

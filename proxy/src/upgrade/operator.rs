@@ -26,6 +26,7 @@ pub(crate) fn upgrade(socket: &Path, if_needed: bool) -> Result<Option<u32>, Str
         runtime
             .block_on(async { timeout(RESPONSE_TIMEOUT, request_upgrade(socket, if_needed)).await.map_err(timed_out)? })
     });
+
     match response {
         Ok(Message::Done { pid }) => Ok(Some(pid)),
         Ok(Message::Reloaded) => Ok(None),
@@ -39,6 +40,7 @@ async fn request_upgrade(socket: &Path, if_needed: bool) -> io::Result<Message> 
     let mut stream = UnixStream::connect(socket).await?;
     let version = env!("CARGO_PKG_VERSION").into();
     let request = Message::Hello { protocol: wire::PROTOCOL, version, wants: Intent::Upgrade, room_key: 0, if_needed };
+
     wire::send(&mut stream, &request).await?;
     wire::receive_message(&mut stream).await
 }

@@ -51,11 +51,13 @@ impl PinSender {
             if changed.is_empty() {
                 continue;
             }
+
             let mut pins = router.pins_of_leaves(group, &changed, clock.now());
             // Convert to wall clock time. The new process initialised its clock from the wall clock, which may have
             // been adjusted since this process started.
             let to_wall = clock.to_wall();
             pins.iter_mut().for_each(|(_, pin)| pin.last_seen = to_wall(pin.last_seen));
+
             for part in pins.chunks(PINS_PER_FRAME) {
                 let header = Header { fingerprint: self.fingerprint, written_at: to_wall(clock.now()) };
                 wire::send_pins(to, &seal(part, header)?).await?;
@@ -71,6 +73,7 @@ fn seal(pins: &[(RoomKey, Pin)], header: Header) -> io::Result<Vec<u8>> {
     for (key, pin) in pins {
         encoder.push(*key, pin)?;
     }
+
     let (sealing, _) = encoder.finish()?;
     Ok(sealing.seal()?.0)
 }
@@ -82,6 +85,7 @@ fn seal(pins: &[(RoomKey, Pin)], header: Header) -> io::Result<Vec<u8>> {
 pub(super) fn apply_frame(sealed: &[u8], router: &Router, clock: Clock) -> Result<Restored, FormatError> {
     let pins = Decoder::new(sealed)?.collect::<Result<Vec<_>, _>>()?;
     let (ended, active): (Vec<_>, Vec<_>) = pins.into_iter().partition(|(_, pin)| pin.ended);
+
     let now = clock.now();
     let mut result = router.restore(active, now);
     for (key, pin) in ended {

@@ -73,8 +73,10 @@ impl Predecessor {
         if !socket::is_same_user(&stream) {
             return Err(TakeoverError::OtherUser);
         }
+
         let pid = stream.peer_cred()?.pid().unwrap_or(0);
         wire::send(&mut stream, &socket::hello(Intent::Takeover, room_key)).await?;
+
         let mut this = Self {
             stream,
             sockets: Vec::new(),
@@ -84,6 +86,7 @@ impl Predecessor {
             has_complete_pins: false,
             pid,
         };
+
         match this.receive_message().await? {
             Message::Welcome { version, generation, shards, incomplete } => {
                 this.has_complete_pins = !incomplete;
@@ -94,6 +97,7 @@ impl Predecessor {
             Message::No(why) => return Err(TakeoverError::Refused(why)),
             other => return Err(wire::unexpected(&other).into()),
         }
+
         let Message::Sockets(named) = this.receive_message().await? else {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "expected the list of sockets").into());
         };
@@ -110,9 +114,11 @@ impl Predecessor {
         let is_dual_stack = address.is_ipv6() && address.ip().is_unspecified();
         let ipv4 = is_dual_stack.then(|| SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port())));
         let names = [Some(address), ipv4].into_iter().flatten();
+
         // Newer releases pass a dual-stack socket twice, as `[::]` and as `0.0.0.0`.
         let found: Vec<_> = names.filter_map(|address| self.take_socket(role, &address.to_string())).collect();
         let socket = found.into_iter().next()?;
+
         let listener = std::net::TcpListener::from(socket);
         Some(listener.set_nonblocking(true).and_then(|()| TcpListener::from_std(listener)))
     }
@@ -139,6 +145,7 @@ impl Predecessor {
         for (role, name, _) in self.sockets.drain(..) {
             tracing::info!(?role, name, "inherited socket is not in this configuration; it closes after the handover");
         }
+
         wire::send(&mut self.stream, &Message::Ready).await?;
         self.pins_until(router, clock, |message| matches!(message, Message::Yours)).await
     }
@@ -163,6 +170,7 @@ impl Predecessor {
         is_last: impl Fn(&Message) -> bool,
     ) -> Result<usize, TakeoverError> {
         let (mut taken, mut refused) = (0, 0);
+
         loop {
             match timeout(MESSAGE_TIMEOUT, wire::receive(&mut self.stream)).await.map_err(timed_out)?? {
                 Frame::Pins(sealed) => {
@@ -177,6 +185,7 @@ impl Predecessor {
                 Frame::Message(other) => return Err(wire::unexpected(&other).into()),
             }
         }
+
         if refused > 0 {
             tracing::warn!(refused, "dropped pins received from the old process because rooms.max_pins was reached");
         }

@@ -66,6 +66,7 @@ impl UpgradeSocket {
                 Err(error) => return Err(error),
             }
         }
+
         let socket = StdListener::bind(path)?;
         // In addition to these file permissions, the peer's user ID is checked on every connection.
         fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
@@ -96,6 +97,7 @@ impl UpgradeSocket {
         let listener = Arc::new(UnixListener::from_std(self.socket.try_clone()?)?);
         let (callers, caller_rx) = mpsc::channel(MAX_QUEUED_CALLERS);
         let shared = Arc::clone(shared);
+
         let start = move || accept(Arc::clone(&listener), Arc::clone(&shared), room_key, callers.clone());
         self.accepting = Some(tokio::spawn(TASKS.restarting("upgrade socket", start)));
         Ok(caller_rx)
@@ -140,10 +142,12 @@ async fn receive(mut stream: UnixStream, shared: Arc<ProxyState>, room_key: u64,
         tracing::warn!("upgrade.socket: refused a process owned by another user");
         return;
     }
+
     let hello = tokio::time::timeout(HELLO_TIMEOUT, wire::receive_message(&mut stream)).await;
     let Ok(Ok(Message::Hello { protocol, version, wants, room_key: theirs, if_needed })) = hello else {
         return tracing::warn!("upgrade.socket: refused a connection without a valid hello message");
     };
+
     let refusal = if protocol != PROTOCOL {
         Some(format!(
             "release {version} uses a different upgrade protocol than {}; restart instead",
@@ -159,6 +163,7 @@ async fn receive(mut stream: UnixStream, shared: Arc<ProxyState>, room_key: u64,
         let _ = wire::send(&mut stream, &Message::No(why)).await;
         return;
     }
+
     let caller = match wants {
         Intent::Bond => return link::serve_old(stream, shared).await,
         Intent::Takeover => Caller::NewProcess(stream),

@@ -39,6 +39,7 @@ impl Takeover {
         if !wanted {
             return Ok(Self::default());
         }
+
         let Upgrade { socket, .. } = upgrade.context("--upgrade requires upgrade.socket in the configuration")?;
         let predecessor = Predecessor::connect(socket, room_key).await?;
         if predecessor.is_none() {
@@ -135,6 +136,7 @@ impl Takeover {
             let result = Err("down before the upgrade".into());
             ShardInput::Probed { shard: shard.clone(), probe, result }
         };
+
         down.flat_map(|shard| {
             let kinds = kinds.clone();
             kinds.flat_map(move |(probe, fall)| (0..fall).map(move |_| failed(shard, probe)))

@@ -163,6 +163,7 @@ pub(super) async fn send_pins(to: &mut (impl AsyncWrite + Unpin), sealed: &[u8])
 async fn send_frame(to: &mut (impl AsyncWrite + Unpin), kind: u8, body: &[u8]) -> io::Result<()> {
     let length = u32::try_from(body.len() + 1).ok().filter(|length| *length as usize <= MAX_FRAME);
     let length = length.ok_or_else(|| io::Error::other("frame exceeds the maximum size"))?;
+
     let mut frame = Vec::with_capacity(body.len() + 5);
     frame.extend_from_slice(&length.to_be_bytes());
     frame.push(kind);
@@ -176,6 +177,7 @@ pub(super) async fn receive(from: &mut (impl AsyncRead + Unpin)) -> io::Result<F
     if length == 0 || length > MAX_FRAME {
         return Err(malformed(format!("invalid frame length: {length} bytes")));
     }
+
     let kind = from.read_u8().await?;
     let mut body = Vec::new();
     // Grow the buffer as data arrives, instead of trusting the declared length.
@@ -183,6 +185,7 @@ pub(super) async fn receive(from: &mut (impl AsyncRead + Unpin)) -> io::Result<F
     if body.len() != length - 1 {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
+
     match kind {
         KIND_MESSAGE => Ok(Frame::Message(serde_json::from_slice(&body)?)),
         KIND_PINS => Ok(Frame::Pins(body)),
@@ -214,12 +217,14 @@ pub(super) async fn send_sockets(to: &UnixStream, sockets: &[impl AsFd]) -> io::
     if borrowed.len() > MAX_SOCKETS {
         return Err(io::Error::other(format!("more than {MAX_SOCKETS} sockets")));
     }
+
     to.async_io(Interest::WRITABLE, || {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(MAX_SOCKETS))];
         let mut control = SendAncillaryBuffer::new(&mut space);
         if !borrowed.is_empty() && !control.push(SendAncillaryMessage::ScmRights(&borrowed)) {
             return Err(io::Error::other("the descriptors do not fit in the control message"));
         }
+
         rustix::net::sendmsg(to, &[IoSlice::new(b"S")], &mut control, SendFlags::NOSIGNAL)?;
         Ok(())
     })
@@ -238,6 +243,7 @@ pub(super) async fn receive_sockets(from: &UnixStream, count: usize) -> io::Resu
             if read.bytes == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
+
             let mut sockets = Vec::new();
             for message in control.drain() {
                 if let RecvAncillaryMessage::ScmRights(passed) = message {
@@ -247,6 +253,7 @@ pub(super) async fn receive_sockets(from: &UnixStream, count: usize) -> io::Resu
             Ok(sockets)
         })
         .await?;
+
     if sockets.len() == count {
         Ok(sockets)
     } else {

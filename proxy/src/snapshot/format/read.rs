@@ -67,6 +67,7 @@ impl<R: Read> Decoder<R> {
         let hasher = blake3::Hasher::new();
         let mut this =
             Self { from, hasher, header, shards: Vec::new(), deciders: Vec::new(), pins: 0, finished: false };
+
         if this.next_bytes::<8>()? != MAGIC {
             return Err(FormatError::Magic);
         }
@@ -74,6 +75,7 @@ impl<R: Read> Decoder<R> {
         if version != VERSION {
             return Err(FormatError::Version(version));
         }
+
         this.header.fingerprint = u64::from_le_bytes(this.next_bytes()?);
         this.header.written_at = Timestamp(u64::from_le_bytes(this.next_bytes()?));
         Ok(this)
@@ -118,6 +120,7 @@ impl<R: Read> Decoder<R> {
         let name = &mut bytes[..len];
         self.from.read_exact(name)?;
         self.hasher.update(name);
+
         let name = std::str::from_utf8(name).map_err(|_| FormatError::Record("shard name"))?;
         ShardName::new(name).map_err(|_| FormatError::Record("shard name"))
     }
@@ -130,6 +133,7 @@ impl<R: Read> Decoder<R> {
         let (epoch, rest) = field(rest);
         let (created, rest) = field(rest);
         let (last_seen, _) = field(rest);
+
         let shard = self.shards.get(usize::from(u16::from_le_bytes(shard)));
         let decider = self.deciders.get(usize::from(u16::from_le_bytes(decider)));
         let pin = Pin {
@@ -140,6 +144,7 @@ impl<R: Read> Decoder<R> {
             decider: *decider.ok_or(FormatError::Record("unknown decider"))?,
             last_seen: Timestamp(u64::from_le_bytes(last_seen)),
         };
+
         self.pins += 1;
         Ok((RoomKey(u128::from_le_bytes(key)), pin))
     }
@@ -149,12 +154,14 @@ impl<R: Read> Decoder<R> {
         let computed = self.hasher.finalize();
         let mut stored = [0; 32];
         self.from.read_exact(&mut stored)?;
+
         if computed != blake3::Hash::from_bytes(stored) {
             return Err(FormatError::Checksum);
         }
         if pins != self.pins {
             return Err(FormatError::Record("pin count"));
         }
+
         match self.from.read(&mut [0])? {
             0 => Ok(()),
             _ => Err(FormatError::TrailingBytes),
@@ -169,6 +176,7 @@ impl<R: Read> Iterator for Decoder<R> {
         if self.finished {
             return None;
         }
+
         let record = self.record().transpose();
         self.finished = !matches!(record, Some(Ok(_)));
         record

@@ -38,6 +38,7 @@ impl<T: Clone + Eq + Hash> Numbered<T> {
         if let Some(&number) = self.0.get(item) {
             return Some((number, false));
         }
+
         let number = u16::try_from(self.0.len()).ok().filter(|_| self.0.len() < MAX_NUMBERED)?;
         self.0.insert(item.clone(), number);
         Some((number, true))
@@ -94,6 +95,7 @@ impl<W: Write> Encoder<W> {
     /// deciders.
     pub fn push(&mut self, key: RoomKey, pin: &Pin) -> io::Result<()> {
         let too_many = |what| io::Error::new(io::ErrorKind::InvalidData, format!("more than {MAX_NUMBERED} {what}"));
+
         let (shard, new) = self.shards.number(&pin.shard).ok_or_else(|| too_many("shards"))?;
         if new {
             let name = pin.shard.as_str().as_bytes();
@@ -101,11 +103,13 @@ impl<W: Write> Encoder<W> {
             self.to.write_all(&[SHARD, len])?;
             self.to.write_all(name)?;
         }
+
         let (decider, new) = self.deciders.number(&pin.decider).ok_or_else(|| too_many("deciders"))?;
         if new {
             self.to.write_all(&[DECIDER])?;
             self.to.write_all(&pin.decider.0.to_le_bytes())?;
         }
+
         let mut record = [0; 1 + PIN_LEN];
         record[0] = if pin.ended { ENDED_PIN } else { PIN };
         record[1..17].copy_from_slice(&key.0.to_le_bytes());
@@ -114,6 +118,7 @@ impl<W: Write> Encoder<W> {
         record[21..25].copy_from_slice(&pin.epoch.to_le_bytes());
         record[25..33].copy_from_slice(&pin.created.0.to_le_bytes());
         record[33..41].copy_from_slice(&pin.last_seen.0.to_le_bytes());
+
         self.to.write_all(&record)?;
         self.pins += 1;
         Ok(())
