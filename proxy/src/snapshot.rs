@@ -112,7 +112,9 @@ fn try_restore(
     };
 
     let now = clock.now();
-    let (pins, written_at) = (snapshot.pins, snapshot.written_at);
+    let pins = snapshot.pins;
+    let written_at = snapshot.written_at;
+
     let mut read_error = None;
     let records = snapshot.pins()?.map_while(|record| record.map_err(|error| read_error = Some(error)).ok());
     let counts = router.restore(records, now);
@@ -209,7 +211,9 @@ impl SnapshotWriter {
         }
 
         // Read the clock here, because it belongs to the tokio runtime and the scan thread runs outside it.
-        let (now, to_wall) = (self.clock.now(), self.clock.to_wall());
+        let now = self.clock.now();
+        let to_wall = self.clock.to_wall();
+
         let (sender, chunks) = std::sync::mpsc::sync_channel(scan::MAX_QUEUED_CHUNKS);
         let (staged, scanned) = std::thread::scope(|threads| {
             let scan = threads.spawn(|| scan::scan(&self.router, self.fingerprint, now, to_wall, sender));

@@ -9,7 +9,8 @@ use socket2::SockRef;
 /// Maximum number of unsent bytes in a socket. Without it, a peer that does not read holds several megabytes. Data in
 /// flight does not count, so the limit does not slow down a distant peer.
 const MAX_UNSENT_BYTES: u32 = 128 * 1024;
-/// The same for a WebSocket. Its data then waits in the process, where the budgets count it.
+/// Maximum number of unsent bytes in a WebSocket's socket. Further data waits in the process, where the budgets count
+/// it.
 const MAX_UNSENT_WEBSOCKET_BYTES: u32 = 16 * 1024;
 /// Requested size of a receive buffer that must not grow. The kernel doubles it.
 const FIXED_RECEIVE_BUFFER: usize = 64 * 1024;

@@ -126,7 +126,8 @@ pub(super) fn verify(path: &Path, fingerprint: u64, max_pins: usize) -> Result<O
     }
 
     let file = File::open(path)?;
-    let (len, bound) = (file.metadata()?.len(), max_len(max_pins));
+    let len = file.metadata()?.len();
+    let bound = max_len(max_pins);
     if len > bound {
         return Err(LoadError::TooLarge(len));
     }

@@ -74,7 +74,8 @@ impl OverrideStore {
             Ok(overrides) => {
                 for stored in overrides {
                     if stored.state.is_some() || stored.weight.is_some() {
-                        let (state, weight) = (stored.state.map(ShardState::as_str), stored.weight);
+                        let state = stored.state.map(ShardState::as_str);
+                        let weight = stored.weight;
                         tracing::info!(shard = %stored.shard, state, weight, "operator override restored");
                     }
                     // No shard has been discovered yet, so there are no events to publish.

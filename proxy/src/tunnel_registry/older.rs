@@ -151,9 +151,10 @@ impl OlderTunnels {
     pub(crate) fn close_shard(&self, shard: ShardId) -> usize {
         let mut closed = 0;
         for process in self.lock().values() {
-            let there = process.rooms.values().flatten().filter(|held| held.id == shard);
-            let (mut count, mut name) = (0, None);
-            for held in there {
+            let on_shard = process.rooms.values().flatten().filter(|held| held.id == shard);
+            let mut count = 0;
+            let mut name = None;
+            for held in on_shard {
                 count += held.tunnels as usize;
                 name = Some(&held.shard);
             }
@@ -206,7 +207,8 @@ impl OldProcess {
 
     fn close_room(&self, key: RoomKey, except: Option<ShardId>) -> usize {
         let elsewhere = self.rooms.get(&key).into_iter().flatten().filter(|held| Some(held.id) != except);
-        let (mut count, mut shards) = (0, Vec::new());
+        let mut count = 0;
+        let mut shards = Vec::new();
         for held in elsewhere {
             count += held.tunnels as usize;
             shards.push(held.shard.clone());

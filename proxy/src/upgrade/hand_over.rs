@@ -59,10 +59,13 @@ impl Snapshots {
 
     fn periodic_writes(&self) -> impl Future<Output = ()> + use<> {
         self.overrides.enable();
-        let (writer, overrides, interval) = (Arc::clone(&self.writer), Arc::clone(&self.overrides), self.interval);
+        let writer = Arc::clone(&self.writer);
+        let overrides = Arc::clone(&self.overrides);
+        let interval = self.interval;
 
         TASKS.restarting("snapshot", move || {
-            let (pins, overrides) = (Arc::clone(&writer).run(interval), Arc::clone(&overrides).run());
+            let pins = Arc::clone(&writer).run(interval);
+            let overrides = Arc::clone(&overrides).run();
             async {
                 tokio::join!(pins, overrides);
             }
@@ -71,7 +74,9 @@ impl Snapshots {
 
     /// Like [`Self::start`], but also writes a snapshot immediately, because the last one is from the previous process.
     pub(crate) fn take_over(&mut self) {
-        let (writer, periodic_writes) = (Arc::clone(&self.writer), self.periodic_writes());
+        let writer = Arc::clone(&self.writer);
+        let periodic_writes = self.periodic_writes();
+
         self.running = Some(tokio::spawn(async move {
             // `write_now` counts and logs its own failures.
             drop(writer.write_now().await);
@@ -120,7 +125,8 @@ impl HandOver {
         wire::send(&mut stream, &Message::Down(down)).await?;
 
         let mut sent = PinSender::new(self.room_key);
-        let (router, clock) = (Arc::clone(&self.shared.routing.router), self.shared.routing.clock);
+        let router = Arc::clone(&self.shared.routing.router);
+        let clock = self.shared.routing.clock;
         let pins = sent.send_changes(&router, clock, &mut stream).await?;
         wire::send(&mut stream, &Message::Table).await?;
         expect_message(&mut stream, READY_TIMEOUT, |message| matches!(message, Message::Ready)).await?;

@@ -58,7 +58,8 @@ pub(super) async fn serve_old(stream: UnixStream, shared: Arc<ProxyState>) {
                 }
                 Ok(Frame::Message(Message::Ask { ticket, question, wish })) => {
                     let permit = Arc::clone(&permits).acquire_owned().await;
-                    let (shared, replies) = (Arc::clone(&shared), replies.clone());
+                    let shared = Arc::clone(&shared);
+                    let replies = replies.clone();
                     tokio::spawn(async move {
                         let _permit = permit;
                         let answer = shared.routing.handle_query(question, wish).await;
@@ -120,7 +121,8 @@ pub(crate) async fn follow_new(stream: UnixStream, shared: &ProxyState) -> io::R
 
     let (queries, mut query_rx) = mpsc::channel::<PendingQuery>(QUEUE_CAPACITY);
     let mut waiting: HashMap<u64, oneshot::Sender<QueryResult>> = HashMap::new();
-    let (mut tickets, mut reported) = (0, BTreeMap::new());
+    let mut tickets = 0;
+    let mut reported = BTreeMap::new();
     let mut tick = tokio::time::interval(REPORT_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
 

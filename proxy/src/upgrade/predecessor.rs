@@ -169,7 +169,8 @@ impl Predecessor {
         clock: Clock,
         is_last: impl Fn(&Message) -> bool,
     ) -> Result<usize, TakeoverError> {
-        let (mut taken, mut refused) = (0, 0);
+        let mut taken = 0;
+        let mut refused = 0;
 
         loop {
             match timeout(MESSAGE_TIMEOUT, wire::receive(&mut self.stream)).await.map_err(timed_out)?? {
