@@ -60,6 +60,7 @@ pub(crate) async fn isolate(
             "annotations": {SAFE_TO_EVICT: "false", REPORT: report},
         },
     });
+
     api.patch(&pod.name_any(), &PatchParams::apply(MANAGER).force(), &Patch::Apply(&document)).await
 }
 
@@ -104,6 +105,7 @@ fn step(one: &Recorder, state: RecorderState, isolated: bool, now: jiff::Timesta
 /// Polls and manages the adopted recorders periodically, until the future is dropped.
 pub async fn sweep(context: &Arc<Context>, namespace: Option<&str>) -> Infallible {
     let Some(adoption) = &context.defaults.adoption else { return std::future::pending().await };
+
     loop {
         if let Err(error) = round(context, namespace, adoption).await {
             // jibri-pod-controller exits on this error. This controller continues, because the next attempt may
@@ -121,32 +123,39 @@ pub async fn sweep(context: &Arc<Context>, namespace: Option<&str>) -> Infallibl
 pub async fn round(context: &Context, namespace: Option<&str>, adoption: &Adoption) -> Result<(), apply::Error> {
     let params = ListParams::default().labels(&adoption.selector.to_string());
     let list = read("list recorders", scoped::<Pod>(&context.client, namespace).list(&params)).await?;
+
     // Pods that a JitsiShard owns may match the selector too. The shard's reconciler manages those.
     let foreign =
         list.items.into_iter().filter(|pod| !pod.owner_references().iter().any(|one| one.kind == "JitsiShard"));
+
     let mut tasks = Vec::new();
     for pod in foreign {
         tasks.push(manage_recorder(context, pod, adoption));
     }
     stream::iter(tasks).buffer_unordered(MAX_CONCURRENT_POLLS).collect::<Vec<()>>().await;
+
     Ok(())
 }
 
 async fn manage_recorder(context: &Context, pod: Pod, adoption: &Adoption) {
     let isolated = is_isolated(&pod, adoption);
+
     // Disables the check for recorders that are busy without a session. Polling cannot detect a recording that was
     // started over HTTP, and an external pod may lack a preStop hook that lets the recording finish.
     let no_session_since = None;
     let label = isolated.then_some(Busy::Busy);
     let mut one = Recorder { label, lingers: false, no_session_since, ..recorder(&pod, None) };
+
     let now = (context.clock)();
     if let Some(ip) = PodView(&pod).assigned_addresses().first()
         && let Ok(report) = context.media.recorder(&ip.to_string(), adoption.port).await
     {
         one.answer = Some(Report { at: Some(now), ..report });
     }
+
     let (states, _) = recorders::classify_all(std::slice::from_ref(&one), now);
     let Some(step) = step(&one, states[0], isolated, now) else { return };
+
     match act(context, &pod, adoption, &one, step).await {
         Ok(()) => {
             tracing::info!(pod = one.name, ?step, "isolated or deleted an adopted recorder during the periodic check");
@@ -169,6 +178,7 @@ async fn act(
         let isolated = isolate(&context.client, pod, adoption, &last_report);
         return write(&context.leadership, "isolate a recorder", isolated).await.map(drop);
     };
+
     let api: Api<Pod> = Api::namespaced(context.client.clone(), &pod.namespace().unwrap_or_default());
     let params = DeleteParams {
         preconditions: Some(Preconditions {
@@ -177,6 +187,7 @@ async fn act(
         }),
         ..DeleteParams::default()
     };
+
     write(&context.leadership, &format!("delete Pod {}", one.name), api.delete(&one.name, &params)).await.map(drop)
 }
 

@@ -123,6 +123,7 @@ impl Error {
         if matches!(self, Self::Foreign(_)) {
             return Some(self.to_string());
         }
+
         let (Self::Api { what, .. }, status) = (self, self.answer()?) else { return None };
         let lasting = matches!(status.code, 400 | 403 | 404 | 413 | 422 | 500);
         lasting.then(|| format!("{what}: {}", status.message.trim_end_matches('.')))
@@ -257,6 +258,7 @@ pub fn owned_kinds(kinds: build::Kinds) -> Vec<GroupVersionKind> {
     .iter()
     .map(|(group, kind)| GroupVersionKind::gvk(group, "v1", kind))
     .collect();
+
     if kinds.pod_monitor {
         all.push(GroupVersionKind::gvk("monitoring.coreos.com", "v1", "PodMonitor"));
     }
@@ -278,6 +280,7 @@ pub(crate) fn shard_kinds(kinds: build::Kinds) -> Vec<GroupVersionKind> {
 pub fn stamped(object: &Object) -> Value {
     let mut document = object.document();
     let checksum = build::checksum(&document);
+
     if let Some(annotations) = document["metadata"]
         .as_object_mut()
         .map(|meta| meta.entry("annotations").or_insert_with(|| json!({})))
@@ -334,6 +337,7 @@ pub async fn apply(
     let (mut written, mut refusals) = (0, Refusals::default());
     // After a name conflict nothing is created, because a new pod or RoleBinding could refer to the foreign object.
     let may_create = refusals.keep(ownership::check_names(client, live, objects).await)?.is_some();
+
     for object in objects {
         let (kind, name) = (object.gvk(), object.name());
         let Some(change) = Change::of(object, live).filter(|change| may_create || !change.live.is_null()) else {
@@ -368,6 +372,7 @@ pub async fn apply(
         written += 1;
         refusals.keep(drift::accept(&api, leadership, &response, &change.desired).await)?;
     }
+
     refusals.end().map(|()| written)
 }
 
@@ -390,6 +395,7 @@ pub async fn prune(
         if kept || !ours || object.metadata.deletion_timestamp.is_some() {
             continue;
         }
+
         let Some(resource) = resource_of(object) else { continue };
         let api: Api<DynamicObject> =
             Api::namespaced_with(client.clone(), &object.namespace().unwrap_or_default(), &resource);
@@ -398,12 +404,14 @@ pub async fn prune(
             preconditions: Some(Preconditions { uid: object.uid(), resource_version: None }),
             ..DeleteParams::background()
         };
+
         match write(leadership, &format!("delete {kind} {name}"), api.delete(name, &params)).await {
             Ok(_) => deleted += 1,
             Err(error) if error.is_not_found() => {}
             Err(error) => return Err(error),
         }
     }
+
     Ok(deleted)
 }
 
@@ -416,6 +424,7 @@ pub(crate) async fn delete_pod(client: &Client, leadership: &Leadership, pod: &P
     let (api, name) = (Api::<Pod>::namespaced(client.clone(), &pod.namespace().unwrap_or_default()), pod.name_any());
     let params = DeleteParams::default()
         .preconditions(Preconditions { uid: pod.uid(), resource_version: pod.resource_version() });
+
     match write(leadership, &format!("delete Pod {name}"), api.delete(&name, &params)).await {
         Err(error) if !error.is_gone() => Err(error),
         _ => Ok(()),

@@ -110,6 +110,7 @@ impl Entry {
             ScaleCause::Word => "word",
             ScaleCause::Bounds => "bounds",
         };
+
         Self::Scaled {
             by: by.to_owned(),
             count,
@@ -146,6 +147,7 @@ pub async fn record(
     if entries.is_empty() {
         return;
     }
+
     let mut moved = ScalingCounts::default();
     for entry in entries {
         match entry {
@@ -155,6 +157,7 @@ pub async fn record(
         }
     }
     metrics.moved(&shard.namespace().unwrap_or_default(), &shard.name_any(), kind, moved);
+
     let items: Vec<_> = entries.iter().cloned().map(|entry| Item { at, entry }).collect();
     if let Err(error) = append(client, Some(leadership), shard, kind, &items).await
         && !error.is_lost()
@@ -176,15 +179,18 @@ pub async fn append(
 ) -> Result<(), apply::Error> {
     let api: Api<ConfigMap> = Api::namespaced(client.clone(), &shard.namespace().unwrap_or_default());
     let name = name(shard);
+
     let mut last = None;
     for _ in 0..MAX_WRITE_ATTEMPTS {
         let live = read("get the audit log", api.get_opt(&name)).await?;
         let mut data = live.as_ref().and_then(|map| map.data.clone()).unwrap_or_default();
+
         let mut ring = parse(data.get(kind.as_str()));
         ring.extend_from_slice(items);
         let newest = items.iter().map(|item| item.at).max().unwrap_or_default();
         let text = serialize_within_limits(ring, newest, available_bytes(&data, kind));
         data.insert(kind.as_str().to_owned(), text.clone());
+
         let written = match &live {
             None => {
                 let params = apply::creating(apply::MANAGER);
@@ -205,11 +211,13 @@ pub async fn append(
                     .map(|_| ())
             }
         };
+
         match written {
             Err(error) if error.is_conflict() || error.is_already_exists() => last = Some(error),
             other => return other,
         }
     }
+
     last.map_or(Ok(()), Err)
 }
 
@@ -255,6 +263,7 @@ fn available_bytes(data: &BTreeMap<String, String>, kind: GroupKind) -> usize {
 fn serialize_within_limits(mut ring: Vec<Item>, newest: Timestamp, max_bytes: usize) -> String {
     ring.retain(|item| newest.duration_since(item.at) <= MAX_AGE);
     ring.sort_by_key(|item| item.at);
+
     loop {
         let over = ring.len().saturating_sub(LIMIT);
         ring.drain(..over);
@@ -262,6 +271,7 @@ fn serialize_within_limits(mut ring: Vec<Item>, newest: Timestamp, max_bytes: us
         if text.len() <= max_bytes || ring.is_empty() {
             return text;
         }
+
         // Dropping an eighth of the items at a time keeps the number of iterations small, however large the items are.
         ring.drain(..ring.len().div_ceil(8));
     }
@@ -281,6 +291,7 @@ fn document(shard: &JitsiShard, name: &str, data: BTreeMap<String, String>) -> C
         owner_references: Some(vec![Owner::of(shard).weak_reference()]),
         ..Default::default()
     };
+
     let template = &shard.spec.template;
     ConfigMap {
         metadata: with_defaults(metadata, &template.common_labels, &template.common_annotations),

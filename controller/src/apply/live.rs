@@ -38,6 +38,7 @@ impl LiveObjects {
             let resource = ApiResource::from_gvk(&kind);
             let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, &resource);
             let mut list = read(&format!("list {}", resource.plural), pass::list(&api, selector)).await?;
+
             // The API server omits `apiVersion` and `kind` from list items.
             let types = TypeMeta { api_version: resource.api_version.clone(), kind: resource.kind.clone() };
             for object in &mut list {
@@ -47,6 +48,7 @@ impl LiveObjects {
             Ok::<_, Error>((kind.kind, list))
         }));
         let lists: Vec<_> = lists.buffer_unordered(MAX_CONCURRENT_LISTS).try_collect().await?;
+
         let objects = lists
             .into_iter()
             .flat_map(|(kind, list)| list.into_iter().map(move |object| ((kind.clone(), object.name_any()), object)));
@@ -77,11 +79,13 @@ impl LiveObjects {
             if self.get(&kind.kind, name).is_some() {
                 continue;
             }
+
             let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, &ApiResource::from_gvk(kind));
             if let Some(found) = read(&format!("get {} {name}", kind.kind), pass::get(&api, name)).await? {
                 self.objects.insert((kind.kind.clone(), name.clone()), found);
             }
         }
+
         Ok(())
     }
 

@@ -60,6 +60,7 @@ pub(crate) fn is_orphan(meta: &ObjectMeta) -> bool {
 pub(crate) fn belongs_to(meta: &ObjectMeta, owner: &Owner) -> bool {
     // The objects of a shard also have the label of its Jitsi.
     let key = if label(meta, SHARD_LABEL).is_some() { SHARD_LABEL } else { JITSI_LABEL };
+
     owners(meta).any(|one| is_our_resource(one) && one.kind == owner.kind && one.name == owner.name)
         || (is_orphan(meta) && key == owner.label() && label(meta, key) == Some(&owner.name))
 }
@@ -82,6 +83,7 @@ pub(super) async fn check_names(client: &Client, live: &LiveObjects, desired: &[
         let (owner, resource) = (Owner { kind, name, uid }, ApiResource::from_gvk(&object.gvk()));
         let api: Api<DynamicObject> =
             Api::namespaced_with(client.clone(), object.meta().namespace.as_deref().unwrap_or_default(), &resource);
+
         pass::require_fresh().await;
         // The Role allows `list` for every kind, but not `get`.
         let params = ListParams::default().fields(&format!("metadata.name={}", object.name()));
@@ -105,6 +107,7 @@ pub(crate) async fn adopt_all(
     for ((kind, name), object) in &live.objects {
         let meta = &object.metadata;
         let Some(resource) = resource_of(object).filter(|_| is_orphan(meta) && !is_released(meta)) else { continue };
+
         let component = label(meta, COMPONENT).unwrap_or_default();
         if desired.iter().any(|one| one.kind() == *kind && one.name() == name)
             || *name == format!("{}-{component}", owner.name)
@@ -132,6 +135,7 @@ pub(crate) async fn adopt_pods(
             adopted = true;
         }
     }
+
     Ok(adopted)
 }
 
@@ -158,6 +162,7 @@ pub(crate) async fn release(
     if ours.is_empty() || !is_generated(meta) {
         return Ok(());
     }
+
     patch(
         client,
         leadership,
@@ -179,9 +184,11 @@ async fn patch(
 ) -> Result<(), Error> {
     let (name, namespace) = (meta.name.as_deref().unwrap_or_default(), meta.namespace.as_deref().unwrap_or_default());
     let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, resource);
+
     change["resourceVersion"] = json!(meta.resource_version);
     let (params, patch) = (patching(MANAGER), Patch::Merge(json!({"metadata": change})));
     write(leadership, &format!("{action} {} {name}", resource.kind), api.patch(name, &params, &patch)).await?;
+
     tracing::info!(kind = resource.kind, name, action, "changed the owner of an object");
     Ok(())
 }

@@ -18,6 +18,7 @@ use crate::{
 pub fn jitsi(input: JitsiInput<'_>) -> JitsiObjects {
     let JitsiInput { model, kinds, .. } = input;
     let mut objects = JitsiObjects::default();
+
     for definition in components::ALL {
         let component = definition.descriptor().component;
         let built = match definition.jitsi_wiring(model) {
@@ -27,11 +28,13 @@ pub fn jitsi(input: JitsiInput<'_>) -> JitsiObjects {
             None if definition.shard_wiring(&model.sample).is_some() => definition.jitsi_objects(&input),
             None => continue,
         };
+
         for object in built {
             let object = with_common(&model.sample, object);
             objects.insert(component, overlay::apply_to_object(&model.overlays, component, object));
         }
     }
+
     objects
 }
 

@@ -49,12 +49,14 @@ fn check_template(descriptor: &Descriptor, overlays: &Overlays, template: &PodTe
         template.spec.as_ref().map(|pod| check_pod(descriptor.spec_path, pod)).unwrap_or_default()
     };
     let stages = stages(overlays, descriptor.component, template);
+
     let mut found = check(template);
     if let Some((_, merged)) = stages.last() {
         // An overlay can provide the volume for one of the component's mounts.
         let remaining = check(merged);
         found.retain(|problem| remaining.contains(problem));
     }
+
     problems.extend(found);
     overlay::check(descriptor.component, template, &stages, problems);
 }
@@ -62,6 +64,7 @@ fn check_template(descriptor: &Descriptor, overlays: &Overlays, template: &PodTe
 fn check_pod(path: &str, pod: &PodSpec) -> Vec<Problem> {
     let mut problems = Vec::new();
     let mut add = |field: &str, advice| problems.push(Problem { path: format!("{path}.{field}"), advice });
+
     let mut volumes = BTreeSet::new();
     for volume in pod.volumes.iter().flatten() {
         if !volumes.insert(&volume.name) {
@@ -74,6 +77,7 @@ fn check_pod(path: &str, pod: &PodSpec) -> Vec<Problem> {
             );
         }
     }
+
     let containers = pod.containers.iter().map(|container| ("volumeMounts", container));
     let init_containers = pod.init_containers.iter().flatten().map(|container| ("initContainers", container));
     for (field, container) in containers.chain(init_containers) {
@@ -81,5 +85,6 @@ fn check_pod(path: &str, pod: &PodSpec) -> Vec<Problem> {
             add(field, format!("there is no volume '{}'; add it to {path}.volumes", mount.name));
         }
     }
+
     problems
 }

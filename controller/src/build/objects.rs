@@ -91,6 +91,7 @@ impl ShardObjects {
             monitors,
             others,
         } = self;
+
         // Bare pods are created as soon as `env` exists, so their other ConfigMaps precede it.
         let before = secret.iter().chain(recorders).chain([env, nginx]).chain(modules).chain(services).chain(policies);
         before.chain([prosody, jicofo, web]).chain(bridges).chain(others).chain(monitors).collect()

@@ -44,16 +44,19 @@ pub(super) fn check(
     problems: &mut Problems,
 ) {
     let (Some(base), false) = (&base.spec, stages.is_empty()) else { return };
+
     let without_overlays = findings(component, base, base);
     let by_stage: Vec<_> = stages
         .iter()
         .filter_map(|(overlay, merged)| Some((overlay, findings(component, base, merged.spec.as_ref()?))))
         .collect();
+
     let remaining = by_stage.last().into_iter().flat_map(|(_, found)| found);
     for finding in remaining.filter(|finding| !without_overlays.contains(finding)) {
         let Some((overlay, _)) = by_stage.iter().find(|(_, found)| found.contains(finding)) else { continue };
         let problem =
             Problem { path: format!("{}.spec.{}", overlay.path, finding.field), advice: finding.advice.clone() };
+
         if !finding.is_warning {
             problems.add(problem.path, problem.advice);
         } else if !problems.warnings.contains(&problem) {
@@ -88,12 +91,14 @@ fn findings(component: Component, base: &PodSpec, pod: &PodSpec) -> Vec<Finding>
     let must_end = GroupKind::ALL.iter().any(|kind| Component::from(*kind) == component);
     let built_in: Vec<&str> = base.containers.iter().map(|container| container.name.as_str()).collect();
     let hint = format!("to change the controller's container, name it '{}'", built_in.join("' or '"));
+
     let mut names = BTreeSet::new();
     let containers = pod.containers.iter().map(|container| ("containers", container));
     let init_containers = pod.init_containers.iter().flatten().map(|container| ("initContainers", container));
     for (list, container) in containers.chain(init_containers) {
         let path = format!("{list}[{}]", container.name);
         let is_init = list == "initContainers";
+
         if !names.insert(&container.name) {
             found.refuse(&path, "this name is used in both 'containers' and 'initContainers'; rename your container");
         } else if container.image.as_deref().is_none_or(str::is_empty) {
@@ -110,13 +115,16 @@ fn findings(component: Component, base: &PodSpec, pod: &PodSpec) -> Vec<Finding>
                           'initContainers' and set 'restartPolicy: Always' (Kubernetes 1.29 or later)";
             found.refuse(&path, advice);
         }
+
         check_container(&path, container, pod, &mut found);
         if let Some(original) = base.containers.iter().find(|original| !is_init && original.name == container.name) {
             check_changes(&path, component, original, container, &mut found);
             check_hidden_files(&path, original, container, pod, &mut found);
         }
     }
+
     check_shared_image(base, pod, &mut found);
+
     for volume in pod.volumes.iter().flatten() {
         let fields = json!(volume);
         let sources = fields.as_object().into_iter().flatten().map(|(field, _)| field.as_str());
@@ -130,6 +138,7 @@ fn findings(component: Component, base: &PodSpec, pod: &PodSpec) -> Vec<Finding>
             found.refuse(format!("volumes[{}]", volume.name), advice);
         }
     }
+
     if pod.host_network == Some(true) {
         let mut advice = "the pod's ports are open on the node, where NetworkPolicies do not protect them, and the \
                           policies of other components may block the pod; protect the node with a firewall, and set \
@@ -143,6 +152,7 @@ fn findings(component: Component, base: &PodSpec, pod: &PodSpec) -> Vec<Finding>
         }
         found.warn("hostNetwork", advice);
     }
+
     // Without a value, Kubernetes allows 30 seconds.
     let grace = |pod: &PodSpec| pod.termination_grace_period_seconds.unwrap_or(30);
     if base.termination_grace_period_seconds.is_some() && grace(pod) < grace(base) {
@@ -153,6 +163,7 @@ fn findings(component: Component, base: &PodSpec, pod: &PodSpec) -> Vec<Finding>
         );
         found.warn("terminationGracePeriodSeconds", advice);
     }
+
     found.0
 }
 
@@ -164,23 +175,27 @@ fn check_container(path: &str, container: &Container, pod: &PodSpec, found: &mut
             found.refuse(format!("{path}.volumeMounts[{}]", mount.mount_path), advice);
         }
     }
+
     for variable in container.env.iter().flatten() {
         if variable.value_from.is_some() && variable.value.as_ref().is_some_and(|value| !value.is_empty()) {
             let advice = "has both 'value' and 'valueFrom' after the merge; set one of them to '{$patch: delete}'";
             found.refuse(format!("{path}.env[{}]", variable.name), advice);
         }
     }
+
     let mut ports = BTreeSet::new();
     for name in container.ports.iter().flatten().filter_map(|port| port.name.as_deref()) {
         if !ports.insert(name) {
             found.refuse(format!("{path}.ports"), format!("two ports are named '{name}'; rename yours"));
         }
     }
+
     let fields = json!(container);
     for field in HANDLERS {
         let Some(handler) = fields.pointer(&format!("/{}", field.replace('.', "/"))) else { continue };
         let path = format!("{path}.{field}");
         let actions: Vec<&str> = ACTIONS.into_iter().filter(|action| handler.get(action).is_some()).collect();
+
         match actions.as_slice() {
             [] => found.refuse(path, "has no action; add 'exec', 'httpGet' or 'tcpSocket'"),
             [action] => match &handler[action]["port"] {
@@ -217,10 +232,12 @@ fn check_changes(path: &str, component: Component, original: &Container, merged:
             found.refuse(format!("{path}.ports"), advice);
         }
     }
+
     if original.env_from.iter().flatten().any(|source| !merged.env_from.iter().flatten().any(|other| other == source)) {
         let advice = "would replace the existing sources of variables; use the component's own 'envFrom' field";
         found.refuse(format!("{path}.envFrom"), advice);
     }
+
     let is_changed = |name: &str| variable(original, name) != variable(merged, name);
     for name in CHECKED_VARIABLES.into_iter().filter(|name| is_changed(name)) {
         let advice = "the controller needs to know this variable's value; set it in the component's own 'env' field";
@@ -229,11 +246,13 @@ fn check_changes(path: &str, component: Component, original: &Container, merged:
     if variable(original, JAVA_OPTIONS).is_some() && is_changed(JAVA_OPTIONS) {
         found.refuse(format!("{path}.env[{JAVA_OPTIONS}]"), "is already set; use JAVA_TOOL_OPTIONS instead");
     }
+
     let hook = |container: &Container| container.lifecycle.as_ref().and_then(|hooks| hooks.pre_stop.clone());
     if hook(original).is_some() && hook(original) != hook(merged) {
         let advice = "replaces the hook that lets calls finish when the pod is deleted or evicted; remove it";
         found.warn(format!("{path}.lifecycle.preStop"), advice);
     }
+
     if component == Component::Jvb && memory(original) != memory(merged) {
         let advice = "the heap size is not adjusted to this amount of memory; use 'jvb.resources'";
         found.warn(format!("{path}.resources"), advice);
@@ -248,11 +267,13 @@ fn check_hidden_files(path: &str, original: &Container, merged: &Container, pod:
         let volume = pod.volumes.iter().flatten().find(|volume| volume.name == mount.name);
         let is_read_only = mount.read_only == Some(true)
             || volume.is_some_and(|one| one.config_map.is_some() || one.secret.is_some() || one.projected.is_some());
+
         let mut files = original.volume_mounts.iter().flatten().filter(|file| file.sub_path.is_some());
         let inside = files.find(|file| {
             Path::new(&file.mount_path).parent().is_some_and(|parent| parent.starts_with(&mount.mount_path))
                 && mounts().any(|kept| kept == *file)
         });
+
         if let Some(file) = inside.filter(|_| is_read_only) {
             let advice = format!(
                 "is read-only, so the controller cannot mount {} into it; mount your files individually with 'subPath'",
@@ -269,6 +290,7 @@ fn check_shared_image(base: &PodSpec, pod: &PodSpec, found: &mut Findings) {
         let main = pod.containers.first().map(|main| &main.image);
         pod.init_containers.iter().flatten().any(|init| init.name == name && Some(&init.image) == main)
     };
+
     for name in BUILT_IN_INIT_CONTAINERS {
         if uses_main_image(base, name) && !uses_main_image(pod, name) {
             let advice = "has a different image from the main container; use the component's own 'image' field";

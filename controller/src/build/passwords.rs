@@ -108,6 +108,7 @@ pub(crate) fn accept_earlier_turn_secrets<'a>(
             copies.entry(earlier).or_insert_with(|| format!("{}-{COMPONENT}", shard.name_any()));
         }
     }
+
     for template in routers.iter_mut().filter_map(Object::pod_template_mut) {
         copies.values().for_each(|copy| sidecar::add_secret(template, copy));
     }

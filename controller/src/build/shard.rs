@@ -44,6 +44,7 @@ pub fn shard(input: ShardInput<'_>) -> ShardObjects {
     let ShardInput { model, secrets, state, in_use, running, kinds } = input;
     let shard = components::wire(model);
     let context = ShardContext { shard: &shard, state, running, revision: &signalling_revision(model) };
+
     let mut objects = ShardObjects::new(shard.env_config_map());
     for definition in components::in_shard(model) {
         let component = definition.descriptor().component;
@@ -52,11 +53,13 @@ pub fn shard(input: ShardInput<'_>) -> ShardObjects {
             objects.insert(component, overlay::apply_to_object(&model.overlays, component, object));
         }
     }
+
     objects.secret = model.secret_is_ours.then(|| secrets::shard(model, secrets));
     objects.policies = policy::for_shard(&shard, in_use);
     for (descriptor, wiring) in shard.enabled() {
         objects.monitors.extend(pod_monitor(model, Target::in_shard(model, descriptor.component), wiring, kinds));
     }
+
     objects
 }
 
@@ -75,6 +78,7 @@ pub fn signalling_revision(model: &ShardModel) -> String {
     if model.secret_is_ours {
         neutral.secret = format!("{}-secrets", neutral.name);
     }
+
     let shard = components::wire(&neutral);
     let templates = components::in_shard(&neutral).filter_map(|definition| {
         let template = definition.signalling_template(&shard)?;

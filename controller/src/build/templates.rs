@@ -24,6 +24,7 @@ const PLACEHOLDER: &str = "_";
 pub(super) fn visit_shard(model: &ShardModel, mut visit: impl FnMut(&Descriptor, &PodTemplateSpec)) {
     let shard = components::wire(model);
     let context = ShardContext { shard: &shard, state: None, running: None, revision: "" };
+
     for definition in components::in_shard(model) {
         let (objects, bare_pod) = (definition.shard_objects(&context), definition.bare_pod_template(&shard));
         for template in objects.iter().filter_map(Object::pod_template).chain(&bare_pod) {
@@ -72,6 +73,7 @@ fn named_in_spec(
         name == shard.secret || shard.turn_server.as_ref().is_some_and(|turn| turn.credentials.name == name)
     };
     let is_generated = |name: &str| name.starts_with(PLACEHOLDER) || (shard.secret_is_ours && has_passwords(name));
+
     let mut found =
         references::of(descriptor.component, &overlay::apply(overlays, descriptor.component, template.clone()));
     found.retain(|reference| !is_generated(&reference.name));

@@ -58,6 +58,7 @@ impl Existing {
             };
             self.variables.insert((dependency.kind, name()), data.iter().map(variable).collect());
         }
+
         if REQUIRED_VALUES.contains(&&*dependency.path) {
             for (key, _) in data.iter().filter(|(_, value)| value.0.trim_ascii().is_empty()) {
                 self.variables.entry((dependency.kind, name())).or_default().insert(key.clone(), String::new());

@@ -42,6 +42,7 @@ impl SpecInput<'_> {
         let images = self.spec.image.clone().unwrap_or_default();
         let registry = images.registry.as_ref().unwrap_or(&self.defaults.registry).trim_end_matches('/');
         let tag = images.tag.as_ref().unwrap_or(&self.defaults.tag);
+
         let source = Source {
             image: format!("{registry}/{image}:{tag}"),
             pull_policy: images.pull_policy.as_deref().unwrap_or("IfNotPresent"),

@@ -51,15 +51,18 @@ pub(crate) fn resolve(
     if source.official {
         require_rootless_image(&format!("{path}.image"), &image, problems);
     }
+
     for (list, field) in [(&settings.pod_labels, "podLabels"), (&settings.pod_annotations, "podAnnotations")] {
         reject_reserved(&format!("{path}.{field}"), list, problems);
     }
+
     for name in settings.env.iter().map(|env| &env.name).filter(|name| !variable(name)) {
         problems.add(format!("{path}.env"), format!("'{name}' is not a valid environment variable name"));
     }
     for variable in &settings.env {
         variables::advise(&format!("{path}.env"), &variable.name, variable.value.as_deref(), problems);
     }
+
     PodModel {
         image,
         pull_policy: settings.image_pull_policy.clone().unwrap_or_else(|| source.pull_policy.to_owned()),
@@ -128,6 +131,7 @@ pub(crate) fn require_rest_api(
         Some(custom) => (format!("spec.{component}.env"), custom.value.as_ref()),
         None => (format!("spec.variables.{variable}"), spec.variables.get(variable)),
     };
+
     if value.is_some_and(|value| !variables::is_true(value)) {
         problems.warn(
             path,

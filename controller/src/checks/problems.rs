@@ -54,6 +54,7 @@ impl Problems {
         if errors.is_empty() {
             return Ok(warnings);
         }
+
         errors.sort();
         errors.dedup();
         Err(Invalid(errors))

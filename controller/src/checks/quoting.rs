@@ -25,6 +25,7 @@ pub(crate) fn javascript(value: &str) -> String {
 fn escape(value: &str, quote: char, escapable: &str) -> String {
     let mut escaped = String::new();
     let mut characters = value.chars().peekable();
+
     while let Some(character) = characters.next() {
         match character {
             '\\' => escaped.extend(['\\', characters.next_if(|next| escapable.contains(*next)).unwrap_or('\\')]),
@@ -34,6 +35,7 @@ fn escape(value: &str, quote: char, escapable: &str) -> String {
             _ => escaped.push(character),
         }
     }
+
     escaped
 }
 
@@ -63,6 +65,7 @@ pub(crate) fn check(variables: &BTreeMap<String, String>, problems: &mut Problem
                 problems.warn(&path, advice);
             }
         }
+
         let mut references = value.split("$(").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
         if let Some(reference) = references.find(|name| syntax::variable(name)) {
             let advice = format!(
