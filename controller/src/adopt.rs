@@ -92,11 +92,8 @@ fn step(one: &Recorder, state: RecorderState, isolated: bool, now: jiff::Timesta
         // Jibri restarted after the pod was isolated, so no ReplicaSet counts the pod as a spare.
         RecorderState::Crashed if isolated => {
             let old = |at| elapsed(at, now) > REPORT_TIMEOUT;
-            one.report
-                .as_ref()
-                .and_then(|report| report.at)
-                .is_none_or(old)
-                .then_some(Action::Delete(DeleteReason::Surplus))
+            let has_no_recent_report = one.report.as_ref().and_then(|report| report.at).is_none_or(old);
+            has_no_recent_report.then_some(Action::Delete(DeleteReason::Surplus))
         }
         _ => None,
     }

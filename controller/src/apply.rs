@@ -73,7 +73,7 @@ pub enum Error {
     /// A read timed out.
     #[error("{0}: request timed out")]
     Slow(String),
-    /// An object was not created, because somebody else's object has its name.
+    /// An object was not created, because another application's object has its name.
     #[error("{0}: another application's object has this name; remove that object or rename this resource")]
     Foreign(String),
 }
@@ -334,12 +334,15 @@ pub async fn apply(
     live: &LiveObjects,
     objects: &[&Object],
 ) -> Result<usize, Error> {
-    let (mut written, mut refusals) = (0, Refusals::default());
+    let mut written = 0;
+    let mut refusals = Refusals::default();
+
     // After a name conflict nothing is created, because a new pod or RoleBinding could refer to the foreign object.
     let may_create = refusals.keep(ownership::check_names(client, live, objects).await)?.is_some();
 
     for object in objects {
-        let (kind, name) = (object.gvk(), object.name());
+        let kind = object.gvk();
+        let name = object.name();
         let Some(change) = Change::of(object, live).filter(|change| may_create || !change.live.is_null()) else {
             continue;
         };
@@ -421,7 +424,8 @@ fn resource_of(object: &DynamicObject) -> Option<ApiResource> {
 
 /// Deletes a pod with its own grace period, unless it has changed since it was read.
 pub(crate) async fn delete_pod(client: &Client, leadership: &Leadership, pod: &Pod) -> Result<(), Error> {
-    let (api, name) = (Api::<Pod>::namespaced(client.clone(), &pod.namespace().unwrap_or_default()), pod.name_any());
+    let api = Api::<Pod>::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
+    let name = pod.name_any();
     let params = DeleteParams::default()
         .preconditions(Preconditions { uid: pod.uid(), resource_version: pod.resource_version() });
 

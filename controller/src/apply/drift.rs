@@ -125,11 +125,14 @@ fn difference(live: &Value, desired: &Value) -> Value {
     changed.map(|(name, desired)| (name.clone(), difference(&live[name], desired))).collect()
 }
 
-/// Returns whether all of a workload's pods have its live template. Until then, a repair spares the remaining pods.
+/// Returns whether all of a workload's pods have its live template. Until then, an immediate repair saves the remaining
+/// pods from a restart.
 fn are_all_pods_updated(workload: &Value) -> bool {
     let status = |field: &str| workload["status"][field].as_i64().unwrap_or_default();
 
     let all = status("replicas") + status("currentNumberScheduled");
     let updated = status("updatedReplicas") + status("updatedNumberScheduled");
-    Some(status("observedGeneration")) >= workload["metadata"]["generation"].as_i64() && updated >= all.max(1)
+    let is_status_current = Some(status("observedGeneration")) >= workload["metadata"]["generation"].as_i64();
+
+    is_status_current && updated >= all.max(1)
 }

@@ -61,8 +61,8 @@ pub(crate) fn belongs_to(meta: &ObjectMeta, owner: &Owner) -> bool {
     // The objects of a shard also have the label of its Jitsi.
     let key = if label(meta, SHARD_LABEL).is_some() { SHARD_LABEL } else { JITSI_LABEL };
 
-    owners(meta).any(|one| is_our_resource(one) && one.kind == owner.kind && one.name == owner.name)
-        || (is_orphan(meta) && key == owner.label() && label(meta, key) == Some(&owner.name))
+    let names_owner = owners(meta).any(|one| is_our_resource(one) && one.kind == owner.kind && one.name == owner.name);
+    names_owner || (is_orphan(meta) && key == owner.label() && label(meta, key) == Some(&owner.name))
 }
 
 /// Returns whether a resource is being deleted with foreground propagation. The garbage collector then deletes its
@@ -80,7 +80,8 @@ pub(crate) fn is_pod_name(name: &str, shard: &str, kind: GroupKind) -> bool {
 pub(super) async fn check_names(client: &Client, live: &LiveObjects, desired: &[&Object]) -> Result<(), Error> {
     for object in desired.iter().filter(|object| live.get(&object.kind(), object.name()).is_none()) {
         let Some(OwnerReference { kind, name, uid, .. }) = owners(object.meta()).next().cloned() else { continue };
-        let (owner, resource) = (Owner { kind, name, uid }, ApiResource::from_gvk(&object.gvk()));
+        let owner = Owner { kind, name, uid };
+        let resource = ApiResource::from_gvk(&object.gvk());
         let api: Api<DynamicObject> =
             Api::namespaced_with(client.clone(), object.meta().namespace.as_deref().unwrap_or_default(), &resource);
 
@@ -88,7 +89,10 @@ pub(super) async fn check_names(client: &Client, live: &LiveObjects, desired: &[
         // The Role allows `list` for every kind, but not `get`.
         let params = ListParams::default().fields(&format!("metadata.name={}", object.name()));
         let found = read(&format!("list {}", resource.plural), api.list(&params)).await?;
-        if found.iter().any(|found| found.metadata.name == object.meta().name && !belongs_to(&found.metadata, &owner)) {
+
+        let is_name_taken =
+            found.iter().any(|found| found.metadata.name == object.meta().name && !belongs_to(&found.metadata, &owner));
+        if is_name_taken {
             return Err(Error::Foreign(format!("create {} {}", resource.kind, object.name())));
         }
     }
@@ -109,9 +113,9 @@ pub(crate) async fn adopt_all(
         let Some(resource) = resource_of(object).filter(|_| is_orphan(meta) && !is_released(meta)) else { continue };
 
         let component = label(meta, COMPONENT).unwrap_or_default();
-        if desired.iter().any(|one| one.kind() == *kind && one.name() == name)
-            || *name == format!("{}-{component}", owner.name)
-        {
+        let has_generated_name = desired.iter().any(|one| one.kind() == *kind && one.name() == name)
+            || *name == format!("{}-{component}", owner.name);
+        if has_generated_name {
             let is_never_pruned =
                 component == "audit" || component.ends_with("-state") || (kind == "Service" && component == "jvb");
             let reference = if is_never_pruned { owner.weak_reference() } else { owner.reference() };
@@ -163,15 +167,8 @@ pub(crate) async fn release(
         return Ok(());
     }
 
-    patch(
-        client,
-        leadership,
-        "release",
-        resource,
-        meta,
-        json!({"ownerReferences": others, "annotations": {RELEASED: "true"}}),
-    )
-    .await
+    let change = json!({"ownerReferences": others, "annotations": {RELEASED: "true"}});
+    patch(client, leadership, "release", resource, meta, change).await
 }
 
 async fn patch(
@@ -182,11 +179,13 @@ async fn patch(
     meta: &ObjectMeta,
     mut change: Value,
 ) -> Result<(), Error> {
-    let (name, namespace) = (meta.name.as_deref().unwrap_or_default(), meta.namespace.as_deref().unwrap_or_default());
+    let name = meta.name.as_deref().unwrap_or_default();
+    let namespace = meta.namespace.as_deref().unwrap_or_default();
     let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, resource);
 
     change["resourceVersion"] = json!(meta.resource_version);
-    let (params, patch) = (patching(MANAGER), Patch::Merge(json!({"metadata": change})));
+    let params = patching(MANAGER);
+    let patch = Patch::Merge(json!({"metadata": change}));
     write(leadership, &format!("{action} {} {name}", resource.kind), api.patch(name, &params, &patch)).await?;
 
     tracing::info!(kind = resource.kind, name, action, "changed the owner of an object");

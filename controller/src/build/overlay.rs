@@ -102,14 +102,12 @@ fn findings(component: Component, base: &PodSpec, pod: &PodSpec) -> Vec<Finding>
         if !names.insert(&container.name) {
             found.refuse(&path, "this name is used in both 'containers' and 'initContainers'; rename your container");
         } else if container.image.as_deref().is_none_or(str::is_empty) {
-            found.refuse(
-                &path,
-                if is_init {
-                    "has no 'image'; add it".to_owned()
-                } else {
-                    format!("has no 'image'; add it, or {hint}")
-                },
-            );
+            let advice = if is_init {
+                "has no 'image'; add it".to_owned()
+            } else {
+                format!("has no 'image'; add it, or {hint}")
+            };
+            found.refuse(&path, advice);
         } else if must_end && !is_init && !built_in.contains(&container.name.as_str()) {
             let advice = "another container would keep the pod running after its main container has exited; move it to \
                           'initContainers' and set 'restartPolicy: Always' (Kubernetes 1.29 or later)";
@@ -227,13 +225,16 @@ fn check_changes(path: &str, component: Component, original: &Container, merged:
                 == (&port.name, port.container_port, port.protocol.as_deref().unwrap_or("TCP"))
         });
         if !is_kept {
-            let (name, number) = (port.name.as_deref().unwrap_or_default(), port.container_port);
+            let name = port.name.as_deref().unwrap_or_default();
+            let number = port.container_port;
             let advice = format!("port {number} must keep the name '{name}', by which Services and probes refer to it");
             found.refuse(format!("{path}.ports"), advice);
         }
     }
 
-    if original.env_from.iter().flatten().any(|source| !merged.env_from.iter().flatten().any(|other| other == source)) {
+    let loses_env_source =
+        original.env_from.iter().flatten().any(|source| !merged.env_from.iter().flatten().any(|other| other == source));
+    if loses_env_source {
         let advice = "would replace the existing sources of variables; use the component's own 'envFrom' field";
         found.refuse(format!("{path}.envFrom"), advice);
     }

@@ -26,7 +26,8 @@ pub(super) fn visit_shard(model: &ShardModel, mut visit: impl FnMut(&Descriptor,
     let context = ShardContext { shard: &shard, state: None, running: None, revision: "" };
 
     for definition in components::in_shard(model) {
-        let (objects, bare_pod) = (definition.shard_objects(&context), definition.bare_pod_template(&shard));
+        let objects = definition.shard_objects(&context);
+        let bare_pod = definition.bare_pod_template(&shard);
         for template in objects.iter().filter_map(Object::pod_template).chain(&bare_pod) {
             visit(definition.descriptor(), template);
         }

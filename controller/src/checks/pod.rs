@@ -113,7 +113,9 @@ fn is_reserved(key: &str) -> bool {
 fn require_rootless_image(path: &str, image: &str, problems: &mut Problems) {
     let tag = image.rsplit_once('/').map_or(image, |(_, last)| last).split_once(':').map(|(_, tag)| tag);
     let number = tag.and_then(|tag| tag.strip_prefix("stable-")).map(|rest| rest.split('-').next().unwrap_or(rest));
-    if number.and_then(|number| number.parse::<u32>().ok()).is_some_and(|number| number < 11_146) {
+
+    let is_too_old = number.and_then(|number| number.parse::<u32>().ok()).is_some_and(|number| number < 11_146);
+    if is_too_old {
         problems.add(path, format!("'{image}' is too old to run without root privileges; use stable-11146-2 or later"));
     }
 }
