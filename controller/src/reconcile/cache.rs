@@ -75,6 +75,7 @@ impl LeaderCache {
     pub(super) fn demand<T>(&self, jitsi: String, now: Timestamp, work: impl FnOnce(&mut Samples) -> T) -> T {
         let mut all = self.demand.lock();
         all.retain(|_, (reconciled_at, _)| elapsed(*reconciled_at, now) < ENTRY_TTL);
+
         let (reconciled_at, samples) = all.entry(jitsi).or_default();
         *reconciled_at = now;
         work(samples)
@@ -101,6 +102,7 @@ impl LeaderCache {
         for sample in new {
             cached.samples.push(sample);
         }
+
         cached.samples.retain(counts);
         cached.samples.prune(keep, now);
         cached.samples.list()
@@ -132,8 +134,10 @@ impl LeaderCache {
     ) {
         let mut all = self.all();
         all.retain(|_, cached| cached.reconciled_at.is_none_or(|at| elapsed(at, now) < ENTRY_TTL));
+
         let cached = all.entry((shard.to_owned(), kind)).or_default();
         cached.reconciled_at = Some(now);
+
         let reports = &mut cached.reports;
         reports.extend(new.into_iter().map(|(pod, at, report)| (pod, (at, report))));
         reports.retain(|pod, _| existing.contains(pod));
@@ -144,6 +148,7 @@ impl LeaderCache {
     pub(super) fn newly_ongoing(&self, shard: &str, kind: GroupKind, ongoing: &[Note]) -> Vec<Note> {
         let mut all = self.all();
         let cached = all.entry((shard.to_owned(), kind)).or_default();
+
         let new = ongoing.iter().filter(|note| !cached.ongoing_reasons.contains(&note.reason)).cloned().collect();
         cached.ongoing_reasons = ongoing.iter().map(|note| note.reason).collect();
         new

@@ -47,6 +47,7 @@ impl Context {
     /// Updates the number of consecutive failures of a resource.
     pub fn count(&self, uid: Option<String>, failed: bool) {
         let (mut all, uid) = (self.failures.lock().unwrap_or_else(PoisonError::into_inner), uid.unwrap_or_default());
+
         if failed {
             // A resource that is deleted while failing leaves its entry behind, so the map needs a size limit.
             if all.len() >= MAX_TRACKED_RESOURCES {
@@ -72,6 +73,7 @@ impl Context {
         if let Some((_, kinds)) = known {
             return Ok(kinds);
         }
+
         let kinds = observe::kinds(&self.client).await?;
         *self.fleet.kinds.lock() = Some((Instant::now(), kinds));
         Ok(kinds)

@@ -22,6 +22,7 @@ pub(super) async fn allow(context: &Context, pod: &Pod, allowed: bool) -> Result
     if PodView(pod).annotation(remove) != Some("true") || PodView(pod).is_deleting() {
         return Ok(());
     }
+
     annotate(context, pod, json!({remove: null, add: "true"})).await
 }
 
@@ -30,6 +31,7 @@ pub(super) async fn annotate(context: &Context, pod: &Pod, annotations: Value) -
     let (api, name) =
         (Api::<Pod>::namespaced(context.client.clone(), &pod.namespace().unwrap_or_default()), pod.name_any());
     let patch = Patch::Merge(json!({"metadata": {"uid": pod.uid(), "annotations": annotations}}));
+
     match write(&context.leadership, &format!("patch Pod {name}"), api.patch(&name, &patching(MANAGER), &patch)).await {
         Err(error) if !error.is_gone() => Err(error),
         _ => Ok(()),

@@ -46,6 +46,7 @@ use crate::{
 /// state.
 pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<Context>) -> Result<Action, Error> {
     let (name, namespace) = (object.name_any(), object.namespace().unwrap_or_default());
+
     let found = match in_force::read::<JitsiShard>(&context, object.meta(), Access::ReadOnly).await {
         // The shard reconciler reports malformed resources.
         Err(Error::Malformed(_)) => return Ok(Action::await_change()),
@@ -55,6 +56,7 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         context.fleet.forget(&object.uid().unwrap_or_default());
         return Ok(Action::await_change());
     };
+
     let is_retained = retained::is_retained(&shard);
     let model = match model {
         // In this model recording is disabled, so recorders finish and are not replaced.
@@ -64,20 +66,24 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         Some(model) if should_reconcile(&shard) => model,
         _ => return Ok(Action::await_change()),
     };
+
     let pods = observe::pods(&context.client, &namespace, &format!("{SHARD_LABEL}={name}")).await?;
     let owner = Owner::of(&*shard);
     if !is_retained && ownership::adopt_pods(&context.client, &context.leadership, &owner, &pods).await? {
         return Ok(Action::requeue(Duration::from_secs(1)));
     }
+
     let env: Api<ConfigMap> = Api::namespaced(context.client.clone(), &namespace);
     let env = read("get the shared environment", pass::get(&env, &build::env_name(&model))).await?;
     let env = env.filter(|env| ownership::belongs_to(&env.metadata, &owner));
+
     let mut passwords = None;
     if !model.secret_is_ours {
         let secrets: Api<Secret> = Api::namespaced(context.client.clone(), &namespace);
         let copy = read("get the passwords", pass::get(&secrets, &build::passwords::name(&model))).await?;
         passwords = copy.filter(|copy| ownership::belongs_to(&copy.metadata, &owner));
     }
+
     let ours = pods
         .iter()
         .any(|pod| pod.owner_references().iter().any(|owner| Some(&owner.uid) == shard.metadata.uid.as_ref()));
@@ -86,6 +92,7 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         // replaced.
         return Ok(Action::requeue(Duration::from_secs(1)));
     }
+
     let env_current = env.is_some_and(|map| map.data.unwrap_or_default() == build::shared_env(&model))
         && passwords.as_ref().is_none_or(|copy| build::passwords::is_current(copy, &model));
     let now = context.now();
@@ -118,17 +125,20 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         }
         due.extend(jigasi::group(&ctx));
     }
+
     let mut planned = Vec::new();
     for group in due {
         let plan = group::plan_group(&ctx, &group).await;
         groups.push(plan.status.clone());
         planned.push((group, plan));
     }
+
     let mut recorders = Vec::new();
     for kind in [GroupKind::Jibri, GroupKind::SipJibri] {
         recorders.extend(recorders::plan_group(&ctx, kind).await);
     }
     groups.extend(recorders.iter().filter_map(|planned| planned.status.clone()));
+
     let (refusals, uid) = (&context.fleet.refusals, shard.uid().unwrap_or_default());
     for group in &mut groups {
         if let Some(refusal) = refusals.get(&uid, group.kind) {
@@ -136,11 +146,13 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
             group.waiting_for = Some(refusal);
         }
     }
+
     // Persist the decisions before executing them.
     status::write(&ctx, groups).await?;
     let transitions = planned.iter().map(|(group, plan)| (group.kind, plan.period_changed));
     let transitions = transitions.chain(recorders.iter().map(|plan| (plan.kind, plan.period_changed)));
     transitions.filter(|(_, edge)| *edge).for_each(|(kind, _)| ctx.count_schedule_transition(kind));
+
     // Recorders go first, because isolating a busy recorder is the most urgent action.
     for planned in recorders {
         let kind = planned.kind;
@@ -153,10 +165,12 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         refusals.record(&uid, group.kind, &result, now);
         first_error = first_error.or(result.err());
     }
+
     if let Err(error) = bridges::repair_services(&ctx).await {
         first_error = first_error.or(Some(error));
     }
     first_error = first_error.or(daemon_set::follow_nodes(&ctx, &nodes).await.err());
+
     first_error.map_or(Ok(Action::requeue(GROUP_POLL_INTERVAL)), Err)
 }
 

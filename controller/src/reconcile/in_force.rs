@@ -120,6 +120,7 @@ pub(super) async fn read<K: Specified>(
     let Some(object) = apply::read(&format!("get the {}", K::kind(&())), pass::get(&api, name)).await? else {
         return Ok(None);
     };
+
     let owner = Owner { kind: K::kind(&()).into_owned(), name: name.to_owned(), uid: object.uid().unwrap_or_default() };
     // A Jitsi stores the state for its shards, and gives them only valid specs.
     let is_of_jitsi = owner.kind == "JitsiShard"
@@ -138,6 +139,7 @@ pub(super) async fn read<K: Specified>(
                     observe::existing(&context.client, namespace, &validate::dependencies(resource.template())).await?,
                 );
             }
+
             resource
                 .validate(&context.defaults, existing.as_ref())
                 .map(Box::new)
@@ -145,6 +147,7 @@ pub(super) async fn read<K: Specified>(
         }
         Err(error) => Err(Rejection::malformed(error)),
     };
+
     let (mut rejection, mut model) = (validated.as_ref().err().cloned(), validated.ok());
     let mut has_usable_references = true;
     if let Some(rejection) = &mut rejection {
@@ -164,6 +167,7 @@ pub(super) async fn read<K: Specified>(
             rejection.text.push_str(" (the last valid spec stays in force)");
         }
     }
+
     let resource = match resource {
         Ok(resource) => resource,
         Err(error) if access == Access::ReadOnly => return Err(Error::Malformed(error)),
@@ -182,6 +186,7 @@ pub(super) async fn read<K: Specified>(
         revisions = state.revisions(&references);
         K::complete(model, &revisions, warning);
     }
+
     // Overrides of a group's size are scaling, not a rollout.
     settings.as_object_mut().map(|settings| settings.remove("groups"));
     let Defaults { registry, tag, proxy_image, .. } = &context.defaults;
@@ -202,6 +207,7 @@ async fn update(
     let mut next = state.clone();
     next.spec = Some(spec.clone());
     next.observe(context, namespace, references).await?;
+
     if let Err(error) = next.save(context, namespace, owner).await {
         let advice = format!(
             "changed Secrets and ConfigMaps are not rolled out; waiting for {}",
@@ -209,6 +215,7 @@ async fn update(
         );
         return Ok(Some(Problem { path: "spec".to_owned(), advice }));
     }
+
     *state = next;
     Ok(None)
 }

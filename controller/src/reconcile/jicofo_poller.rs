@@ -105,6 +105,7 @@ impl JicofoPoller {
             load: None,
             bridges: BTreeMap::new(),
         });
+
         record.reconciled_at = at;
         pods.jicofo.clone_into(&mut record.addresses);
         let vanished = record.vanished(&pods.bridge_pods, at);
@@ -112,6 +113,7 @@ impl JicofoPoller {
         if confirmed_empty {
             record.busy = Some(false);
         }
+
         let degraded_since = record.since.filter(|_| record.health != JicofoHealth::Healthy);
         let outdated = pods.prosody_started.is_some_and(|started| {
             record.since.unwrap_or(record.first_reconciled_at) < started
@@ -159,6 +161,7 @@ impl JicofoRecord {
                 gone.get_or_insert(now);
             }
         }
+
         let recent = |then: Timestamp| elapsed(then, now) < DEAD_BRIDGE_TTL;
         self.bridges.retain(|uid, gone| pods.get(uid).copied().unwrap_or(gone.is_some_and(recent)));
         self.bridges.extend(pods.iter().filter(|(_, works)| **works).map(|(uid, _)| (uid.clone(), None)));
@@ -171,14 +174,17 @@ impl JicofoRecord {
             .as_ref()
             .ok()
             .map(|stats| Load { people: stats.people.unwrap_or(0), conferences: stats.conferences });
+
         // When a shard gets its first conference, trigger a reconcile to update the disruption budgets.
         let has_conferences = response.as_ref().is_ok_and(|stats| stats.conferences > 0);
         let became_busy = has_conferences && self.busy.replace(true) != Some(true);
+
         let health = JicofoHealth::of(response);
         let health_changed = health != self.health;
         if health_changed {
             (self.health, self.since) = (health, Some(at));
         }
+
         health_changed || became_busy
     }
 }

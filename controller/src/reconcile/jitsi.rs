@@ -52,9 +52,11 @@ pub async fn reconcile(object: Arc<DeserializeGuard<Jitsi>>, context: Arc<Contex
         // The garbage collector deletes the objects that the Jitsi owns.
         return Ok(Action::await_change());
     }
+
     if let Some(model) = model {
         return JitsiReconciler::new(&context, &jitsi, *model, rejection, revision).await?.run().await;
     }
+
     if let Some(rejection) = rejection
         && status::write_rejection::<Jitsi>(&context, &jitsi.metadata, &json!(jitsi), &rejection).await?
     {
@@ -72,6 +74,7 @@ impl JitsiReconciler<'_> {
         if let (true, Some((desired, status))) = (self.model.paused, before) {
             return Some(Outcome { desired, spares: 0, status: status.clone(), note: None });
         }
+
         Some(
             self.context
                 .fleet
@@ -88,6 +91,7 @@ impl JitsiReconciler<'_> {
         refusals: &mut Refusals,
     ) -> Result<(), apply::Error> {
         refusals.keep(self.propagate_settings(plan).await)?;
+
         if !self.model.paused {
             if refusals.keep(self.apply_shared_objects(objects).await)?.is_none() {
                 self.defer_missing_services();
@@ -102,6 +106,7 @@ impl JitsiReconciler<'_> {
     async fn run(mut self) -> Result<Action, Error> {
         let (context, jitsi) = (self.context, self.jitsi);
         let mut refusals = Refusals::default();
+
         if !self.model.paused && refusals.keep(self.adopt_shards().await)? == Some(true) {
             return Ok(Action::requeue(Duration::from_secs(1)));
         }
@@ -126,8 +131,10 @@ impl JitsiReconciler<'_> {
         let staying = observed.iter().filter(|one| !one.drains() && !one.standby && !one.needs_replacement(wanted));
         let regions = staying.map(|shard| shard.region.clone()).collect();
         let mut plan = self.plan(wanted, &observed).await?;
+
         self.defer_shards_with_turn(&mut plan, &view);
         let objects = self.shared_objects();
+
         // Persist a new desired count before acting on it, or the next leader would revert the change. The status write
         // triggers another reconcile.
         let written = self.write_objects(&objects, &plan, regions, change.is_none(), &mut refusals).await;
@@ -137,16 +144,20 @@ impl JitsiReconciler<'_> {
             Err(error) if error.is_conflict() || error.is_lost() => return Err(error.into()),
             written => written.err(),
         };
+
         let proxy = self.missing_proxy().await?;
         let turn = if proxy.is_none() { self.missing_turn_server().await? } else { None };
         // Conferences work without the TURN server and the shared services, so the Jitsi is ready without them.
         let optional: Vec<_> = turn.into_iter().chain(self.missing_services(&deferred).await?).collect();
         let optional = (!optional.is_empty()).then(|| optional.join(", "));
+
         let rollout = self.follow_rollout(&objects, &view, refusals.first(), optional.as_deref()).await?;
         let waits_for_pods = optional.is_some() || rollout.pending().is_some() || !self.obsolete_services().is_empty();
+
         let mut status = self.status(&view, &plan, refusals.first(), proxy.as_deref(), optional, &rollout);
         status.autoscaling = scaled.map(|scaled| scaled.status);
         status::write(context, jitsi, jitsi.status.as_ref(), &status).await?;
+
         let old_conditions = jitsi.status.as_ref().map_or(&[][..], |old| &old.conditions);
         let notes: Vec<_> = change
             .into_iter()
@@ -154,8 +165,10 @@ impl JitsiReconciler<'_> {
             .chain(new_stall(old_conditions, &status.conditions))
             .collect();
         context.events.publish(&jitsi.object_ref(&()), &notes).await;
+
         failure.map_or_else(|| refusals.end(), Err)?;
         let has_routers = self.release_routers().await?;
+
         if observed.iter().any(Observed::has_timer) {
             return Ok(Action::requeue(TIMER_INTERVAL));
         }
@@ -167,6 +180,7 @@ impl JitsiReconciler<'_> {
             let age = context.fleet.counts_written(&self.model.owner.uid, context.now()).unwrap_or_default();
             return Ok(Action::requeue(COUNTS_INTERVAL.saturating_sub(age).max(Duration::from_secs(1))));
         }
+
         // Poll while waiting for pods to start or terminate, because this loop does not watch pods.
         Ok(Action::requeue(if waits_for_pods { COUNTS_INTERVAL } else { RESYNC_INTERVAL }))
     }

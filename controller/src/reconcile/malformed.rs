@@ -23,6 +23,7 @@ where
         Err(refused) if refused.refusal().is_some() => tracing::debug!(error = %refused, "failed to write status"),
         Err(write_error) => return write_error.into(),
     }
+
     let note =
         Note::warning("Malformed", format!("{}. Reconciliation is suspended until this is fixed.", rejection.text));
     context.events.publish(&object.object_ref(&ApiResource::erase::<K>(&())), &[note]).await;

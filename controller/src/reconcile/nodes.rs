@@ -86,6 +86,7 @@ impl Nodes {
     pub(super) fn record_shard(&self, shard: &str, nodes: &BTreeMap<String, NodeState>, now: Timestamp) {
         let (mut known, mut cordoned) = (self.known(), nodes.clone());
         cordoned.retain(|_, node| node.cordoned);
+
         known.shards.retain(|_, (at, _)| elapsed(*at, now) < STALE_TTL);
         if known.shards.remove(shard).unwrap_or_default().1 != cordoned {
             known.changed_shards.insert(shard.to_owned());
@@ -103,6 +104,7 @@ impl Nodes {
         if self.is_forbidden(now) {
             return BTreeMap::new();
         }
+
         let mut wanted: Vec<&str> = names.to_vec();
         wanted.sort_unstable();
         wanted.dedup();
@@ -112,6 +114,7 @@ impl Nodes {
             let is_fresh = |name: &str| known.states.get(name).is_some_and(|(at, _)| elapsed(*at, now) < CACHE_TTL);
             wanted.iter().filter(|name| !is_fresh(name)).map(|name| (*name).to_owned()).collect()
         };
+
         let api: Api<Node> = Api::all(client.clone());
         let results = stream::iter(due.into_iter().map(|name| {
             let api = api.clone();
@@ -121,6 +124,7 @@ impl Nodes {
             }
         }));
         let results: Vec<_> = results.buffer_unordered(MAX_CONCURRENT_READS).collect().await;
+
         let mut known = self.known();
         for (name, result) in results {
             match result {
@@ -139,6 +143,7 @@ impl Nodes {
                 Err(error) => tracing::debug!(%error, node = name, "failed to read node"),
             }
         }
+
         let found = wanted.into_iter().filter_map(|name| Some((name.to_owned(), known.states.get(name)?.1)));
         found.collect()
     }
@@ -148,11 +153,13 @@ fn node_state(node: Option<&Node>) -> NodeState {
     let Some(node) = node else { return NodeState { gone: true, ..NodeState::default() } };
     let conditions = node.status.as_ref().and_then(|status| status.conditions.as_deref()).unwrap_or_default();
     let unknown_condition = conditions.iter().find(|one| one.type_ == "Ready" && one.status == "Unknown");
+
     let has_taint = |taint: &str| {
         let (key, value) = taint.split_once('=').map_or((taint, None), |(key, value)| (key, Some(value)));
         let mut taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
         taints.any(|one| one.key == key && value.is_none_or(|value| one.value.as_deref() == Some(value)))
     };
+
     let interrupted = has_taint(INTERRUPTION_TAINT)
         || conditions.iter().any(|one| match (&*one.type_, &*one.status) {
             // AKS announces the eviction of a spot machine. It uses the same condition for mere recommendations.
@@ -161,6 +168,7 @@ fn node_state(node: Option<&Node>) -> NodeState {
             ("Ready", "False") => one.message.as_ref().is_some_and(|text| text.contains("node is shutting down")),
             _ => false,
         });
+
     let is_unschedulable = node.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true));
     NodeState {
         cordoned: is_unschedulable

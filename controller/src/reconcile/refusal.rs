@@ -23,6 +23,7 @@ impl Refusals {
     pub(super) fn record(&self, shard: &str, kind: GroupKind, result: &Result<(), Error>, now: Timestamp) {
         let mut all = self.0.lock();
         all.retain(|_, (at, _)| elapsed(*at, now) < MESSAGE_TTL);
+
         let key = (shard.to_owned(), Some(kind));
         match result {
             Ok(()) => _ = all.remove(&key),
@@ -38,6 +39,7 @@ impl Refusals {
     /// Records the result of writing a shard's objects.
     pub(super) fn record_objects(&self, shard: &str, result: &Result<(), Error>, now: Timestamp) {
         let (mut all, key) = (self.0.lock(), (shard.to_owned(), None));
+
         match result {
             Ok(()) => _ = all.remove(&key),
             Err(Error::Apply(error)) => all.extend(error.obstacle().map(|obstacle| (key, (now, obstacle)))),

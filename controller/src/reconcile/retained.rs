@@ -48,9 +48,11 @@ pub(super) async fn retain(
 ) -> Result<bool, apply::Error> {
     let (client, leadership) = (&context.client, &context.leadership);
     let (namespace, uid) = (shard.namespace().unwrap_or_default(), shard.uid().unwrap_or_default());
+
     let selector = format!("{SHARD_LABEL}={}", shard.name_any());
     let mut pods = observe::pods(client, &namespace, &selector).await?;
     pods.retain(|pod| pod.owner_references().iter().any(|owner| owner.uid == uid));
+
     let mut old = shard.status.clone().unwrap_or_default();
     // The group reconciler lists a recording until it has reported the outcome.
     let unreported = std::mem::take(&mut old.groups).into_iter().flat_map(|group| group.recordings.into_values());
@@ -59,6 +61,7 @@ pub(super) async fn retain(
     if holders.is_empty() {
         return Ok(false);
     }
+
     let waiting_for = format!(
         "{} to be stored or collected ({})",
         count(holders.len() as u64, "recording"),
@@ -76,6 +79,7 @@ pub(super) async fn retain(
         status::put::<JitsiShard>(context, &ObjectMeta { resource_version: version, ..shard.metadata.clone() }, &new)
             .await?;
     }
+
     let live = LiveObjects::list(client, &namespace, &apply::shard_kinds(Kinds::default()), &selector).await?;
     apply::prune(client, leadership, &live, &uid, &objects(&live).iter().collect::<Vec<_>>()).await?;
     for pod in pods.iter().filter(|pod| !is_needed(*pod) && !PodView(pod).is_deleting()) {

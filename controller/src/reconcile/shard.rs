@@ -63,15 +63,18 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
     let Some(found) = in_force::read::<JitsiShard>(&context, object.meta(), Access::ReadWrite).await? else {
         return Ok(Action::await_change());
     };
+
     let shard = &*found.resource;
     let deleting = shard.metadata.deletion_timestamp.is_some();
     if deleting && !finalizer::has_finalizer(shard.finalizers()) {
         return Ok(Action::await_change());
     }
+
     // A second pass would wait for Jicofo's timeout again, and so delay the reaction to a failure.
     if deleting || context.fleet.focus_watch.is_unresponsive(&shard.uid().unwrap_or_default()) {
         pass::require_fresh().await;
     }
+
     let owner = observe::owner(&context.client, shard).await?;
     // The proxies are deleted with the Jitsi, so its shards are unreachable and need no drain.
     if deleting && (matches!(owner, OwnerState::Gone) || retained::is_retained(shard)) {
@@ -82,6 +85,7 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         context.events.publish(&shard.object_ref(&()), &[Note::warning("NotDrained", text)]).await;
         return finish_deletion(&context, shard, shard.resource_version()).await;
     }
+
     ShardReconciler::new(&context, found, owner).await?.run().await
 }
 
@@ -94,6 +98,7 @@ async fn finish_deletion(context: &Context, shard: &JitsiShard, version: Option<
         }
         tracing::warn!(shard = shard.name_any(), "the namespace is being deleted with recordings that are not stored");
     }
+
     finalizer::remove_finalizer(context, shard, version).await?;
     Ok(Action::await_change())
 }
@@ -106,6 +111,7 @@ impl ShardReconciler<'_> {
         let paused = shard.spec.conduct.paused || shard.spec.conduct.suspend;
         let should_drain = !paused && (shard.spec.drain || deleting);
         let announced = !self.is_dismantled() && (self.published_state.is_some() || self.status.state.is_some());
+
         let drain_state = DrainState {
             started: self.status.drain_started_at.as_ref().map(|time| time.0),
             quiet_since: self.status.empty_since.as_ref().map(|time| time.0),
@@ -119,6 +125,7 @@ impl ShardReconciler<'_> {
             reports: self.observation.reports.as_ref(),
             now,
         };
+
         let mut drain = if paused {
             drain::hold(drain_state, drain_input.deadline)
         } else {
@@ -129,6 +136,7 @@ impl ShardReconciler<'_> {
         {
             drain = meanwhile;
         }
+
         let signalling = self.signalling(announced);
         let visitor_nodes = self.visitor_nodes(signalling == Signalling::Apply && !paused);
         let mut view = View {
@@ -146,15 +154,18 @@ impl ShardReconciler<'_> {
             complete: self.live.get("StatefulSet", &build::name(&name, Component::Prosody)).is_some(),
             now,
         };
+
         if shard.spec.standby && !should_drain && !paused && view.is_up() {
             drain.progress = drain::standing_by(&drain_input, self.observation.shard_pods.recordings);
         }
+
         if should_drain {
             // A shard that is down is deleted without Jicofo's confirmation, so a brief failure must not mark it down.
             view.elsewhere = Health::of(shard, now) == Health::Lost;
         } else if shard::state(&view) != shard::state(&View { elsewhere: false, ..view }) {
             view.elsewhere = observation::elsewhere(context, shard).await?;
         }
+
         // A shard that was never published to the proxies does not need a state label while it is being removed.
         let state = if should_drain && !announced { None } else { drain.state().or(shard::state(&view)) };
         let held = finalizer::has_finalizer(shard.finalizers());
@@ -168,11 +179,13 @@ impl ShardReconciler<'_> {
             }
             return Ok(Action::await_change());
         }
+
         if !held && state.is_some() {
             finalizer::add_finalizer(context, shard).await?;
             // Adding the finalizer triggers another reconcile.
             return Ok(Action::requeue(Duration::from_secs(1)));
         }
+
         let objects = self.desired_objects(state);
         let rollout = self.rollout(objects.as_deref(), &signalling);
         let status = self.status(&view, &drain, state, &signalling, visitor_nodes.as_ref(), &rollout);
@@ -183,9 +196,11 @@ impl ShardReconciler<'_> {
         let before = shard.status.clone().map(|before| ShardStatus { groups: Vec::new(), ..before });
         let written = status::write(context, shard, before.as_ref(), &status).await?;
         context.events.publish(&shard.object_ref(&()), &notes).await;
+
         if deleting && drain.progress.is_over() {
             return finish_deletion(context, shard, written).await;
         }
+
         if !paused {
             let result = self.write_objects(objects, state, &signalling).await;
             context.fleet.refusals.record_objects(&shard.uid().unwrap_or_default(), &result, now);
@@ -198,6 +213,7 @@ impl ShardReconciler<'_> {
                 result => result?,
             }
         }
+
         Ok(Action::requeue(match (&drain.progress, status.phase) {
             (Progress::Waiting(_), _) => drain::POLL_INTERVAL,
             (_, Some(Phase::Degraded)) => view.look_again().clamp(Duration::from_secs(1), NOT_READY_INTERVAL),

@@ -81,11 +81,13 @@ where
 {
     let (meta, now) = (object.meta(), context.now());
     let uid = meta.uid.as_deref().unwrap_or_default();
+
     let old_enough = || context.fleet.counts_written(uid, now).is_none_or(|age| age >= status.counts_interval());
     let only_counts = old.is_some_and(|old| old.without_counts() == status.without_counts());
     if old == Some(status) || (only_counts && !old_enough()) {
         return Ok(meta.resource_version.clone());
     }
+
     if !only_counts {
         pass::require_fresh().await;
     }
@@ -107,6 +109,7 @@ where
     let mut old = resource["status"].as_object().cloned().unwrap_or_default();
     // The group reconciler owns `groups`.
     old.remove("groups");
+
     let mut new = json!(old);
     let before: Vec<Condition> = serde_json::from_value(new["conditions"].take()).unwrap_or_default();
     // The other conditions are dropped, because nothing keeps them up to date.
@@ -117,6 +120,7 @@ where
     if let (Some(shards), None) = (resource["spec"].get("shards"), old.get("autoscaling")) {
         new["desiredShards"] = shards.clone();
     }
+
     if new.as_object() == Some(&old) {
         return Ok(false);
     }
@@ -137,12 +141,14 @@ where
     let (name, namespace) = (meta.name.as_deref().unwrap_or_default(), meta.namespace.as_deref().unwrap_or_default());
     let api: Api<DynamicObject> =
         Api::namespaced_with(context.client.clone(), namespace, &ApiResource::erase::<K>(&()));
+
     let document = json!({
         "apiVersion": K::api_version(&()),
         "kind": K::kind(&()),
         "metadata": {"name": name, "resourceVersion": meta.resource_version},
         "status": status,
     });
+
     let what = format!("write the status of {} {name}", K::kind(&()));
     let params = PatchParams::apply(STATUS_MANAGER).force();
     let patch = Patch::Apply(&document);

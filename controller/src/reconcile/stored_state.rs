@@ -52,6 +52,7 @@ impl StoredState {
         let mut live = LiveObjects::default();
         live.look_for(&context.client, namespace, &[(GroupVersionKind::gvk("", "v1", "Secret"), name(owner))]).await?;
         live.retain_own(owner);
+
         // The state of a deleted resource of the same name may still await garbage collection.
         let secret = live.typed::<Secret>("Secret", &name(owner)).filter(|secret| {
             ownership::is_orphan(&secret.metadata) || secret.owner_references().iter().any(|one| one.uid == owner.uid)
@@ -71,10 +72,12 @@ impl StoredState {
             owner_references: Some(vec![owner.weak_reference()]),
             ..ObjectMeta::default()
         };
+
         let common = |field| self.spec.as_ref().and_then(|spec| serde_json::from_value(spec[field].clone()).ok());
         let [labels, annotations] =
             ["commonLabels", "commonAnnotations"].map(|field| common(field).unwrap_or_default());
         let metadata = labels::with_defaults(metadata, &labels, &annotations);
+
         let secret = opaque(metadata, [(KEY, json!(self).to_string().as_str())]);
         apply::apply(&context.client, &context.leadership, &self.live, &[&secret]).await.map(drop)
     }
@@ -96,6 +99,7 @@ impl StoredState {
             if let Some((meta, _)) = &found {
                 ownership::release(&context.client, &context.leadership, &resource, meta).await?;
             }
+
             for reference in keys {
                 let current = found.as_ref().and_then(|(_, data)| match &reference.key {
                     Some(key) => data.get(key).map(checksum),
@@ -105,6 +109,7 @@ impl StoredState {
                     .references
                     .entry(reference.to_string())
                     .or_insert_with(|| (current.clone().unwrap_or_default(), 0));
+
                 // Missing data is no change, because new pods could not start.
                 if let Some(current) = current.filter(|current| current != known) {
                     pass::require_fresh().await;
@@ -113,6 +118,7 @@ impl StoredState {
                 }
             }
         }
+
         if self.references.len() > MAX_REFERENCES {
             self.references.retain(|known, _| references.iter().any(|reference| reference.to_string() == *known));
         }

@@ -23,6 +23,7 @@ pub(crate) fn changed_shards(context: Arc<Context>) -> impl Stream<Item = BTreeS
         let context = context.clone();
         async move {
             tokio::time::sleep(POLL_INTERVAL).await;
+
             let poller = &context.fleet.focus_watch;
             let due = poller.due(context.now());
             let polls = due.iter().map(async |(shard, addresses)| {
@@ -31,6 +32,7 @@ pub(crate) fn changed_shards(context: Arc<Context>) -> impl Stream<Item = BTreeS
                     .record_poll(shard, &JicofoStats::any(&observe::jicofo_stats(&*context.media, addresses).await), at)
                     .then(|| shard.clone())
             });
+
             let mut changed: BTreeSet<_> = join_all(polls).await.into_iter().flatten().collect();
             changed.extend(context.fleet.nodes.take_changed_shards());
             (!changed.is_empty()).then_some(changed)

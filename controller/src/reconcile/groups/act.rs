@@ -61,15 +61,18 @@ pub(super) async fn execute(
         versions: BTreeMap::new(),
         notes: group_plan.notes.clone(),
     };
+
     if !group_plan.plan.actions.is_empty() {
         pass::require_fresh().await;
     }
+
     let mut first_error: Option<Error> = None;
     let mut skipped = BTreeSet::new();
     for action in &group_plan.plan.actions {
         if action.name().is_some_and(|name| skipped.contains(name)) {
             continue;
         }
+
         if let Err(error) = executor.act(action).await {
             if is_leadership_lost(&error) {
                 return Err(error);
@@ -79,8 +82,10 @@ pub(super) async fn execute(
             first_error = first_error.or(Some(error));
         }
     }
+
     let entries = audit_entries(group_plan, &skipped);
     audit::record(ctx.context.audit_handles(), ctx.shard, group.kind, ctx.now, &entries).await;
+
     let deleted = group_plan.plan.actions.iter().filter(|action| matches!(action, Action::Delete { .. }));
     skipped.extend(deleted.filter_map(|action| action.name().map(str::to_owned)));
 
@@ -97,6 +102,7 @@ pub(super) async fn execute(
             first_error = first_error.or(Some(error));
         }
     }
+
     let notes = std::mem::take(&mut executor.notes);
     ctx.context.events.publish(&ctx.shard.object_ref(&()), &notes).await;
     first_error.map_or(Ok(()), Err)
@@ -106,6 +112,7 @@ pub(super) async fn execute(
 /// retired and deleted.
 fn audit_entries(group_plan: &GroupPlan<'_>, skipped: &BTreeSet<String>) -> Vec<Entry> {
     let (mut created, mut retired, mut ended) = (Vec::new(), Vec::new(), Vec::new());
+
     for action in &group_plan.plan.actions {
         match action {
             Action::Create { name, .. } if !skipped.contains(name) => created.push(name.clone()),
@@ -119,6 +126,7 @@ fn audit_entries(group_plan: &GroupPlan<'_>, skipped: &BTreeSet<String>) -> Vec<
             _ => {}
         }
     }
+
     let (count, desired) = (group_plan.status.count, group_plan.status.desired);
     let mut entries: Vec<_> = group_plan.scaled.clone().into_iter().collect();
     if !created.is_empty() {
@@ -146,6 +154,7 @@ fn jicofo_addresses(pods: &[Pod], shard: &str, serves: &str) -> Vec<String> {
 /// passes.
 pub(super) async fn move_participants(ctx: &GroupContext<'_>, pod: &Pod) -> Result<(), Error> {
     pass::require_fresh().await;
+
     let name = &pod.name_any();
     // The brewery MUC has the same name on every XMPP server that the bridge connects to.
     let address = build::brewery_address(ctx.model, name);
@@ -160,6 +169,7 @@ pub(super) async fn move_participants(ctx: &GroupContext<'_>, pod: &Pod) -> Resu
         }
         _ => jicofo_addresses(ctx.pods, &ctx.model.name, ""),
     };
+
     for ip in ips {
         let request = ctx.context.media.move_all(&ip, &address);
         let response = ctx.context.leadership.write(TIMEOUT, request).await;
@@ -184,6 +194,7 @@ impl PlanExecutor<'_> {
     async fn act(&mut self, action: &Action) -> Result<(), Error> {
         let pod_client = &*self.ctx.context.media;
         let is_jigasi = self.group.kind == GroupKind::Jigasi;
+
         match action {
             Action::Create { name, port, attempt, protected_until } => {
                 let settings = InstanceSettings {
@@ -251,6 +262,7 @@ impl PlanExecutor<'_> {
             let shard = self.ctx.shard.metadata.uid.as_deref().unwrap_or_default();
             self.ctx.context.fleet.invalidate_report(shard, self.group.kind, &member.bridge.uid);
         }
+
         tracing::info!(pod = name, what, "sending command to pod");
         let what = format!("send {what} command to {name}");
         let response = self.ctx.context.leadership.write(TIMEOUT, request).await;
@@ -269,9 +281,11 @@ impl PlanExecutor<'_> {
                 build::bridge(ctx.model, &settings, settled)
             }
         };
+
         let pod = build::passwords::read_from_copy(pod, ctx.model, ctx.passwords);
         let params = creating(MANAGER);
         let what = format!("create Pod {}", settings.name);
+
         let created = match write(&ctx.context.leadership, &what, self.api.create(&params, &pod)).await {
             Ok(created) => created,
             // Another replica created the pod, or an earlier attempt succeeded and its response was lost.
@@ -279,6 +293,7 @@ impl PlanExecutor<'_> {
             Err(error) => return Err(error.into()),
         };
         drop(port_lock);
+
         let reason = if self.group.kind == GroupKind::Jvb { "BridgeCreated" } else { "GatewayCreated" };
         self.notes.push(Note::normal(reason, format!("Created pod {}.", settings.name)));
         if self.group.kind == GroupKind::Jvb {
@@ -299,10 +314,12 @@ impl PlanExecutor<'_> {
         else {
             return Ok(());
         };
+
         // The state also depends on other objects, such as the pod's node.
         if metadata["labels"].get(STATE_LABEL).is_some() {
             pass::require_fresh().await;
         }
+
         let (name, uid) = (bridge.name.clone(), bridge.uid.clone());
         self.patch(&name, &uid, metadata).await
     }
@@ -311,6 +328,7 @@ impl PlanExecutor<'_> {
     async fn patch(&mut self, name: &str, uid: &str, mut metadata: Value) -> Result<(), Error> {
         metadata["uid"] = json!(uid);
         metadata["resourceVersion"] = json!(self.version(name));
+
         let params = patching(MANAGER);
         let patch = Patch::Merge(json!({"metadata": metadata}));
         let patched = self.api.patch(name, &params, &patch);
@@ -333,6 +351,7 @@ impl PlanExecutor<'_> {
             preconditions: Some(Preconditions { uid: Some(uid.to_owned()), resource_version: self.version(name) }),
             ..DeleteParams::background()
         };
+
         let deleted = self.api.delete(name, &params);
         match write(&self.ctx.context.leadership, &format!("delete Pod {name}"), deleted).await {
             Ok(_) => {

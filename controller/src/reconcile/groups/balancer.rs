@@ -46,15 +46,18 @@ pub(super) async fn address(ctx: &GroupContext<'_>) -> Result<Result<BalancerAdd
     if !routed && ctx.model.bridges.exposure != ExposureType::LoadBalancer {
         return Ok(Ok(BalancerAddress::default()));
     }
+
     let name = if routed { build::name(scope(ctx).1, Component::Media) } else { balancer_name(scope(ctx).1) };
     let found = read("get a Service", pass::get(&services(ctx.context, &ctx.model.namespace), &name)).await?;
     let Some(service) = found else { return Ok(Err(format!("Service {name} to be created"))) };
+
     // If the Service was deleted and recreated, it lacks the ports of the existing bridges.
     let own: BTreeSet<i32> = ctx.pods_of(GroupKind::Jvb).filter_map(balanced_port).collect();
     if !routed && !own.is_subset(&ports(&service)) {
         let _guard = ctx.context.fleet.lock_ports().await;
         open_ports(ctx, &name, &own).await?;
     }
+
     if !ctx.model.bridges.advertise.is_empty() || ctx.model.media.node_port {
         return Ok(Ok(BalancerAddress::default()));
     }
@@ -62,6 +65,7 @@ pub(super) async fn address(ctx: &GroupContext<'_>) -> Result<Result<BalancerAdd
     if ingress_hosts.is_empty() {
         return Ok(Err(format!("an address for Service {name}, from your cluster's load balancer")));
     }
+
     let mut addresses = BTreeSet::new();
     for one in &ingress_hosts {
         // Bridges advertise IP addresses to clients, so host names must be resolved.
@@ -73,6 +77,7 @@ pub(super) async fn address(ctx: &GroupContext<'_>) -> Result<Result<BalancerAdd
     if addresses.is_empty() {
         return Ok(Err(format!("DNS to resolve {}, the host name of Service {name}", ingress_hosts.join(", "))));
     }
+
     Ok(Ok(BalancerAddress { said: ingress_hosts, addresses: addresses.into_iter().collect() }))
 }
 
@@ -101,6 +106,7 @@ pub(super) async fn allocate_port<'a>(ctx: &GroupContext<'a>) -> Result<(MutexGu
     let (label, scope) = scope(ctx);
     let taken = ports_in_use(ctx.context, &ctx.model.namespace, &format!("{label}={scope}")).await?;
     let port = lowest_free_port(ctx.model.bridges.port, &taken);
+
     open_ports(ctx, &balancer_name(scope), &BTreeSet::from([port])).await?;
     Ok((guard, port))
 }
@@ -124,6 +130,7 @@ async fn open_ports(ctx: &GroupContext<'_>, name: &str, more: &BTreeSet<i32>) ->
     let api = services(ctx.context, &ctx.model.namespace);
     let service = read("get a Service", api.get(name)).await?;
     let all: Vec<_> = ports(&service).union(more).map(|port| balancer_port(*port)).collect();
+
     let document = json!({
         "apiVersion": "v1",
         "kind": "Service",
@@ -132,6 +139,7 @@ async fn open_ports(ctx: &GroupContext<'_>, name: &str, more: &BTreeSet<i32>) ->
         "metadata": {"name": name, "uid": service.uid()},
         "spec": {"ports": all},
     });
+
     let params = PatchParams::apply(status::MANAGER).force();
     let patch = Patch::Apply(&document);
     write(&ctx.context.leadership, &format!("open ports of Service {name}"), api.patch(name, &params, &patch)).await?;
@@ -152,11 +160,13 @@ pub(in crate::reconcile) async fn delete_if_unused(
     let name = balancer_name(owner_name);
     let wanted = desired.iter().any(|object| object.kind() == "Service" && object.name() == name);
     let Some(service) = live.get("Service", &name).filter(|_| !wanted) else { return Ok(()) };
+
     match ports_in_use(context, namespace, selector).await {
         Ok(ports) if ports.is_empty() => {}
         Err(Error::Apply(error)) => return Err(error),
         _ => return Ok(()),
     }
+
     let params = DeleteParams {
         preconditions: Some(Preconditions { uid: service.uid(), resource_version: None }),
         ..DeleteParams::background()

@@ -42,11 +42,13 @@ pub(super) async fn group<'a>(ctx: &GroupContext<'a>) -> Result<Option<Group<'a>
     if is_daemon_set && ctx.pods_of(GroupKind::Jvb).next().is_none() {
         return Ok(None);
     }
+
     let scaling = if is_daemon_set { scaled_to_zero(&bridges.group) } else { bridges.group.clone() };
     let (balancer, awaits) = match balancer::address(ctx).await? {
         Ok(balancer) => (balancer, None),
         Err(what) => (BalancerAddress::default(), Some(what)),
     };
+
     let rules = Rules {
         prefix: build::name(&ctx.model.name, Component::Jvb),
         desired: scaling.options.min,
@@ -59,6 +61,7 @@ pub(super) async fn group<'a>(ctx: &GroupContext<'a>) -> Result<Option<Group<'a>
         awaits,
         protect_until: ctx.protect_until(&scaling),
     };
+
     Ok(Some(Group {
         kind: GroupKind::Jvb,
         scaling,
@@ -73,10 +76,12 @@ pub(super) async fn group<'a>(ctx: &GroupContext<'a>) -> Result<Option<Group<'a>
 /// Returns the names of the Jitsi's other shards if bridges are shared between shards.
 async fn served_shards(ctx: &GroupContext<'_>) -> Result<Vec<String>, Error> {
     let (true, Some(jitsi)) = (ctx.model.bridges.shared, &ctx.model.jitsi) else { return Ok(Vec::new()) };
+
     // List metadata only: just the names matter, and this also works for shards with a malformed spec.
     let api: Api<PartialObjectMeta<JitsiShard>> = Api::namespaced(ctx.context.client.clone(), &ctx.model.namespace);
     let selector = format!("{JITSI_LABEL}={jitsi}");
     let all = read("list the shards of the Jitsi", pass::list(&api, &selector)).await?;
+
     let others = all.iter().filter(|shard| shard.metadata.deletion_timestamp.is_none());
     let mut names: Vec<_> = others.map(ResourceExt::name_any).filter(|name| *name != ctx.model.name).collect();
     names.sort();
@@ -102,10 +107,12 @@ pub(super) async fn prepare<'a>(
         }
         ExposureType::NodePort => {}
     }
+
     let desired = build::bridge_service(ctx.model, &settings.name);
     let params = creating(MANAGER);
     let api = services(ctx);
     let what = format!("create Service {}", settings.name);
+
     let service = match write(&ctx.context.leadership, &what, api.create(&params, &desired)).await {
         Ok(service) => service,
         // The Service was left by a controller that crashed before creating the pod, or belongs to a terminating pod
@@ -126,6 +133,7 @@ pub(super) async fn prepare<'a>(
         }
         Err(error) => return Err(error.into()),
     };
+
     settings.port = port(&service);
     if settings.port.is_none() {
         return Err(Error::Untold { pod: settings.name.clone(), why: "its Service has no port".to_owned() });
@@ -148,10 +156,12 @@ pub(super) async fn transfer_service_to_pod(ctx: &GroupContext<'_>, pod: &Pod) -
     if ctx.model.bridges.exposure != ExposureType::NodePort {
         return Ok(());
     }
+
     let (name, uid) = (pod.name_any(), pod.uid().unwrap_or_default());
     let owner = json!([{"apiVersion": "v1", "kind": "Pod", "name": name, "uid": uid, "controller": true}]);
     let params = patching(MANAGER);
     let patch = Patch::Merge(json!({"metadata": {"ownerReferences": owner}}));
+
     let api = services(ctx);
     write(&ctx.context.leadership, &format!("patch Service {name}"), api.patch(&name, &params, &patch)).await?;
     Ok(())
@@ -163,15 +173,18 @@ pub(super) async fn repair_services(ctx: &GroupContext<'_>) -> Result<(), Error>
     if ctx.model.bridges.exposure != ExposureType::NodePort {
         return Ok(());
     }
+
     let selector =
         format!("{SHARD_LABEL}={},app.kubernetes.io/component=jvb,{}", ctx.model.name, build::controller_selector());
     let api = services(ctx);
     let found = read("list Services", pass::list(&api, &selector)).await?;
+
     for service in found.iter().filter(|service| is_unowned(service)) {
         let name = service.name_any();
         if !ownership::is_pod_name(&name, &ctx.model.name, GroupKind::Jvb) {
             continue;
         }
+
         // A restored Service can have another node port than its bridge advertises. It is then created again.
         let has_its_port =
             |pod: &Pod| build::advertised_port(&ctx.model.bridges, pod).is_none_or(|own| Some(own) == port(service));
@@ -186,6 +199,7 @@ pub(super) async fn repair_services(ctx: &GroupContext<'_>) -> Result<(), Error>
             }
         }
     }
+
     for pod in ctx.pods_of(GroupKind::Jvb).filter(|pod| !PodView(pod).is_deleting()) {
         let name = pod.name_any();
         let missing = !found.iter().any(|service| service.name_any() == name);
@@ -203,9 +217,11 @@ async fn restore(ctx: &GroupContext<'_>, pod: &Pod, port: i32) -> Result<(), Err
     let mut desired = build::bridge_service(ctx.model, &name);
     let ports = desired.spec.iter_mut().flat_map(|spec| spec.ports.iter_mut().flatten());
     ports.for_each(|one| one.node_port = Some(port));
+
     let params = creating(MANAGER);
     let what = format!("create Service {name} again");
     write(&ctx.context.leadership, &what, services(ctx).create(&params, &desired)).await?;
+
     tracing::warn!(service = name, port, "recreated the missing Service of a bridge");
     transfer_service_to_pod(ctx, pod).await
 }

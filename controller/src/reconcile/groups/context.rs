@@ -46,6 +46,7 @@ impl<'a> GroupContext<'a> {
     pub(super) fn pods_of(&self, kind: GroupKind) -> impl Iterator<Item = &'a Pod> + use<'a> {
         let (pods, shard) = (self.pods, self.shard);
         let uid = shard.metadata.uid.as_deref().unwrap_or_default();
+
         pods.iter().filter(move |pod| {
             PodView(pod).component() == Some(kind.as_str())
                 && pod.owner_references().iter().any(|owner| owner.controller == Some(true) && owner.uid == uid)
@@ -58,8 +59,10 @@ impl<'a> GroupContext<'a> {
         let planned: Vec<_> = planned.collect();
         let existing: Vec<_> = self.pods.iter().map(ResourceExt::name_any).collect();
         let used: Vec<String> = planned.iter().map(|name| (*name).clone()).chain(existing.clone()).collect();
+
         let prefix = build::name(&self.model.name, kind.into());
         let free = (0..=used.len()).map(|ordinal| format!("{prefix}-{ordinal}")).filter(|name| !used.contains(name));
+
         let is_taken =
             |name: &&mut String| existing.contains(name) && self.pods_of(kind).all(|pod| pod.name_any() != **name);
         planned.into_iter().filter(is_taken).zip(free).for_each(|(name, free)| *name = free);

@@ -23,6 +23,7 @@ pub(super) async fn follow_nodes(ctx: &GroupContext<'_>, nodes: &BTreeMap<String
         of_daemon_set.map(PodView).filter(|pod| pod.component() == Some("jvb") && !pod.is_deleting()).collect();
     // Without another bridge, Jicofo would move the participants back to the same one.
     let may_move = bridges.iter().any(|pod| pod.is_ready() && pod.annotation(DRAIN_SINCE).is_none());
+
     for pod in bridges {
         let node = pod.node_name().and_then(|name| nodes.get(name));
         if let Some(node) = node.filter(|node| node.cordoned || pod.annotation(DRAIN_SINCE).is_some()) {
@@ -35,6 +36,7 @@ pub(super) async fn follow_nodes(ctx: &GroupContext<'_>, nodes: &BTreeMap<String
 async fn set_draining(ctx: &GroupContext<'_>, pod: PodView<'_>, node: &NodeState, may_move: bool) -> Result<(), Error> {
     let drain = node.cordoned;
     let (context, name) = (ctx.context, pod.0.name_any());
+
     if drain && pod.annotation(DRAIN_SINCE).is_none() {
         disruption::annotate(context, pod.0, json!({DRAIN_SINCE: ctx.now.to_string()})).await?;
         let text = format!(
@@ -43,11 +45,13 @@ async fn set_draining(ctx: &GroupContext<'_>, pod: PodView<'_>, node: &NodeState
         );
         context.events.publish(&ctx.shard.object_ref(&()), &[Note::normal("BridgeDraining", text)]).await;
     }
+
     let mut is_empty = pod.main_started_at().is_none();
     if let Some(ip) = pod.running_address().filter(|_| pod.is_ready() || !is_empty) {
         let failed = |why| Error::Untold { pod: name.clone(), why };
         let report = context.media.bridge(ip).await.map_err(failed)?;
         is_empty = report.is_idle() && report.drain == Some(true);
+
         if report.drain != Some(drain) {
             pass::require_fresh().await;
             let what = format!("set the drain mode of {name}");
@@ -57,6 +61,7 @@ async fn set_draining(ctx: &GroupContext<'_>, pod: PodView<'_>, node: &NodeState
             super::act::move_participants(ctx, pod.0).await?;
         }
     }
+
     disruption::allow(context, pod.0, drain && is_empty).await?;
     if !drain {
         disruption::annotate(context, pod.0, json!({DRAIN_SINCE: null})).await?;

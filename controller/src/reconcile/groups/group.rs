@@ -83,6 +83,7 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>) ->
     let names: Vec<&str> =
         pods.iter().filter_map(|pod| PodView(pod).node_name()).collect::<BTreeSet<_>>().into_iter().collect();
     let nodes = ctx.context.fleet.nodes.states(&ctx.context.client, &names, ctx.now).await;
+
     let desired_state = pod_state::Desired {
         revision: &group.revision,
         serves: &group.serves,
@@ -110,6 +111,7 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>) ->
         samples: &samples,
         now: ctx.now,
     });
+
     let options = decision.options;
     // A fixed-size group's maximum is not a capacity limit, so allow one surge pod for replacements.
     let surge = i32::from(!group.scaling.autoscale && options.min == options.max);
@@ -119,6 +121,7 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>) ->
         ..group.rules.clone()
     };
     let mut plan = bridges::plan(&rules, &bridges, ctx.now);
+
     ctx.avoid_taken_names(
         group.kind,
         plan.actions.iter_mut().filter_map(|action| match action {
@@ -142,6 +145,7 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>) ->
         ..GroupStatus::default()
     };
     write_state(&decision.memory, &mut status);
+
     let members = pods
         .into_iter()
         .zip(bridges)
@@ -151,13 +155,16 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>) ->
             Member { polled_report: reports.remove(&bridge.uid), pod, state, participants, bridge }
         })
         .collect();
+
     let change = decision.change.as_ref();
     let scaled = change.map(|change| audit::Entry::scaled(change, plan.counts.counted(), &decision.why));
+
     let mut notes = decision.notes;
     if !plan.lasting.is_empty() {
         pass::require_fresh().await;
     }
     notes.extend(ctx.context.fleet.newly_ongoing(shard_uid(ctx), group.kind, &plan.lasting));
+
     let period_changed = decision.memory.period != scaling_state.period;
     GroupPlan { members, plan, notes, status, scaled, period_changed }
 }
@@ -178,6 +185,7 @@ fn fresh_report(bridge: &Bridge, now: Timestamp) -> Option<&Report> {
 async fn poll_pods(ctx: &GroupContext<'_>, kind: GroupKind, pods: &[&Pod]) -> BTreeMap<String, Report> {
     let shard = shard_uid(ctx);
     let fleet = &ctx.context.fleet;
+
     let mut known = BTreeMap::new();
     let mut due = Vec::new();
     for pod in pods {
@@ -187,6 +195,7 @@ async fn poll_pods(ctx: &GroupContext<'_>, kind: GroupKind, pods: &[&Pod]) -> BT
             None => due.extend(PodView(pod).running_address().map(|ip| (uid, ip.to_owned()))),
         }
     }
+
     let pod_client = &*ctx.context.media;
     let polls = stream::iter(due.into_iter().map(|(uid, ip)| async move {
         let response = match kind {
@@ -196,6 +205,7 @@ async fn poll_pods(ctx: &GroupContext<'_>, kind: GroupKind, pods: &[&Pod]) -> BT
         (uid, response)
     }));
     let polls: Vec<_> = polls.buffer_unordered(MAX_CONCURRENT_POLLS).collect().await;
+
     let existing: Vec<String> = pods.iter().filter_map(|pod| pod.uid()).collect();
     let mut new = Vec::new();
     for (uid, response) in polls {
@@ -209,6 +219,7 @@ async fn poll_pods(ctx: &GroupContext<'_>, kind: GroupKind, pods: &[&Pod]) -> BT
         new.push((uid.clone(), ctx.now, report.clone()));
         known.extend(report.map(|report| (uid, report)));
     }
+
     fleet.store_reports(shard, kind, &existing, ctx.now, new);
     known
 }
@@ -222,6 +233,7 @@ fn samples(ctx: &GroupContext<'_>, group: &Group<'_>, bridges: &[Bridge]) -> Vec
         let report = bridge.report.as_ref()?;
         Some(Sample { instance: bridge.uid.clone(), at: report.at?, value: report.stress? })
     });
+
     let shard = shard_uid(ctx);
     let staying: BTreeSet<&str> = bridges.iter().filter(stays).map(|bridge| bridge.uid.as_str()).collect();
     let counts = |uid: &str| staying.contains(uid);
@@ -254,6 +266,7 @@ fn limiting_reason(rules: &Rules, plan: &Plan, bridges: &[Bridge], max: i32) -> 
     if !rules.launch {
         return Some("launching is disabled".to_owned());
     }
+
     (plan.counts.living() >= max && plan.counts.living() > plan.counts.counted())
         .then(|| format!("draining instances count towards the maximum of {max}"))
 }

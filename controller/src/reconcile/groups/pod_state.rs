@@ -98,19 +98,23 @@ pub(super) fn bridge(
     let node = view.node_name().map(str::to_owned);
     let node_state = node.as_ref().and_then(|node| nodes.get(node)).copied().unwrap_or_default();
     let written = view.report();
+
     let serves: Vec<&str> = view.annotation(SERVES).unwrap_or_default().split(',').collect();
     let revision = view.annotation(TEMPLATE_REVISION) == Some(desired.revision)
         && desired.serves.iter().all(|shard| serves.contains(&shard.as_str()));
+
     // A bridge is outdated if clients cannot reach it: its port is outside the range that firewalls allow, or it
     // advertises an old address.
     let taken = view.media_host_port();
     let port_in_range =
         desired.ports.is_none_or(|range| taken.is_none_or(|port| (range.first..=range.last).contains(&port)));
+
     let advertised = view.annotation(BALANCER).unwrap_or_default();
     // Compare IP addresses, because a load balancer's addresses can change while its host name stays the same.
     let addresses = &desired.balancer.addresses;
     let address_current =
         addresses.is_empty() || advertised.split(',').any(|one| addresses.iter().any(|address| address == one));
+
     let known = view.label(STATE_LABEL);
     Bridge {
         name: pod.name_any(),
@@ -194,6 +198,7 @@ pub(super) fn metadata_patch(
     };
     set(STATE_LABEL, Some(state.as_str()));
     set(PROTECTED_LABEL, protected.then_some("true"));
+
     let mut annotations = Map::new();
     let over = state == State::Ended || (state == State::Stopping && participants == Some(0));
     let safe = if over { "true" } else { "false" };
@@ -201,12 +206,14 @@ pub(super) fn metadata_patch(
     if !user_annotations.contains_key(SAFE_TO_EVICT) && view.annotation(SAFE_TO_EVICT) != Some(safe) {
         annotations.insert(SAFE_TO_EVICT.to_owned(), json!(safe));
     }
+
     if let Some(polled_report) =
         polled_report.filter(|polled_report| needs_update(view.report().as_ref(), polled_report))
     {
         let text = serde_json::to_string(polled_report).unwrap_or_default();
         annotations.insert(REPORT.to_owned(), json!(text));
     }
+
     if labels.is_empty() && annotations.is_empty() {
         return None;
     }
@@ -221,6 +228,7 @@ const REPORT_UPDATE_INTERVAL: Duration = Duration::from_secs(45);
 /// [`REPORT_UPDATE_INTERVAL`].
 fn needs_update(before: Option<&Report>, now: &Report) -> bool {
     let Some(before) = before else { return true };
+
     let flags = |report: &Report| {
         let Report { drain, graceful_shutdown, shutting_down, healthy, version, .. } = report.clone();
         (drain, graceful_shutdown, shutting_down, healthy, version, report.endpoints.map(|number| number > 0))
@@ -229,6 +237,7 @@ fn needs_update(before: Option<&Report>, now: &Report) -> bool {
     if flags(before) != flags(now) || (stress(before) - stress(now)).abs() >= 0.1 {
         return true;
     }
+
     let same = Report { at: None, ..before.clone() } == Report { at: None, ..now.clone() };
     !same && before.at.zip(now.at).is_none_or(|(before, now)| elapsed(before, now) >= REPORT_UPDATE_INTERVAL)
 }

@@ -58,10 +58,12 @@ pub(super) async fn plan_group(ctx: &GroupContext<'_>, kind: GroupKind) -> Optio
     if wanted.is_none() && found.is_empty() && pending_before.is_empty() {
         return None;
     }
+
     let (states, tally) = recorders::classify_all(&found, ctx.now);
     // Default rules for a disabled group: busy recorders may finish, and the others are deleted.
     let mut rules = Rules { desired: 0, max: 0, launch: true, protect_until: None };
     let (mut status, mut scaled, mut notes, mut period_changed) = (None, None, Vec::new(), false);
+
     if let Some(recorders) = wanted {
         let decision = decide(ctx, &recorders.group, &found, &states, tally);
         rules = Rules {
@@ -70,6 +72,7 @@ pub(super) async fn plan_group(ctx: &GroupContext<'_>, kind: GroupKind) -> Optio
             launch: recorders.group.launch,
             protect_until: ctx.protect_until(&recorders.group),
         };
+
         scaled = decision.change.as_ref().map(|change| audit::Entry::scaled(change, tally.count(), &decision.why));
         status = Some(GroupStatus {
             limited: (tally.waiting > 0).then(|| waiting_recordings_message(recorders, kind, tally.waiting)),
@@ -78,11 +81,13 @@ pub(super) async fn plan_group(ctx: &GroupContext<'_>, kind: GroupKind) -> Optio
         period_changed = decision.memory.period != ctx.previous_status(kind).and_then(|before| before.period.clone());
         notes = decision.notes;
     }
+
     let (pending, outcomes) = recorders::pending::track(&pending_before, &found, &states);
     notes.extend(outcomes);
     if !pending.is_empty() {
         status.get_or_insert_with(|| GroupStatus { kind, ..GroupStatus::default() }).recordings = pending;
     }
+
     let prefix = build::name(&ctx.model.name, kind.into());
     let mut actions = recorders::plan(&prefix, &found, &states, tally, &rules, ctx.now);
     ctx.avoid_taken_names(
@@ -92,11 +97,13 @@ pub(super) async fn plan_group(ctx: &GroupContext<'_>, kind: GroupKind) -> Optio
             _ => None,
         }),
     );
+
     let already_reported =
         ctx.previous_status(kind).is_some_and(|before| before.why.as_deref() == Some(UNREACHABLE_MESSAGE));
     actions.retain(
         |action| !matches!(action, Action::Note(note) if already_reported && note.reason == "RecordersUnreachable"),
     );
+
     Some(RecorderPlan { kind, found, actions, notes, tally, desired: rules.desired, status, scaled, period_changed })
 }
 
@@ -133,12 +140,14 @@ async fn observe(ctx: &GroupContext<'_>, kind: GroupKind) -> Vec<Recorder> {
     // While an update of the shared environment ConfigMap is deferred, no pod counts as outdated, because a replacement
     // pod would load the old environment too.
     let revision = revision.as_deref().filter(|_| ctx.env_current);
+
     let now = ctx.now;
     let mut polls = Vec::new();
     for pod in ctx.pods_of(kind) {
         polls.push(poll_recorder(ctx, pod, revision));
     }
     let mut found: Vec<_> = stream::iter(polls).buffered(MAX_CONCURRENT_POLLS).collect().await;
+
     let node_of = |pod: &Pod| PodView(pod).node_name().map(str::to_owned);
     let node_by_uid: BTreeMap<_, _> =
         ctx.pods_of(kind).filter_map(|pod| Some((pod.uid().unwrap_or_default(), node_of(pod)?))).collect();
@@ -149,6 +158,7 @@ async fn observe(ctx: &GroupContext<'_>, kind: GroupKind) -> Vec<Recorder> {
         (one.lost, one.cordoned) = (node.gone, node.cordoned);
         one.unreachable = node.unreachable_since.is_some();
     }
+
     let (cache, shard) = (&ctx.context.fleet, ctx.shard.uid().unwrap_or_default());
     for one in &mut found {
         // One failed poll does not make a recorder unresponsive. A recent poll response still shows that the recorder
@@ -159,6 +169,7 @@ async fn observe(ctx: &GroupContext<'_>, kind: GroupKind) -> Vec<Recorder> {
             one.report = Some(before);
         }
     }
+
     let existing: Vec<_> = found.iter().map(|one| one.uid.clone()).collect();
     let reports = found.iter().filter_map(|one| Some((one.uid.clone(), now, Some(one.answer.clone()?))));
     cache.store_reports(&shard, kind, &existing, now, reports.collect::<Vec<_>>());
@@ -206,6 +217,7 @@ fn samples(
     if model.spares.is_some() || model.basis != Basis::Availability {
         return Vec::new();
     }
+
     let value = |state: &RecorderState| match state {
         RecorderState::Spare => Some(1.0),
         RecorderState::Busy | RecorderState::Unwell => Some(0.0),
@@ -221,6 +233,7 @@ fn samples(
         .zip(states)
         .filter(|(one, _)| one.answer.is_some())
         .filter_map(|(one, state)| Some(Sample { instance: one.uid.clone(), at: ctx.now, value: value(state)? }));
+
     let shard = ctx.shard.uid().unwrap_or_default();
     let existing = by_uid(found);
     let counts = |uid: &str| existing.contains_key(uid);

@@ -33,6 +33,7 @@ pub(super) async fn write(ctx: &GroupContext<'_>, mut groups: Vec<GroupStatus>) 
     if !is_due(before, &groups, |kind| ctx.context.fleet.written(&uid, kind), ctx.now) {
         return Ok(());
     }
+
     let (name, namespace) = (ctx.shard.name_any(), ctx.shard.namespace().unwrap_or_default());
     let api: Api<DeserializeGuard<JitsiShard>> = Api::namespaced(ctx.context.client.clone(), &namespace);
     let document = json!({
@@ -42,6 +43,7 @@ pub(super) async fn write(ctx: &GroupContext<'_>, mut groups: Vec<GroupStatus>) 
         "metadata": {"name": name, "uid": uid},
         "status": {"groups": groups},
     });
+
     let params = PatchParams::apply(MANAGER).force();
     let what = format!("write the groups of JitsiShard {name}");
     let patch = Patch::Apply(&document);
@@ -49,6 +51,7 @@ pub(super) async fn write(ctx: &GroupContext<'_>, mut groups: Vec<GroupStatus>) 
         Err(error) if error.is_not_found() => return Ok(()),
         result => result?,
     };
+
     for group in &groups {
         ctx.context.fleet.set_written(&uid, group.kind, ctx.now);
     }
@@ -65,12 +68,14 @@ fn is_due(
     if before == groups {
         return false;
     }
+
     let plain = |list: &[GroupStatus]| -> Vec<GroupStatus> {
         list.iter().map(|group| GroupStatus { stress: None, why: None, ..group.clone() }).collect()
     };
     if plain(before) != plain(groups) {
         return true;
     }
+
     groups
         .iter()
         .filter(|group| !before.contains(group))

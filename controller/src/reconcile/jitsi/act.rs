@@ -25,6 +25,7 @@ impl JitsiReconciler<'_> {
     pub(super) async fn adopt_shards(&self) -> Result<bool, apply::Error> {
         let (client, model) = (&self.context.client, &self.model);
         let mut written = false;
+
         for shard in self.shards_in_namespace.iter().filter(|shard| ownership::is_orphan(&shard.metadata)) {
             if shard.labels().get(JITSI_LABEL) == Some(&model.name) {
                 let resource = ApiResource::erase::<JitsiShard>(&());
@@ -39,6 +40,7 @@ impl JitsiReconciler<'_> {
                 written = true;
             }
         }
+
         let services: Api<PartialObjectMeta<Service>> = Api::namespaced(client.clone(), &model.namespace);
         let selector = format!("{JITSI_LABEL}={},{SHARD_STATE_LABEL}", model.name);
         for service in apply::read("list the web Services", pass::list(&services, &selector)).await? {
@@ -55,6 +57,7 @@ impl JitsiReconciler<'_> {
                 written = true;
             }
         }
+
         Ok(written)
     }
 
@@ -105,6 +108,7 @@ impl JitsiReconciler<'_> {
                     "metadata": {"resourceVersion": shard.resource_version()},
                     "spec": {"drain": drain, "standby": matches!(action, Action::StandBy(_)).then_some(true)},
                 });
+
                 let params = patching(MANAGER);
                 let what = format!("set spec.drain of {name} to {drain}");
                 let patch = Patch::Merge(&patch);
@@ -133,6 +137,7 @@ impl JitsiReconciler<'_> {
         let mut spec = serde_json::to_value(spec).unwrap_or_default();
         // `paused` is patched separately, like `drain`.
         spec.as_object_mut().map(|spec| spec.remove("paused"));
+
         let mut document: Value = json!({
             "apiVersion": JitsiShard::api_version(&()),
             "kind": JitsiShard::kind(&()),
@@ -152,10 +157,12 @@ impl JitsiReconciler<'_> {
             },
             "spec": spec,
         });
+
         let template = &self.model.template;
         for (field, entries) in [("labels", &template.common_labels), ("annotations", &template.common_annotations)] {
             entries.iter().for_each(|(key, value)| document["metadata"][field][key] = json!(value));
         }
+
         document["metadata"]["annotations"][apply::CHECKSUM] = json!(build::checksum(&document));
         document
     }
@@ -172,6 +179,7 @@ impl JitsiReconciler<'_> {
         if let Some(old) = old {
             document["metadata"]["resourceVersion"] = json!(old.resource_version());
         }
+
         let params = PatchParams::apply(MANAGER).force();
         let what = format!("apply JitsiShard {name}");
         let patch = Patch::Apply(&document);

@@ -27,6 +27,7 @@ impl JitsiReconciler<'_> {
         let open = self.outside_service().and_then(|service| service.spec?.ports).map_or(0, |ports| ports.len());
         let ordinals = self.shards_with_outside().filter_map(|shard| self.ordinal(shard));
         let ports = ordinals.filter(|ordinal| (*ordinal as usize) < open).fold(desired, |max, one| max.max(one + 1));
+
         let warning = |shard: &JitsiShard| {
             let advice = match self.ordinal(shard) {
                 Some(ordinal) if ordinal < ports => return None,
@@ -38,6 +39,7 @@ impl JitsiReconciler<'_> {
         };
         let warnings: Vec<_> = self.shards_with_outside().filter_map(warning).collect();
         self.model.warnings.extend(warnings);
+
         if let Some(outside) = &mut self.model.sample.outside {
             outside.ports = ports;
         }

@@ -49,6 +49,7 @@ impl<'a> JitsiReconciler<'a> {
         let mut live = LiveObjects::list(&context.client, &model.namespace, &apply::owned_kinds(kinds), &selector)
             .await?
             .trimmed();
+
         let turn = model.sample.turn_server.as_ref().map(|_| build::turn_secret_name(&model.name));
         let jigasi = model.sample.gateways.as_ref().map(|_| jigasi_secret_name(&model.name));
         let of_proxies = ["mesh-key", "admin"].map(|suffix| format!("{}-proxy-{suffix}", model.name));
@@ -56,6 +57,7 @@ impl<'a> JitsiReconciler<'a> {
         let secrets: Vec<_> = names.map(|name| (GroupVersionKind::gvk("", "v1", "Secret"), name)).collect();
         live.look_for(&context.client, &model.namespace, &secrets).await?;
         live.retain_own(&model.owner);
+
         let api: Api<DeserializeGuard<JitsiShard>> = Api::namespaced(context.client.clone(), &model.namespace);
         let (mut all, mut reserved_names) = (Vec::new(), Vec::new());
         for shard in read("list the JitsiShards", pass::list(&api, "")).await? {
@@ -103,6 +105,7 @@ impl<'a> JitsiReconciler<'a> {
         sample.metadata.namespace = Some(self.model.namespace.clone());
         // Without this label, the shard would be standalone and could not use media routers.
         sample.labels_mut().insert(JITSI_LABEL.to_owned(), self.model.name.clone());
+
         // Validation should succeed, because the template was already validated as part of the Jitsi.
         let model = validate::shard(&sample, &self.context.defaults, None);
         let revision = model.as_ref().map_or_else(|_| signalling_revision(&self.model.sample), signalling_revision);

@@ -32,6 +32,7 @@ impl JitsiReconciler<'_> {
         let number = |pick: &dyn Fn(&Shard) -> bool| {
             i32::try_from(view.iter().filter(|shard| pick(shard)).count()).unwrap_or(i32::MAX)
         };
+
         // If a shard is paused or its spec has just changed, only its conditions show whether it accepts conferences.
         let accepts_conferences = |shard: &Shard| {
             let mut all = owned.iter().filter(|one| one.name_any() == shard.name).filter_map(|one| one.status.as_ref());
@@ -42,12 +43,14 @@ impl JitsiReconciler<'_> {
             let up = shard.phase == Some(Phase::Ready) || (is_phase_unknown && accepts_conferences(shard));
             up && !shard.drains()
         });
+
         let settled = plan.actions.is_empty()
             && plan.waiting_for.is_none()
             && refused.is_none()
             && proxy.is_none()
             && turn.is_none()
             && rollout.pending().is_none();
+
         let is_starting = match old.phase {
             None | Some(Phase::Pending | Phase::Starting | Phase::Invalid) => true,
             Some(Phase::Degraded) => false,
@@ -66,6 +69,7 @@ impl JitsiReconciler<'_> {
             }
             _ => Phase::Progressing,
         };
+
         let waiting_for = if self.model.paused {
             None
         } else if let (true, None) = (!plan.actions.is_empty(), &plan.waiting_for) {
@@ -73,12 +77,14 @@ impl JitsiReconciler<'_> {
         } else {
             plan.waiting_for.clone()
         };
+
         let refused = refused.and_then(apply::Error::obstacle);
         let all: Vec<_> = [refused, proxy.map(str::to_owned), waiting_for, turn.filter(|_| !self.model.paused)]
             .into_iter()
             .flatten()
             .collect();
         let waiting_for = (!all.is_empty()).then(|| all.join(", ")).or(rollout.pending());
+
         let facts = self.facts(&owned, phase, ready, proxy.is_some(), waiting_for.as_deref());
         let readiness = Readiness {
             rejection: self.rejection.as_ref(),
@@ -88,6 +94,7 @@ impl JitsiReconciler<'_> {
         let (phase, waiting_for) = readiness
             .rejection
             .map_or((phase, waiting_for), |rejection| (Phase::Invalid, Some(rejection.waiting_for())));
+
         let proxies: Option<Counts> = observe::counts(&self.live, &self.model.name, Component::Proxy);
         let summaries: Vec<ShardSummary> = owned
             .iter()
@@ -106,6 +113,7 @@ impl JitsiReconciler<'_> {
         // The total is unknown if the count of any shard is unknown.
         let conferences = summaries.iter().map(|summary| summary.conferences).sum::<Option<i64>>();
         let revision = Some(env!("CARGO_PKG_VERSION").to_owned());
+
         JitsiStatus {
             observed_generation: self.jitsi.metadata.generation,
             phase: Some(phase),
@@ -148,6 +156,7 @@ impl JitsiReconciler<'_> {
             None => format!("{ready} of {wanted} shards are ready."),
         };
         let all_ready = usize::try_from(ready).unwrap_or_default() >= wanted;
+
         let of_shards = |kind: &'static str| {
             let holding = owned.iter().filter(|shard| {
                 let conditions = shard.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
@@ -157,6 +166,7 @@ impl JitsiReconciler<'_> {
             let holds = number > 0 || wanted == 0;
             let reason = if holds { "Available" } else { "NoneAvailable" };
             let mut text = format!("Available on {number} of {} shards.", owned.len());
+
             if kind == kinds::BRIDGES {
                 let counts = owned.iter().filter_map(|shard| shard.status.as_ref()?.bridges.clone());
                 let (ready, desired) =
@@ -170,8 +180,10 @@ impl JitsiReconciler<'_> {
             if kind == kinds::BRIDGES {
                 text.extend(owned.iter().filter_map(|shard| additional_ports(shard)));
             }
+
             Fact::new(kind, holds, reason, text)
         };
+
         let mut facts = vec![
             match (all_ready, proxy_missing) {
                 (false, _) => Fact::new(kinds::AVAILABLE, false, "ShardsMissing", message),
@@ -195,6 +207,7 @@ impl JitsiReconciler<'_> {
                 Fact::new(kinds::PAUSED, false, "NotAsked", "Reconciliation is active.")
             },
         ];
+
         facts.extend(self.model.sample.visitors.as_ref().map(|_| visitors_condition(owned)));
         facts.extend(warnings(&self.model.warnings));
         facts
@@ -216,10 +229,12 @@ fn visitors_condition(shards: &[&JitsiShard]) -> Fact {
         .filter(|(_, status)| status.state.is_some() && false_since(&status.conditions, kinds::VISITORS).is_some())
         .map(|(shard, _)| shard.name_any())
         .collect();
+
     if !degraded.is_empty() {
         let text = format!("A visitor node is not ready in {}.", degraded.join(", "));
         return Fact::new(kinds::VISITORS, false, "NodesNotReady", text);
     }
+
     let reason = if available > 0 { "Available" } else { "NoneAvailable" };
     Fact::new(kinds::VISITORS, available > 0, reason, format!("Available on {available} of {} shards.", shards.len()))
 }

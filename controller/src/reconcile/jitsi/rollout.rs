@@ -26,6 +26,7 @@ impl JitsiReconciler<'_> {
         missing: Option<&str>,
     ) -> Result<Rollout, apply::Error> {
         let (context, model) = (self.context, &self.model);
+
         let mut rollout = Rollout::default();
         if let Some(obstacle) = refused.and_then(apply::Error::obstacle) {
             rollout.add(obstacle, true);
@@ -33,12 +34,14 @@ impl JitsiReconciler<'_> {
         if self.jitsi.status.as_ref().is_some_and(|status| status.rolled_out.as_ref() == Some(&self.revision)) {
             return Ok(rollout);
         }
+
         for (what, is_blocked) in view.iter().filter_map(|shard| self.remaining_step(shard)) {
             rollout.add(what, is_blocked);
         }
         if view.len() < model.shards {
             rollout.add("its shards to be created".to_owned(), false);
         }
+
         let pods =
             observe::pods(&context.client, &model.namespace, &format!("{JITSI_LABEL}={},!{SHARD_LABEL}", model.name))
                 .await?;
@@ -49,6 +52,7 @@ impl JitsiReconciler<'_> {
         if let Some(missing) = missing {
             rollout.add(missing.to_owned(), false);
         }
+
         if !model.paused {
             for pod in blocking_pods(&self.live, &pods) {
                 apply::delete_pod(&context.client, &context.leadership, pod).await?;
@@ -66,6 +70,7 @@ impl JitsiReconciler<'_> {
         if shard.drain || shard.deleting {
             return None;
         }
+
         let resource = self.shards_in_namespace.iter().find(|resource| resource.name_any() == *name)?;
         let status = resource.status.as_ref().filter(|_| !shard.differs && shard.phase.is_some());
         for kind in [kinds::STALLED, kinds::RECONCILING] {
@@ -74,6 +79,7 @@ impl JitsiReconciler<'_> {
                 return Some((format!("{what} in {name}"), kind == kinds::STALLED));
             }
         }
+
         status
             .is_none_or(|status| status.rolled_out.is_none())
             .then(|| (format!("{name} to apply the latest changes"), false))
@@ -85,6 +91,7 @@ impl JitsiReconciler<'_> {
         let routers = self.live.get("Deployment", &build::name(&self.model.name, Component::Media));
         let has_service = self.live.get("Service", &build::name(&self.model.name, Component::Turn)).is_some();
         let is_running = has_service && routers.is_some_and(|routers| is_rolled_out("Deployment", routers));
+
         let mut shards = self.own_shards();
         let is_new =
             self.model.sample.turn_server.is_some() && shards.all(|shard| shard.spec.template.turn_server().is_none());

@@ -33,10 +33,12 @@ impl JitsiReconciler<'_> {
                 resource.is_some_and(|resource| resource.spec.template.variables.contains_key(variable))
             };
             let keeps_its_spec = |shard: &Shard| !shard.current && shard.announced && self.model.graceful_upgrade;
+
             let is_blocked = view
                 .iter()
                 .any(|shard| keeps_its_spec(shard) && !shard.drains() && !shard.standby && !has_address(shard));
             let is_offered = view.iter().any(|shard| shard.current && has_address(shard));
+
             if is_blocked && !is_offered {
                 self.model.template.variables.remove(variable);
                 deferred.push(service.title);
@@ -92,6 +94,7 @@ impl JitsiReconciler<'_> {
         if service.web_variable().is_none() {
             return Ok(false);
         }
+
         // A web pod outlives the spec that it was created from, and its container may restart in the meantime.
         let selector = format!("{JITSI_LABEL}={},app.kubernetes.io/component=web", model.name);
         let pods = observe::pods(&self.context.client, &model.namespace, &selector).await?;

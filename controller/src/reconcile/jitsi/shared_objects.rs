@@ -23,6 +23,7 @@ impl JitsiReconciler<'_> {
         let turn_secret = self.live.typed("Secret", &build::turn_secret_name(&self.model.name));
         let shard_key = self.live.typed("Secret", &shard_key_name(&self.model.name));
         let jigasi_secret = self.live.typed("Secret", &jigasi_secret_name(&self.model.name));
+
         let secrets = JitsiSecrets::keep_or_generate(
             secret("mesh-key").as_ref(),
             secret("admin").as_ref(),
@@ -39,19 +40,23 @@ impl JitsiReconciler<'_> {
 
     pub(super) async fn apply_shared_objects(&self, objects: &JitsiObjects) -> Result<(), apply::Error> {
         let (client, leadership, all) = (&self.context.client, &self.context.leadership, objects.all());
+
         // No objects are pruned after a rejected write, because an old object may still be needed in place of the
         // rejected one.
         let written = apply(client, leadership, &self.live, &all).await?;
+
         let mut in_use = self.still_in_use(&all).await?;
         in_use.extend(self.services_in_use().await?);
         let all: Vec<_> = all.into_iter().chain(&in_use).collect();
         if written == 0 {
             ownership::adopt_all(client, leadership, &self.model.owner, &self.live, &all).await?;
         }
+
         let deleted = prune(client, leadership, &self.live, &self.jitsi.uid().unwrap_or_default(), &all).await?;
         let name = &self.model.name;
         let scope = (self.model.namespace.as_str(), name.as_str(), &*format!("{JITSI_LABEL}={name}"));
         delete_if_unused(self.context, &self.live, &all, scope).await?;
+
         if written + deleted > 0 {
             tracing::info!(jitsi = self.model.name, written, deleted, "applied changes");
         }
@@ -66,9 +71,11 @@ impl JitsiReconciler<'_> {
         let is_obsolete = |kind: &str, name: &str| {
             self.live.get(kind, name).is_some() && !desired.iter().any(|one| one.kind() == kind && one.name() == name)
         };
+
         // These Secrets are never pruned, because the Prosody of a draining shard needs them to restart.
         let secrets = [build::turn_secret_name(jitsi), jigasi_secret_name(jitsi)];
         let mut in_use = Vec::from(secrets.map(|name| Secret { metadata: named(name), ..Secret::default() }.into()));
+
         let (media, turn) = (build::name(jitsi, Component::Media), build::name(jitsi, Component::Turn));
         if is_obsolete("Deployment", &media) && self.has_pods(&build::routed_bridges(jitsi)).await? {
             in_use.extend(build::routers(&self.model, self.kinds));
@@ -78,6 +85,7 @@ impl JitsiReconciler<'_> {
                 in_use.push(Service { metadata: named(name), ..Service::default() }.into());
             }
         }
+
         in_use.extend(self.outside_service_in_use());
         Ok(in_use)
     }
@@ -89,6 +97,7 @@ impl JitsiReconciler<'_> {
         if model.paused || self.live.get("Deployment", &build::name(&model.name, Component::Media)).is_none() {
             return Ok(false);
         }
+
         let selector =
             format!("{JITSI_LABEL}={},app.kubernetes.io/component={}", model.name, Component::Media.as_str());
         for pod in observe::pods(&context.client, &model.namespace, &selector).await? {
@@ -107,6 +116,7 @@ impl JitsiReconciler<'_> {
     pub(super) async fn missing_proxy(&self) -> Result<Option<String>, apply::Error> {
         let proxies = self.model.edge.as_ref().is_some_and(|edge| edge.proxy.replicas > 0);
         let routers = self.model.sample.bridges.exposure == ExposureType::Router;
+
         for (wanted, component, what) in
             [(proxies, Component::Proxy, "a proxy"), (routers, Component::Media, "a media router")]
         {
@@ -123,6 +133,7 @@ impl JitsiReconciler<'_> {
         if let Some(why) = self.why_unready(Component::Media).await? {
             return Ok(Some(format!("a TURN server to be ready{why}")));
         }
+
         let name = build::name(&self.model.name, Component::Turn);
         let has_address = self.live.typed("Service", &name).is_some_and(|service| !ingress_hosts(&service).is_empty());
         let is_pending = server.service_type == "LoadBalancer" && !has_address;
@@ -136,6 +147,7 @@ impl JitsiReconciler<'_> {
         if ready || model.paused || model.shards == 0 {
             return Ok(None);
         }
+
         let selector = format!("{JITSI_LABEL}={},app.kubernetes.io/component={}", model.name, component.as_str());
         let pods = observe::pods(&self.context.client, &model.namespace, &selector).await?;
         let mut why = ShardPods::of(&pods, None, self.context.now()).reasons([component.as_str()].into_iter());

@@ -21,8 +21,10 @@ pub(super) async fn observe(context: &Context, pods: &[Pod], now: Timestamp) -> 
         of_component.filter(|pod| !pod.is_deleting() && !pod.has_terminated()).filter_map(PodView::node_name)
     };
     let signalling = || SIGNALLING.into_iter().flat_map(&scheduled);
+
     let names: Vec<&str> = signalling().chain(scheduled(Component::Web)).collect();
     let nodes = context.fleet.nodes.states(&context.client, &names, now).await;
+
     let is_cordoned = |name: &&str| nodes.get(*name).is_some_and(|node| node.cordoned);
     let is_unreachable = |name: &&str| nodes.get(*name).is_some_and(NodeState::is_unreachable);
     // Kubernetes would replace a web pod on an unreachable node only after five minutes.

@@ -18,12 +18,15 @@ impl ShardReconciler<'_> {
     pub(super) async fn request_evacuation(&self, rate: u64) -> Result<bool, Error> {
         let OwnerState::Alive(jitsi) = &self.owner else { return Ok(false) };
         pass::require_fresh().await;
+
         let (client, shard, namespace) =
             (&self.context.client, self.shard.name_any(), self.shard.namespace().unwrap_or_default());
+
         let secrets: Api<Secret> = Api::namespaced(client.clone(), &namespace);
         let secret = read("get the admin token", secrets.get_opt(&admin_secret_name(&jitsi.name))).await?;
         let token = secret.and_then(|secret| secret.data?.remove(ADMIN_TOKEN_KEY)).unwrap_or_default();
         let token = String::from_utf8_lossy(&token.0);
+
         let selector = format!("{JITSI_LABEL}={},app.kubernetes.io/component=proxy", jitsi.name);
         // The list is sorted by name, so each reconcile asks the same proxy.
         let proxies = observe::pods(client, &namespace, &selector).await?;

@@ -52,6 +52,7 @@ async fn set(
     let patch = Patch::Merge(document(version, finalizers));
     let params = patching(MANAGER);
     let name = shard.name_any();
+
     match write(&context.leadership, "write the finalizers", api.patch(&name, &params, &patch)).await {
         Ok(_) => Ok(()),
         Err(error) if error.is_not_found() => Ok(()),
@@ -74,6 +75,7 @@ pub(super) async fn is_namespace_terminating(client: &Client, namespace: &str) -
     let mut dry_run_object = ConfigMap::default();
     dry_run_object.metadata.generate_name = Some("roompin-".to_owned());
     let params = PostParams { dry_run: true, field_manager: Some(MANAGER.to_owned()) };
+
     match read("create a ConfigMap (dry run)", api.create(&params, &dry_run_object)).await {
         Ok(_) => Ok(false),
         Err(error) if error.answer().is_some() => Ok(error.is_namespace_ending()),
@@ -90,6 +92,7 @@ pub async fn release_shards_if_terminating(context: &Context, namespace: &str) -
     if context.leadership.check().is_err() || !is_namespace_terminating(&context.client, namespace).await? {
         return Ok(());
     }
+
     let api: Api<PartialObjectMeta<JitsiShard>> = Api::namespaced(context.client.clone(), namespace);
     let all = read("list the JitsiShards", api.list(&ListParams::default())).await?.items;
     let held = all.iter().filter(|shard| has_finalizer(shard.finalizers()));

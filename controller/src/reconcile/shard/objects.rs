@@ -24,11 +24,13 @@ impl ShardReconciler<'_> {
         let backup = copy.clone().filter(|copy| build::passwords::is_current(copy, model));
         let existing = self.live.typed("Secret", &model.secret).or(backup);
         let secrets = Secrets::keep_or_generate(existing.as_ref(), &mut crate::random::generator());
+
         let in_use = self.eviction().is_refused();
         let running = self.live.typed("StatefulSet", &name(&model.name, Component::Prosody));
         let running = running.as_ref();
         let mut objects =
             build::shard(ShardInput { model, secrets: &secrets, state, in_use, running, kinds: self.kinds });
+
         if !model.secret_is_ours {
             objects.secret = build::passwords::copy(model, copy.as_ref(), self.passwords.as_ref());
             self.read_passwords_from_copy(&mut objects, model);
@@ -37,6 +39,7 @@ impl ShardReconciler<'_> {
             let cordoned = self.observation.cordoned.as_ref().map_or(0, |cordoned| cordoned.web_pods);
             build::add_web_replicas(&mut objects.web, cordoned);
         }
+
         objects.bridges = objects.bridges.map(|desired| self.without_needless_restart(desired, model));
         Some(Box::new(objects))
     }
@@ -60,11 +63,13 @@ impl ShardReconciler<'_> {
         signalling: &Signalling,
     ) -> Result<(), Error> {
         let (context, name) = (self.context, self.shard.name_any());
+
         let (Some(model), Some(mut objects)) = (&self.model, objects) else { return self.publish_state(state).await };
         if model.web.external_scaling {
             let model = web_scaling::with_current_replicas(model, &self.live);
             web_scaling::release_replicas(context, &model, &self.live, &mut objects.web).await?;
         }
+
         let is_held = matches!(signalling, Signalling::Hold(_));
         let mut together = objects.held_together();
         together.extend(objects.secret.iter().filter(|_| !model.secret_is_ours));
@@ -72,6 +77,7 @@ impl ShardReconciler<'_> {
             (together.contains(&object) && self.live.get(&object.kind(), object.name()).is_some())
                 || self.depends_on_prosody_restart(object)
         };
+
         let backup = match &objects.secret {
             Some(build::Object::Secret(secret)) if model.secret_is_ours => {
                 build::passwords::copy(model, None, Some(secret))
@@ -89,6 +95,7 @@ impl ShardReconciler<'_> {
         let (client, leadership) = (&context.client, &context.leadership);
         ownership::adopt_all(client, leadership, &model.owner, &self.live, &kept).await?;
         let written = apply(client, leadership, &self.live, &due).await?;
+
         let mut deleted = 0;
         if !is_held {
             let mut in_use = self.old_bridges(model);
@@ -96,6 +103,7 @@ impl ShardReconciler<'_> {
                 in_use.extend(retained::objects(&self.live));
             }
             kept.extend(&in_use);
+
             let scope = (model.namespace.as_str(), name.as_str(), &*format!("{SHARD_LABEL}={name}"));
             delete_if_unused(context, &self.live, &kept, scope).await?;
             deleted = prune(client, leadership, &self.live, &model.owner.uid, &kept).await?;
@@ -103,6 +111,7 @@ impl ShardReconciler<'_> {
                 apply::delete_pod(client, leadership, pod).await?;
             }
         }
+
         let evictable = self.observation.cordoned.as_ref().filter(|_| !self.eviction().is_refused());
         for pod in self
             .observation
@@ -114,6 +123,7 @@ impl ShardReconciler<'_> {
             let may_leave = evictable.zip(pod.node_name()).is_some_and(|(on, node)| on.signalling_nodes.contains(node));
             disruption::allow(context, pod.0, may_leave).await?;
         }
+
         if written + deleted > 0 {
             tracing::info!(target: "controller::reconcile::shard", shard = name, written, deleted, "applied changes");
         }
@@ -142,9 +152,11 @@ impl ShardReconciler<'_> {
         let replaced = groups.any(|group| {
             group.kind == GroupKind::Jvb && (group.ready > 0 || group.limited.is_some() || group.desired == 0)
         });
+
         if replaced || model.bridges.strategy == validate::Strategy::Daemonset {
             return Vec::new();
         }
+
         let name = name(&model.name, Component::Jvb);
         let kinds = ["Deployment", "DaemonSet"].into_iter();
         kinds.filter_map(|kind| self.live.get(kind, &name)).cloned().map(build::Object::from).collect()
@@ -158,6 +170,7 @@ impl ShardReconciler<'_> {
         if self.published_state == Some(state) {
             return Ok(());
         }
+
         let api: Api<k8s_openapi::api::core::v1::Service> =
             Api::namespaced(self.context.client.clone(), &self.shard.namespace().unwrap_or_default());
         let patch = Patch::Merge(json!({"metadata": {"labels": {SHARD_STATE_LABEL: state.as_str()}}}));

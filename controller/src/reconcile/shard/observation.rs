@@ -63,6 +63,7 @@ pub(super) async fn observe_shard(
     let shard_pods = ShardPods::of(&pods, since(kinds::SIGNALLING), now);
     let all = observe::jicofo_stats(pod_client, &shard_pods.jicofo).await;
     let (jicofo, conferences) = (JicofoStats::any(&all), JicofoStats::conferences(&all));
+
     // A shard that was never published to the proxies cannot have participants.
     let confirmed_empty = published_state.is_none() || (conferences == Ok(0) && shard_pods.steady);
     if confirmed_empty && !context.fleet.focus_watch.is_empty(&shard.uid().unwrap_or_default()) {
@@ -76,6 +77,7 @@ pub(super) async fn observe_shard(
         now,
     );
     let conferences = drain::trusted_conference_count(conferences, known.busy == Some(false));
+
     let reported_stopping = jicofo.as_ref().map_or(0, |jicofo| jicofo.stopping_bridges);
     let bridges = Bridges {
         known: jicofo
@@ -88,10 +90,12 @@ pub(super) async fn observe_shard(
         wanted: counts(status, live, &name, GroupKind::Jvb, Component::Jvb)
             .and_then(|counts| u64::try_from(counts.desired).ok()),
     };
+
     let logging_in = known.outdated || !shard_pods.has_lost_bridges(known.degraded_since);
     let bridges_run = bridges.ready > 0 || (bridges.wanted == Some(0) && logging_in);
     let health = observe::component_health(live, &name).heard(jicofo.is_ok(), known.has_responded, &bridges);
     let silent_since = since(if health.signalling() { kinds::BRIDGES } else { kinds::SIGNALLING });
+
     let reports = match (owner, published_state) {
         (_, None) => None,
         (OwnerState::Alive(jitsi), _) => {
@@ -100,6 +104,7 @@ pub(super) async fn observe_shard(
         }
         _ => Some(Reports { conferences, proxies: Vec::new(), proxies_expected: false }),
     };
+
     Ok(ShardObservation {
         stopping_bridges: shard_pods.stopping.max(reported_stopping),
         cordoned: cordon::observe(context, &pods, now).await,

@@ -46,10 +46,12 @@ impl<'a> ShardReconciler<'a> {
     ) -> Result<Self, Error> {
         let InForce { resource: shard, model, rejection, revision } = found;
         let (name, namespace) = (shard.name_any(), shard.namespace().unwrap_or_default());
+
         let kinds = context.kinds().await?;
         let selector = format!("{SHARD_LABEL}={name}");
         let mut live =
             LiveObjects::list(&context.client, &namespace, &apply::shard_kinds(kinds), &selector).await?.trimmed();
+
         let part = |group: &str, kind: &str, part| (GroupVersionKind::gvk(group, "v1", kind), build::name(&name, part));
         let mut essential_objects = vec![
             part("", "Service", Component::Web),
@@ -63,6 +65,7 @@ impl<'a> ShardReconciler<'a> {
         live.look_for(&context.client, &namespace, &essential_objects).await?;
         let passwords = model.as_ref().and_then(|model| live.typed("Secret", &model.secret));
         live.retain_own(&Owner::of(&*shard));
+
         let status = shard.status.clone().unwrap_or_default();
         let published_state = observe::published_state(&live, &name);
         let observation = observation::observe_shard(context, &shard, &owner, &live, published_state).await?;
@@ -104,6 +107,7 @@ impl<'a> ShardReconciler<'a> {
         let announced = self.published_state.is_some();
         let cordoned_since = true_since(&self.status.conditions, kinds::CORDONED);
         let cordoned_for = cordoned_since.map(|since| elapsed(since, self.context.now()));
+
         Eviction {
             in_use: announced && self.observation.reports.as_ref().is_none_or(|reports| reports.conferences != Ok(0)),
             replaceable: announced && matches!(self.owner, OwnerState::Alive(_)) && self.observation.cordoned.is_some(),

@@ -44,6 +44,7 @@ impl ShardReconciler<'_> {
         let name = self.shard.name_any();
         let counts = |kind, component| observation::counts(&self.status, &self.live, &name, kind, component);
         let (bridges, recorders) = (counts(GroupKind::Jvb, Component::Jvb), counts(GroupKind::Jibri, Component::Jibri));
+
         let mut phase = shard::phase(view, &drain.progress);
         let mut waiting_for = match &drain.progress {
             Progress::Waiting(why) => Some(why.clone()),
@@ -52,6 +53,7 @@ impl ShardReconciler<'_> {
             Progress::Idle if !view.is_up() && phase != Phase::Paused => Some(self.missing()),
             Progress::Idle => None,
         };
+
         if let (Signalling::Hold(why), true) = (held, waiting_for.is_none()) {
             waiting_for = Some(why.clone());
         }
@@ -60,6 +62,7 @@ impl ShardReconciler<'_> {
             waiting_for.clone_from(&pending);
         }
         waiting_for = self.with_cordon(waiting_for, &drain.progress);
+
         let mut facts = self.facts(view, drain, held, pending.as_deref(), bridges.as_ref(), recorders.as_ref());
         facts.extend(visitor_nodes.map(|nodes| self.visitors_condition(nodes)));
         let readiness = Readiness {
@@ -67,6 +70,7 @@ impl ShardReconciler<'_> {
             pending,
             is_blocked: rollout.is_blocked(),
         };
+
         if let Some(rejection) = readiness.rejection {
             // A Jitsi reports the error itself, and needs the phase to know whether its shard accepts conferences.
             if matches!(self.owner, OwnerState::None) || self.published_state.is_none() {
@@ -74,6 +78,7 @@ impl ShardReconciler<'_> {
             }
             waiting_for = Some(rejection.waiting_for());
         }
+
         let reports = self.observation.reports.as_ref();
         let max_of_proxies = |count: fn(&drain::ProxyShard) -> u64| {
             let reports = reports.filter(|reports| reports.proxies.iter().any(|proxy| proxy.ready))?;
@@ -82,11 +87,13 @@ impl ShardReconciler<'_> {
             let max = responses?.iter().flatten().map(count).max().unwrap_or_default();
             i64::try_from(max).ok()
         };
+
         let applied = match (held, &self.model) {
             (Signalling::Apply, Some(model)) if !view.paused => Some(signalling_revision(model)),
             _ => self.status.signalling_revision.clone().or_else(|| self.running_revision()),
         };
         let outside_service = self.live.typed("Service", &build::name(&name, Component::Outside));
+
         ShardStatus {
             observed_generation: self.shard.metadata.generation,
             phase: Some(phase),
@@ -137,6 +144,7 @@ impl ShardReconciler<'_> {
     ) -> Vec<Fact> {
         let up = view.is_up();
         let waiting_message = || format!("Waiting for {}.", self.missing());
+
         let available = match &drain.progress {
             Progress::Idle if view.paused && view.told == Some(ShardState::Draining) => {
                 Fact::new(kinds::AVAILABLE, false, "Draining", "Not accepting conferences; the drain is paused.")
@@ -157,6 +165,7 @@ impl ShardReconciler<'_> {
                 format!("Drain deadline passed with {cut}."),
             ),
         };
+
         let signalling = if view.answers.signalling() {
             Fact::new(kinds::SIGNALLING, true, "Answers", "Web, Prosody and Jicofo have ready pods.")
         } else if self.observation.unreachable_node.is_some() {
@@ -164,6 +173,7 @@ impl ShardReconciler<'_> {
         } else {
             Fact::new(kinds::SIGNALLING, false, "NoAnswer", waiting_message())
         };
+
         let availability = |kind, what: &str, counts: Option<&Counts>| match counts {
             Some(counts) if counts.ready > 0 => {
                 Fact::new(kind, true, "Available", format!("{} of {} {what} are ready.", counts.ready, counts.desired))
@@ -174,6 +184,7 @@ impl ShardReconciler<'_> {
             Some(_) => Fact::new(kind, false, "None", format!("There are no {what}.")),
             None => Fact::new(kind, None, "Unknown", format!("The {what} do not exist yet.")),
         };
+
         let wants_recorders = self.model.as_ref().is_some_and(|model| model.recorders.is_some());
         let mut spares =
             self.observation.pods.iter().filter(|pod| !holds_recording(pod) && !PodView(pod).is_deleting());
@@ -184,6 +195,7 @@ impl ShardReconciler<'_> {
         } else {
             Fact::new(kinds::RECORDERS, true, "NotWanted", "Recording is disabled.")
         };
+
         let progressing = match (held, &drain.progress) {
             (Signalling::Hold(why), _) => {
                 Fact::new(kinds::PROGRESSING, true, "HeldBack", format!("A change is waiting for {why}."))
@@ -195,11 +207,13 @@ impl ShardReconciler<'_> {
                 None => Fact::new(kinds::PROGRESSING, false, "Settled", "No change is in progress."),
             },
         };
+
         let paused = if view.paused {
             Fact::new(kinds::PAUSED, true, "Asked", "Paused by spec.paused.")
         } else {
             Fact::new(kinds::PAUSED, false, "NotAsked", "Reconciliation is active.")
         };
+
         let limits: Vec<String> = self
             .status_groups()
             .filter_map(|group| Some(format!("{}: {}", group.kind.as_str(), group.limited.as_ref()?)))
@@ -209,10 +223,12 @@ impl ShardReconciler<'_> {
         } else {
             Fact::new(kinds::LIMITED, true, "Limited", format!("{}.", limits.join("; ")))
         };
+
         let bridges = self.bridges(bridges);
         let of_spec = self.model.iter().flat_map(|model| model.warnings.clone());
         let warned = warnings(&of_spec.chain(self.drift_warnings()).collect::<Vec<_>>());
         let cordoned = cordon::condition(self.observation.cordoned.as_ref());
+
         [available, signalling, bridges, recorders, limited, cordoned, progressing, paused]
             .into_iter()
             .chain(warned)
@@ -223,12 +239,14 @@ impl ShardReconciler<'_> {
     fn bridges(&self, counts: Option<&Counts>) -> Fact {
         let bridges = &self.observation.bridges;
         let (number, wanted) = (bridges.number(), bridges.wanted.unwrap_or_default());
+
         // External bridges are counted too, so the number can exceed the desired count.
         let of = if number > wanted { String::new() } else { format!(" of {wanted}") };
         let text = match bridges.known {
             Some(_) => format!("{number}{of} bridges are available to Jicofo"),
             None => format!("{number}{of} bridges are ready"),
         };
+
         match (bridges.available(), counts) {
             (true, _) => match self.additional_ports() {
                 Some(ports) => Fact::new(
@@ -272,6 +290,7 @@ impl ShardReconciler<'_> {
         if health.all() {
             return format!("every visitor node to have a ready pod{}", self.why_no_visitor_node());
         }
+
         let mut why = if health.signalling() {
             self.why_no_bridge()
         } else if let Some(node) = &self.observation.unreachable_node {
@@ -279,6 +298,7 @@ impl ShardReconciler<'_> {
         } else {
             self.observation.shard_pods.reasons(health.absent())
         };
+
         if why.is_empty() {
             let refusal =
                 health.absent().find_map(|part| observe::replica_failure(&self.live, &self.shard.name_any(), part));
@@ -292,11 +312,13 @@ impl ShardReconciler<'_> {
         if shard_pods.bridges > 0 {
             return " (running, but not registered with Jicofo)".to_owned();
         }
+
         let uses_machines = self.model.as_ref().is_some_and(|model| model.outside.is_some());
         if uses_machines && self.observation.bridges.wanted == Some(0) {
             let advice = "spec.outside.from must include the machines, and the nodes that forward their connections";
             return format!(" (none has connected from outside the cluster; {advice})");
         }
+
         let stopping = self.observation.stopping_bridges;
         let stopping = (stopping > 0).then(|| format!("{} shutting down", count(stopping, "bridge")));
         // If no pod was created, only the group's status has the cause.
@@ -304,22 +326,26 @@ impl ShardReconciler<'_> {
         let of_group = group.and_then(|group| group.waiting_for.clone());
         let cause = shard_pods.trouble.get("jvb").cloned().or(of_group);
         let cause = cause.or_else(|| observe::daemon_set_failure(&self.live, &self.shard.name_any()));
+
         let reasons: Vec<String> = stopping.into_iter().chain(cause).collect();
         if reasons.is_empty() { String::new() } else { format!(" ({})", reasons.join("; ")) }
     }
 
     pub(super) fn notes(&self, status: &ShardStatus) -> Vec<Note> {
         let mut notes = Vec::from_iter(new_stall(&self.status.conditions, &status.conditions));
+
         let [before, now] = [&self.status, status].map(|status| {
             find(&status.conditions, kinds::RECORDERS)
                 .filter(|one| one.reason == "SiteUnreachable")
                 .map(|one| &one.message)
         });
         notes.extend(now.filter(|_| now != before).map(|text| Note::warning("SiteUnreachable", text)));
+
         if matches!(self.owner, OwnerState::None) || !self.drift_warnings().is_empty() {
             // A Jitsi publishes the warnings about its spec once for all of its shards.
             notes.extend(new_warnings(&self.status.conditions, &status.conditions));
         }
+
         if status.phase == self.status.phase {
             return notes;
         }

@@ -16,7 +16,9 @@ impl ShardReconciler<'_> {
     pub(super) fn rollout(&self, objects: Option<&ShardObjects>, signalling: &Signalling) -> Rollout {
         let mut rollout = Rollout::default();
         let (Some(model), Some(objects)) = (&self.model, objects) else { return rollout };
+
         let (refusals, uid, now) = (&self.context.fleet.refusals, &model.owner.uid, self.context.now());
+
         if let Some(obstacle) = refusals.of_objects(uid) {
             rollout.add(obstacle, true);
         }
@@ -26,6 +28,7 @@ impl ShardReconciler<'_> {
         if self.status.rolled_out.as_ref() == Some(&self.revision) {
             return rollout;
         }
+
         let mut web = objects.web.clone();
         // The number of pods is no longer applied once it has been handed over to an autoscaler.
         if model.web.external_scaling
@@ -34,6 +37,7 @@ impl ShardReconciler<'_> {
         {
             spec.replicas = None;
         }
+
         let desired: Vec<_> =
             objects.all().into_iter().map(|object| if *object == objects.web { &web } else { object }).collect();
         let pods = &self.observation.pods;
@@ -44,6 +48,7 @@ impl ShardReconciler<'_> {
         let jigasi = model.gateways.as_ref().map(|jigasi| (&jigasi.group, build::jigasi_revision(model, jigasi)));
         let recorders = |kind| Some((&build::recorders_of(model, kind)?.group, build::recorder_revision(model, kind)?));
         let groups = [bridges, jigasi, recorders(GroupKind::Jibri), recorders(GroupKind::SipJibri)];
+
         for (group, revision) in groups.into_iter().flatten().filter(|(group, _)| group.launch) {
             // A schedule can lower the minimum.
             let scheduled = self.status_groups().find(|status| status.kind == group.kind && group.schedule.is_some());

@@ -30,6 +30,7 @@ impl ShardReconciler<'_> {
             Some(model) if is_applied => model.visitors.as_ref().map(|all| (all.nodes, Some(all.capacity())))?,
             _ => (self.status.visitor_nodes.as_ref()?.desired, self.status.visitor_capacity),
         };
+
         let is_ready = |name: &String| {
             let found = self.live.typed::<StatefulSet>("StatefulSet", name);
             found.and_then(|found| found.status?.ready_replicas).is_some_and(|ready| ready > 0)
@@ -39,6 +40,7 @@ impl ShardReconciler<'_> {
             index.is_some_and(|index| index < desired)
         });
         let ready = nodes.map(ResourceExt::name_any).filter(is_ready).count().try_into().unwrap_or(desired);
+
         Some(VisitorNodes { counts: Counts { desired, ready }, capacity })
     }
 
@@ -66,11 +68,13 @@ impl ShardReconciler<'_> {
         let prosody = build::name(&self.shard.name_any(), Component::Prosody);
         let exists = |kind: &str| self.live.get(kind, &prosody).is_some();
         let is_prosody = object.name() == prosody && exists(&object.kind()) && exists("StatefulSet");
+
         let loses_clients = self.model.as_ref().is_some_and(|model| {
             let has_machines = self.live.get("Service", &build::name(&model.name, Component::Outside)).is_some();
             (self.status.visitor_nodes.is_some() && model.visitors.is_none())
                 || (has_machines && model.outside.is_none())
         });
+
         match object {
             Object::StatefulSet(workload) => workload.labels().contains_key(VISITOR_NODE_LABEL),
             Object::Service(_) => is_prosody,

@@ -49,6 +49,7 @@ pub(super) async fn release_replicas(
     let mut others = existing.managed_fields().iter().filter(|entry| entry.manager.as_deref() != Some(MANAGER));
     let has_other_owner =
         others.any(|entry| entry.fields_v1.as_ref().is_some_and(|fields| fields.0["f:spec"]["f:replicas"].is_object()));
+
     if !has_other_owner {
         let name = existing.name_any();
         // Without `force`, the request fails with a conflict if the autoscaler has changed the value in the meantime.
@@ -58,10 +59,12 @@ pub(super) async fn release_replicas(
             "metadata": { "name": name, "uid": existing.uid() },
             "spec": { "replicas": model.web.replicas },
         }));
+
         let api: Api<Deployment> = Api::namespaced(context.client.clone(), &model.namespace);
         let params = PatchParams::apply(HANDOVER_MANAGER);
         let what = format!("hand over the replicas of Deployment {name}");
         let result = write(&context.leadership, &what, api.patch(&name, &params, &patch)).await;
+
         // A rejection must not block the shard's other objects. The Deployment keeps its current number of pods.
         let mut refusals = Refusals::default();
         if refusals.keep(result)?.is_none() {
@@ -69,6 +72,7 @@ pub(super) async fn release_replicas(
             return Ok(());
         }
     }
+
     if let Object::Deployment(Deployment { spec: Some(spec), .. }) = desired {
         spec.replicas = None;
     }

@@ -41,6 +41,7 @@ pub(in crate::reconcile::groups) async fn execute(
 ) -> Result<(), Error> {
     let RecorderPlan { kind, found, actions, mut notes, tally, desired, scaled, .. } = recorder_plan;
     let api: Api<Pod> = Api::namespaced(ctx.context.client.clone(), &ctx.model.namespace);
+
     let mut marks = Vec::new();
     let (mut deletes, mut creates) = (Vec::new(), Vec::new());
     for action in actions {
@@ -51,7 +52,9 @@ pub(in crate::reconcile::groups) async fn execute(
             Action::Note(note) => notes.push(note),
         }
     }
+
     let mut first_error = mark_all(ctx, &api, &found, &marks, &mut notes).await.err();
+
     let (mut ended, mut retired, mut launched) = (Vec::new(), Vec::new(), Vec::new());
     for (name, uid, why) in deletes {
         let Some(recorder) = found.iter().find(|recorder| recorder.uid == uid) else { continue };
@@ -60,6 +63,7 @@ pub(in crate::reconcile::groups) async fn execute(
             // The next attempt reports the deletion.
             notes.retain(|note| Some(note) != deletion_event(recorder, why).as_ref());
         }
+
         match deleted {
             Ok(true) => {
                 let outcome = recorder.outcome.as_ref().filter(|_| !recorder.deleting);
@@ -74,11 +78,13 @@ pub(in crate::reconcile::groups) async fn execute(
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
+
     for (name, protected_until) in creates {
         let webhook = ctx.context.defaults.webhook.as_ref().filter(|webhook| webhook.has_key());
         let settings = RecorderSettings { name: &name, webhook, protected_until, unsettled: !ctx.env_current };
         let Some(pod) = build::recorder(ctx.model, kind, &settings) else { continue };
         let pod = build::passwords::read_from_copy(pod, ctx.model, ctx.passwords);
+
         let params = creating(MANAGER);
         let created = api.create(&params, &pod);
         match write(&ctx.context.leadership, &format!("create Pod {name}"), created).await {
@@ -91,6 +97,7 @@ pub(in crate::reconcile::groups) async fn execute(
             Err(error) => first_error = first_error.or(Some(error.into())),
         }
     }
+
     let count = tally.count();
     let mut entries: Vec<_> = scaled.into_iter().collect();
     if !launched.is_empty() {
@@ -102,6 +109,7 @@ pub(in crate::reconcile::groups) async fn execute(
     if !ended.is_empty() {
         entries.push(Entry::Ended { instances: ended });
     }
+
     audit::record(ctx.context.audit_handles(), ctx.shard, kind, ctx.now, &entries).await;
     ctx.context.events.publish(&ctx.shard.object_ref(&()), &notes).await;
     first_error.map_or(Ok(()), Err)
@@ -117,6 +125,7 @@ async fn mark_all(
 ) -> Result<(), Error> {
     let known = by_uid(found);
     let pods: BTreeMap<_, _> = ctx.pods.iter().map(|pod| (pod.uid().unwrap_or_default(), pod)).collect();
+
     let mut patches = Vec::new();
     for one in found.iter().filter(|one| !one.deleting) {
         let busy = marks.iter().find(|(uid, _)| *uid == one.uid).map(|(_, busy)| *busy);
@@ -126,6 +135,7 @@ async fn mark_all(
         let old = pod.map(PodView).and_then(PodView::report);
         let changed_report =
             one.answer.as_ref().filter(|response| old.as_ref().is_none_or(|old| mark::differs(old, response)));
+
         if busy.is_some() || changed_report.is_some() {
             let version = pod.and_then(ResourceExt::resource_version);
             let mut patch = mark::patch(&one.uid, version.as_deref(), busy, changed_report);
@@ -135,6 +145,7 @@ async fn mark_all(
             patches.push(mark_one(ctx, api, one, busy, patch));
         }
     }
+
     let results: Vec<_> = stream::iter(patches).buffered(MAX_CONCURRENT_PATCHES).collect().await;
     let mut first_error = None;
     for (one, busy, response) in results {
@@ -177,6 +188,7 @@ async fn mark_one<'a>(
 /// the deletion, the preStop hook lets the recording finish.
 async fn delete(ctx: &GroupContext<'_>, api: &Api<Pod>, recorder: &Recorder, why: DeleteReason) -> Result<bool, Error> {
     let (name, uid) = (recorder.name.as_str(), recorder.uid.as_str());
+
     let mut version = None;
     if why.careful() {
         let Some(pod) = read("get a recorder", api.get_opt(name)).await? else { return Ok(false) };
@@ -186,6 +198,7 @@ async fn delete(ctx: &GroupContext<'_>, api: &Api<Pod>, recorder: &Recorder, why
         }
         version = pod.resource_version();
     }
+
     let params = DeleteParams {
         preconditions: Some(Preconditions { uid: Some(uid.to_owned()), resource_version: version }),
         // The kubelet ignores a shorter grace period for a terminating pod, so such a pod is removed from the API
@@ -206,6 +219,7 @@ async fn is_free(ctx: &GroupContext<'_>, pod: &Pod) -> bool {
     if label(pod).is_some_and(|label| label != Busy::Idle) {
         return false;
     }
+
     let address = PodView(pod).assigned_addresses().first().copied();
     let response = match address {
         Some(ip) => ctx.context.media.recorder(&ip.to_string(), PORT).await.ok(),
