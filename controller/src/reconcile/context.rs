@@ -46,7 +46,8 @@ pub struct Context {
 impl Context {
     /// Updates the number of consecutive failures of a resource.
     pub fn count(&self, uid: Option<String>, failed: bool) {
-        let (mut all, uid) = (self.failures.lock().unwrap_or_else(PoisonError::into_inner), uid.unwrap_or_default());
+        let mut all = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let uid = uid.unwrap_or_default();
 
         if failed {
             // A resource that is deleted while failing leaves its entry behind, so the map needs a size limit.

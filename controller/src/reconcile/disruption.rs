@@ -28,8 +28,8 @@ pub(super) async fn allow(context: &Context, pod: &Pod, allowed: bool) -> Result
 
 /// Applies a merge patch to the annotations of a pod, if the pod still exists.
 pub(super) async fn annotate(context: &Context, pod: &Pod, annotations: Value) -> Result<(), Error> {
-    let (api, name) =
-        (Api::<Pod>::namespaced(context.client.clone(), &pod.namespace().unwrap_or_default()), pod.name_any());
+    let api = Api::<Pod>::namespaced(context.client.clone(), &pod.namespace().unwrap_or_default());
+    let name = pod.name_any();
     let patch = Patch::Merge(json!({"metadata": {"uid": pod.uid(), "annotations": annotations}}));
 
     match write(&context.leadership, &format!("patch Pod {name}"), api.patch(&name, &patching(MANAGER), &patch)).await {

@@ -45,7 +45,8 @@ use crate::{
 /// Fails if a request to the API server or a command to a pod fails. The next reconcile continues from the current
 /// state.
 pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<Context>) -> Result<Action, Error> {
-    let (name, namespace) = (object.name_any(), object.namespace().unwrap_or_default());
+    let name = object.name_any();
+    let namespace = object.namespace().unwrap_or_default();
 
     let found = match in_force::read::<JitsiShard>(&context, object.meta(), Access::ReadOnly).await {
         // The shard reconciler reports malformed resources.
@@ -84,10 +85,11 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         passwords = copy.filter(|copy| ownership::belongs_to(&copy.metadata, &owner));
     }
 
-    let ours = pods
+    let has_own_pods = pods
         .iter()
         .any(|pod| pod.owner_references().iter().any(|owner| Some(&owner.uid) == shard.metadata.uid.as_ref()));
-    if env.is_none() && !ours && !is_retained {
+    let awaits_env = env.is_none() && !has_own_pods && !is_retained;
+    if awaits_env {
         // The shard reconciler is about to create the ConfigMap. A pod created earlier would count as outdated and be
         // replaced.
         return Ok(Action::requeue(Duration::from_secs(1)));
@@ -139,7 +141,8 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
     }
     groups.extend(recorders.iter().filter_map(|planned| planned.status.clone()));
 
-    let (refusals, uid) = (&context.fleet.refusals, shard.uid().unwrap_or_default());
+    let refusals = &context.fleet.refusals;
+    let uid = shard.uid().unwrap_or_default();
     for group in &mut groups {
         if let Some(refusal) = refusals.get(&uid, group.kind) {
             group.limited = Some(refusal.clone());
@@ -151,7 +154,7 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
     status::write(&ctx, groups).await?;
     let transitions = planned.iter().map(|(group, plan)| (group.kind, plan.period_changed));
     let transitions = transitions.chain(recorders.iter().map(|plan| (plan.kind, plan.period_changed)));
-    transitions.filter(|(_, edge)| *edge).for_each(|(kind, _)| ctx.count_schedule_transition(kind));
+    transitions.filter(|(_, changed)| *changed).for_each(|(kind, _)| ctx.count_schedule_transition(kind));
 
     // Recorders go first, because isolating a busy recorder is the most urgent action.
     for planned in recorders {

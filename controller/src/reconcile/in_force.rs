@@ -114,7 +114,8 @@ pub(super) async fn read<K: Specified>(
     meta: &ObjectMeta,
     access: Access,
 ) -> Result<Option<InForce<K>>, Error> {
-    let (name, namespace) = (meta.name.as_deref().unwrap_or_default(), meta.namespace.as_deref().unwrap_or_default());
+    let name = meta.name.as_deref().unwrap_or_default();
+    let namespace = meta.namespace.as_deref().unwrap_or_default();
     let api: Api<DynamicObject> =
         Api::namespaced_with(context.client.clone(), namespace, &ApiResource::erase::<K>(&()));
     let Some(object) = apply::read(&format!("get the {}", K::kind(&())), pass::get(&api, name)).await? else {
@@ -135,9 +136,8 @@ pub(super) async fn read<K: Specified>(
         Ok(resource) => {
             let mut existing = None;
             if access == Access::ReadWrite || !is_of_jitsi {
-                existing = Some(
-                    observe::existing(&context.client, namespace, &validate::dependencies(resource.template())).await?,
-                );
+                let dependencies = validate::dependencies(resource.template());
+                existing = Some(observe::existing(&context.client, namespace, &dependencies).await?);
             }
 
             resource
@@ -148,7 +148,8 @@ pub(super) async fn read<K: Specified>(
         Err(error) => Err(Rejection::malformed(error)),
     };
 
-    let (mut rejection, mut model) = (validated.as_ref().err().cloned(), validated.ok());
+    let mut rejection = validated.as_ref().err().cloned();
+    let mut model = validated.ok();
     let mut has_usable_references = true;
     if let Some(rejection) = &mut rejection {
         // A shard in service keeps running if one of its Secrets is deleted.
@@ -163,7 +164,9 @@ pub(super) async fn read<K: Specified>(
             has_usable_references = problems.is_empty();
             rejection.breaks_login = problems.iter().any(|problem| LOGIN_PATHS.contains(&problem.path.as_str()));
 
-            (spec, resource, model) = (earlier, Ok(parsed), Some(Box::new(valid)));
+            spec = earlier;
+            resource = Ok(parsed);
+            model = Some(Box::new(valid));
             rejection.text.push_str(" (the last valid spec stays in force)");
         }
     }
@@ -180,7 +183,8 @@ pub(super) async fn read<K: Specified>(
     if let Some(model) = model.as_mut().filter(|_| !is_of_jitsi) {
         let references: Vec<_> = K::references(model).into_iter().collect();
         let mut warning = None;
-        if access == Access::ReadWrite && is_active && has_usable_references {
+        let may_store = access == Access::ReadWrite && is_active && has_usable_references;
+        if may_store {
             warning = update(context, namespace, &owner, &mut state, &settings, &references).await?;
         }
         revisions = state.revisions(&references);

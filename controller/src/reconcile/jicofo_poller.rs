@@ -182,7 +182,8 @@ impl JicofoRecord {
         let health = JicofoHealth::of(response);
         let health_changed = health != self.health;
         if health_changed {
-            (self.health, self.since) = (health, Some(at));
+            self.health = health;
+            self.since = Some(at);
         }
 
         health_changed || became_busy

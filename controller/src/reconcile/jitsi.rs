@@ -69,17 +69,16 @@ impl JitsiReconciler<'_> {
     /// Returns the autoscaler's decision, or `None` if autoscaling is disabled. A paused Jitsi keeps its previous
     /// decision.
     fn autoscale(&self, view: &[Shard]) -> Option<Outcome> {
-        let (autoscaling, now) = (self.model.autoscaling.as_ref()?, self.context.now());
+        let autoscaling = self.model.autoscaling.as_ref()?;
+        let now = self.context.now();
+
         let before = self.jitsi.status.as_ref().and_then(|old| old.desired_shards.zip(old.autoscaling.as_ref()));
         if let (true, Some((desired, status))) = (self.model.paused, before) {
             return Some(Outcome { desired, spares: 0, status: status.clone(), note: None });
         }
 
-        Some(
-            self.context
-                .fleet
-                .demand(self.model.owner.uid.clone(), now, |samples| autoscaling.decide(before, view, samples, now)),
-        )
+        let uid = self.model.owner.uid.clone();
+        Some(self.context.fleet.demand(uid, now, |samples| autoscaling.decide(before, view, samples, now)))
     }
 
     async fn write_objects(
@@ -104,7 +103,8 @@ impl JitsiReconciler<'_> {
     }
 
     async fn run(mut self) -> Result<Action, Error> {
-        let (context, jitsi) = (self.context, self.jitsi);
+        let context = self.context;
+        let jitsi = self.jitsi;
         let mut refusals = Refusals::default();
 
         if !self.model.paused && refusals.keep(self.adopt_shards().await)? == Some(true) {
@@ -124,8 +124,8 @@ impl JitsiReconciler<'_> {
         if let Some(scaled) = &scaled {
             self.model.shards = usize::try_from(scaled.desired).unwrap_or_default();
         }
-        let (spares, change) =
-            (scaled.as_ref().map(|scaled| scaled.spares), scaled.as_ref().and_then(|scaled| scaled.note.clone()));
+        let spares = scaled.as_ref().map(|scaled| scaled.spares);
+        let change = scaled.as_ref().and_then(|scaled| scaled.note.clone());
 
         let wanted = Wanted { shards: self.model.shards, spares, at_once: !self.model.graceful_upgrade };
         let staying = observed.iter().filter(|one| !one.drains() && !one.standby && !one.needs_replacement(wanted));

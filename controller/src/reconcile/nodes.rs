@@ -84,7 +84,8 @@ impl Nodes {
 
     /// Records the nodes of a shard's pods.
     pub(super) fn record_shard(&self, shard: &str, nodes: &BTreeMap<String, NodeState>, now: Timestamp) {
-        let (mut known, mut cordoned) = (self.known(), nodes.clone());
+        let mut known = self.known();
+        let mut cordoned = nodes.clone();
         cordoned.retain(|_, node| node.cordoned);
 
         known.shards.retain(|_, (at, _)| elapsed(*at, now) < STALE_TTL);
@@ -170,11 +171,13 @@ fn node_state(node: Option<&Node>) -> NodeState {
         });
 
     let is_unschedulable = node.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true));
+    let cordoned = is_unschedulable
+        || interrupted
+        || node.metadata.deletion_timestamp.is_some()
+        || REMOVAL_TAINTS.into_iter().any(has_taint);
+
     NodeState {
-        cordoned: is_unschedulable
-            || interrupted
-            || node.metadata.deletion_timestamp.is_some()
-            || REMOVAL_TAINTS.into_iter().any(has_taint),
+        cordoned,
         interrupted,
         gone: false,
         cordoned_since: None,

@@ -38,7 +38,8 @@ impl Refusals {
 
     /// Records the result of writing a shard's objects.
     pub(super) fn record_objects(&self, shard: &str, result: &Result<(), Error>, now: Timestamp) {
-        let (mut all, key) = (self.0.lock(), (shard.to_owned(), None));
+        let mut all = self.0.lock();
+        let key = (shard.to_owned(), None);
 
         match result {
             Ok(()) => _ = all.remove(&key),

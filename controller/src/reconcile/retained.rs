@@ -46,8 +46,10 @@ pub(super) async fn retain(
     shard: &JitsiShard,
     version: Option<String>,
 ) -> Result<bool, apply::Error> {
-    let (client, leadership) = (&context.client, &context.leadership);
-    let (namespace, uid) = (shard.namespace().unwrap_or_default(), shard.uid().unwrap_or_default());
+    let client = &context.client;
+    let leadership = &context.leadership;
+    let namespace = shard.namespace().unwrap_or_default();
+    let uid = shard.uid().unwrap_or_default();
 
     let selector = format!("{SHARD_LABEL}={}", shard.name_any());
     let mut pods = observe::pods(client, &namespace, &selector).await?;
@@ -76,8 +78,8 @@ pub(super) async fn retain(
         ..ShardStatus::default()
     };
     if new != old {
-        status::put::<JitsiShard>(context, &ObjectMeta { resource_version: version, ..shard.metadata.clone() }, &new)
-            .await?;
+        let meta = ObjectMeta { resource_version: version, ..shard.metadata.clone() };
+        status::put::<JitsiShard>(context, &meta, &new).await?;
     }
 
     let live = LiveObjects::list(client, &namespace, &apply::shard_kinds(Kinds::default()), &selector).await?;

@@ -105,8 +105,11 @@ async fn finish_deletion(context: &Context, shard: &JitsiShard, version: Option<
 
 impl ShardReconciler<'_> {
     async fn run(self) -> Result<Action, Error> {
-        let (context, shard) = (self.context, &*self.shard);
-        let (name, now) = (shard.name_any(), context.now());
+        let context = self.context;
+        let shard = &*self.shard;
+        let name = shard.name_any();
+        let now = context.now();
+
         let deleting = shard.metadata.deletion_timestamp.is_some();
         let paused = shard.spec.conduct.paused || shard.spec.conduct.suspend;
         let should_drain = !paused && (shard.spec.drain || deleting);
@@ -155,7 +158,8 @@ impl ShardReconciler<'_> {
             now,
         };
 
-        if shard.spec.standby && !should_drain && !paused && view.is_up() {
+        let is_standing_by = shard.spec.standby && !should_drain && !paused && view.is_up();
+        if is_standing_by {
             drain.progress = drain::standing_by(&drain_input, self.observation.shard_pods.recordings);
         }
 
@@ -168,12 +172,12 @@ impl ShardReconciler<'_> {
 
         // A shard that was never published to the proxies does not need a state label while it is being removed.
         let state = if should_drain && !announced { None } else { drain.state().or(shard::state(&view)) };
+
         let held = finalizer::has_finalizer(shard.finalizers());
+        let uses_finalizer = held || state.is_some();
         let may_be_terminating = deleting || !held || !self.observation.health.signalling();
-        if (held || state.is_some())
-            && may_be_terminating
-            && finalizer::is_namespace_terminating(&context.client, &self.namespace()).await?
-        {
+        let must_check_namespace = uses_finalizer && may_be_terminating;
+        if must_check_namespace && finalizer::is_namespace_terminating(&context.client, &self.namespace()).await? {
             if held {
                 finalizer::remove_finalizer(context, shard, shard.resource_version()).await?;
             }

@@ -79,7 +79,8 @@ where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
     S: WithCounts,
 {
-    let (meta, now) = (object.meta(), context.now());
+    let meta = object.meta();
+    let now = context.now();
     let uid = meta.uid.as_deref().unwrap_or_default();
 
     let old_enough = || context.fleet.counts_written(uid, now).is_none_or(|age| age >= status.counts_interval());
@@ -138,7 +139,8 @@ pub(super) async fn put<K>(
 where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
 {
-    let (name, namespace) = (meta.name.as_deref().unwrap_or_default(), meta.namespace.as_deref().unwrap_or_default());
+    let name = meta.name.as_deref().unwrap_or_default();
+    let namespace = meta.namespace.as_deref().unwrap_or_default();
     let api: Api<DynamicObject> =
         Api::namespaced_with(context.client.clone(), namespace, &ApiResource::erase::<K>(&()));
 

@@ -25,8 +25,8 @@ use crate::{
 };
 
 const KEY: &str = "state.json";
-/// Number of references above which those that the spec no longer has are forgotten. They are remembered at all because
-/// an earlier spec can return while its shards still run.
+/// Number of stored references above which those that the spec no longer has are dropped. Below it they are kept,
+/// because an earlier spec can return while its shards still run.
 const MAX_REFERENCES: usize = 1000;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -110,7 +110,7 @@ impl StoredState {
                     .entry(reference.to_string())
                     .or_insert_with(|| (current.clone().unwrap_or_default(), 0));
 
-                // Missing data is no change, because new pods could not start.
+                // Missing data does not count as a change, because new pods could not start without it.
                 if let Some(current) = current.filter(|current| current != known) {
                     pass::require_fresh().await;
                     (*known, *revision) = (current, revision.saturating_add(1));

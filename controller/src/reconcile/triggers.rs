@@ -28,9 +28,8 @@ pub(crate) fn changed_shards(context: Arc<Context>) -> impl Stream<Item = BTreeS
             let due = poller.due(context.now());
             let polls = due.iter().map(async |(shard, addresses)| {
                 let at = context.now();
-                poller
-                    .record_poll(shard, &JicofoStats::any(&observe::jicofo_stats(&*context.media, addresses).await), at)
-                    .then(|| shard.clone())
+                let response = JicofoStats::any(&observe::jicofo_stats(&*context.media, addresses).await);
+                poller.record_poll(shard, &response, at).then(|| shard.clone())
             });
 
             let mut changed: BTreeSet<_> = join_all(polls).await.into_iter().flatten().collect();

@@ -111,7 +111,9 @@ pub(super) async fn execute(
 /// Returns the audit entries of one reconcile: a change of the desired count, and the instances that were created,
 /// retired and deleted.
 fn audit_entries(group_plan: &GroupPlan<'_>, skipped: &BTreeSet<String>) -> Vec<Entry> {
-    let (mut created, mut retired, mut ended) = (Vec::new(), Vec::new(), Vec::new());
+    let mut created = Vec::new();
+    let mut retired = Vec::new();
+    let mut ended = Vec::new();
 
     for action in &group_plan.plan.actions {
         match action {
@@ -127,7 +129,8 @@ fn audit_entries(group_plan: &GroupPlan<'_>, skipped: &BTreeSet<String>) -> Vec<
         }
     }
 
-    let (count, desired) = (group_plan.status.count, group_plan.status.desired);
+    let count = group_plan.status.count;
+    let desired = group_plan.status.desired;
     let mut entries: Vec<_> = group_plan.scaled.clone().into_iter().collect();
     if !created.is_empty() {
         entries.push(Entry::Launched { instances: created, count, desired });
@@ -271,7 +274,8 @@ impl PlanExecutor<'_> {
     }
 
     async fn create(&mut self, mut settings: InstanceSettings) -> Result<(), Error> {
-        let (ctx, settled) = (self.ctx, self.ctx.env_current);
+        let ctx = self.ctx;
+        let settled = self.ctx.env_current;
         let mut port_lock = None;
         let pod = match (self.group.kind, &ctx.model.gateways) {
             (GroupKind::Jigasi, Some(gateways)) => build::jigasi_pod(ctx.model, gateways, &settings, settled),
@@ -307,10 +311,11 @@ impl PlanExecutor<'_> {
     }
 
     async fn publish_state(&mut self, member: &Member<'_>, is_replaceable: bool) -> Result<(), Error> {
-        let Member { pod, bridge, state, participants: people, polled_report: response } = member;
-        let protected = pod_state::is_protected(bridge, *state, *people, is_replaceable);
+        let Member { pod, bridge, state, participants, polled_report } = member;
+        let protected = pod_state::is_protected(bridge, *state, *participants, is_replaceable);
+        let user_annotations = self.group.user_annotations;
         let Some(metadata) =
-            pod_state::metadata_patch(pod, protected, *state, *people, self.group.user_annotations, response.as_ref())
+            pod_state::metadata_patch(pod, protected, *state, *participants, user_annotations, polled_report.as_ref())
         else {
             return Ok(());
         };
@@ -320,7 +325,8 @@ impl PlanExecutor<'_> {
             pass::require_fresh().await;
         }
 
-        let (name, uid) = (bridge.name.clone(), bridge.uid.clone());
+        let name = bridge.name.clone();
+        let uid = bridge.uid.clone();
         self.patch(&name, &uid, metadata).await
     }
 

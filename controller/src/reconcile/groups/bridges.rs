@@ -157,7 +157,8 @@ pub(super) async fn transfer_service_to_pod(ctx: &GroupContext<'_>, pod: &Pod) -
         return Ok(());
     }
 
-    let (name, uid) = (pod.name_any(), pod.uid().unwrap_or_default());
+    let name = pod.name_any();
+    let uid = pod.uid().unwrap_or_default();
     let owner = json!([{"apiVersion": "v1", "kind": "Pod", "name": name, "uid": uid, "controller": true}]);
     let params = patching(MANAGER);
     let patch = Patch::Merge(json!({"metadata": {"ownerReferences": owner}}));

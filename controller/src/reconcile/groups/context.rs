@@ -38,13 +38,15 @@ impl<'a> GroupContext<'a> {
     /// Increments the metric for a group's transitions between schedule periods. Call this after the transition has
     /// been stored in the status.
     pub(super) fn count_schedule_transition(&self, kind: GroupKind) {
-        let (namespace, name) = (self.shard.namespace().unwrap_or_default(), self.shard.name_any());
+        let namespace = self.shard.namespace().unwrap_or_default();
+        let name = self.shard.name_any();
         self.context.metrics.moved(&namespace, &name, kind, ScalingCounts { edges: 1, ..ScalingCounts::default() });
     }
 
     /// Returns the group's pods that the shard controls directly. Pods of a Deployment or DaemonSet are excluded.
     pub(super) fn pods_of(&self, kind: GroupKind) -> impl Iterator<Item = &'a Pod> + use<'a> {
-        let (pods, shard) = (self.pods, self.shard);
+        let pods = self.pods;
+        let shard = self.shard;
         let uid = shard.metadata.uid.as_deref().unwrap_or_default();
 
         pods.iter().filter(move |pod| {

@@ -17,13 +17,13 @@ use crate::{
 
 /// Keeps each bridge in drain mode for as long as its node is cordoned. One failure does not affect the other bridges.
 pub(super) async fn follow_nodes(ctx: &GroupContext<'_>, nodes: &BTreeMap<String, NodeState>) -> Result<(), Error> {
-    let mut result = Ok(());
     let of_daemon_set = ctx.pods.iter().filter(|pod| pod.owner_references().iter().any(|one| one.kind == "DaemonSet"));
     let bridges: Vec<_> =
         of_daemon_set.map(PodView).filter(|pod| pod.component() == Some("jvb") && !pod.is_deleting()).collect();
     // Without another bridge, Jicofo would move the participants back to the same one.
     let may_move = bridges.iter().any(|pod| pod.is_ready() && pod.annotation(DRAIN_SINCE).is_none());
 
+    let mut result = Ok(());
     for pod in bridges {
         let node = pod.node_name().and_then(|name| nodes.get(name));
         if let Some(node) = node.filter(|node| node.cordoned || pod.annotation(DRAIN_SINCE).is_some()) {
@@ -35,7 +35,8 @@ pub(super) async fn follow_nodes(ctx: &GroupContext<'_>, nodes: &BTreeMap<String
 
 async fn set_draining(ctx: &GroupContext<'_>, pod: PodView<'_>, node: &NodeState, may_move: bool) -> Result<(), Error> {
     let drain = node.cordoned;
-    let (context, name) = (ctx.context, pod.0.name_any());
+    let context = ctx.context;
+    let name = pod.0.name_any();
 
     if drain && pod.annotation(DRAIN_SINCE).is_none() {
         disruption::annotate(context, pod.0, json!({DRAIN_SINCE: ctx.now.to_string()})).await?;

@@ -122,13 +122,11 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>) ->
     };
     let mut plan = bridges::plan(&rules, &bridges, ctx.now);
 
-    ctx.avoid_taken_names(
-        group.kind,
-        plan.actions.iter_mut().filter_map(|action| match action {
-            bridges::Action::Create { name, .. } => Some(name),
-            _ => None,
-        }),
-    );
+    let new_names = plan.actions.iter_mut().filter_map(|action| match action {
+        bridges::Action::Create { name, .. } => Some(name),
+        _ => None,
+    });
+    ctx.avoid_taken_names(group.kind, new_names);
 
     let mut status = GroupStatus {
         kind: group.kind,
@@ -267,6 +265,6 @@ fn limiting_reason(rules: &Rules, plan: &Plan, bridges: &[Bridge], max: i32) -> 
         return Some("launching is disabled".to_owned());
     }
 
-    (plan.counts.living() >= max && plan.counts.living() > plan.counts.counted())
-        .then(|| format!("draining instances count towards the maximum of {max}"))
+    let is_limited_by_draining = plan.counts.living() >= max && plan.counts.living() > plan.counts.counted();
+    is_limited_by_draining.then(|| format!("draining instances count towards the maximum of {max}"))
 }

@@ -73,7 +73,7 @@ fn drain_time(pod: PodView<'_>, node: NodeState, configured: Option<Duration>) -
     let announced = node.cordoned_since?;
     let started = pod.parsed_annotation(DRAIN_SINCE).unwrap_or(announced);
 
-    // A new leader sees the announcement late, but a drain that it caused shows that it came earlier.
+    // A new leader sees the announcement late. If the announcement caused the drain, it came no later than the drain.
     let is_cause = pod.annotation(DRAIN_REASON).is_none_or(|why| why == reason::CORDONED);
     let announced = if is_cause { announced.min(started) } else { announced };
 
@@ -100,7 +100,7 @@ pub(super) fn bridge(
     let written = view.report();
 
     let serves: Vec<&str> = view.annotation(SERVES).unwrap_or_default().split(',').collect();
-    let revision = view.annotation(TEMPLATE_REVISION) == Some(desired.revision)
+    let revision_current = view.annotation(TEMPLATE_REVISION) == Some(desired.revision)
         && desired.serves.iter().all(|shard| serves.contains(&shard.as_str()));
 
     // A bridge is outdated if clients cannot reach it: its port is outside the range that firewalls allow, or it
@@ -115,21 +115,23 @@ pub(super) fn bridge(
     let address_current =
         addresses.is_empty() || advertised.split(',').any(|one| addresses.iter().any(|address| address == one));
 
-    let known = view.label(STATE_LABEL);
+    let state_label = view.label(STATE_LABEL);
+    let has_served = pod_phase == PodPhase::Ready
+        || polled_report.is_some()
+        || written.is_some()
+        || matches!(state_label, Some("active" | "draining" | "stopping"));
+
     Bridge {
         name: pod.name_any(),
         uid: pod.uid().unwrap_or_default(),
         created,
         attempt: view.parsed_annotation(ATTEMPT).unwrap_or_default(),
         started: view.main_started_at(),
-        served: pod_phase == PodPhase::Ready
-            || polled_report.is_some()
-            || written.is_some()
-            || matches!(known, Some("active" | "draining" | "stopping")),
+        served: has_served,
         pod: pod_phase,
         obstacle: obstacle(view.scheduler_message()),
         deleting: view.is_deleting(),
-        current: !desired.settled || (revision && port_in_range && address_current),
+        current: !desired.settled || (revision_current && port_in_range && address_current),
         cordoned: node_state.cordoned,
         node_deadline: drain_time(view, node_state, desired.node_drain_deadline),
         lost: if node_state.gone { Some(created) } else { node_state.unreachable_since },
@@ -207,10 +209,9 @@ pub(super) fn metadata_patch(
         annotations.insert(SAFE_TO_EVICT.to_owned(), json!(safe));
     }
 
-    if let Some(polled_report) =
-        polled_report.filter(|polled_report| needs_update(view.report().as_ref(), polled_report))
-    {
-        let text = serde_json::to_string(polled_report).unwrap_or_default();
+    let changed_report = polled_report.filter(|report| needs_update(view.report().as_ref(), report));
+    if let Some(report) = changed_report {
+        let text = serde_json::to_string(report).unwrap_or_default();
         annotations.insert(REPORT.to_owned(), json!(text));
     }
 

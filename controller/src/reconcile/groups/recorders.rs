@@ -60,9 +60,13 @@ pub(super) async fn plan_group(ctx: &GroupContext<'_>, kind: GroupKind) -> Optio
     }
 
     let (states, tally) = recorders::classify_all(&found, ctx.now);
+
     // Default rules for a disabled group: busy recorders may finish, and the others are deleted.
     let mut rules = Rules { desired: 0, max: 0, launch: true, protect_until: None };
-    let (mut status, mut scaled, mut notes, mut period_changed) = (None, None, Vec::new(), false);
+    let mut status = None;
+    let mut scaled = None;
+    let mut notes = Vec::new();
+    let mut period_changed = false;
 
     if let Some(recorders) = wanted {
         let decision = decide(ctx, &recorders.group, &found, &states, tally);
@@ -90,13 +94,11 @@ pub(super) async fn plan_group(ctx: &GroupContext<'_>, kind: GroupKind) -> Optio
 
     let prefix = build::name(&ctx.model.name, kind.into());
     let mut actions = recorders::plan(&prefix, &found, &states, tally, &rules, ctx.now);
-    ctx.avoid_taken_names(
-        kind,
-        actions.iter_mut().filter_map(|action| match action {
-            Action::Create { name, .. } => Some(name),
-            _ => None,
-        }),
-    );
+    let new_names = actions.iter_mut().filter_map(|action| match action {
+        Action::Create { name, .. } => Some(name),
+        _ => None,
+    });
+    ctx.avoid_taken_names(kind, new_names);
 
     let already_reported =
         ctx.previous_status(kind).is_some_and(|before| before.why.as_deref() == Some(UNREACHABLE_MESSAGE));
@@ -155,11 +157,13 @@ async fn observe(ctx: &GroupContext<'_>, kind: GroupKind) -> Vec<Recorder> {
     let nodes = ctx.context.fleet.nodes.states(&ctx.context.client, &names, now).await;
     for one in &mut found {
         let Some(node) = node_by_uid.get(&one.uid).and_then(|name| nodes.get(name)) else { continue };
-        (one.lost, one.cordoned) = (node.gone, node.cordoned);
+        one.lost = node.gone;
+        one.cordoned = node.cordoned;
         one.unreachable = node.unreachable_since.is_some();
     }
 
-    let (cache, shard) = (&ctx.context.fleet, ctx.shard.uid().unwrap_or_default());
+    let cache = &ctx.context.fleet;
+    let shard = ctx.shard.uid().unwrap_or_default();
     for one in &mut found {
         // One failed poll does not make a recorder unresponsive. A recent poll response still shows that the recorder
         // is alive, as a recent webhook report does.

@@ -34,7 +34,8 @@ pub(super) async fn write(ctx: &GroupContext<'_>, mut groups: Vec<GroupStatus>) 
         return Ok(());
     }
 
-    let (name, namespace) = (ctx.shard.name_any(), ctx.shard.namespace().unwrap_or_default());
+    let name = ctx.shard.name_any();
+    let namespace = ctx.shard.namespace().unwrap_or_default();
     let api: Api<DeserializeGuard<JitsiShard>> = Api::namespaced(ctx.context.client.clone(), &namespace);
     let document = json!({
         "apiVersion": JitsiShard::api_version(&()),
@@ -69,10 +70,10 @@ fn is_due(
         return false;
     }
 
-    let plain = |list: &[GroupStatus]| -> Vec<GroupStatus> {
+    let without_stress = |list: &[GroupStatus]| -> Vec<GroupStatus> {
         list.iter().map(|group| GroupStatus { stress: None, why: None, ..group.clone() }).collect()
     };
-    if plain(before) != plain(groups) {
+    if without_stress(before) != without_stress(groups) {
         return true;
     }
 

@@ -23,20 +23,15 @@ impl JitsiReconciler<'_> {
     /// Adopts the shards that have lost their owner, as in a restore. A shard of which only the objects remain is
     /// created again, because the proxies still route to its Service. Returns whether anything was written.
     pub(super) async fn adopt_shards(&self) -> Result<bool, apply::Error> {
-        let (client, model) = (&self.context.client, &self.model);
+        let client = &self.context.client;
+        let model = &self.model;
         let mut written = false;
 
         for shard in self.shards_in_namespace.iter().filter(|shard| ownership::is_orphan(&shard.metadata)) {
             if shard.labels().get(JITSI_LABEL) == Some(&model.name) {
                 let resource = ApiResource::erase::<JitsiShard>(&());
-                ownership::adopt(
-                    client,
-                    &self.context.leadership,
-                    &resource,
-                    &shard.metadata,
-                    &model.owner.reference(),
-                )
-                .await?;
+                let owner = model.owner.reference();
+                ownership::adopt(client, &self.context.leadership, &resource, &shard.metadata, &owner).await?;
                 written = true;
             }
         }
@@ -47,10 +42,11 @@ impl JitsiReconciler<'_> {
             let Some(name) = service.labels().get(SHARD_LABEL) else { continue };
             let exists = self.reserved_names.contains(name)
                 || self.shards_in_namespace.iter().any(|shard| shard.name_any() == *name);
-            if !exists
+            let is_left_over = !exists
                 && ownership::is_orphan(&service.metadata)
-                && service.name_any() == build::name(name, build::Component::Web)
-            {
+                && service.name_any() == build::name(name, build::Component::Web);
+
+            if is_left_over {
                 let mut regions = model.regions.iter().flatten();
                 let region = regions.find(|region| service.labels().get(REGION_LABEL) == Some(region));
                 self.apply_shard(name, None, region.map(String::as_str).or(model.region(0))).await?;
@@ -79,8 +75,8 @@ impl JitsiReconciler<'_> {
         let mut refusals = Refusals::default();
         for (number, action) in (1..).zip(&plan.actions) {
             if refusals.keep(self.act(action, &mut present).await)?.is_some() {
-                notes_to_publish
-                    .extend(plan.notes.iter().filter(|(after, _)| *after == number).map(|(_, note)| note.clone()));
+                let notes = plan.notes.iter().filter(|(after, _)| *after == number).map(|(_, note)| note.clone());
+                notes_to_publish.extend(notes);
             }
         }
         refusals.end()

@@ -59,7 +59,8 @@ impl<'a> JitsiReconciler<'a> {
         live.retain_own(&model.owner);
 
         let api: Api<DeserializeGuard<JitsiShard>> = Api::namespaced(context.client.clone(), &model.namespace);
-        let (mut all, mut reserved_names) = (Vec::new(), Vec::new());
+        let mut all = Vec::new();
+        let mut reserved_names = Vec::new();
         for shard in read("list the JitsiShards", pass::list(&api, "")).await? {
             match shard.0 {
                 Ok(shard) if is_retained(&shard) => reserved_names.push(shard.name_any()),

@@ -57,10 +57,11 @@ impl JitsiReconciler<'_> {
             Some(_) => ready == 0 && old.ready_shards == 0,
         };
         let enough = usize::try_from(ready).unwrap_or_default() >= self.model.shards;
+        let is_unavailable = (ready == 0 || proxy.is_some()) && self.model.shards > 0;
         let phase = match (self.model.paused, settled, enough) {
             (true, _, _) => Phase::Paused,
             (_, true, true) => Phase::Ready,
-            (_, _, _) if (ready == 0 || proxy.is_some()) && self.model.shards > 0 => {
+            (_, _, _) if is_unavailable => {
                 if is_starting {
                     Phase::Starting
                 } else {

@@ -25,7 +25,8 @@ impl JitsiReconciler<'_> {
         refused: Option<&apply::Error>,
         missing: Option<&str>,
     ) -> Result<Rollout, apply::Error> {
-        let (context, model) = (self.context, &self.model);
+        let context = self.context;
+        let model = &self.model;
 
         let mut rollout = Rollout::default();
         if let Some(obstacle) = refused.and_then(apply::Error::obstacle) {
@@ -42,9 +43,8 @@ impl JitsiReconciler<'_> {
             rollout.add("its shards to be created".to_owned(), false);
         }
 
-        let pods =
-            observe::pods(&context.client, &model.namespace, &format!("{JITSI_LABEL}={},!{SHARD_LABEL}", model.name))
-                .await?;
+        let selector = format!("{JITSI_LABEL}={},!{SHARD_LABEL}", model.name);
+        let pods = observe::pods(&context.client, &model.namespace, &selector).await?;
         // Without a shard, the proxies never become ready.
         if model.shards > 0 {
             rollout.add_objects(&self.live, &objects.all(), &pods, context.now());
@@ -80,9 +80,8 @@ impl JitsiReconciler<'_> {
             }
         }
 
-        status
-            .is_none_or(|status| status.rolled_out.is_none())
-            .then(|| (format!("{name} to apply the latest changes"), false))
+        let is_pending = status.is_none_or(|status| status.rolled_out.is_none());
+        is_pending.then(|| (format!("{name} to apply the latest changes"), false))
     }
 
     /// Keeps the shards without TURN in service until a newly enabled TURN server runs. Their replacements would
@@ -97,8 +96,10 @@ impl JitsiReconciler<'_> {
             self.model.sample.turn_server.is_some() && shards.all(|shard| shard.spec.template.turn_server().is_none());
         let has_enough = view.iter().filter(|shard| shard.phase == Some(Phase::Ready) && !shard.cordoned).count()
             >= self.model.shards;
-        if is_new && !is_running && has_enough && plan.actions.iter().any(|action| matches!(action, Action::Create(_)))
-        {
+        let creates_shards = plan.actions.iter().any(|action| matches!(action, Action::Create(_)));
+
+        let must_wait = is_new && !is_running && has_enough && creates_shards;
+        if must_wait {
             *plan = Plan {
                 waiting_for: Some("the TURN server before the shards are replaced".to_owned()),
                 ..Plan::default()

@@ -39,7 +39,9 @@ impl JitsiReconciler<'_> {
     }
 
     pub(super) async fn apply_shared_objects(&self, objects: &JitsiObjects) -> Result<(), apply::Error> {
-        let (client, leadership, all) = (&self.context.client, &self.context.leadership, objects.all());
+        let client = &self.context.client;
+        let leadership = &self.context.leadership;
+        let all = objects.all();
 
         // No objects are pruned after a rejected write, because an old object may still be needed in place of the
         // rejected one.
@@ -76,7 +78,8 @@ impl JitsiReconciler<'_> {
         let secrets = [build::turn_secret_name(jitsi), jigasi_secret_name(jitsi)];
         let mut in_use = Vec::from(secrets.map(|name| Secret { metadata: named(name), ..Secret::default() }.into()));
 
-        let (media, turn) = (build::name(jitsi, Component::Media), build::name(jitsi, Component::Turn));
+        let media = build::name(jitsi, Component::Media);
+        let turn = build::name(jitsi, Component::Turn);
         if is_obsolete("Deployment", &media) && self.has_pods(&build::routed_bridges(jitsi)).await? {
             in_use.extend(build::routers(&self.model, self.kinds));
         }
@@ -93,7 +96,8 @@ impl JitsiReconciler<'_> {
     /// Lets Karpenter evict the media routers on nodes that are being removed. An evicted router forwards its calls
     /// until they end. Returns whether there are routers, whose nodes must be checked again.
     pub(super) async fn release_routers(&self) -> Result<bool, apply::Error> {
-        let (context, model) = (self.context, &self.model);
+        let context = self.context;
+        let model = &self.model;
         if model.paused || self.live.get("Deployment", &build::name(&model.name, Component::Media)).is_none() {
             return Ok(false);
         }
@@ -117,9 +121,8 @@ impl JitsiReconciler<'_> {
         let proxies = self.model.edge.as_ref().is_some_and(|edge| edge.proxy.replicas > 0);
         let routers = self.model.sample.bridges.exposure == ExposureType::Router;
 
-        for (wanted, component, what) in
-            [(proxies, Component::Proxy, "a proxy"), (routers, Component::Media, "a media router")]
-        {
+        let required = [(proxies, Component::Proxy, "a proxy"), (routers, Component::Media, "a media router")];
+        for (wanted, component, what) in required {
             if wanted && let Some(why) = self.why_unready(component).await? {
                 return Ok(Some(format!("{what} to be ready{why}")));
             }

@@ -19,8 +19,9 @@ impl ShardReconciler<'_> {
         let OwnerState::Alive(jitsi) = &self.owner else { return Ok(false) };
         pass::require_fresh().await;
 
-        let (client, shard, namespace) =
-            (&self.context.client, self.shard.name_any(), self.shard.namespace().unwrap_or_default());
+        let client = &self.context.client;
+        let shard = self.shard.name_any();
+        let namespace = self.shard.namespace().unwrap_or_default();
 
         let secrets: Api<Secret> = Api::namespaced(client.clone(), &namespace);
         let secret = read("get the admin token", secrets.get_opt(&admin_secret_name(&jitsi.name))).await?;

@@ -62,7 +62,8 @@ impl ShardReconciler<'_> {
         state: Option<ShardState>,
         signalling: &Signalling,
     ) -> Result<(), Error> {
-        let (context, name) = (self.context, self.shard.name_any());
+        let context = self.context;
+        let name = self.shard.name_any();
 
         let (Some(model), Some(mut objects)) = (&self.model, objects) else { return self.publish_state(state).await };
         if model.web.external_scaling {
@@ -92,7 +93,8 @@ impl ShardReconciler<'_> {
             due.retain(|object| **object != objects.prosody);
         }
 
-        let (client, leadership) = (&context.client, &context.leadership);
+        let client = &context.client;
+        let leadership = &context.leadership;
         ownership::adopt_all(client, leadership, &model.owner, &self.live, &kept).await?;
         let written = apply(client, leadership, &self.live, &due).await?;
 
@@ -113,13 +115,8 @@ impl ShardReconciler<'_> {
         }
 
         let evictable = self.observation.cordoned.as_ref().filter(|_| !self.eviction().is_refused());
-        for pod in self
-            .observation
-            .pods
-            .iter()
-            .map(PodView)
-            .filter(|pod| SIGNALLING.iter().any(|one| pod.component() == Some(one.as_str())))
-        {
+        let pods = self.observation.pods.iter().map(PodView);
+        for pod in pods.filter(|pod| SIGNALLING.iter().any(|one| pod.component() == Some(one.as_str()))) {
             let may_leave = evictable.zip(pod.node_name()).is_some_and(|(on, node)| on.signalling_nodes.contains(node));
             disruption::allow(context, pod.0, may_leave).await?;
         }

@@ -53,16 +53,21 @@ pub(super) async fn observe_shard(
     live: &LiveObjects,
     published_state: Option<ShardState>,
 ) -> Result<ShardObservation, apply::Error> {
-    let (name, namespace, now) = (shard.name_any(), shard.namespace().unwrap_or_default(), context.now());
+    let name = shard.name_any();
+    let namespace = shard.namespace().unwrap_or_default();
+    let now = context.now();
+
     let none = ShardStatus::default();
     let status = shard.status.as_ref().unwrap_or(&none);
-    let (client, pod_client) = (&context.client, &*context.media);
+    let client = &context.client;
+    let pod_client = &*context.media;
     let since = |kind| false_since(&status.conditions, kind);
 
     let pods = observe::pods(client, &namespace, &format!("{SHARD_LABEL}={name}")).await?;
     let shard_pods = ShardPods::of(&pods, since(kinds::SIGNALLING), now);
     let all = observe::jicofo_stats(pod_client, &shard_pods.jicofo).await;
-    let (jicofo, conferences) = (JicofoStats::any(&all), JicofoStats::conferences(&all));
+    let jicofo = JicofoStats::any(&all);
+    let conferences = JicofoStats::conferences(&all);
 
     // A shard that was never published to the proxies cannot have participants.
     let confirmed_empty = published_state.is_none() || (conferences == Ok(0) && shard_pods.steady);
@@ -145,20 +150,21 @@ pub(super) async fn elsewhere(context: &Context, failed_shard: &JitsiShard) -> R
     Ok(all.iter().filter_map(|other| other.0.as_ref().ok()).any(|other| can_take_over(other, failed_shard)))
 }
 
-/// Returns whether `other` accepts conferences and can replace `lost`: both must have the same owner and domain.
+/// Returns whether `other` accepts conferences and can replace `failed_shard`. Both must have the same owner and
+/// domain.
 fn can_take_over(other: &JitsiShard, failed_shard: &JitsiShard) -> bool {
     let jitsi = |shard: &JitsiShard| {
         let owner = shard.owner_references().iter().find(|owner| owner.controller == Some(true));
         owner.map(|owner| owner.uid.clone())
     };
-    let takes = |status: &ShardStatus| (status.phase, status.state) == (Some(Phase::Ready), Some(ShardState::Ready));
-    other.uid() != failed_shard.uid()
+    let is_ready = |status: &ShardStatus| (status.phase, status.state) == (Some(Phase::Ready), Some(ShardState::Ready));
+
+    let is_sibling = other.uid() != failed_shard.uid()
         && jitsi(other) == jitsi(failed_shard)
-        && other.spec.template.domain == failed_shard.spec.template.domain
-        && !other.spec.drain
-        && !other.spec.standby
-        && other.metadata.deletion_timestamp.is_none()
-        && other.status.as_ref().is_some_and(takes)
+        && other.spec.template.domain == failed_shard.spec.template.domain;
+    let is_in_service = !other.spec.drain && !other.spec.standby && other.metadata.deletion_timestamp.is_none();
+
+    is_sibling && is_in_service && other.status.as_ref().is_some_and(is_ready)
 }
 
 #[cfg(test)]

@@ -45,7 +45,8 @@ impl<'a> ShardReconciler<'a> {
         owner: OwnerState,
     ) -> Result<Self, Error> {
         let InForce { resource: shard, model, rejection, revision } = found;
-        let (name, namespace) = (shard.name_any(), shard.namespace().unwrap_or_default());
+        let name = shard.name_any();
+        let namespace = shard.namespace().unwrap_or_default();
 
         let kinds = context.kinds().await?;
         let selector = format!("{SHARD_LABEL}={name}");

@@ -43,7 +43,8 @@ impl ShardReconciler<'_> {
     ) -> ShardStatus {
         let name = self.shard.name_any();
         let counts = |kind, component| observation::counts(&self.status, &self.live, &name, kind, component);
-        let (bridges, recorders) = (counts(GroupKind::Jvb, Component::Jvb), counts(GroupKind::Jibri, Component::Jibri));
+        let bridges = counts(GroupKind::Jvb, Component::Jvb);
+        let recorders = counts(GroupKind::Jibri, Component::Jibri);
 
         let mut phase = shard::phase(view, &drain.progress);
         let mut waiting_for = match &drain.progress {
@@ -238,7 +239,8 @@ impl ShardReconciler<'_> {
     /// Returns the `BridgesAvailable` condition, with the number of bridges.
     fn bridges(&self, counts: Option<&Counts>) -> Fact {
         let bridges = &self.observation.bridges;
-        let (number, wanted) = (bridges.number(), bridges.wanted.unwrap_or_default());
+        let number = bridges.number();
+        let wanted = bridges.wanted.unwrap_or_default();
 
         // External bridges are counted too, so the number can exceed the desired count.
         let of = if number > wanted { String::new() } else { format!(" of {wanted}") };

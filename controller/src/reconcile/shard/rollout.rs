@@ -17,7 +17,9 @@ impl ShardReconciler<'_> {
         let mut rollout = Rollout::default();
         let (Some(model), Some(objects)) = (&self.model, objects) else { return rollout };
 
-        let (refusals, uid, now) = (&self.context.fleet.refusals, &model.owner.uid, self.context.now());
+        let refusals = &self.context.fleet.refusals;
+        let uid = &model.owner.uid;
+        let now = self.context.now();
 
         if let Some(obstacle) = refusals.of_objects(uid) {
             rollout.add(obstacle, true);

@@ -43,7 +43,8 @@ pub(in crate::reconcile::groups) async fn execute(
     let api: Api<Pod> = Api::namespaced(ctx.context.client.clone(), &ctx.model.namespace);
 
     let mut marks = Vec::new();
-    let (mut deletes, mut creates) = (Vec::new(), Vec::new());
+    let mut deletes = Vec::new();
+    let mut creates = Vec::new();
     for action in actions {
         match action {
             Action::Mark { uid, busy, .. } => marks.push((uid, busy)),
@@ -55,7 +56,8 @@ pub(in crate::reconcile::groups) async fn execute(
 
     let mut first_error = mark_all(ctx, &api, &found, &marks, &mut notes).await.err();
 
-    let (mut ended, mut retired, mut launched) = (Vec::new(), Vec::new(), Vec::new());
+    let mut ended = Vec::new();
+    let mut retired = Vec::new();
     for (name, uid, why) in deletes {
         let Some(recorder) = found.iter().find(|recorder| recorder.uid == uid) else { continue };
         let deleted = delete(ctx, &api, recorder, why).await;
@@ -79,6 +81,7 @@ pub(in crate::reconcile::groups) async fn execute(
         }
     }
 
+    let mut launched = Vec::new();
     for (name, protected_until) in creates {
         let webhook = ctx.context.defaults.webhook.as_ref().filter(|webhook| webhook.has_key());
         let settings = RecorderSettings { name: &name, webhook, protected_until, unsettled: !ctx.env_current };
@@ -187,7 +190,8 @@ async fn mark_one<'a>(
 /// again, and is deleted only if its pod has not changed since that check. If a recording starts between the check and
 /// the deletion, the preStop hook lets the recording finish.
 async fn delete(ctx: &GroupContext<'_>, api: &Api<Pod>, recorder: &Recorder, why: DeleteReason) -> Result<bool, Error> {
-    let (name, uid) = (recorder.name.as_str(), recorder.uid.as_str());
+    let name = recorder.name.as_str();
+    let uid = recorder.uid.as_str();
 
     let mut version = None;
     if why.careful() {
