@@ -213,10 +213,12 @@ impl Rest {
         if self.protected_api == Switch::Off {
             return Ok(Guard::Open);
         }
+
         let non_empty = |list: &[String]| -> Vec<String> {
             list.iter().map(|one| one.trim().to_owned()).filter(|one| !one.is_empty()).collect()
         };
         let rules = Rules { audiences: non_empty(&self.asap_jwt_aud), issuers: non_empty(&self.asap_jwt_iss) };
+
         let base = self.asap_pub_key_base_url.as_ref().filter(|base| !base.is_empty());
         let keys = match (base, &self.asap_pub_key_file) {
             (Some(base), _) => auth::server(base, Duration::from_secs(self.asap_pub_key_ttl))
@@ -224,12 +226,14 @@ impl Rest {
             (None, Some(file)) => Keys::file(file.clone()),
             (None, None) => return Ok(Guard::Tokens(Keys::None, rules)),
         };
+
         // A key server often holds the keys of many services. Without these checks, any of them could call this API.
         for (list, flag) in [(&rules.audiences, "--asap-jwt-aud"), (&rules.issuers, "--asap-jwt-iss")] {
             if list.is_empty() {
                 return Err(format!("{flag} is required when public keys are configured"));
             }
         }
+
         Ok(Guard::Tokens(keys, rules))
     }
 }
@@ -266,6 +270,7 @@ pub(crate) fn dispatch_all(
             return if error.use_stderr() { ExitCode::from(EXIT_USAGE) } else { ExitCode::SUCCESS };
         }
     };
+
     match command {
         Command::Run(run) => serve(*run),
         Command::Machines(machines) => match manage_machines {

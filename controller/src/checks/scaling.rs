@@ -34,6 +34,7 @@ pub(crate) fn group(
     let empty = ScalingSpec::default();
     let base = component.scaling.unwrap_or(&empty);
     let shard_scaling = overrides.and_then(|group| group.scaling.as_ref()).unwrap_or(&empty);
+
     let basis = if component.kind.is_recorder() { Basis::Availability } else { Basis::Stress };
     // The thresholds for recorders are the defaults of jitsi-autoscaler. The thresholds for bridges leave headroom:
     // Jicofo treats a stress of 0.8 as overload, and a new bridge takes a few minutes to start. After a scale-down, the
@@ -42,6 +43,7 @@ pub(crate) fn group(
         Basis::Stress => (0.6, 0.3),
         Basis::Availability => (1.0, 2.0),
     };
+
     let min = overrides.and_then(|group| group.min_desired).unwrap_or(component.min);
     let max = overrides.and_then(|group| group.max_desired).unwrap_or_else(|| component.max.max(min));
     problems.check(
@@ -49,6 +51,7 @@ pub(crate) fn group(
         &format!("{}.maxDesired", group_path(component.kind)),
         "must not be less than the minimum number of pods",
     );
+
     macro_rules! pick {
         ($field:ident) => {
             shard_scaling.$field.clone().or_else(|| base.$field.clone())
@@ -69,6 +72,7 @@ pub(crate) fn group(
         time(pick!(grace_period), "gracePeriod", 480),
         time(pick!(protected_time), "protectedTime", 600),
     );
+
     let count = |configured: Option<i32>, default: u32| {
         configured.and_then(|n| u32::try_from(n).ok()).unwrap_or(default).max(1)
     };
@@ -83,6 +87,7 @@ pub(crate) fn group(
         up_periods: count(pick!(scale_up_periods_count), 2),
         down_periods: count(pick!(scale_down_periods_count), 4),
     };
+
     let ordered = match basis {
         Basis::Stress => options.down_threshold <= options.up_threshold,
         Basis::Availability => options.down_threshold >= options.up_threshold,
@@ -97,12 +102,14 @@ pub(crate) fn group(
             }
         },
     );
+
     // An override with thresholds or periods selects threshold-based scaling instead of a fixed number of spares.
     let by_periods = shard_scaling.scale_up_threshold.is_some()
         || shard_scaling.scale_down_threshold.is_some()
         || shard_scaling.scale_period.is_some()
         || shard_scaling.scale_up_periods_count.is_some()
         || shard_scaling.scale_down_periods_count.is_some();
+
     GroupModel {
         kind: component.kind,
         basis,
@@ -150,6 +157,7 @@ fn schedule(
 ) -> Option<ScheduleSpec> {
     let schedule = configured.filter(|schedule| schedule.enabled)?;
     let at = |field: &str| format!("{}.scaling.scheduledScaling.{field}", component.path);
+
     if let Some(zone) = &schedule.timezone
         && jiff::tz::TimeZone::get(zone).is_err()
     {
@@ -160,11 +168,13 @@ fn schedule(
     {
         problems.add(at("smooth"), "must be a duration from '1s' to '30d', such as '30m'");
     }
+
     let mut names = std::collections::BTreeSet::new();
     for period in &schedule.periods {
         if !names.insert(&period.name) {
             problems.add(at("periods"), format!("two periods are named '{}'; give each a unique name", period.name));
         }
+
         let options = &period.scaling_options;
         if let (Some(min), Some(max)) = (options.min_desired, options.max_desired)
             && min > max
@@ -172,6 +182,7 @@ fn schedule(
             problems.add(at("periods"), format!("minDesired is greater than maxDesired in period '{}'", period.name));
         }
     }
+
     Some(schedule)
 }
 

@@ -15,6 +15,7 @@ pub(crate) fn resolve(path: &str, spec: Option<&BridgeStrategy>, problems: &mut 
     let spec = spec.cloned().unwrap_or_default();
     let replicas = spec.replicas.unwrap_or(1);
     let max = spec.max_replicas.filter(|max| *max > 0);
+
     problems.check(
         (0..=1000).contains(&replicas),
         &format!("{path}.strategy.replicas"),
@@ -26,6 +27,7 @@ pub(crate) fn resolve(path: &str, spec: Option<&BridgeStrategy>, problems: &mut 
             format!("must not be less than 'replicas'; set it to at least {replicas}, or remove it"),
         );
     }
+
     let strategy = match spec.kind.unwrap_or_default() {
         StrategyType::Static => Strategy::Static { replicas },
         StrategyType::Daemonset => Strategy::Daemonset,
@@ -33,9 +35,11 @@ pub(crate) fn resolve(path: &str, spec: Option<&BridgeStrategy>, problems: &mut 
             Strategy::Autoscaled { min: replicas, max: max.unwrap_or_else(|| default_max(replicas)) }
         }
     };
+
     if max.is_some() && !matches!(strategy, Strategy::Autoscaled { .. }) {
         problems.warn(format!("{path}.strategy.maxReplicas"), "has no effect without 'type: autoscaled'");
     }
+
     strategy
 }
 
@@ -57,6 +61,7 @@ pub(crate) fn group(
         Strategy::Daemonset => (0, 0, false),
         Strategy::Autoscaled { min, max } => (min, max, true),
     };
+
     let component = GroupSettings { path, kind, min, max, spares: None, autoscale, scaling };
     scaling::group(&component, overrides(kind, groups), problems)
 }

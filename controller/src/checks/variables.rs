@@ -67,6 +67,7 @@ pub(crate) fn check(spec: &ShardTemplate, problems: &mut Problems) {
             "the name must consist of letters, digits and '_', and must not start with a digit",
         );
         advise(&path, name, Some(value), problems);
+
         let host = value.strip_prefix("https://").and_then(|rest| rest.split([':', '/']).next());
         if name == "PUBLIC_URL" && host != Some(&spec.domain) {
             problems.warn(
@@ -81,6 +82,7 @@ pub(crate) fn check(spec: &ShardTemplate, problems: &mut Problems) {
 /// another object.
 pub(crate) fn advise(path: &str, name: &str, value: Option<&str>, problems: &mut Problems) {
     const NEEDS_TLS: &str = "cannot work, because the web servers receive only plain HTTP from the proxies; remove it";
+
     let advice = match (name, value) {
         _ if WIRING.contains(&name) => "overrides a value with which the controller connects the components; remove it",
         ("ENABLE_HTTP_REDIRECT" | "ENABLE_LETSENCRYPT", Some(value)) if may_be_true(value) => NEEDS_TLS,
@@ -97,5 +99,6 @@ pub(crate) fn advise(path: &str, name: &str, value: Option<&str>, problems: &mut
         }
         _ => return,
     };
+
     problems.warn(path, format!("{name} {advice}"));
 }

@@ -168,10 +168,12 @@ impl Machines {
             std::env::vars_os().filter(|(_, value)| !value.is_empty()).filter_map(|(name, _)| name.into_string().ok());
         let (ignored, mut unknown): (Vec<_>, Vec<_>) =
             names.partition(|name| IGNORED_VARIABLES.split(' ').any(|prefix| name.starts_with(prefix)));
+
         let command = Self::augment_args(clap::Command::new("machines"));
         unknown.retain(|name| {
             name.starts_with("ROOMPIN_") && command.get_arguments().all(|one| one.get_env() != Some(name.as_ref()))
         });
+
         if !unknown.is_empty() {
             tracing::warn!(variables = unknown.join(", "), "these variables set no option; see --help");
         }
@@ -198,6 +200,7 @@ impl Machines {
     pub(crate) fn settings(&self) -> Result<Settings, String> {
         let systemd = non_empty(self.systemd_state.as_ref()).and_then(|list| list.split(':').next());
         let state = non_empty(self.state.as_ref()).or(systemd).ok_or("--state (ROOMPIN_STATE) is required")?;
+
         let (timing, seconds) = (&self.timing, Duration::from_secs);
         Ok(Settings {
             state_directory: state.into(),

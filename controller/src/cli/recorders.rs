@@ -72,9 +72,11 @@ impl Recorders {
     /// Fails if the key cannot be read.
     pub fn tokens(&self) -> Result<Option<TokenRules>, String> {
         let Some(file) = &self.webhook_jwt_key else { return Ok(None) };
+
         let describe_error = |error: &dyn std::fmt::Display| format!("--webhook-jwt-key {}: {error}", file.display());
         let text = std::fs::read(file).map_err(|error| describe_error(&error))?;
         let text = String::from_utf8_lossy(&common::text::utf8(text)).into_owned();
+
         Ok(Some(TokenRules {
             keys: jwt::PublicKey::all_of(&text).map_err(|error| describe_error(&error))?,
             rules: jwt::Rules {
@@ -119,9 +121,11 @@ fn parse_selector(text: &str) -> Result<Selector, String> {
     });
     let requirements =
         parts.map(str::trim).filter(|part| !part.is_empty()).map(requirement).collect::<Result<Vec<_>, _>>()?;
+
     if requirements.is_empty() {
         return Err("an empty selector matches every pod; specify a label".to_owned());
     }
+
     let selector = LabelSelector { match_expressions: Some(requirements), match_labels: None };
     Selector::try_from(selector).map_err(|error| error.to_string())
 }
@@ -131,16 +135,19 @@ fn requirement(part: &str) -> Result<LabelSelectorRequirement, String> {
         let key = key.trim();
         let is_valid = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c));
         let values: Option<Vec<String>> = values.map(|all| all.into_iter().map(|one| one.trim().to_owned()).collect());
+
         if key.is_empty() || !is_valid(key) || !values.iter().flatten().all(|value| is_valid(value)) {
             return Err(format!("cannot parse '{part}'; write 'app=jibri' or 'state in (idle,busy)'"));
         }
         Ok(LabelSelectorRequirement { key: key.to_owned(), operator: operator.to_owned(), values })
     };
+
     let list = |text: &'static str| -> Option<(&str, Vec<&str>)> {
         let (key, rest) = part.split_once(text)?;
         let inner = rest.trim().strip_prefix('(')?.strip_suffix(')')?;
         Some((key, inner.split(',').collect()))
     };
+
     if let Some((key, values)) = list(" notin ") {
         return build(key, "NotIn", Some(values));
     }
@@ -153,6 +160,7 @@ fn requirement(part: &str) -> Result<LabelSelectorRequirement, String> {
     if let Some((key, value)) = part.split_once('=') {
         return build(key, "In", Some(vec![value.strip_prefix('=').unwrap_or(value)]));
     }
+
     match part.strip_prefix('!') {
         Some(key) => build(key, "DoesNotExist", None),
         None => build(part, "Exists", None),

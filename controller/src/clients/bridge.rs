@@ -35,6 +35,7 @@ impl BridgeClient for HttpPodClient {
                 let stats: Stats = serde_json::from_slice(&body).map_err(|_| INVALID_RESPONSE.to_owned())?;
                 return stats.report();
             }
+
             // The statistics endpoint is disabled. Fall back to the metrics, which are always available.
             let (status, body) = self.send(Method::GET, at, "/metrics", &[], None).await?;
             require_success(status)?;
@@ -76,6 +77,7 @@ impl Stats {
         // If the number of relayed endpoints is missing, count all endpoints as local. Overestimating is safer.
         let all = self.participants.or(self.endpoints);
         let local = self.local_endpoints.or_else(|| Some(all?.saturating_sub(self.octo_endpoints.unwrap_or(0))));
+
         sanitize(Report {
             at: None,
             stress: self.stress_level,
@@ -109,13 +111,16 @@ fn parse_metrics(page: &str) -> Result<Report, String> {
                 Some(labelled) => labelled.split_once('}')?.1,
                 None => rest,
             };
+
             // Require a space before the value, because the requested name may be a prefix of another metric's name.
             rest.starts_with(' ').then(|| rest.split_whitespace().next()?.parse::<f64>().ok()).flatten()
         })
     };
+
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the value is range-checked")]
     let number = |name: &str| value(name).filter(|v| (0.0..1e9).contains(v)).map(|v| v.ceil() as u64);
     let flag = |name: &str| value(name).map(|v| v != 0.0);
+
     sanitize(Report {
         at: None,
         stress: value("jitsi_jvb_stress"),

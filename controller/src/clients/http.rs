@@ -80,6 +80,7 @@ impl HttpPodClient {
         if !query.is_empty() {
             url.query_pairs_mut().extend_pairs(query);
         }
+
         let mut request = self.client.request(method, url);
         if let Some(value) = &self.authorization {
             request = request.header("authorization", value);
@@ -87,8 +88,10 @@ impl HttpPodClient {
         if let Some(body) = body {
             request = request.header("content-type", "application/json").body(body);
         }
+
         let mut response = request.send().await.map_err(|error| reason(&error))?;
         let status = response.status();
+
         let mut text = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(|error| reason(&error))? {
             if text.len() + chunk.len() > MAX_RESPONSE_BYTES {
@@ -96,6 +99,7 @@ impl HttpPodClient {
             }
             text.extend_from_slice(&chunk);
         }
+
         Ok((status, text))
     }
 

@@ -30,15 +30,18 @@ impl Definition for Etherpad {
 
     fn validate_jitsi(&self, spec: &JitsiSpec, defaults: &Defaults, model: &mut JitsiModel, problems: &mut Problems) {
         let Some(etherpad) = spec.etherpad.as_ref().filter(|etherpad| etherpad.enabled) else { return };
+
         model.services.etherpad = Some(EtherpadModel {
             pod: ETHERPAD.pod_model(&etherpad.pod, &spec.template, defaults, problems),
             claim: etherpad.claim_name.as_ref().map(ToString::to_string),
         });
         ETHERPAD.add_web_variable(model, problems);
+
         if etherpad.names.is_some() && spec.template.variables.contains_key(RANDOM_NAMES) {
             let advice = "this variable overrides spec.etherpad.names; remove the variable";
             problems.warn(format!("spec.variables.{RANDOM_NAMES}"), advice);
         }
+
         // Room names are Jicofo's default, so that choice needs no variable and replaces no shard.
         if etherpad.names.unwrap_or_default() == PadNames::Random {
             model.template.variables.entry(RANDOM_NAMES.to_owned()).or_insert_with(|| "1".to_owned());

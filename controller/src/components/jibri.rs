@@ -109,6 +109,7 @@ impl Definition for Jibri {
 
     fn shard_wiring(&self, model: &ShardModel) -> Option<Wiring> {
         objects::of_kind(model, self.kind())?;
+
         let mut shared_variables = vec![("ENABLE_RECORDING", "1".to_owned())];
         match self {
             Self::Recorder => shared_variables.extend([
@@ -122,6 +123,7 @@ impl Definition for Jibri {
                 format!("{}@{}", objects::SIP_BREWERY, env::internal_muc_domain(model)),
             )),
         }
+
         // Any client of this port can start and stop recordings, so Prometheus is not allowed to connect.
         let listeners = vec![Listener::tcp(objects::HTTP_PORT, &[Client::Controller]).with_metrics("http")];
         Some(Wiring { listeners, shared_variables, ..Wiring::default() })

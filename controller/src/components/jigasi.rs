@@ -78,6 +78,7 @@ impl Definition for Jigasi {
             let selector = SecretKeySelector { name: secret.clone(), key: SIP_URI.to_owned(), optional: Some(true) };
             (Component::Jicofo, env::from_secret(SIP_URI, selector))
         });
+
         Some(Wiring {
             // Audio arrives from any address of the SIP provider, on ports that are negotiated per call.
             listeners: vec![Listener::public_udp(), Listener::tcp(objects::HTTP_PORT, &[Client::Controller])],

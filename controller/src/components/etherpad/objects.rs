@@ -19,6 +19,7 @@ pub(super) fn parts(model: &EtherpadModel) -> Parts {
         volume.persistent_volume_claim =
             Some(PersistentVolumeClaimVolumeSource { claim_name: claim.clone(), read_only: None });
     }
+
     // `ADMIN_PASSWORD` is not set, so Etherpad creates no administrator.
     let variables = [
         ("DB_TYPE", "sqlite"),
@@ -35,6 +36,7 @@ pub(super) fn parts(model: &EtherpadModel) -> Parts {
         ("EP__updates__tier", "off"),
     ]
     .map(|(name, value)| env::value(name, value));
+
     Parts {
         // The default listening address does not work in IPv6 clusters.
         env: variables.into_iter().chain([env::field("IP", "status.podIP")]).collect(),

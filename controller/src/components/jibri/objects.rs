@@ -92,12 +92,14 @@ pub(crate) fn recorder(shard: &WiredShard<'_>, kind: GroupKind, settings: &Recor
     let model = shard.model;
     let template = with_overlays(shard, kind)?;
     let (meta, mut spec) = (template.metadata.unwrap_or_default(), template.spec.unwrap_or_default());
+
     // The kubelet restarts a crashed process with back-off. A process that exits successfully stays stopped.
     spec.restart_policy = Some("OnFailure".to_owned());
     if let (Some(webhook), Some(container)) = (settings.webhook, spec.containers.first_mut()) {
         let subscriber = webhook.subscriber(&model.namespace, settings.name);
         container.env.get_or_insert_default().push(env::value("ROOMPIN_WEBHOOK", &subscriber));
     }
+
     let mut metadata = shard_meta(model, settings.name.to_owned(), kind.as_str());
     metadata.labels.get_or_insert_default().extend(meta.labels.unwrap_or_default());
     let annotations = metadata.annotations.get_or_insert_default();
@@ -106,11 +108,13 @@ pub(crate) fn recorder(shard: &WiredShard<'_>, kind: GroupKind, settings: &Recor
     if settings.webhook.is_some() {
         annotations.insert(RECORDING_OUTCOME.to_owned(), String::new());
     }
+
     let revision = if settings.unsettled { UNSETTLED.to_owned() } else { revision(shard, kind)? };
     annotations.insert(TEMPLATE_REVISION.to_owned(), revision);
     if let Some(until) = settings.protected_until {
         annotations.insert(PROTECTED_UNTIL.to_owned(), until.to_string());
     }
+
     Some(Pod { metadata, spec: Some(spec), status: None })
 }
 
@@ -128,6 +132,7 @@ pub(super) fn template(shard: &WiredShard<'_>, kind: GroupKind) -> Option<PodTem
     let recorders = of_kind(model, kind)?;
     let component = Component::from(kind);
     let files = files();
+
     let mut defaults = vec![
         ("JIBRI_RECORDING_DIR", "/storage/recordings"),
         ("JIBRI_FINALIZE_RECORDING_SCRIPT_PATH", "/config/finalize.sh"),
@@ -144,6 +149,7 @@ pub(super) fn template(shard: &WiredShard<'_>, kind: GroupKind) -> Option<PodTem
             ("S3_REGION", bucket.region.as_str()),
         ]);
     }
+
     let mut env = shard.container_env(component, &defaults);
     env::set_default(&mut env, env::field("JIBRI_INSTANCE_ID", "metadata.name"));
     if kind == GroupKind::SipJibri {
@@ -151,6 +157,7 @@ pub(super) fn template(shard: &WiredShard<'_>, kind: GroupKind) -> Option<PodTem
         let room = shard.shared_env.get(SIP_BREWERY_MUC).and_then(|room| room.split('@').next()).unwrap_or(SIP_BREWERY);
         env.push(env::value("JIBRI_BREWERY_MUC", &env::with_references(room)));
     }
+
     env.extend(env::passwords(model, PASSWORDS));
     if let Some(bucket) = &recorders.bucket {
         env.push(env::secret("S3_ACCESS_KEY", &bucket.secret, "ACCESS_KEY"));
@@ -169,6 +176,7 @@ pub(super) fn template(shard: &WiredShard<'_>, kind: GroupKind) -> Option<PodTem
     if let Some(script) = &recorders.finalize {
         volumes.push(pod::file("roompin-finalize", script, "finalize.sh", "/config/custom-finalize.sh", Some(0o555)));
     }
+
     // A recording that waits for its bucket must get corrected keys without a restart.
     let has_custom_keys = recorders.pod.env.iter().any(|variable| variable.name == "S3_SECRET_KEY");
     if let Some(bucket) = recorders.bucket.as_ref().filter(|_| !has_custom_keys) {
@@ -178,6 +186,7 @@ pub(super) fn template(shard: &WiredShard<'_>, kind: GroupKind) -> Option<PodTem
     let annotations = [("apps.jit.si/files-checksum".to_owned(), checksum(&files))].into();
     let health = ["/bin/sh", "-c", HEALTH_CHECK];
     let deadline = i64::try_from(recorders.deadline.as_secs()).unwrap_or(i64::MAX);
+
     Some(pod::template(
         &recorders.pod,
         Parts {

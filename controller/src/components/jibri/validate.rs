@@ -27,10 +27,12 @@ pub(super) fn dependencies(path: &str, jibri: &RecorderSpec) -> Vec<Dependency> 
             UNSAFE_IN_QUOTES,
         )
     });
+
     let script = jibri
         .finalize_script
         .as_ref()
         .map(|script| dependency::config_map(&format!("{path}.finalizeScriptCM"), script, "finalize.sh"));
+
     bucket.into_iter().chain(script).collect()
 }
 
@@ -43,12 +45,14 @@ pub(super) fn settings(
 ) -> RecordersModel {
     let replicas = jibri.replicas.unwrap_or(1);
     problems.check((0..=1000).contains(&replicas), &format!("{path}.replicas"), "must be a number from 0 to 1000");
+
     let max = jibri.max_replicas.filter(|max| *max > 0).unwrap_or_else(|| default_max(replicas));
     problems.check(
         max >= replicas,
         &format!("{path}.maxReplicas"),
         "must not be less than 'replicas'; increase or remove it",
     );
+
     let component = GroupSettings {
         path,
         kind,
@@ -58,6 +62,7 @@ pub(super) fn settings(
         autoscale: true,
         scaling: jibri.scaling.as_ref(),
     };
+
     RecordersModel {
         pod: input.official_pod("jibri", path, Some(&jibri.pod), requests("1", "2Gi"), problems),
         group: scaling::group(&component, overrides(kind, input.groups), problems),

@@ -32,6 +32,7 @@ pub(super) fn template(shard: &WiredShard<'_>) -> PodTemplateSpec {
     ];
     let mut env = shard.container_env(JICOFO, &defaults);
     env.extend(env::passwords(model, PASSWORDS));
+
     pod::template(
         &model.jicofo,
         Parts {

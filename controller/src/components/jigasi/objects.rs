@@ -106,6 +106,7 @@ fn script(model: &ShardModel, script: &str) -> String {
 /// Adds an init container that waits for Prosody, with the image, environment and privileges of the main container.
 fn with_init_container(model: &ShardModel, mut template: PodTemplateSpec) -> PodTemplateSpec {
     let Some(spec) = &mut template.spec else { return template };
+
     let init = spec.containers.first().cloned().map(|main| Container {
         name: "prosody-is-ready".to_owned(),
         command: Some(["/bin/bash", "-c", &script(model, WAIT_FOR_PROSODY)].map(str::to_owned).to_vec()),
@@ -117,6 +118,7 @@ fn with_init_container(model: &ShardModel, mut template: PodTemplateSpec) -> Pod
         security_context: main.security_context,
         ..Default::default()
     });
+
     spec.init_containers.get_or_insert_default().extend(init);
     template
 }
@@ -132,21 +134,25 @@ pub(super) fn template(shard: &WiredShard<'_>, jigasi: &JigasiModel) -> PodTempl
         ("JIGASI_PORT_MAX", last.as_str()),
         ("JIGASI_XMPP_USER", "jigasi"),
     ];
+
     let mut variables = shard.container_env(JIGASI, &defaults);
     let settings = settings(model, &jigasi.pod);
     variables.retain(|variable| variable.name != settings.name);
     variables.push(settings);
     env::set_default(&mut variables, env::field("JIGASI_INSTANCE_ID", "metadata.name"));
     variables.extend(env::passwords(model, PASSWORDS));
+
     let account = jigasi.sip_secret.as_ref().map(|name| EnvFromSource {
         secret_ref: Some(SecretEnvSource { name: name.clone(), optional: None }),
         ..Default::default()
     });
     let grace = i64::try_from(jigasi.graceful.as_secs()).unwrap_or(i64::MAX).saturating_add(EXIT_MARGIN_SECONDS);
+
     // Without a SIP address for test calls, Jigasi never reports itself as healthy.
     let has_test_calls = custom_variable(model, &jigasi.pod, "JIGASI_HEALTH_CHECK_SIP_URI").is_some();
     let ready = if has_test_calls { "/about/health" } else { "/about/stats" };
     let liveness_check = pod::exec(&["/bin/sh", "-c", &script(model, LIVENESS_CHECK)], pod::LIVENESS);
+
     let template = pod::template(
         &jigasi.pod,
         Parts {

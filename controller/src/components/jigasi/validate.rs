@@ -36,6 +36,7 @@ pub(super) fn sip_account(spec: &ShardTemplate, existing: Option<&Existing>, pro
     if is_transcriber(spec, jigasi) {
         return;
     }
+
     let Some(secret) = &jigasi.sip_secret else {
         if !is_set("JIGASI_SIP_URI") || !is_set("JIGASI_SIP_SERVER") {
             problems.warn(
@@ -46,6 +47,7 @@ pub(super) fn sip_account(spec: &ShardTemplate, existing: Option<&Existing>, pro
         }
         return;
     };
+
     let keys = existing.and_then(|existing| existing.secrets.get(&secret.name));
     if !is_set("JIGASI_SIP_SERVER") && keys.is_some_and(|keys| !keys.contains("JIGASI_SIP_SERVER")) {
         problems.warn(
@@ -65,6 +67,7 @@ pub(super) fn settings(spec: &JigasiSpec, input: &SpecInput<'_>, problems: &mut 
         problems
             .add("spec.jigasi.strategy.type", "must be 'static' or 'autoscaled', because Jigasi is not tied to a node");
     }
+
     JigasiModel {
         pod: input.official_pod("jigasi", "spec.jigasi", Some(&spec.pod), requests("500m", "1Gi"), problems),
         group: strategy::group(

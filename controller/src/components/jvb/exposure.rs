@@ -57,6 +57,7 @@ pub(super) fn add_advertised_addresses(env: &mut Vec<EnvVar>, model: &ShardModel
         _ => ip.to_owned(),
     };
     let plain = |value: String| EnvVar { name: ADVERTISED.to_owned(), value: Some(value), value_from: None };
+
     let known_addresses = known_addresses(bridges, instance);
     if !known_addresses.is_empty() {
         let all: Vec<_> = known_addresses.iter().map(|ip| with_port(ip)).collect();
@@ -80,6 +81,7 @@ fn turn_address() -> String {
 pub(super) fn add_turn_address(env: &mut Vec<EnvVar>) {
     let Some(advertised) = env.iter_mut().find(|variable| variable.name == ADVERTISED) else { return };
     let address = turn_address();
+
     if let Some(addresses) = &advertised.value {
         advertised.value = Some(format!("{addresses},{address}"));
     } else {
@@ -94,6 +96,7 @@ pub fn advertised_port(bridges: &BridgesModel, pod: &Pod) -> Option<i32> {
     let env = main_container(pod)?.env.as_ref()?;
     let advertised = env.iter().find(|variable| variable.name == ADVERTISED)?.value.as_ref()?;
     let advertised = advertised.strip_suffix(&format!(",{}", turn_address())).unwrap_or(advertised);
+
     // Skip the addresses from the spec, because their explicit port need not be the Service's port.
     let generated = advertised.split(',').filter(|ip| !bridges.advertise.iter().any(|configured| configured == ip));
     generated.filter_map(|ip| ip.rsplit_once('#')).find_map(|(_, port)| port.parse().ok())
@@ -108,6 +111,7 @@ pub fn service(model: &ShardModel, name: &str) -> Service {
     let metadata = without_controller(shard_meta(model, name.to_owned(), Component::Jvb.as_str()));
     let mut selector = shard_pods(model, Component::Jvb);
     selector.insert(POD_LABEL.to_owned(), name.to_owned());
+
     Service {
         metadata,
         spec: Some(ServiceSpec {

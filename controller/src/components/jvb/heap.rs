@@ -44,10 +44,12 @@ pub(super) fn heap(
     let configured = from_pod.or_else(|| variables.get(VARIABLE).map(|text| Some(text.as_str())));
     // The value is unknown if it comes from a Secret or a ConfigMap.
     let configured = configured.map(|text| text.and_then(parse_size).unwrap_or(MAX_DERIVED_HEAP));
+
     let Some(resources) = &settings.resources else {
         let heap = configured.unwrap_or(DEFAULT_HEAP);
         return (requests("500m", &format!("{}Mi", pod_memory(heap))), heap);
     };
+
     let memory = |list: &Option<BTreeMap<String, Quantity>>| {
         let bytes = amount(&json!(list.as_ref()?.get("memory")?.0))?;
         #[allow(
@@ -58,12 +60,14 @@ pub(super) fn heap(
         Some((bytes / 1_048_576.0) as u64)
     };
     let (limit, request) = (memory(&resources.limits), memory(&resources.requests));
+
     // Exceeding the limit kills the process, whereas exceeding the request is allowed.
     let heap = configured.unwrap_or_else(|| match (limit, request) {
         (Some(limit), _) => heap_for_memory(limit),
         (None, Some(request)) => heap_for_memory(request).max(DEFAULT_HEAP),
         (None, None) => MAX_DERIVED_HEAP,
     });
+
     // The request defaults to the limit.
     if let Some(available) = request.or(limit).filter(|available| *available < pod_memory(heap)) {
         let advice = format!(
@@ -73,6 +77,7 @@ pub(super) fn heap(
         );
         problems.warn("spec.jvb.resources", advice);
     }
+
     (resources.clone(), heap)
 }
 
@@ -84,6 +89,7 @@ fn parse_size(text: &str) -> Option<u64> {
         _ => (text, 'b'),
     };
     let number: u64 = number.parse().ok()?;
+
     match unit {
         'b' => Some(number >> 20),
         'k' => Some(number >> 10),

@@ -43,6 +43,7 @@ pub(super) fn daemon_set(shard: &WiredShard<'_>) -> Object {
     let mut metadata = shard_meta(model, name(&model.name, JVB), JVB.as_str());
     metadata.annotations =
         stop_hook::overlay_annotation(&template, &overlay::apply(&model.overlays, JVB, template.clone()));
+
     DaemonSet {
         metadata,
         spec: Some(DaemonSetSpec {
@@ -75,6 +76,7 @@ fn daemon_set_port(model: &ShardModel) -> Option<i32> {
 pub(crate) fn bridge(shard: &WiredShard<'_>, instance: &InstanceSettings, settled: bool) -> Pod {
     let model = shard.model;
     let mut pod = bare(model, JVB, with_overlays(shard, instance), instance, settled.then(|| revision(shard)));
+
     match (model.bridges.exposure, &mut pod.metadata) {
         (ExposureType::NodePort, metadata) => {
             metadata.labels.get_or_insert_default().insert(exposure::POD_LABEL.to_owned(), instance.name.clone());
@@ -88,6 +90,7 @@ pub(crate) fn bridge(shard: &WiredShard<'_>, instance: &InstanceSettings, settle
         }
         _ => {}
     }
+
     pod.metadata.labels.get_or_insert_default().extend(routed::labels(model, &instance.name));
     if !instance.balancer.addresses.is_empty() {
         pod.metadata
@@ -95,6 +98,7 @@ pub(crate) fn bridge(shard: &WiredShard<'_>, instance: &InstanceSettings, settle
             .get_or_insert_default()
             .insert(BALANCER.to_owned(), instance.balancer.addresses.join(","));
     }
+
     pod
 }
 
@@ -117,6 +121,7 @@ fn with_overlays(shard: &WiredShard<'_>, instance: &InstanceSettings) -> PodTemp
 pub(super) fn template(shard: &WiredShard<'_>, instance: &InstanceSettings) -> PodTemplateSpec {
     let model = shard.model;
     let bridges = &model.bridges;
+
     // A bridge listens on its public port even behind a Service, because it combines an address learned by STUN with
     // the port that it listens on.
     let port = instance.port.filter(|_| bridges.exposure != ExposureType::PodIp).unwrap_or(bridges.port);
@@ -127,6 +132,7 @@ pub(super) fn template(shard: &WiredShard<'_>, instance: &InstanceSettings) -> P
     let servers: Vec<String> =
         [&model.name].into_iter().chain(&instance.serves).map(|s| name(s, Component::Prosody)).collect();
     let servers = servers.join(",");
+
     let mut defaults = vec![
         ("JVB_PORT", port_text.as_str()),
         ("VIDEOBRIDGE_MAX_MEMORY", heap.as_str()),
@@ -144,13 +150,16 @@ pub(super) fn template(shard: &WiredShard<'_>, instance: &InstanceSettings) -> P
     if bridges.shared && !instance.serves.is_empty() {
         defaults.push(("XMPP_SERVER", servers.as_str()));
     }
+
     let routed = routed::variables(model, instance);
     defaults.extend(routed.iter().map(|(name, value)| (*name, value.as_str())));
+
     let mut env: Vec<EnvVar> = shard.container_env(JVB, &defaults);
     add_advertised_addresses(&mut env, model, instance);
     if model.turn_server.is_some() {
         exposure::add_turn_address(&mut env);
     }
+
     for (variable, path) in [
         ("JVB_INSTANCE_ID", "metadata.name"),
         ("JVB_MUC_NICKNAME", "metadata.name"),

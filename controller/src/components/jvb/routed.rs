@@ -59,6 +59,7 @@ pub(super) fn variables(model: &ShardModel, instance: &InstanceSettings) -> Vec<
         let options = format!("-Dvideobridge.ice.ufrag-prefix={}+{keep}", name(model, &instance.name));
         variables.push((JAVA_OPTIONS, options));
     }
+
     if model.bridges.exposure == ExposureType::Router {
         // If the routers' address is private, the bridge must advertise private addresses, or clients would never
         // learn that address.
@@ -66,6 +67,7 @@ pub(super) fn variables(model: &ShardModel, instance: &InstanceSettings) -> Vec<
         let private = known_addresses.is_empty() || known_addresses.iter().any(|address| is_private(address));
         variables.push(("JVB_ADVERTISE_PRIVATE_CANDIDATES", private.to_string()));
     }
+
     variables
 }
 
