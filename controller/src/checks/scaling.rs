@@ -67,11 +67,9 @@ pub(crate) fn group(
             Duration::from_secs(default)
         }),
     };
-    let (period, grace, protected) = (
-        time(pick!(scale_period), "scalePeriod", 60),
-        time(pick!(grace_period), "gracePeriod", 480),
-        time(pick!(protected_time), "protectedTime", 600),
-    );
+    let period = time(pick!(scale_period), "scalePeriod", 60);
+    let grace = time(pick!(grace_period), "gracePeriod", 480);
+    let protected = time(pick!(protected_time), "protectedTime", 600);
 
     let count = |configured: Option<i32>, default: u32| {
         configured.and_then(|n| u32::try_from(n).ok()).unwrap_or(default).max(1)

@@ -28,7 +28,8 @@ pub(super) fn check(jitsi: &Value) -> Result<Accepted, Vec<String>> {
     })
 }
 
-/// Serde does not report the path of a flattened field, so each field of a component is tried alone.
+/// Parses a Jitsi. Serde does not report the path of a flattened field, so after an error each field of a component is
+/// parsed alone.
 fn parse(jitsi: &Value) -> Result<Jitsi, Vec<String>> {
     serde_path_to_error::deserialize(jitsi).map_err(|error| {
         let entries = |map: &Value| map.as_object().cloned().unwrap_or_default();
@@ -45,7 +46,7 @@ fn parse(jitsi: &Value) -> Result<Jitsi, Vec<String>> {
     })
 }
 
-/// Judges the login by the variables that Prosody and Jicofo receive.
+/// Determines who can join, from the variables that Prosody and Jicofo receive.
 fn access(shard: &ShardModel, prosody: &Environment) -> Access {
     let is_on = |name| may_be_true(prosody.get(name));
     if !is_on("ENABLE_AUTH") {
@@ -61,7 +62,7 @@ fn access(shard: &ShardModel, prosody: &Environment) -> Access {
         _ => "a registered account",
     };
 
-    // Jicofo takes a client without a token for logged in, because it connects to the same XMPP domain as the others.
+    // Jicofo treats a client without a token as logged in, because it connects to the same XMPP domain as the others.
     let admits_empty_tokens = TOKEN_METHODS.contains(&method) && is_on("JWT_ALLOW_EMPTY");
     let guests_wait = prosody.waits_for_host() || (prosody.jicofo_checks_login(shard) && !admits_empty_tokens);
 

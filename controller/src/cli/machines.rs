@@ -201,7 +201,8 @@ impl Machines {
         let systemd = non_empty(self.systemd_state.as_ref()).and_then(|list| list.split(':').next());
         let state = non_empty(self.state.as_ref()).or(systemd).ok_or("--state (ROOMPIN_STATE) is required")?;
 
-        let (timing, seconds) = (&self.timing, Duration::from_secs);
+        let timing = &self.timing;
+        let seconds = Duration::from_secs;
         Ok(Settings {
             state_directory: state.into(),
             groups_file: non_empty(self.groups.as_ref()).map(PathBuf::from),

@@ -136,7 +136,8 @@ fn requirement(part: &str) -> Result<LabelSelectorRequirement, String> {
         let is_valid = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c));
         let values: Option<Vec<String>> = values.map(|all| all.into_iter().map(|one| one.trim().to_owned()).collect());
 
-        if key.is_empty() || !is_valid(key) || !values.iter().flatten().all(|value| is_valid(value)) {
+        let is_well_formed = !key.is_empty() && is_valid(key) && values.iter().flatten().all(|value| is_valid(value));
+        if !is_well_formed {
             return Err(format!("cannot parse '{part}'; write 'app=jibri' or 'state in (idle,busy)'"));
         }
         Ok(LabelSelectorRequirement { key: key.to_owned(), operator: operator.to_owned(), values })

@@ -91,7 +91,8 @@ pub struct RecorderSettings<'a> {
 pub(crate) fn recorder(shard: &WiredShard<'_>, kind: GroupKind, settings: &RecorderSettings<'_>) -> Option<Pod> {
     let model = shard.model;
     let template = with_overlays(shard, kind)?;
-    let (meta, mut spec) = (template.metadata.unwrap_or_default(), template.spec.unwrap_or_default());
+    let meta = template.metadata.unwrap_or_default();
+    let mut spec = template.spec.unwrap_or_default();
 
     // The kubelet restarts a crashed process with back-off. A process that exits successfully stays stopped.
     spec.restart_policy = Some("OnFailure".to_owned());

@@ -85,7 +85,8 @@ fn settings(model: &ShardModel, pod: &PodModel) -> EnvVar {
     let port = |name: &str, default: u32| {
         custom_variable(model, pod, name).and_then(|text| text.parse().ok()).unwrap_or(default)
     };
-    let (first, last) = (port("JIGASI_PORT_MIN", PORTS.0), port("JIGASI_PORT_MAX", PORTS.1));
+    let first = port("JIGASI_PORT_MIN", PORTS.0);
+    let last = port("JIGASI_PORT_MAX", PORTS.1);
     let calls = (last.saturating_add(1).saturating_sub(first) / PORTS_PER_CALL).max(1);
 
     let mut defaults = format!("org.jitsi.jigasi.CONFERENCES_THRESHOLD={calls}");
@@ -125,7 +126,8 @@ fn with_init_container(model: &ShardModel, mut template: PodTemplateSpec) -> Pod
 
 pub(super) fn template(shard: &WiredShard<'_>, jigasi: &JigasiModel) -> PodTemplateSpec {
     let model = shard.model;
-    let (first, last) = (PORTS.0.to_string(), PORTS.1.to_string());
+    let first = PORTS.0.to_string();
+    let last = PORTS.1.to_string();
     let defaults = [
         ("SHUTDOWN_REST_ENABLED", "true"),
         // Without this variable, the REST API binds to loopback.

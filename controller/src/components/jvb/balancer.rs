@@ -99,7 +99,8 @@ fn service(bridges: &BridgesModel, metadata: ObjectMeta, pods: Labels) -> Object
 pub(super) fn without_controller(mut metadata: ObjectMeta) -> ObjectMeta {
     for owner in metadata.owner_references.iter_mut().flatten() {
         let OwnerReference { controller, block_owner_deletion, .. } = owner;
-        (*controller, *block_owner_deletion) = (None, None);
+        *controller = None;
+        *block_owner_deletion = None;
     }
     metadata
 }

@@ -59,7 +59,8 @@ pub(super) fn heap(
         )]
         Some((bytes / 1_048_576.0) as u64)
     };
-    let (limit, request) = (memory(&resources.limits), memory(&resources.requests));
+    let limit = memory(&resources.limits);
+    let request = memory(&resources.requests);
 
     // Exceeding the limit kills the process, whereas exceeding the request is allowed.
     let heap = configured.unwrap_or_else(|| match (limit, request) {
