@@ -89,9 +89,11 @@ pub fn parse(line: &[u8]) -> Result<AgentReply, AgentCheckError> {
     if end > MAX_LINE {
         return Err(AgentCheckError::TooLong);
     }
+
     let line = &line[..end];
     let comment_start = line.iter().position(|&b| b == b'#');
     let (tokens, text) = line.split_at(comment_start.unwrap_or(line.len()));
+
     let mut reply = AgentReply::default();
     let mut has_valid_token = false;
     for token in tokens.split(|b| matches!(b, b' ' | b'\t' | b',')).filter(|w| !w.is_empty()) {
@@ -103,6 +105,7 @@ pub fn parse(line: &[u8]) -> Result<AgentReply, AgentCheckError> {
     if !has_valid_token {
         return Err(reply.complaint.unwrap_or(AgentCheckError::Empty));
     }
+
     if let Some(AgentHealth::Down { reason }) = &mut reply.health {
         *reason = text.get(1..).map(printable).filter(|r| !r.is_empty());
     }
@@ -145,6 +148,7 @@ fn number(digits: &[u8], max: u32, token: &[u8]) -> Result<u32, AgentCheckError>
     if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
         return Err(AgentCheckError::UnknownWord(quote_token(token)));
     }
+
     digits
         .iter()
         .try_fold(0u32, |n, d| n.checked_mul(10)?.checked_add(u32::from(d - b'0')))

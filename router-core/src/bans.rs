@@ -73,17 +73,20 @@ impl FromStr for Pattern {
         if text.len() > MAX_PATTERN {
             return Err(PatternError::Long);
         }
+
         let (leading_star, rest) = text.strip_prefix('*').map_or((false, text), |rest| (true, rest));
         let (trailing_star, name) = rest.strip_suffix('*').map_or((false, rest), |name| (true, name));
         if name.contains('*') {
             return Err(PatternError::Star);
         }
+
         let kind = match (leading_star, trailing_star) {
             (false, false) => MatchKind::Exact,
             (false, true) => MatchKind::Prefix,
             (true, false) => MatchKind::Suffix,
             (true, true) => MatchKind::Substring,
         };
+
         // Normalise the pattern in the same way as room names in requests.
         let (scope, text) = match name.rsplit_once('/') {
             None => (Scope::Room, RoomName::new("", name).room().to_owned()),
@@ -95,6 +98,7 @@ impl FromStr for Pattern {
         if text.trim_matches('/').is_empty() {
             return Err(PatternError::Empty);
         }
+
         Ok(Self { scope, kind, text })
     }
 }
@@ -111,6 +115,7 @@ impl FromIterator<Pattern> for Bans {
                 MatchKind::Substring => matcher.substrings.push(text.into()),
             }
         }
+
         for Matcher { exact, prefixes, suffixes, substrings } in [&mut bans.rooms, &mut bans.full_names] {
             exact.sort_unstable();
             exact.dedup();
@@ -147,6 +152,7 @@ impl Matcher {
         {
             return true;
         }
+
         while !has_prefix_of(&self.substrings, &name) {
             if self.substrings.is_empty() || name.next().is_none() {
                 return false;

@@ -373,6 +373,7 @@ impl Cluster {
             Input::Leave => self.leave(now),
             Input::Quit => self.quit(now),
         }
+
         self.flush();
         std::mem::take(&mut self.out)
     }

@@ -33,6 +33,7 @@ impl RiseFall {
             (false, true) if self.level > self.rise => self.level - 1,
             (false, _) => 0,
         };
+
         self.has_verdict |= ok || !self.is_up();
         (self.is_up() != was_up).then_some(!was_up)
     }

@@ -54,10 +54,12 @@ impl Cluster {
         if self.members.state() == ReplicaState::Joining || cannot_place {
             return self.send_urgent(from, Message::Refused { id, why: ClaimRefusal::NotReady });
         }
+
         let mutual = self.claims.pending.get(&key).is_some_and(|pending| {
             let waits_for_sender = matches!(pending.step, Step::Claiming { replica, .. } if replica == from);
             waits_for_sender && owner::order(key, [self.me.id, from].into_iter()).first() == Some(&self.me.id)
         });
+
         self.add_waiter(key, Waiter::Claim { from, id }, options, now);
         if mutual {
             // This replica and the sender have each sent the other a claim for the room. The higher-ranked replica
@@ -71,6 +73,7 @@ impl Cluster {
         if let Some(pin) = self.router.usable(key, now) {
             return self.send_urgent(from, Message::Existing { id, pin });
         }
+
         let first = owner::order(key, [self.me.id, from].into_iter()).first() == Some(&self.me.id);
         if let Some(pending) = self.claims.pending.get_mut(&key)
             && let Step::Proposing { replica, .. } = pending.step
@@ -83,6 +86,7 @@ impl Cluster {
             }
             return;
         }
+
         let inserted = self.router.insert(key, pin, now);
         if matches!(inserted, Err(Refusal::TableFull)) {
             // This replica's table is full, so its requests for the room would get 503. Refuse the proposal, so that no
@@ -90,6 +94,7 @@ impl Cluster {
             self.send_urgent(from, Message::Refused { id, why: ClaimRefusal::TableFull });
             return self.refuse(key, Refusal::TableFull, now);
         }
+
         self.claims.accepted.record(from, key, now);
         self.send_urgent(from, Message::Accepted { id });
         self.resolve(key, inserted, ClaimOutcome::Owner, now);
@@ -184,6 +189,7 @@ impl Cluster {
         if self.members.has_left() {
             return self.respond_with_refusal(waiter, Refusal::Joining);
         }
+
         let claimed = matches!(waiter, Waiter::Claim { .. });
         if let Some(pending) = self.claims.pending.get_mut(&key) {
             if pending.waiters.len() < MAX_WAITERS {
@@ -192,9 +198,11 @@ impl Cluster {
             }
             return self.respond_with_refusal(waiter, Refusal::TableFull);
         }
+
         if self.claims.pending.len() >= MAX_PENDING_ROOMS {
             return self.respond_with_refusal(waiter, Refusal::TableFull);
         }
+
         let deadline = now + self.settings.claim_timeout;
         let pending = PendingRoom {
             waiters: vec![waiter],
@@ -206,6 +214,7 @@ impl Cluster {
             options,
             step: Step::Idle,
         };
+
         self.claims.pending.insert(key, pending);
         self.claims.set_timer(key, deadline);
         self.advance_claim(key, now);
@@ -249,12 +258,14 @@ impl Cluster {
         let ranking = self.ranking(key);
         let Some(pending) = self.claims.pending.get_mut(&key) else { return };
         let joining = self.members.state() == ReplicaState::Joining;
+
         if pending.deadline <= now && joining {
             return self.refuse(key, Refusal::Joining, now);
         }
         if pending.deadline <= now || pending.options.relayed {
             return self.decide(key, now);
         }
+
         let is_waiting_for_us = |replica: ReplicaId| {
             let claims = |waiter: &Waiter| matches!(*waiter, Waiter::Claim { from, .. } if from == replica);
             pending.waiters.iter().any(claims)
@@ -265,10 +276,12 @@ impl Cluster {
                 let id = self.claims.allocate_id(key);
                 let until = self.step_deadline(key, replica, attempt_timeout(self.settings.claim_timeout), now);
                 let Some(pending) = self.claims.pending.get_mut(&key) else { return };
+
                 // Another replica's claim is forwarded at most once, so that claims cannot loop.
                 let relayed = pending.waiters.iter().any(|waiter| matches!(waiter, Waiter::Claim { .. }));
                 pending.step = Step::Claiming { replica, id };
                 pending.step_deadline = until;
+
                 let preference =
                     pending.options.preference.clone().filter(|_| self.gossip.supports(replica, PREFERENCE_VERSION));
                 self.claims.set_timer(key, until);
@@ -308,12 +321,14 @@ impl Cluster {
             // The room's pin arrived in another message in the meantime.
             return self.respond_to_all(key, &pin, decision, ClaimOutcome::Own, now);
         }
+
         let mut preference = None;
         if let Some(pending) = self.claims.pending.get(&key) {
             preference.clone_from(&pending.options.preference);
             let step = pending.step.clone();
             self.claims.cancel_in_flight(&step);
         }
+
         match self.router.choose(key, now, preference.as_ref()) {
             Ok(pin) => self.propose(key, pin, now),
             Err(refusal) => self.refuse(key, refusal, now),
@@ -329,6 +344,7 @@ impl Cluster {
         let second = ranking.into_iter().find(|replica| {
             *replica != self.me.id && !pending.tried.contains(replica) && self.members.is_linked(*replica)
         });
+
         match second {
             Some(replica) if now < pending.deadline => {
                 let id = self.claims.allocate_id(key);
@@ -353,10 +369,12 @@ impl Cluster {
         let fallback = self.ranking(key).first() != Some(&self.me.id);
         let (step, preference) = (pending.step.clone(), pending.options.preference.clone());
         self.claims.cancel_in_flight(&step);
+
         let inserted = match self.router.insert(key, pin, now) {
             Ok(inserted) => inserted,
             Err(refusal) => return self.refuse(key, refusal, now),
         };
+
         self.push_pin(key, now);
         let missed = self.router.missed(inserted.decision, preference.as_ref());
         self.emit(ClusterEvent::Decided { decision: inserted.decision, missed });

@@ -22,12 +22,15 @@ impl Cluster {
     pub(super) fn tick(&mut self, now: Timestamp) {
         let effects = self.members.tick(now);
         self.apply_member_effects(effects, now);
+
         self.handle_claim_timeouts(now);
         self.advance_healing(now);
         self.advance_gossip(now);
         self.advance_join(now);
+
         let chunks = self.snapshot_server.tick(Table(&self.router, now));
         self.send_bulk(chunks);
+
         let joining = self.members.state() == ReplicaState::Joining;
         let repair_peer = |(id, state)| (state != ReplicaState::Joining && !joining).then_some(id);
         let effects = self.repair.tick(self.members.linked().filter_map(repair_peer), Table(&self.router, now), now);
@@ -37,8 +40,10 @@ impl Cluster {
     pub(super) fn link_up(&mut self, node: Node, now: Timestamp) {
         let effects = self.members.link_up(node, now);
         self.apply_member_effects(effects, now);
+
         let status = self.own_status(now);
         self.send_urgent(node.id, Message::Status(status));
+
         self.repair.link_up(node.id);
         self.links_changed(now);
         self.send_tunnel_counts(node.id, now);
@@ -51,11 +56,14 @@ impl Cluster {
             // The replica may have sent a status after it was declared down. No later event would remove that status.
             self.gossip.forget(id);
         }
+
         self.join.link_down(id);
         self.repair.link_down(id);
         self.gossip.link_down(id);
+
         let chunks = self.snapshot_server.link_down(id, Table(&self.router, now));
         self.send_bulk(chunks);
+
         self.on_peer_lost(id, now);
         self.apply_member_effects(effects, now);
     }
@@ -155,6 +163,7 @@ impl Cluster {
         if self.members.state() != ReplicaState::Joining {
             return;
         }
+
         if let Some(since) = self.snapshot_completed_at {
             // An owner confirms placements with the second-ranked replica, so wait until all members are connected.
             let linked = |node: Node| node.id == self.me.id || self.members.is_linked(node.id);
@@ -166,6 +175,7 @@ impl Cluster {
             }
             return;
         }
+
         match self.join.next(self.me.id, self.members.linked(), now) {
             Some(JoinStep::RequestSnapshot(replica)) => {
                 self.out.push(Output::Send { to: replica, lane: Lane::Bulk, message: Message::SnapshotRequest });
@@ -179,6 +189,7 @@ impl Cluster {
         // The state only moves forward: a draining replica never becomes ready again.
         if self.members.state() < state {
             self.members.set_state(state);
+
             // Claims that were waiting for an owner can proceed.
             let waiting = self.claims.idle();
             self.emit(ClusterEvent::MemberState(self.me.id, state));

@@ -219,9 +219,11 @@ impl Cluster {
         self.track_calls(from, &shards, now);
         self.gossip.reports.insert(from, shards);
         self.gossip.protocols.insert(from, protocol);
+
         self.apply_overrides(orders, now);
         let effects = self.members.status(from, state);
         self.apply_member_effects(effects, now);
+
         self.count_votes(now);
         self.retry_idle_claims(now);
     }
@@ -231,6 +233,7 @@ impl Cluster {
         let before = self.shards_marked_down();
         let events = self.router.order_all(orders, now);
         self.emit_shard_events(events);
+
         // Close tunnels only after the overrides are applied, so that clients reconnect to another shard.
         let newly_down = self.shards_marked_down().into_iter().filter(|shard| !before.contains(shard));
         self.out.extend(newly_down.map(Output::CloseShard));
@@ -258,6 +261,7 @@ impl Cluster {
         if changed {
             self.gossip.next_change_report = now + shards.change_interval();
         }
+
         if changed || self.gossip.next_status <= now {
             self.broadcast_status(now);
             self.count_votes(now);
@@ -266,17 +270,20 @@ impl Cluster {
                 self.broadcast_calls(now);
             }
         }
+
         let scan_interval = self.router.limits().0 / 3 / GROUPS;
         // After a long pause, catch up by at most one round, in which each group is broadcast once.
         for _ in 0..GROUPS {
             if self.gossip.next_scan > now {
                 return;
             }
+
             let group = self.gossip.next_group;
             let uses = self.router.used_since(group, now);
             for part in uses.chunks(USES_PER_MESSAGE) {
                 self.broadcast(Lane::Bulk, &Message::Seen(part.to_vec()));
             }
+
             self.gossip.next_group = group.wrapping_add(1);
             self.gossip.next_scan = self.gossip.next_scan + scan_interval;
         }
@@ -286,6 +293,7 @@ impl Cluster {
     /// Broadcasts this replica's status.
     pub(super) fn broadcast_status(&mut self, now: Timestamp) {
         self.gossip.next_status = now + STATUS_INTERVAL;
+
         let weighted: Vec<_> =
             self.router.orders().into_iter().filter(|shard_override| shard_override.weight.is_some()).collect();
         if !weighted.is_empty() {
@@ -293,6 +301,7 @@ impl Cluster {
             // Otherwise the receiver would briefly apply the overrides without weights.
             self.broadcast_if_supported(WEIGHTS_VERSION, &Message::Weights(weighted));
         }
+
         let status = Message::Status(self.own_status(now));
         self.broadcast(Lane::Urgent, &status);
     }
@@ -314,6 +323,7 @@ impl Cluster {
         // replicas' votes count even before this replica has checked the shard.
         let alone = others.clone().next().is_none();
         let own = self.reports(now);
+
         let mut counts: BTreeMap<&ShardName, Votes> = BTreeMap::new();
         for report in others.chain(&own) {
             let votes = counts.entry(&report.shard).or_default();
@@ -321,6 +331,7 @@ impl Cluster {
             votes.voters += 1;
         }
         let votes: Vec<_> = if alone { Vec::new() } else { counts.into_iter().map(|(s, v)| (s.clone(), v)).collect() };
+
         let others = self.members.ready().filter(|id| *id != self.me.id).count();
         let counted = (votes, u32::try_from(others).unwrap_or(u32::MAX).saturating_add(1));
         if counted != self.gossip.votes {

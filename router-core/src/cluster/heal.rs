@@ -138,6 +138,7 @@ impl Cluster {
 
         let later = self.conflicts.timers.split_off(&(now + Duration::from_millis(1)));
         let due = std::mem::replace(&mut self.conflicts.timers, later);
+
         let mut resolutions = Vec::new();
         for key in due.into_values().flatten() {
             let Some(conflict) = self.conflicts.rooms.get(&key) else { continue };

@@ -123,10 +123,12 @@ impl Join {
             // rooms permanently. Keep restarting the timeouts until a snapshot can be requested.
             self.since = now;
         }
+
         self.done = self.should_stop_waiting(me, &linked, now);
         if self.done {
             return Some(JoinStep::Ready);
         }
+
         let replica = self.choose(me, &linked, now)?;
         self.snapshots.retain(|snapshot| snapshot.replica != replica);
         self.snapshots.push(PendingSnapshot { replica, last_activity: now, pins: 0 });
@@ -163,17 +165,20 @@ impl Join {
         if current.is_some_and(|(_, idle)| idle < SNAPSHOT_IDLE_TIMEOUT) {
             return None;
         }
+
         // A draining replica has the table too. It is the only source when a single replica is being replaced.
         let peers_in_state = |state| linked.iter().filter(move |peer| peer.1 == state).map(|peer| peer.0);
         let mut sources: Vec<_> = peers_in_state(ReplicaState::Ready).collect();
         if sources.is_empty() {
             sources.extend(peers_in_state(ReplicaState::Draining));
         }
+
         // Order by a hash of both IDs, so that joining replicas spread over the sources.
         sources.sort_unstable_by_key(|replica| mix(me.0 ^ mix(replica.0)));
         if let Some(replica) = sources.iter().find(|replica| !self.tried.contains(replica)) {
             return Some(*replica);
         }
+
         let retry_due = current.is_none_or(|(_, idle)| idle >= SNAPSHOT_RETRY_TIMEOUT);
         let again = sources.first().copied().filter(|_| retry_due)?;
         self.tried.clear();
@@ -187,6 +192,7 @@ impl Join {
         if age >= MAX_JOIN_TIME || (age >= JOIN_TIMEOUT && self.is_known() && !self.snapshots.iter().any(is_arriving)) {
             return true;
         }
+
         let all_joining = all_joining(linked);
         let all_linked = self.all_expected_linked(linked.len());
         let lowest = linked.iter().all(|(id, _)| me < *id);

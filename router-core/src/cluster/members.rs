@@ -132,6 +132,7 @@ impl Members {
         if self.left || node.id == self.me.id || self.departed.contains_key(&node.id) || self.links.len() >= MAX_LINKS {
             return Vec::new();
         }
+
         self.links.insert(node.id, node);
         if let Some(member) = self.known(node.id).filter(|member| member.state() == State::Suspect) {
             // The member can refute the suspicion only if it learns of it, and the gossip may have been lost with the
@@ -148,12 +149,14 @@ impl Members {
         if self.left || self.links.remove(&id).is_none() {
             return Vec::new();
         }
+
         self.round_trips.forget(id);
         if !self.live.contains_key(&id) {
             self.states.remove(&id);
         } else if let Some(member) = self.known(id) {
             let (identity, incarnation) = (*member.id(), member.incarnation());
             self.apply(Member::new(identity, incarnation, State::Suspect));
+
             // Set the timer that foca sets after a failed probe. If a member is suspected twice, the earlier timer
             // applies.
             let token = self.token;
@@ -161,6 +164,7 @@ impl Members {
             self.timers.add(down, self.round_trips.scaled(SUSPICION_TIMEOUT));
             self.with_foca(|foca, runtime| foca.gossip(runtime));
         }
+
         self.finish()
     }
 
@@ -188,12 +192,14 @@ impl Members {
         let link = self.links.remove(&from);
         let identity = self.known(from).map(|member| *member.id()).or(link.map(Identity::first));
         let Some(identity) = identity.filter(|_| !self.left) else { return Vec::new() };
+
         if self.departed.len() >= MAX_KNOWN_MEMBERS {
             let oldest = self.departed.iter().min_by_key(|(_, at)| **at).map(|(id, _)| *id);
             oldest.and_then(|id| self.departed.remove(&id));
         }
         self.departed.insert(from, now);
         self.states.remove(&from);
+
         self.apply(Member::down(identity));
         self.finish()
     }
@@ -204,6 +210,7 @@ impl Members {
         if self.left {
             return Vec::new();
         }
+
         self.with_foca(|foca, runtime| foca.leave_cluster(runtime));
         self.left = true;
         self.finish()
@@ -220,13 +227,16 @@ impl Members {
         if self.left {
             return Vec::new();
         }
+
         while let Some(timer) = self.timers.due() {
             self.with_foca(|foca, runtime| foca.handle_timer(timer, runtime));
         }
+
         if self.next_announce <= now {
             self.next_announce = now + ANNOUNCE_INTERVAL;
             self.announce_to_non_members();
         }
+
         self.departed.retain(|_, at| now.since(*at) < DOWN_MEMBER_TTL);
         self.finish()
     }

@@ -128,6 +128,7 @@ impl Repair {
         self.scheduled.extend(stalled.map(|(peer, _)| *peer));
         self.exchanges.retain(|_, exchange| !exchange.is_over(now));
         self.send_pending(table, now, &mut out);
+
         let free: Vec<_> = peers.filter(|peer| !self.exchanges.contains_key(peer)).collect();
         let mut targets: Vec<_> = free.iter().copied().filter(|peer| self.scheduled.remove(peer)).collect();
         if self.next <= now {
@@ -136,6 +137,7 @@ impl Repair {
                 targets.push(free[self.rng.random_range(0..free.len())]);
             }
         }
+
         for to in targets {
             self.exchanges.insert(to, Exchange::new(now));
             out.push(RepairEffect::Send { to, message: Message::Digest(table.0.digest()) });
@@ -185,18 +187,22 @@ impl Repair {
         if theirs.len() != GROUPS || ours.len() != GROUPS {
             return Vec::new();
         }
+
         let all = 0..=u8::MAX;
         let mut groups: Vec<u8> = all.filter(|g| ours[usize::from(*g)] != theirs[usize::from(*g)]).collect();
         if groups.is_empty() {
             return Vec::new();
         }
+
         let count = u32::try_from(groups.len()).unwrap_or(u32::MAX);
         let mut out = vec![RepairEffect::Different { with: from, groups: count }];
+
         // Start at a random group. Some groups always differ while pins are in flight, and they must not starve the
         // others.
         let start = self.rng.random_range(0..groups.len());
         groups.rotate_left(start);
         groups.truncate(GROUPS_PER_ROUND);
+
         let leaves = groups.into_iter().map(|group| Message::Leaves { group, leaves: table.0.leaves(group) });
         out.extend(leaves.map(|message| RepairEffect::Send { to: from, message }));
         out
@@ -210,6 +216,7 @@ impl Repair {
             if !was_sending && sending >= MAX_SENDING {
                 continue;
             }
+
             let messages = exchange.next_messages(table, now);
             out.extend(messages.into_iter().map(|message| RepairEffect::Send { to, message }));
             sending = sending - usize::from(was_sending) + usize::from(exchange.is_sending());

@@ -12,6 +12,7 @@ use crate::{cluster::ReplicaId, pin::Pin, preference::Preference, room::RoomKey,
 pub(in crate::cluster) const MAX_PENDING_ROOMS: usize = 10_000;
 /// Maximum number of waiters for one room.
 pub(in crate::cluster) const MAX_WAITERS: usize = 1_000;
+
 /// Returns the timeout for confirming a proposal. This timeout plus one tick and one round trip is shorter than
 /// [`attempt_timeout`], so that no replica gives up on an owner that is about to respond.
 pub(in crate::cluster) fn confirm_timeout(claim_timeout: Duration) -> Duration {
@@ -151,6 +152,7 @@ impl Claims {
                 return None;
             }
             self.timers.pop();
+
             // Skip stale timers: the room may have been placed, or its deadline extended.
             if self.pending.get(&key).is_some_and(|pending| pending.step_deadline <= now || pending.deadline <= now) {
                 return Some(key);

@@ -25,6 +25,7 @@ impl Cluster {
             Ok(inserted) => inserted,
             Err(refusal) => return self.refuse(key, refusal, now),
         };
+
         if matches!(merged, Merged::Moved { .. }) {
             self.reconcile_tunnels(key, false, now);
         }
@@ -42,6 +43,7 @@ impl Cluster {
         let Some(pending) = self.claims.pending.remove(&key) else { return };
         self.claims.cancel_in_flight(&pending.step);
         self.record_claim_outcome(&pending, outcome, now);
+
         // Only the first local request is reported as having created the pin; the others are reported as having found
         // it. If another replica also claimed the room, all local requests are reported as having found the pin,
         // because that replica cannot know about them.
@@ -58,6 +60,7 @@ impl Cluster {
         let Some(pending) = self.claims.pending.remove(&key) else { return };
         self.claims.cancel_in_flight(&pending.step);
         self.record_claim_outcome(&pending, ClaimOutcome::Refused, now);
+
         for waiter in pending.waiters {
             self.respond_with_refusal(waiter, refusal);
         }

@@ -78,6 +78,7 @@ impl SnapshotServer {
                 ready.push(*to);
             }
         }
+
         let mut out: Vec<_> = ready.into_iter().flat_map(|to| self.send(to, table)).collect();
         out.extend(self.admit(table));
         out
@@ -110,8 +111,10 @@ impl SnapshotServer {
             return Vec::new();
         };
         cursor.allowance = allowance;
+
         let pins = cursor.chunk(table);
         cursor.sent += pins.len() as u64;
+
         let mut out = Vec::new();
         if !pins.is_empty() {
             out.push((to, Message::SnapshotPins(pins)));
@@ -141,6 +144,7 @@ impl Cursor {
                 }
                 chunk.push((key, pin));
             }
+
             let Ok(group) = u8::try_from(self.group) else { return chunk };
             self.rest = table.pins(group, None);
             let bytes = self.rest.first().map_or(0, |(_, pin)| self.rest.len() * max_encoded_len(pin));

@@ -110,6 +110,7 @@ impl foca::Codec<Identity> for Codec {
             2 => State::Down,
             _ => return Err(Malformed),
         };
+
         Ok(Member::new(identity, incarnation, state))
     }
 }
@@ -130,6 +131,7 @@ fn put_identity(bytes: &mut Vec<u8>, identity: &Identity) {
     bytes.put_u64(id.0);
     bytes.put_u64(started.0);
     bytes.put_u16(*generation);
+
     match address.ip() {
         IpAddr::V4(ip) => {
             bytes.put_u8(4);
@@ -145,12 +147,14 @@ fn put_identity(bytes: &mut Vec<u8>, identity: &Identity) {
 
 fn identity(buf: &mut impl Buf) -> Result<Identity, Malformed> {
     let (id, started, generation) = (buf.try_get_u64()?, buf.try_get_u64()?, buf.try_get_u16()?);
+
     let ip: IpAddr = match buf.try_get_u8()? {
         4 => Ipv4Addr::from_bits(buf.try_get_u32()?).into(),
         6 => Ipv6Addr::from_bits(buf.try_get_u128()?).into(),
         _ => return Err(Malformed),
     };
     let address = SocketAddr::new(ip, buf.try_get_u16()?);
+
     Ok(Identity { node: Node { id: ReplicaId(id), address, started: Timestamp(started) }, generation })
 }
 

@@ -25,6 +25,7 @@ pub(super) fn config() -> Config {
     let every = |millis, members| {
         Some(PeriodicParams { frequency: Duration::from_millis(millis), num_members: non_zero(members) })
     };
+
     Config {
         probe_period: Duration::from_millis(300),
         probe_rtt: Duration::from_millis(100),
@@ -58,6 +59,7 @@ impl Members {
             return false;
         }
         let Ok(header) = Codec.decode_header(&mut bytes) else { return false };
+
         let known = |identity: &Identity| self.foca.iter_membership_state().any(|m| m.id().addr() == identity.addr());
         let mut all = self.foca.iter_membership_state().len() + usize::from(!known(&header.src));
         if bytes.remaining() >= 2 {
@@ -66,6 +68,7 @@ impl Members {
                 all += usize::from(!known(member.id()));
             }
         }
+
         header.src.node.id == from && all <= MAX_KNOWN_MEMBERS && !bytes.has_remaining()
     }
 
@@ -74,6 +77,7 @@ impl Members {
     pub(super) fn with_foca(&mut self, call: impl FnOnce(&mut Swim, &mut FocaActions) -> Result<(), foca::Error>) {
         let mut runtime = FocaActions::default();
         let _ = call(&mut self.foca, &mut runtime);
+
         self.token = runtime.token.unwrap_or(self.token);
         for (timer, after) in runtime.timers {
             let after = if awaits_response(&timer) { self.round_trips.scaled(after) } else { after };
@@ -82,6 +86,7 @@ impl Members {
         for (to, datagram) in runtime.sends {
             self.send(to.node, datagram);
         }
+
         if runtime.defunct && !self.left {
             self.renew_at = Some(self.earliest_renewal.max(self.timers.now()));
         }
@@ -138,6 +143,7 @@ impl Members {
             dst: *member.id(),
             message: foca::Message::Gossip,
         };
+
         let mut datagram = Vec::new();
         let encoded = Codec.encode_header(&header, &mut datagram).and_then(|()| {
             datagram.put_u16(1);
@@ -183,8 +189,10 @@ impl Members {
                 *current = identity;
             }
         }
+
         let live: BTreeMap<_, _> = live.into_iter().map(|(id, identity)| (id, identity.node)).collect();
         let before = std::mem::replace(&mut self.live, live);
+
         for (id, node) in &before {
             if self.live.get(id) != Some(node) {
                 self.out.push(MemberEffect::Down(*node));
@@ -193,6 +201,7 @@ impl Members {
                 }
             }
         }
+
         let new = self.live.iter().filter(|(id, node)| before.get(id) != Some(node));
         self.out.extend(new.map(|(_, node)| MemberEffect::Up(*node)));
     }
@@ -203,16 +212,19 @@ impl Members {
         if self.renew_at.is_some_and(|at| at <= now) && !self.left {
             self.renew_at = None;
             self.earliest_renewal = now + RENEW_INTERVAL;
+
             let generation = self.foca.identity().generation.saturating_add(1);
             let next = Identity { node: self.me, generation };
             self.with_foca(|foca, runtime| foca.change_identity(next, runtime));
             // Applying an update, even an empty one, makes foca resume probing.
             self.with_foca(|foca, runtime| foca.apply_many(std::iter::empty(), true, runtime));
+
             let links: Vec<_> = self.links.values().copied().collect();
             for node in links {
                 self.announce(node);
             }
         }
+
         std::mem::take(&mut self.out)
     }
 }

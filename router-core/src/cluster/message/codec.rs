@@ -162,6 +162,7 @@ impl Message {
         if bytes.len() > MAX_MESSAGE {
             return Err(DecodeError::TooLarge(bytes.len()));
         }
+
         let mut reader = Reader(bytes);
         let message = match reader.u8()? {
             1 => Self::Gossip(std::mem::take(&mut reader.0).to_vec()),
@@ -199,6 +200,7 @@ impl Message {
             23 => Self::Doubt(reader.name()?),
             value => return Err(DecodeError::Value { field: "message", value }),
         };
+
         match reader.0.len() {
             0 => Ok(message),
             left => Err(DecodeError::Long(left)),

@@ -104,6 +104,7 @@ impl Exchange {
         if leaves.len() != GROUPS || self.reported_groups >= GROUPS_PER_ROUND {
             return;
         }
+
         self.last_activity = now;
         self.reported_groups += 1;
         if self.seen.insert(group) {
@@ -140,6 +141,7 @@ impl Exchange {
                 break;
             }
         }
+
         let round_is_over = self.groups.is_empty() && !self.is_sending() && self.reported_groups == GROUPS_PER_ROUND;
         if round_is_over && self.new > 0 && self.rounds < MAX_ROUNDS {
             self.rounds += 1;
@@ -159,6 +161,7 @@ fn differing_leaves(group: u8, theirs: &[u64], table: Table<'_>) -> Vec<Leaf> {
     if pins.is_empty() {
         return Vec::new();
     }
+
     for (key, pin) in table.pins(group, None) {
         if let Some(leaf_entries) = pins.get_mut(&key.leaf()) {
             leaf_entries.push((key, pin));
@@ -200,6 +203,7 @@ fn leaf_pins(group: u8, leaf: u8, pins: Vec<(RoomKey, Pin)>, wants_response: boo
             part.push((key, pin));
         }
     }
+
     let last = parts.len() - 1;
     let message = move |(n, pins)| Message::LeafPins { group, leaf, pins, answer: wants_response && n == last };
     parts.into_iter().enumerate().map(message)

@@ -138,6 +138,7 @@ impl<'a> Reader<'a> {
             2 => ReplicaState::Draining,
             value => return Err(DecodeError::Value { field: "replica state", value }),
         };
+
         let shards = self.list(7, |reader| {
             Ok(ShardReport { shard: reader.name()?, down: reader.bool("down")?, tunnels: reader.u32()? })
         })?;
