@@ -42,8 +42,11 @@ impl RiseFall {
     /// successes while down) is kept. If that progress already reaches the new threshold, the next such result changes
     /// the state.
     pub fn set_counts(&mut self, rise: u32, fall: u32) {
-        let (was_up, failures) = (self.is_up(), self.max_level().saturating_sub(self.level));
-        (self.rise, self.fall) = (rise.max(1), fall.max(1));
+        let was_up = self.is_up();
+        let failures = self.max_level().saturating_sub(self.level);
+
+        self.rise = rise.max(1);
+        self.fall = fall.max(1);
         self.level = if was_up {
             self.max_level().saturating_sub(failures).max(self.rise)
         } else {

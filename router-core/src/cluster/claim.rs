@@ -46,7 +46,7 @@ impl Cluster {
 
     /// Handles a claim from another replica.
     pub(super) fn on_claim(&mut self, from: ReplicaId, id: u32, key: RoomKey, options: ClaimOptions, now: Timestamp) {
-        // A replica that reaches no shard cannot tell on which of them meetings can start.
+        // A replica that cannot reach any shard does not know which shards can host a new meeting.
         let shards = self.router.shards();
         let is_isolated = shards.accepting_len() > 0 && !shards.is_any_reachable();
         let cannot_place = is_isolated && self.existing_decision(key, now).is_none();
@@ -55,13 +55,13 @@ impl Cluster {
             return self.send_urgent(from, Message::Refused { id, why: ClaimRefusal::NotReady });
         }
 
-        let mutual = self.claims.pending.get(&key).is_some_and(|pending| {
+        let is_mutual = self.claims.pending.get(&key).is_some_and(|pending| {
             let waits_for_sender = matches!(pending.step, Step::Claiming { replica, .. } if replica == from);
             waits_for_sender && owner::order(key, [self.me.id, from].into_iter()).first() == Some(&self.me.id)
         });
 
         self.add_waiter(key, Waiter::Claim { from, id }, options, now);
-        if mutual {
+        if is_mutual {
             // This replica and the sender have each sent the other a claim for the room. The higher-ranked replica
             // breaks the deadlock by placing the room.
             self.decide(key, now);
@@ -74,10 +74,10 @@ impl Cluster {
             return self.send_urgent(from, Message::Existing { id, pin });
         }
 
-        let first = owner::order(key, [self.me.id, from].into_iter()).first() == Some(&self.me.id);
+        let outranks_sender = owner::order(key, [self.me.id, from].into_iter()).first() == Some(&self.me.id);
         if let Some(pending) = self.claims.pending.get_mut(&key)
             && let Step::Proposing { replica, .. } = pending.step
-            && (replica != from || first)
+            && (replica != from || outranks_sender)
         {
             // Our own proposal is still unconfirmed, so defer the response. If two replicas propose to each other, the
             // lower-ranked one yields; otherwise both would wait until they time out.
@@ -104,8 +104,8 @@ impl Cluster {
     pub(super) fn on_granted(&mut self, from: ReplicaId, id: u32, pin: Pin, now: Timestamp) {
         if let Some(key) = self.claims.take_in_flight(id) {
             let inserted = self.router.insert(key, pin, now);
-            let first = self.ranking(key).first() == Some(&from);
-            let outcome = if first { ClaimOutcome::Owner } else { ClaimOutcome::Successor };
+            let is_from_owner = self.ranking(key).first() == Some(&from);
+            let outcome = if is_from_owner { ClaimOutcome::Owner } else { ClaimOutcome::Successor };
             self.resolve(key, inserted, outcome, now);
         }
     }
@@ -298,8 +298,9 @@ impl Cluster {
     fn step_deadline(&self, key: RoomKey, replica: ReplicaId, timeout: Duration, now: Timestamp) -> Timestamp {
         let Some(pending) = self.claims.pending.get(&key) else { return now };
         let is_candidate = |other: ReplicaId| !pending.tried.contains(&other) && self.members.is_linked(other);
-        let others = self.members.ready().any(|other| other != self.me.id && other != replica && is_candidate(other));
-        if others { pending.deadline.min(now + timeout) } else { pending.deadline }
+        let has_alternative =
+            self.members.ready().any(|other| other != self.me.id && other != replica && is_candidate(other));
+        if has_alternative { pending.deadline.min(now + timeout) } else { pending.deadline }
     }
 
     /// Gives up on `replica` and tries the next in rank.
@@ -367,7 +368,8 @@ impl Cluster {
         let Some(pending) = self.claims.pending.get(&key) else { return };
         let Step::Proposing { pin, .. } = pending.step.clone() else { return };
         let fallback = self.ranking(key).first() != Some(&self.me.id);
-        let (step, preference) = (pending.step.clone(), pending.options.preference.clone());
+        let step = pending.step.clone();
+        let preference = pending.options.preference.clone();
         self.claims.cancel_in_flight(&step);
 
         let inserted = match self.router.insert(key, pin, now) {

@@ -167,10 +167,12 @@ impl Cluster {
         if let Some(since) = self.snapshot_completed_at {
             // An owner confirms placements with the second-ranked replica, so wait until all members are connected.
             let linked = |node: Node| node.id == self.me.id || self.members.is_linked(node.id);
-            let reaches_all = self.members.live().all(|(node, _)| linked(node))
-                && (self.join.all_expected_linked(self.members.linked().count())
-                    || now.since(since) >= DISCOVERED_PEER_TIMEOUT);
-            if reaches_all || now.since(since) >= MEMBER_CONNECT_TIMEOUT {
+            let reaches_members = self.members.live().all(|(node, _)| linked(node));
+            let reaches_discovered = self.join.all_expected_linked(self.members.linked().count());
+            let waited = now.since(since);
+
+            let reaches_all = reaches_members && (reaches_discovered || waited >= DISCOVERED_PEER_TIMEOUT);
+            if reaches_all || waited >= MEMBER_CONNECT_TIMEOUT {
                 self.transition_to(ReplicaState::Ready, now);
             }
             return;

@@ -332,8 +332,8 @@ impl Cluster {
         }
         let votes: Vec<_> = if alone { Vec::new() } else { counts.into_iter().map(|(s, v)| (s.clone(), v)).collect() };
 
-        let others = self.members.ready().filter(|id| *id != self.me.id).count();
-        let counted = (votes, u32::try_from(others).unwrap_or(u32::MAX).saturating_add(1));
+        let other_replicas = self.members.ready().filter(|id| *id != self.me.id).count();
+        let counted = (votes, u32::try_from(other_replicas).unwrap_or(u32::MAX).saturating_add(1));
         if counted != self.gossip.votes {
             self.gossip.votes.clone_from(&counted);
             let (votes, replicas) = counted;

@@ -189,14 +189,15 @@ impl Join {
         let age = now.since(self.since);
         let is_arriving =
             |snapshot: &PendingSnapshot| snapshot.pins > 0 && now.since(snapshot.last_activity) < SNAPSHOT_IDLE_TIMEOUT;
-        if age >= MAX_JOIN_TIME || (age >= JOIN_TIMEOUT && self.is_known() && !self.snapshots.iter().any(is_arriving)) {
+        let has_timed_out = age >= JOIN_TIMEOUT && self.is_known() && !self.snapshots.iter().any(is_arriving);
+        if age >= MAX_JOIN_TIME || has_timed_out {
             return true;
         }
 
         let all_joining = all_joining(linked);
         let all_linked = self.all_expected_linked(linked.len());
-        let lowest = linked.iter().all(|(id, _)| me < *id);
-        age >= BOOTSTRAP_DELAY && all_joining && all_linked && lowest
+        let has_lowest_id = linked.iter().all(|(id, _)| me < *id);
+        age >= BOOTSTRAP_DELAY && all_joining && all_linked && has_lowest_id
     }
 }
 

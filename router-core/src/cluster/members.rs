@@ -129,7 +129,8 @@ impl Members {
     pub(super) fn link_up(&mut self, node: Node, now: Timestamp) -> Vec<MemberEffect> {
         self.timers.advance(now);
         let node = Node { address: normalize_address(node.address), ..node };
-        if self.left || node.id == self.me.id || self.departed.contains_key(&node.id) || self.links.len() >= MAX_LINKS {
+        let is_excluded = self.left || node.id == self.me.id || self.departed.contains_key(&node.id);
+        if is_excluded || self.links.len() >= MAX_LINKS {
             return Vec::new();
         }
 
@@ -154,7 +155,8 @@ impl Members {
         if !self.live.contains_key(&id) {
             self.states.remove(&id);
         } else if let Some(member) = self.known(id) {
-            let (identity, incarnation) = (*member.id(), member.incarnation());
+            let identity = *member.id();
+            let incarnation = member.incarnation();
             self.apply(Member::new(identity, incarnation, State::Suspect));
 
             // Set the timer that foca sets after a failed probe. If a member is suspected twice, the earlier timer

@@ -134,7 +134,8 @@ impl Cursor {
 
     /// Returns a full chunk of pins. Only the last chunk can be smaller.
     fn chunk(&mut self, table: Table<'_>) -> Vec<(RoomKey, Pin)> {
-        let (mut chunk, mut bytes) = (Vec::new(), 0);
+        let mut chunk = Vec::new();
+        let mut bytes = 0;
         loop {
             while let Some((key, pin)) = self.rest.pop() {
                 bytes += max_encoded_len(&pin);

@@ -103,7 +103,8 @@ impl foca::Codec<Identity> for Codec {
     }
 
     fn decode_member(&mut self, mut buf: impl Buf) -> Result<Member<Identity>, Malformed> {
-        let (identity, incarnation) = (identity(&mut buf)?, buf.try_get_u16()?);
+        let identity = identity(&mut buf)?;
+        let incarnation = buf.try_get_u16()?;
         let state = match buf.try_get_u8()? {
             0 => State::Alive,
             1 => State::Suspect,
@@ -146,7 +147,9 @@ fn put_identity(bytes: &mut Vec<u8>, identity: &Identity) {
 }
 
 fn identity(buf: &mut impl Buf) -> Result<Identity, Malformed> {
-    let (id, started, generation) = (buf.try_get_u64()?, buf.try_get_u64()?, buf.try_get_u16()?);
+    let id = buf.try_get_u64()?;
+    let started = buf.try_get_u64()?;
+    let generation = buf.try_get_u16()?;
 
     let ip: IpAddr = match buf.try_get_u8()? {
         4 => Ipv4Addr::from_bits(buf.try_get_u32()?).into(),

@@ -61,15 +61,15 @@ impl Members {
         let Ok(header) = Codec.decode_header(&mut bytes) else { return false };
 
         let known = |identity: &Identity| self.foca.iter_membership_state().any(|m| m.id().addr() == identity.addr());
-        let mut all = self.foca.iter_membership_state().len() + usize::from(!known(&header.src));
+        let mut member_count = self.foca.iter_membership_state().len() + usize::from(!known(&header.src));
         if bytes.remaining() >= 2 {
             for _ in 0..bytes.get_u16() {
                 let Ok(member) = Codec.decode_member(&mut bytes) else { return false };
-                all += usize::from(!known(member.id()));
+                member_count += usize::from(!known(member.id()));
             }
         }
 
-        header.src.node.id == from && all <= MAX_KNOWN_MEMBERS && !bytes.has_remaining()
+        header.src.node.id == from && member_count <= MAX_KNOWN_MEMBERS && !bytes.has_remaining()
     }
 
     /// Calls foca and processes the actions that it requests. Errors are ignored: they report either a dropped datagram
@@ -209,7 +209,8 @@ impl Members {
     /// Renews this replica's identity if it was declared down, then returns the pending effects.
     pub(super) fn finish(&mut self) -> Vec<MemberEffect> {
         let now = self.timers.now();
-        if self.renew_at.is_some_and(|at| at <= now) && !self.left {
+        let is_renewal_due = self.renew_at.is_some_and(|at| at <= now);
+        if is_renewal_due && !self.left {
             self.renew_at = None;
             self.earliest_renewal = now + RENEW_INTERVAL;
 

@@ -168,7 +168,9 @@ impl Message {
             1 => Self::Gossip(std::mem::take(&mut reader.0).to_vec()),
             2 => Self::Status(reader.status()?),
             kind @ (3 | 20) => {
-                let (id, key, relayed) = (reader.u32()?, reader.key()?, reader.bool("relayed")?);
+                let id = reader.u32()?;
+                let key = reader.key()?;
+                let relayed = reader.bool("relayed")?;
                 let lost = reader.option(Reader::name)?;
                 let preference = if kind == 20 { Some(reader.preference()?) } else { None };
                 Self::Claim { id, key, relayed, lost, wish: preference }
@@ -185,7 +187,9 @@ impl Message {
             13 => Self::Digest(reader.list(8, Reader::u64)?),
             14 => Self::Leaves { group: reader.u8()?, leaves: reader.list(8, Reader::u64)? },
             15 => {
-                let (group, leaf, answer) = (reader.u8()?, reader.u8()?, reader.bool("answer")?);
+                let group = reader.u8()?;
+                let leaf = reader.u8()?;
+                let answer = reader.bool("answer")?;
                 Self::LeafPins { group, leaf, answer, pins: reader.pins()? }
             }
             16 => Self::SnapshotRequest,

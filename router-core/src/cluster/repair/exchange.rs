@@ -145,7 +145,8 @@ impl Exchange {
         let round_is_over = self.groups.is_empty() && !self.is_sending() && self.reported_groups == GROUPS_PER_ROUND;
         if round_is_over && self.new > 0 && self.rounds < MAX_ROUNDS {
             self.rounds += 1;
-            (self.reported_groups, self.new) = (0, 0);
+            self.reported_groups = 0;
+            self.new = 0;
             self.last_activity = now;
             out.push(Message::Digest(table.0.digest()));
         }

@@ -75,7 +75,8 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn preference(&mut self) -> Result<Preference, DecodeError> {
-        let (shard, release) = (self.option(Self::name)?, self.option(Self::label)?);
+        let shard = self.option(Self::name)?;
+        let release = self.option(Self::label)?;
         Ok(Preference { shard, release, or_release: self.option(Self::label)?, region: self.option(Self::label)? })
     }
 
@@ -101,9 +102,12 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn pin(&mut self) -> Result<Pin, DecodeError> {
-        let (epoch, ended) = (self.u32()?, self.bool("ended")?);
-        let (created, last_seen) = (self.time()?, self.time()?);
-        let (decider, shard) = (DeciderId(self.u64()?), self.name()?);
+        let epoch = self.u32()?;
+        let ended = self.bool("ended")?;
+        let created = self.time()?;
+        let last_seen = self.time()?;
+        let decider = DeciderId(self.u64()?);
+        let shard = self.name()?;
         Ok(Pin { shard, epoch, ended, created, decider, last_seen })
     }
 
@@ -146,7 +150,8 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn shard_override(&mut self) -> Result<ShardOverride, DecodeError> {
-        let (shard, state) = (self.name()?, self.option(Self::shard_state)?);
+        let shard = self.name()?;
+        let state = self.option(Self::shard_state)?;
         Ok(ShardOverride { shard, state, weight: None, at: self.time()?, by: ReplicaId(self.u64()?) })
     }
 }
