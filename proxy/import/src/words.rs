@@ -9,6 +9,7 @@ pub(crate) fn split(line: &str, environment: Environment<'_>) -> Vec<String> {
     let mut words = Words { done: Vec::new(), word: None };
     let mut chars = line.chars().peekable();
     let mut quoted = false;
+
     while let Some(c) = chars.next() {
         match c {
             '"' => {
@@ -28,6 +29,7 @@ pub(crate) fn split(line: &str, environment: Environment<'_>) -> Vec<String> {
             c => words.push(c),
         }
     }
+
     words.end();
     words.done
 }
@@ -81,11 +83,13 @@ impl Words {
         while let Some(c) = chars.next_if(|c| c.is_ascii_alphanumeric() || *c == '_') {
             name.push(c);
         }
+
         let mut fallback = None;
         if braced {
             let rest: String = chars.by_ref().take_while(|c| *c != '}').collect();
             fallback = rest.strip_prefix('-').map(str::to_owned);
         }
+
         if let Some(value) = environment(&name).or(fallback) {
             self.word.get_or_insert_default().push_str(&value);
         }

@@ -92,6 +92,7 @@ impl<'a> Edits<'a> {
                 });
             }
         }
+
         Self(edits)
     }
 
@@ -118,15 +119,18 @@ impl<'a> Edits<'a> {
         report: &mut Report,
     ) -> Settings {
         let (mut settings, mut has_host) = (Settings::default(), false);
+
         for (index, &at) in sections.iter().enumerate().filter(|(_, at)| self.0.contains_key(at)) {
             let last = rules.of(at).iter().find(|it| it.phase == Phase::HttpRequest && it.condition.matches(request));
             let reached = self.of(at).iter().take_while(|edit| last.is_none_or(|last| edit.line.id() < last.line.id()));
+
             for edit in reached.filter(|edit| edit.condition.matches(request)) {
                 let mut check_later = |differs: &dyn Fn(&Test) -> bool| {
                     for line in self.affected_lines(edit, rules, &sections[index..], request, differs) {
                         report.decide(line, LATER_RULES);
                     }
                 };
+
                 match &edit.change {
                     Change::Path(rewrite) => {
                         let Some(new) = rewrite.replacement(request.path).filter(|_| settings.replacement.is_none())
@@ -137,13 +141,16 @@ impl<'a> Edits<'a> {
                             }
                             continue;
                         };
+
                         let result = new.result(request.path);
                         let overlaps =
                             |it: &Pattern| it.covers(request.path) || it.covers(&result) || result.covers(it);
                         check_later(&|test| matches!(test, Test::Path(paths) if paths.iter().any(overlaps)));
+
                         if let Some(difference) = role.and(new.difference(request.path)) {
                             report.decide(edit.line, difference);
                         }
+
                         settings.replacement = Some(new);
                     }
                     Change::Header(name, value) => {
@@ -155,6 +162,7 @@ impl<'a> Edits<'a> {
                     Change::Timeout(time) => settings.timeout = Some(time.clone()),
                     Change::MaxBody(bytes) => settings.max_body = settings.max_body.into_iter().chain([*bytes]).min(),
                 }
+
                 match role {
                     Some(Role::Shards) => {
                         edit.is_missed.set(true);
@@ -165,6 +173,7 @@ impl<'a> Edits<'a> {
                 }
             }
         }
+
         if role.is_some_and(|role| role != Role::Shards) { settings } else { Settings::default() }
     }
 
@@ -183,6 +192,7 @@ impl<'a> Edits<'a> {
             let is_later = |phase, line: &Line| (index, phase, line.id()) > (0, Phase::HttpRequest, edit.line.id());
             let edits = self.of(at).iter().filter(|other| is_later(Phase::HttpRequest, other.line));
             lines.extend(edits.filter(|other| other.tests().any(differs)).map(|other| other.line));
+
             for rule in rules.of(at).iter().filter(|rule| is_later(rule.phase, rule.line)) {
                 let is_redirect = matches!(&rule.action, Action::Reply(reply) if reply.starts_with("redirect"));
                 if rule.condition.tests().any(differs) || is_redirect && rule.condition.matches(request) {
@@ -190,6 +200,7 @@ impl<'a> Edits<'a> {
                 }
             }
         }
+
         lines
     }
 
@@ -223,6 +234,7 @@ fn field(line: &Line, acls: &Acls<'_>, is_service: bool) -> Option<&'static str>
 
 fn parse<'a>(tokens: &mut Tokens<'a>, acls: &mut Acls<'a>, input: &Input<'_>) -> Result<Edit<'a>, String> {
     let check = |field: String| input.context.check_route(&format!("path: /a, to: \"192.0.2.1:80\", {field}"));
+
     let (change, condition) = match tokens.word() {
         action @ ("set-path" | "replace-path") => {
             let rewrite =
@@ -234,6 +246,7 @@ fn parse<'a>(tokens: &mut Tokens<'a>, acls: &mut Acls<'a>, input: &Input<'_>) ->
             if !tokens.accept(&["deny_status", "status"]) || tokens.word() != "413" {
                 tokens.decide("the status is 413");
             }
+
             tokens.decide("max_body applies only to forwarded requests, and also to bodies without Content-Length");
             let (bytes, condition) = acls.body_limit(tokens)?;
             check(format!("max_body: {bytes}"))?;
@@ -245,6 +258,7 @@ fn parse<'a>(tokens: &mut Tokens<'a>, acls: &mut Acls<'a>, input: &Input<'_>) ->
             if value.contains('%') || value.trim().is_empty() && action != "del-header" || tokens.peek() == "-m" {
                 return Err("routes[].request_headers supports only constant names and values".into());
             }
+
             if action == "add-header" {
                 tokens.decide("Roompin replaces a header of this name instead of adding another one");
             }
@@ -252,9 +266,11 @@ fn parse<'a>(tokens: &mut Tokens<'a>, acls: &mut Acls<'a>, input: &Input<'_>) ->
             (Change::Header(name, value), acls.condition(tokens)?)
         }
     };
+
     if condition.tests().any(|test| matches!(test, Test::Source { .. })) {
         return Err("the settings of a route cannot depend on the client's address".into());
     }
+
     let paths = if let Change::Path(rewrite) = &change { Some(Test::Path(rewrite.paths.clone())) } else { None };
     Ok(Edit { line: tokens.line, condition, change, paths, is_used: Cell::new(false), is_missed: Cell::new(false) })
 }

@@ -25,6 +25,7 @@ pub(super) fn read(input: &Input<'_>, roles: &Roles, draft: &mut Draft, report: 
                 if let Err(reason) = input.context.check(&format!("front: {{ error_page: {path} }}")) {
                     return Some(not_carried(reason));
                 }
+
                 if chosen.is_none() {
                     draft.set("front", "error_page", path);
                 }
@@ -33,6 +34,7 @@ pub(super) fn read(input: &Input<'_>, roles: &Roles, draft: &mut Draft, report: 
             });
         }
     }
+
     for line in input.proxies().flat_map(|at| input.lines(at)).filter(|line| line.word(0) == "errorfile") {
         report.translate(line, |tokens| match custom_page(tokens, input) {
             Ok(None) => built_in("this is HAProxy's stock page, and Roompin has its own"),
@@ -45,11 +47,13 @@ pub(super) fn read(input: &Input<'_>, roles: &Roles, draft: &mut Draft, report: 
 /// Consumes an `errorfile` line, and returns the file and its body unless it is a stock page.
 fn custom_page<'a>(tokens: &mut Tokens<'a>, input: &Input<'_>) -> Result<Option<(&'a str, String)>, String> {
     let (status, file) = (tokens.word(), tokens.word());
+
     let text = (input.context.read)(file).map_err(|error| format!("{file} {error}"))?.replace("\r\n", "\n");
     let (head, body) = text.split_once("\n\n").unwrap_or((&text, ""));
     if head.split_whitespace().nth(1) != Some(status) {
         return Err(format!("{file} is not a response with status {status}: use a route with respond or redirect"));
     }
+
     let is_usual = |header: &str| {
         let header = header.to_ascii_lowercase().replace(' ', "");
         let usual = ["content-type:text/html", "content-length:", "connection:", "cache-control:no-"];
@@ -58,6 +62,7 @@ fn custom_page<'a>(tokens: &mut Tokens<'a>, input: &Input<'_>) -> Result<Option<
     for header in head.lines().skip(1).filter(|header| !is_usual(header)) {
         tokens.decide(format!("Roompin sends the page as HTML, and without the header {header}"));
     }
+
     let is_stock = body.len() < STOCK_PAGE_BYTES && body.starts_with(&format!("<html><body><h1>{status} "));
     Ok((!is_stock).then(|| (file, body.to_owned())))
 }

@@ -138,10 +138,12 @@ fn statistics(tokens: &mut Tokens<'_>, draft: &mut Draft) -> Verdict {
             let Some(address) = address::socket(tokens.word()) else {
                 return not_carried("invalid address for the admin port");
             };
+
             let local = if address.ip().is_loopback() { address } else { loopback(address.port()) };
             if *draft.admin.get_or_insert(local) != local {
                 return not_carried("Roompin has only one admin port");
             }
+
             if local != address {
                 tokens.decide("the admin port is on loopback, because other addresses require admin.token_file");
             }

@@ -72,6 +72,7 @@ pub(super) fn read<'a>(
         let passing = forwarded.iter().map(|(index, backend)| (&listeners[*index], *backend));
         let passing: Vec<_> =
             passing.filter(|(it, backend)| at == it.frontend || at == *backend).map(|it| it.0).collect();
+
         // `front.trusted_proxies` applies to all backends. The PROXY protocol and a second instance depend on it.
         let may_distrust = draft.accept_proxy.is_empty()
             && roles.instance.is_none()
@@ -81,6 +82,7 @@ pub(super) fn read<'a>(
             .iter()
             .any(|(index, to)| roles.shards.contains(to) && [*to, listeners[*index].frontend].contains(&at));
         let responds = request_rules.of(at).iter().any(|rule| matches!(rule.action, Action::Reply(_)));
+
         for line in input.lines(at) {
             report.offer(line, |tokens| match (line.word(0), line.word(1)) {
                 ("http-request", "set-header" | "add-header") | ("reqadd", _) => {
@@ -97,19 +99,23 @@ pub(super) fn read<'a>(
             });
         }
     }
+
     // `front.response_headers` applies to all responses, so it takes the values that the shards' responses have.
     let mut results: Vec<_> = forwarded
         .iter()
         .map(|&(index, backend)| (roles.shards.contains(&backend), applied(&rules, &listeners[index], Some(backend))))
         .collect();
     results.sort_by_key(|(is_shard, _)| !is_shard);
+
     let mut headers: BTreeMap<&String, &ResponseRule<'_>> = BTreeMap::new();
     for (name, rule) in results.iter().filter(|(is_shard, _)| *is_shard).flat_map(|(_, result)| result) {
         headers.entry(name).or_insert(rule);
     }
+
     for rule in rules.values().flatten() {
         let name = rule.name.to_ascii_lowercase();
         let value = headers.get(&name).map(|rule| rule.value);
+
         // A route can override a shared header, but cannot restore the server's value.
         let mut values = results.iter().map(|(is_shard, result)| (*is_shard, result.get(&name).map(|rule| rule.value)));
         if values.any(|(is_shard, own)| own != value && (is_shard || own.is_none())) {
@@ -121,6 +127,7 @@ pub(super) fn read<'a>(
             report.decide(rule.line, format!("Roompin treats all responses like those of the shards, so it {effect}"));
         }
     }
+
     let mut shared = Headers::default();
     for rule in headers.values() {
         shared.set(rule.name, rule.value);
@@ -128,6 +135,7 @@ pub(super) fn read<'a>(
     if let Some(yaml) = shared.yaml() {
         draft.set("front", "response_headers", yaml);
     }
+
     ResponseHeaders { rules, shared }
 }
 
@@ -153,20 +161,24 @@ fn response_header<'a>(
 ) -> Verdict {
     let (action, name) = (tokens.word(), tokens.word());
     let value = if action == "del-header" { "" } else { tokens.word() };
+
     if name.eq_ignore_ascii_case("x-jitsi-shard") && matches!(value, "%[srv_name]" | "%s") {
         return built_in("Roompin sets X-Jitsi-Shard to the name of the shard");
     }
     if value.contains('%') || (value.is_empty() && action != "del-header") {
         return not_carried("response_headers supports only constant values");
     }
+
     let condition = acls.condition(tokens).ok().filter(Condition::depends_only_on_listener);
     let Some(condition) = condition else {
         return not_carried("response_headers supports no conditions");
     };
+
     let header = format!("front: {{ response_headers: {{ {}: {} }} }}", quoted(&name), quoted(&value));
     if let Err(reason) = input.context.check(&header) {
         return not_carried(reason);
     }
+
     if action == "add-header" {
         tokens.decide("Roompin replaces a header of this name instead of adding another one");
     }
@@ -188,15 +200,18 @@ fn request_header<'a>(
         _ => (tokens.word(), tokens.word()),
     };
     let (name, value) = (name.to_ascii_lowercase(), value.trim().to_ascii_lowercase());
+
     let Some((_, expressions)) = FORWARDING_HEADERS.iter().find(|(header, _)| *header == name) else {
         return not_carried("for a route, set this header in routes[].request_headers; for the shards, in their nginx");
     };
+
     let condition = acls.condition(tokens).ok();
     let applies = |listener: &Listener| condition.as_ref().and_then(|condition| condition.holds_on(listener));
     let agrees = |listener: &&Listener| {
         let scheme = if listener.tls { "https" } else { "http" };
         applies(listener) == Some(false) || (name == "x-forwarded-proto" && value == scheme)
     };
+
     if expressions.contains(&value.as_str()) || listeners.iter().all(agrees) {
         tokens.rest();
         if tokens.line.word(1) == "set-header" && listeners.iter().any(|listener| applies(listener) != Some(false)) {
@@ -211,5 +226,6 @@ fn request_header<'a>(
         }
         return built_in("Roompin sets this header itself");
     }
+
     not_carried("Roompin derives this header from the connection, or keeps the value from one of front.trusted_proxies")
 }

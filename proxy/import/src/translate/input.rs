@@ -37,18 +37,22 @@ impl<'a> Input<'a> {
         let parents = parents(blocks);
         let http = http_sections(blocks, &parents);
         let is_statistics = blocks.iter().map(is_statistics).collect::<Vec<_>>();
+
         let of_kind = |kind: &str| -> Vec<usize> {
             let has_kind = |at: usize| [kind, "listen"].contains(&blocks[at].kind.as_str());
             (0..blocks.len()).filter(|at| http[*at] && !is_statistics[*at] && has_kind(*at)).collect()
         };
         let (frontends, backends) = (of_kind("frontend"), of_kind("backend"));
+
         let index = |block: &'a Block| block.lines.iter().map(|line| (directive(line), line)).collect();
         let globals = blocks.iter().filter(|block| block.kind == "global").flat_map(|block| &block.lines);
+
         let sections = |kind: &'static str| {
             blocks.iter().enumerate().filter(move |(_, block)| block.kind == kind || block.kind == "listen")
         };
         let lines = sections("frontend").flat_map(|(at, block)| block.lines.iter().map(move |line| (at, line)));
         let tcp_backends = sections("backend").filter(|(at, _)| !http[*at]);
+
         Self {
             binds: lines.filter(|(_, line)| line.word(0) == "bind").collect(),
             tcp_backend_by_name: tcp_backends.map(|(at, block)| (block.name.as_str(), at)).collect(),
@@ -128,6 +132,7 @@ fn parents(blocks: &[Block]) -> Vec<Option<usize>> {
     let mut named: HashMap<&str, usize> = HashMap::new();
     let mut last = None;
     let mut parents = Vec::with_capacity(blocks.len());
+
     for (at, block) in blocks.iter().enumerate() {
         parents.push(match (block.from.as_deref(), block.kind.as_str()) {
             (Some(name), _) => named.get(name).copied(),
@@ -140,6 +145,7 @@ fn parents(blocks: &[Block]) -> Vec<Option<usize>> {
             last = Some(at);
         }
     }
+
     parents
 }
 
@@ -151,11 +157,13 @@ fn http_sections(blocks: &[Block], parents: &[Option<usize>]) -> Vec<bool> {
     // HAProxy's default mode is `tcp`. However, if no section sets `http`, the input is assumed to be part of a larger
     // configuration that sets it elsewhere.
     let default = !explicit.contains(&Some(true));
+
     let mut http: Vec<bool> = Vec::with_capacity(blocks.len());
     for ((block, explicit), parent) in blocks.iter().zip(explicit).zip(parents) {
         let is_proxy = matches!(block.kind.as_str(), "defaults" | "frontend" | "backend" | "listen");
         http.push(is_proxy && explicit.or(parent.map(|at| http[at])).unwrap_or(default));
     }
+
     // A `defaults` section is imported if an HTTP section inherits from it, whatever its own mode is.
     for (at, parent) in parents.iter().enumerate().rev() {
         if let Some(parent) = parent
@@ -164,6 +172,7 @@ fn http_sections(blocks: &[Block], parents: &[Option<usize>]) -> Vec<bool> {
             http[*parent] = true;
         }
     }
+
     http
 }
 
@@ -175,6 +184,7 @@ fn is_statistics(block: &Block) -> bool {
             || line.has("redirect")
             || line.has("return")
     };
+
     matches!(block.kind.as_str(), "frontend" | "listen")
         && block.lines.iter().any(serves_statistics)
         && !block.lines.iter().any(serves_clients)

@@ -26,6 +26,7 @@ impl Keys {
     pub(super) fn of(blocks: &[&Block]) -> Self {
         let mut keys = Self::default();
         let lines = || blocks.iter().flat_map(|block| &block.lines);
+
         // Skip constants and duplicates: they add no parameter, and would be scanned for every rule that uses the
         // header or variable.
         let mut seen = BTreeSet::new();
@@ -35,9 +36,11 @@ impl Keys {
         {
             keys.assignments.entry(name).or_default().push(value);
         }
+
         let mut seen = BTreeSet::new();
         let found = lines().filter_map(key).flat_map(|key| keys.parameters(&key));
         let mut found: Vec<String> = found.filter(|name| seen.insert(name.clone())).collect();
+
         // Prefer the parameter named `room`, then one whose name contains `room`, and otherwise take the first.
         let rank = |name: &String| match name.to_ascii_lowercase() {
             name if name == "room" => 0,
@@ -47,6 +50,7 @@ impl Keys {
         let best = (0..found.len()).min_by_key(|at| rank(&found[*at]));
         keys.room = best.map_or_else(|| ROOM_PARAMETER.to_owned(), |at| found.remove(at));
         keys.others = found;
+
         keys.expressions = lines().filter(|line| keys.uses_room(line)).filter_map(key).collect();
         keys.parts = keys.expressions.iter().flat_map(|key| keys.dependencies(key).1).collect();
         keys
@@ -61,6 +65,7 @@ impl Keys {
     fn dependencies(&self, expression: &str) -> (Vec<String>, BTreeSet<String>) {
         let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
         let mut pending = vec![expression];
+
         while let Some(expression) = pending.pop() {
             for (function, argument) in calls(expression) {
                 // The second argument of `concat` is a variable.
@@ -78,6 +83,7 @@ impl Keys {
                 }
             }
         }
+
         (found, seen)
     }
 
@@ -142,6 +148,7 @@ pub(super) fn assignment(line: &Line) -> Option<(String, String)> {
     if line.word(0) != "http-request" {
         return None;
     }
+
     let action = line.word(1);
     let variable = action.strip_prefix("set-var(").or_else(|| action.strip_prefix("set-var-fmt("));
     match variable {

@@ -58,6 +58,7 @@ pub(super) fn without_effect(tokens: &mut Tokens<'_>) -> Option<Verdict> {
         ("option", name) if WITHOUT_EFFECT.contains(&name) => "this option has no effect on traffic",
         _ => return None,
     };
+
     Some(tokens.not_needed(reason))
 }
 

@@ -70,12 +70,14 @@ impl<'i, 'a> SharedPort<'i, 'a> {
                 .find(|bind| input.frontends.contains(&bind.section) && bind.line.has("ssl"))?;
             Some(Self { input, frontend, https, turn: None })
         })?;
+
         port.turn = selections(input, port.frontend)
             .filter(|rule| selects(input.lines(port.frontend), rule, &TURN))
             .find_map(|rule| match port.destination(input.tcp_backend(rule.word(1))?) {
                 Ok(Destination::Decrypting(bind, _)) => Some(bind),
                 _ => None,
             });
+
         Some(port)
     }
 
@@ -86,6 +88,7 @@ impl<'i, 'a> SharedPort<'i, 'a> {
         if has_option(input, backend, server, "ssl") {
             return Err("tls.passthrough cannot encrypt a connection again");
         }
+
         let Some(bind) = local_bind(input, server) else { return Ok(Destination::Remote(server)) };
         if bind.line.id() == self.https.line.id() {
             return Ok(Destination::Https);
@@ -93,6 +96,7 @@ impl<'i, 'a> SharedPort<'i, 'a> {
         if input.is_http(bind.section) || !bind.line.has("ssl") || !bind.is_private() {
             return Err("the backend leads to another listener of this HAProxy, which Roompin cannot select by name");
         }
+
         let last = default_backend(input, bind.section).unwrap_or(bind.section);
         let has = |server, option| has_option(input, last, server, option);
         match input.servers(last).next() {
@@ -109,11 +113,13 @@ impl<'i, 'a> SharedPort<'i, 'a> {
     pub(super) fn read(&self, draft: &mut Draft, report: &mut Report) {
         let input = self.input;
         let mut sections = vec![self.frontend];
+
         if input.effective(self.frontend, "default_backend").is_none() {
             for line in binds(input, self.frontend) {
                 report.decide(line, "connections that match no rule are served as HTTPS instead of being closed");
             }
         }
+
         // The names of all earlier rules, each with whether it is served as HTTPS.
         let mut earlier: Vec<(String, bool)> = Vec::new();
         let mut by_protocol = None;
@@ -128,11 +134,13 @@ impl<'i, 'a> SharedPort<'i, 'a> {
                 }
                 _ => {}
             }
+
             report.translate(rule, |tokens| {
                 tokens.rest();
                 result.map_or_else(not_carried, carried)
             });
         }
+
         for line in sections.into_iter().flat_map(|at| input.lines(at)) {
             report.translate(line, other_line);
         }
@@ -151,6 +159,7 @@ impl<'i, 'a> SharedPort<'i, 'a> {
         let names = server_names::of_rule(input.lines(self.frontend), rule);
         let backend = input.tcp_backend(rule.word(1)).ok_or("this is not the name of a TCP backend")?;
         let destination = self.destination(backend)?;
+
         let mut names = match (names, &destination) {
             (Some(names), _) => names,
             (None, Destination::Https) if selects(input.lines(self.frontend), rule, &WEB) => Vec::new(),
@@ -160,8 +169,10 @@ impl<'i, 'a> SharedPort<'i, 'a> {
         if earlier.len() + names.len() > MAX_PASSTHROUGH {
             return Err("the rules have more names than tls.passthrough accepts");
         }
+
         // HAProxy applies the first rule that matches.
         names.retain(|name| !earlier.iter().any(|(pattern, _)| server_names::matches(pattern, name)));
+
         let is_https = matches!(destination, Destination::Https);
         let field = match destination {
             Destination::Https => {
@@ -171,9 +182,11 @@ impl<'i, 'a> SharedPort<'i, 'a> {
             Destination::Remote(server) => {
                 let address = server_address(server)?;
                 read_server(server, "tls.passthrough[].address", report);
+
                 let has = |option| has_option(input, backend, server, option);
                 let versions = [("send-proxy-v2", ", send_proxy: v2"), ("send-proxy", ", send_proxy: v1")];
                 let header = versions.into_iter().find(|(option, _)| has(option)).map_or("", |(_, field)| field);
+
                 for name in &names {
                     draft.tls.passthrough.push(format!("server_name: {}, address: {address}{header}", quoted(name)));
                     if name.starts_with('*') {
@@ -191,15 +204,18 @@ impl<'i, 'a> SharedPort<'i, 'a> {
                 if self.turn.is_none_or(|first| first.line.id() != bind.line.id()) {
                     return Err("tls.turn has only one address");
                 }
+
                 read_turn_server(input, last, draft, report)?;
                 for hop in input.servers(backend).take(1) {
                     report.translate(hop, |tokens| tokens.not_needed(ON_SHARED_PORT));
                 }
+
                 report.decide(rule, ANY_NAME);
                 sections.extend([bind.section, last]);
                 "tls.turn"
             }
         };
+
         earlier.extend(names.into_iter().map(|name| (name, is_https)));
         sections.push(backend);
         Ok(field)
@@ -213,6 +229,7 @@ fn read_hop(input: &Input<'_>, backend: usize, report: &mut Report) {
         server_options(tokens);
         built_in(ON_SHARED_PORT)
     });
+
     let sends_proxy = ["send-proxy", "send-proxy-v2"].iter().any(|it| has_option(input, backend, server, it));
     let mut http_lines = input.proxies().flat_map(|at| input.lines(at));
     if !sends_proxy && http_lines.any(|line| line.has("src") || line.has("dst_port")) {
@@ -241,10 +258,12 @@ fn read_turn_server(
     if has_option(input, backend, server, "ssl") || local_bind(input, server).is_some() {
         return Err("tls.turn connects directly and without TLS: set it to coturn's tcp-proxy-port");
     }
+
     let address = server_address(server)?;
     if *draft.tls.turn.get_or_insert_with(|| address.clone()) != address {
         return Err("tls.turn has only one address");
     }
+
     read_server(server, "tls.turn", report);
     if !has_option(input, backend, server, "send-proxy-v2") {
         report.decide(server, "Roompin sends a PROXY header (version 2): set tls.turn to coturn's tcp-proxy-port");
@@ -302,6 +321,7 @@ fn local_bind<'a>(input: &Input<'a>, server: &Line) -> Option<LocalBind<'a>> {
         (None, None) => path(bound) == target,
         _ => false,
     };
+
     input
         .binds
         .iter()
@@ -330,6 +350,7 @@ fn server_options(tokens: &mut Tokens<'_>) {
         tokens.take();
         tokens.take();
     }
+
     while let Some(word) = tokens.take() {
         match word {
             "send-proxy" | "send-proxy-v2" | "no-send-proxy" | "no-send-proxy-v2" | "check" | "check-send-proxy"
@@ -345,6 +366,7 @@ fn other_line(tokens: &mut Tokens<'_>) -> Verdict {
     if let Some(verdict) = known::without_effect(tokens) {
         return verdict;
     }
+
     let line = tokens.line;
     match (line.word(0), line.word(1), line.word(2)) {
         ("mode" | "default_backend", ..) => tokens.not_needed(ON_SHARED_PORT),

@@ -54,15 +54,18 @@ fn peer(tokens: &mut Tokens<'_>, own_name: &str, draft: &mut Draft) -> Verdict {
              import",
         );
     }
+
     if name == own_name {
         let Some(port) = text.rsplit_once(':').and_then(|(_, port)| port.parse().ok()) else {
             return built_in("this peer is the replica itself (haproxy.name)");
         };
+
         // The peers protocol has no authentication, so a peer on loopback stays there.
         let loopback = address::socket(text).filter(|address| address.ip().is_loopback());
         draft.peer_listen = Some(loopback.unwrap_or((HAPROXY_LISTEN.ip(), port).into()));
         return carried("haproxy.listen, where HAProxy connects to this replica");
     }
+
     // HAProxy's local peer needs no address.
     let address = text.parse::<Peer>().map(|peer| peer.to_string()).unwrap_or_default();
 

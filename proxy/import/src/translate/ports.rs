@@ -22,6 +22,7 @@ pub(super) fn is_port_443(line: &Line) -> bool {
 pub(super) fn in_use(input: &Input<'_>) -> HashSet<u16> {
     let own: HashSet<IpAddr> = input.binds.iter().flat_map(|(_, line)| bound(line)).map(|(ip, _)| ip).collect();
     let is_local = |ip: IpAddr| ip.is_loopback() || ip.is_unspecified() || own.contains(&ip);
+
     let mut ports = HashSet::new();
     for at in (0..input.blocks.len()).filter(|at| input.statistics.binary_search(at).is_err()) {
         for line in input.lines(at) {
@@ -34,6 +35,7 @@ pub(super) fn in_use(input: &Input<'_>) -> HashSet<u16> {
                 "server-template" => address::socket(line.word(3)),
                 _ => None,
             };
+
             if let Some(server) = server.filter(|server| is_local(server.ip().to_canonical())) {
                 let options = [line].into_iter().chain(input.effective(at, "default-server"));
                 let checks = options.flat_map(|line| [line.after("port"), line.after("agent-port")]);
@@ -41,6 +43,7 @@ pub(super) fn in_use(input: &Input<'_>) -> HashSet<u16> {
             }
         }
     }
+
     ports
 }
 
@@ -53,6 +56,7 @@ pub(super) fn first_free(default: SocketAddr, taken: &HashSet<u16>) -> SocketAdd
 pub(super) fn choose_listen_address(input: &Input<'_>, draft: &mut Draft) -> SocketAddr {
     let mut taken = in_use(input);
     taken.extend(draft.admin.map(|admin| admin.port()));
+
     let address = first_free(defaults::LISTEN, &taken);
     draft.listen.extend((address != defaults::LISTEN).then_some(address));
     address

@@ -64,11 +64,13 @@ impl Releases {
     ) -> Self {
         let mut this = Self::default();
         let lines = || blocks.iter().flat_map(|block| &block.lines);
+
         let variable = |line: &Line| {
             let name = line.word(1).strip_prefix("set-var(")?.strip_suffix(')')?;
             Some((name.to_ascii_lowercase(), Lookup::of(line.word(2))?))
         };
         let variables: BTreeMap<String, Lookup> = lines().filter_map(variable).collect();
+
         let (mut maps, mut variable_verdicts) = (HashMap::new(), HashMap::new());
         for line in lines().filter(|line| line.word(0) == "use_backend") {
             let Some(expression) = line.word(1).strip_prefix("%[").and_then(|text| text.strip_suffix(']')) else {
@@ -78,6 +80,7 @@ impl Releases {
                 expression.strip_prefix("var(").and_then(|name| name.split(')').next()).map(str::to_ascii_lowercase);
             let found = name.as_ref().and_then(|name| variables.get(name)).cloned().or_else(|| Lookup::of(expression));
             let Some(lookup) = found else { continue };
+
             let file = &lookup.file;
             let map = maps.entry(file.clone()).or_insert_with(|| read(file).map(|text| Map::parse(&text)));
             let verdict = match map {
@@ -90,10 +93,12 @@ impl Releases {
                     ))
                 }
             };
+
             if matches!(lookup.lookup_key, LookupKey::Constant(_)) && !verdict.needs_decision() {
                 this.live.insert(line.id());
             }
             variable_verdicts.extend(name.map(|name| (name, verdict.clone())));
+
             report.translate(line, |tokens| {
                 let sample = tokens.word().trim_start_matches("%[").trim_end_matches(']');
                 // A preference only applies if the map has an entry, which is what this condition tests.
@@ -103,6 +108,7 @@ impl Releases {
                 verdict
             });
         }
+
         for line in lines() {
             if let Some(verdict) = variable(line).and_then(|(name, _)| variable_verdicts.get(&name)) {
                 report.translate(line, |tokens| {
@@ -111,14 +117,17 @@ impl Releases {
                 });
             }
         }
+
         if !this.names.is_empty() {
             let default_release = lines().find(|line| line.word(0) == "default_backend").map(|line| line.word(1));
             let default_release =
                 default_release.filter(|name| backends.contains(name)).and_then(|name| this.release(name));
             draft.live_release = draft.live_release.take().or(default_release);
+
             // Any of these backends may become the live release later, so all get a release name.
             backends.iter().for_each(|name| _ = this.release(name));
         }
+
         this
     }
 
@@ -133,6 +142,7 @@ impl Releases {
                         lookup.file
                     ));
                 };
+
                 let verdict = carried(format!(
                     "rooms.prefer.release: {release}, as {} currently specifies; change this field to switch the live \
                      release",
@@ -145,6 +155,7 @@ impl Releases {
                 if let Some(verdict) = self.tenant_maps.get(&lookup.file) {
                     return verdict.clone();
                 }
+
                 let verdict = self.add_tenants(&lookup.file, map, backends, draft);
                 self.tenant_maps.insert(lookup.file.clone(), verdict.clone());
                 verdict
@@ -166,6 +177,7 @@ impl Releases {
                 added.push((tenant.to_owned(), release));
             }
         }
+
         let count = draft.tenants.len() + added.len();
         if count > MAX_TENANTS {
             return not_carried(format!(
@@ -173,6 +185,7 @@ impl Releases {
                  none of this map is imported; remove the tenants that use the default release"
             ));
         }
+
         self.tenants.extend(keys);
         draft.tenants.extend(added);
         carried(format!("rooms.prefer.tenants, as {file} currently specifies"))
@@ -204,6 +217,7 @@ impl Lookup {
         let mut arguments = after.split(')').next()?.split(',').map(str::trim);
         let file = arguments.next().filter(|file| !file.is_empty())?.to_owned();
         let fallback = arguments.next().map(str::to_owned);
+
         let plain = before.to_ascii_lowercase().replace(' ', "");
         let tenant = ["group", "tenant"].iter().any(|word| plain.contains(word))
             || ["path,field(2,/)", "path,lower,field(2,/)", "path,word(1,/)", "path,lower,word(1,/)"]
@@ -211,6 +225,7 @@ impl Lookup {
         let word = before.trim().strip_prefix("str(").and_then(|word| word.strip_suffix(')'));
         let lookup_key =
             word.map(|word| LookupKey::Constant(word.to_owned())).or_else(|| tenant.then_some(LookupKey::Tenant))?;
+
         Some(Self { lookup_key, file, fallback })
     }
 }
@@ -224,6 +239,7 @@ impl Map {
             Some((key.to_owned(), words.next()?.to_owned()))
         };
         let entries: Vec<_> = text.lines().filter_map(entry).collect();
+
         // Iterate in reverse, so that the first entry for a key overwrites the later ones.
         let first = entries.iter().enumerate().rev().map(|(index, (key, _))| (key.clone(), index)).collect();
         Self { entries, first }

@@ -48,6 +48,7 @@ impl Roles {
             input.backends.iter().copied().filter(|at| input.servers(*at).next().is_some()).collect();
         let uses = Uses::of(input, rules);
         let mut groups = jitsis(input, &candidates, &uses);
+
         let main = match selection {
             Selection::Automatic => groups.iter().position(|group| group.iter().any(|at| uses.defaults.contains(at))),
             Selection::Backend(name) | Selection::Instance(name) => {
@@ -63,6 +64,7 @@ impl Roles {
             }
         };
         let main = main.unwrap_or(0);
+
         let role = |at: &usize| if uses.selected.contains(at) { Role::Service } else { Role::Unused };
         let mut roles: BTreeMap<_, _> = input.backends.iter().map(|at| (*at, role(at))).collect();
         let offsets: Vec<u16> = free_offsets(input).take(groups.len()).collect();
@@ -73,6 +75,7 @@ impl Roles {
                 roles.extend(group.iter().map(|at| (*at, Role::Instance(*offset))));
             }
         }
+
         let instance = offsets.get(main).copied().filter(|_| matches!(selection, Selection::Instance(_)));
         Ok(Self { roles, shards: groups.into_iter().nth(main).unwrap_or_default(), instance })
     }
@@ -95,6 +98,7 @@ impl Roles {
         let name = |at: usize| to_shard_name(&input.blocks[at].name);
         let addresses = |at: &usize| input.servers(*at).map(server_address).collect::<BTreeSet<_>>();
         let shards_differ = self.shards.iter().map(addresses).collect::<BTreeSet<_>>().len() > 1;
+
         for rule in rules.all() {
             let Action::Backend(backend) = rule.action else { continue };
             match self.of_backend(backend) {
@@ -107,17 +111,20 @@ impl Roles {
                 _ => {}
             }
         }
+
         for (&at, role) in &self.roles {
             let reason = match role {
                 Role::Shards | Role::Service => continue,
                 Role::Instance(_) => format!("this line is imported with --instance {}", name(at)),
                 Role::Unused => "no imported rule selects this backend".to_owned(),
             };
+
             // The other lines of a `listen` section also concern its listeners.
             let is_backend = input.blocks[at].kind == "backend";
             for line in input.lines(at).iter().filter(|line| is_backend || line.word(0).contains("server")) {
                 report.translate(line, |tokens| tokens.not_needed(&reason));
             }
+
             let has_rule = || rules.all().any(|rule| rule.action == Action::Backend(at));
             if let (Role::Instance(offset), Some(line)) = (role, input.servers(at).next())
                 && !has_rule()
@@ -159,9 +166,11 @@ impl Uses {
         let selected: HashSet<_> = rules.all().filter_map(|rule| backend(&rule.action)).chain(listens()).collect();
         let dropped = || rules.sections.values().flat_map(|section| &section.dropped);
         let defaults = rules.all().filter(|rule| rule.phase == Phase::DefaultBackend);
+
         let lines = || input.frontends.iter().flat_map(|at| input.lines(*at));
         let expressions = || lines().filter(|line| line.word(0) == "use_backend" && line.word(1).contains('%'));
         let depends_on_host = |line: &Line| input.keys.depends_on_host(line.word(1));
+
         Self {
             named: selected.iter().copied().chain(dropped().filter_map(backend)).collect(),
             defaults: defaults.filter_map(|rule| backend(&rule.action)).chain(listens()).collect(),
@@ -185,10 +194,12 @@ fn jitsis(input: &Input<'_>, candidates: &[usize], uses: &Uses) -> Vec<Vec<usize
     if !keyed.is_empty() {
         return group(input, &keyed, uses);
     }
+
     if uses.has_releases || input.frontends.is_empty() {
         let unnamed = |at: &usize| !uses.named.contains(at) || uses.defaults.contains(at);
         return vec![candidates.iter().copied().filter(unnamed).collect()];
     }
+
     let rank = |at: &usize| {
         let names = input.servers(*at).map(|line| line.word(1)).chain([input.blocks[*at].name.as_str()]);
         let is_jitsi = names.map(str::to_ascii_lowercase).any(|name| name.contains("jitsi") || name.contains("meet"));
@@ -213,17 +224,21 @@ fn group(input: &Input<'_>, keyed: &[usize], uses: &Uses) -> Vec<Vec<usize>> {
         let servers = input.servers(at).filter(|line| !line.has("backup")).map(|line| Some(server_address(line)));
         let is_release = uses.has_releases && (!uses.named.contains(&at) || uses.defaults.contains(&at));
         let links: Vec<_> = servers.chain(is_release.then_some(None)).collect();
+
         let linked: BTreeSet<usize> = links.iter().filter_map(|link| group_of.get(link).copied()).collect();
         let index = linked.first().copied().unwrap_or(groups.len());
         groups.resize_with(groups.len().max(index + 1), Vec::new);
+
         for &other in linked.iter().skip(1) {
             let members = std::mem::take(&mut groups[other]);
             groups[index].extend(members);
             group_of.values_mut().filter(|group| **group == other).for_each(|group| *group = index);
         }
+
         groups[index].push(at);
         group_of.extend(links.into_iter().map(|link| (link, index)));
     }
+
     groups.retain(|group| !group.is_empty());
     groups
 }
@@ -236,9 +251,11 @@ fn server_address(line: &Line) -> &str {
 fn free_offsets(input: &Input<'_>) -> impl Iterator<Item = u16> {
     let mut taken = ports::in_use(input);
     taken.extend(input.binds.iter().filter_map(|(_, line)| address::socket(line.word(1))).map(|it| it.port()));
+
     // The first instance takes the next free ports if its default ones are in use.
     let first = [defaults::LISTEN, defaults::ADMIN_ADDRESS].map(|default| ports::first_free(default, &taken).port());
     taken.extend(first);
+
     let ports = [defaults::LISTEN.port(), defaults::ADMIN_ADDRESS.port()];
     (1..=u16::MAX - ports[1]).filter(move |offset| ports.iter().all(|port| !taken.contains(&(port + offset))))
 }

@@ -82,6 +82,7 @@ impl<'r> Table<'r> {
     ) -> Result<Self, ImportError> {
         let (mut hosts, mut paths, mut networks, mut cost) =
             (Vec::new(), Vec::new(), BTreeSet::new(), 1 + edits.count());
+
         for test in rules.all().flat_map(|rule| rule.condition.tests()).chain(edits.tests()) {
             cost += test.cost();
             match test {
@@ -92,13 +93,16 @@ impl<'r> Table<'r> {
                 _ => {}
             }
         }
+
         let (mut hosts, mut paths) = (distinct(hosts), distinct(paths));
         let factors = [hosts.len(), paths.len(), listeners.len(), networks.len() + 1, cost + rules.all().count()];
         if factors.into_iter().fold(1, usize::saturating_mul) > MAX_COMPARISONS {
             return Err(ImportError::TooManyRules);
         }
+
         sort_general_first(&mut hosts);
         sort_general_first(&mut paths);
+
         let networks = networks.into_iter().collect();
         let mut evaluator = Evaluator { rules, edits, roles, releases, networks, forwarded: Forwarded::new() };
         let mut classes = Vec::new();
@@ -107,16 +111,19 @@ impl<'r> Table<'r> {
                 |(index, listener)| evaluator.outcome(index, Request { listener, host, path, source: None }, report);
             classes.push((host, path, listeners.iter().enumerate().map(outcome).collect()));
         }
+
         // Either the hosts or the paths can take precedence. The order that needs fewer routes is easier to read.
         let by_path = (0..paths.len()).flat_map(|path| classes.iter().skip(path).step_by(paths.len()));
         let candidates = [entries(classes.iter()), entries(by_path)];
         let entries = candidates.into_iter().flatten().min_by_key(Vec::len).ok_or(ImportError::TooManyRules)?;
+
         let served: HashSet<usize> = listeners.iter().map(|listener| listener.frontend).collect();
         for (_, section) in rules.sections.iter().filter(|(at, _)| !served.contains(at) && !roles.is_backend(**at)) {
             for rule in &section.rules {
                 report.decide(rule.line, "this rule has no effect, because no listener of its frontend was imported");
             }
         }
+
         Ok(Self { entries, listeners, forwarded: evaluator.forwarded })
     }
 
@@ -139,6 +146,7 @@ impl<'r> Table<'r> {
                 }
             };
             settings.timeout = settings.timeout.or_else(|| timeouts.get(&backend?).cloned());
+
             // Response headers can differ between listeners.
             let mut variants: Vec<(Settings, Vec<_>)> = Vec::new();
             for listener in listeners.into_iter().map(|index| &self.listeners[index]) {
@@ -151,6 +159,7 @@ impl<'r> Table<'r> {
                     None => variants.push((settings, vec![listener.address])),
                 }
             }
+
             // `replace_prefix` needs a path, and its value depends on that path.
             let explicit = |path| vec![if path == Pattern::Any { Pattern::Prefix("/".into()) } else { path }];
             let groups =
@@ -165,6 +174,7 @@ impl<'r> Table<'r> {
                 }));
             }
         }
+
         routes
     }
 }
@@ -199,14 +209,17 @@ fn entries<'r: 'c, 'c>(classes: impl Iterator<Item = &'c Class<'r>>) -> Option<V
             if current.map_or(&unrouted, |entry| &entry.outcome) == outcome {
                 continue;
             }
+
             let listeners = (0..outcomes.len()).filter(|other| outcomes[*other] == *outcome).collect();
             let (hosts, paths) = (vec![(*host).clone()], vec![(*path).clone()]);
             push_merged(&mut entries, Entry { hosts, paths, listeners, outcome: outcome.clone() });
         }
+
         if entries.len() > MAX_ROUTES {
             return None;
         }
     }
+
     entries.reverse();
     Some(entries)
 }
@@ -243,29 +256,35 @@ impl<'r> Evaluator<'r> {
         let mut resolve = |source| self.resolve(Request { source, ..request }, &mut matched, report);
         let (others, backend) = resolve(None);
         let listed: Vec<_> = self.networks.iter().map(|network| (*network, resolve(Some(network)))).collect();
+
         let loops = |rule: &&&Rule<'_>| matches!(&rule.action, Action::Reply(reply) if reply.starts_with(TO_HTTPS));
         for rule in matched.iter().filter(loops).filter(|_| request.listener.tls) {
             report.decide(rule.line, "HAProxy also redirects HTTPS requests, in a loop; Roompin tries the next route");
         }
+
         let backends = listed.iter().filter_map(|(_, (_, backend))| *backend).chain(backend);
         self.forwarded.extend(backends.map(|backend| (listener, backend)));
+
         let (same, different): (Vec<_>, Vec<_>) = listed
             .into_iter()
             .map(|(network, (destination, _))| (network, destination))
             .partition(|(_, to)| *to == others);
         let Some((_, first)) = different.first() else { return others };
+
         let has_no_exception = |network: &IpNet| !same.iter().any(|(denied, _)| network.contains(denied));
         if others.destination == DENIED
             && different.iter().all(|(network, to)| to == first && has_no_exception(network))
         {
             return Outcome { allow: different.iter().map(|(network, _)| *network).collect(), ..first.clone() };
         }
+
         let uses_source = |rule: &&Rule<'_>| rule.condition.tests().any(|test| matches!(test, Test::Source { .. }));
         for rule in matched.into_iter().filter(uses_source) {
             let reason = "a route can only deny the clients outside a list of networks, so where this rule applies, \
                 all clients are treated like those outside the listed networks";
             report.decide(rule.line, reason);
         }
+
         others
     }
 
@@ -281,6 +300,7 @@ impl<'r> Evaluator<'r> {
         let sections: Vec<_> = iter::once(frontend).chain(selected.filter(|at| *at != frontend)).collect();
         let backend = selected.filter(|_| !matches!(destination, Destination::Reply(_)));
         let role = backend.map(|at| self.roles.of_backend(at));
+
         let mut settings = self.edits.apply(self.rules, &sections, request, role, report);
         settings.response_headers = matched[earlier..].last().map(|rule| rule.headers.clone()).unwrap_or_default();
         (Outcome::new(destination, settings), backend)
@@ -296,11 +316,13 @@ impl<'r> Evaluator<'r> {
             None => self.fallback(frontend),
         };
         let Some(backend) = backend else { return (Destination::Reply(UNAVAILABLE), None) };
+
         if backend != frontend
             && let Some(Action::Reply(reply)) = self.first_action(backend, request, matched)
         {
             return (Destination::Reply(reply), Some(backend));
         }
+
         match self.roles.of_backend(backend) {
             Role::Shards => (Destination::Shards, Some(backend)),
             _ => (Destination::Backend(backend), Some(backend)),
@@ -326,12 +348,14 @@ impl<'r> Evaluator<'r> {
             if is_preference || allowed == Some(rule.phase) || !rule.condition.matches(request) {
                 continue;
             }
+
             matched.push(rule);
             if rule.action != Action::Allow {
                 return Some(&rule.action);
             }
             allowed = Some(rule.phase);
         }
+
         None
     }
 }

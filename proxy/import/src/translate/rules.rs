@@ -81,11 +81,13 @@ impl<'a> Rules<'a> {
         if self.sections.contains_key(&at) {
             return Ok(());
         }
+
         let mut reader = Reader { input, acls: Acls::of(input, at), section: Section::default(), error: None };
         for line in input.lines(at) {
             report.offer(line, |tokens| reader.rule(tokens));
             reader.error.take().map_or(Ok(()), Err)?;
         }
+
         if input.blocks[at].kind != "backend" {
             // An inherited line is translated for each section, and reported once.
             for line in ["monitor-uri", "default_backend"].iter().filter_map(|word| input.effective(at, word)) {
@@ -98,11 +100,13 @@ impl<'a> Rules<'a> {
                 });
             }
         }
+
         for rule in reader.section.rules.iter().filter(|_| input.blocks[at].kind == "backend") {
             if rule.line.text.contains("capture.req.uri") {
                 report.decide(rule.line, "in a backend, capture.req.uri can be empty; the route always keeps the path");
             }
         }
+
         reader.section.rules.sort_by_key(|rule| rule.phase);
         self.sections.insert(at, reader.section);
         Ok(())
@@ -123,6 +127,7 @@ impl<'a> Rules<'a> {
             matches!(&rule.action, Action::Reply(reply) if reply.starts_with(TO_HTTPS))
                 || rule.condition.tests().any(|test| matches!(test, Test::Source { .. }))
         };
+
         for rule in self.all().filter(uses_connection) {
             if draft.accept_proxy.is_empty() {
                 draft.set("front", "trusted_proxies", "[]");
@@ -145,6 +150,7 @@ impl<'a> Rules<'a> {
     ) {
         let frontends: HashSet<usize> = listeners.iter().map(|listener| listener.frontend).collect();
         let is_denial = |rule: &Rule<'_>| matches!(&rule.action, Action::Reply(reply) if reply == FORBIDDEN);
+
         let mut lists = Vec::new();
         for (at, section) in self.sections.iter_mut().filter(|(at, _)| frontends.contains(at)) {
             report_exceptions(&section.rules, |rule| is_denial(rule) && rule.condition.is_source_list(), report);
@@ -157,15 +163,18 @@ impl<'a> Rules<'a> {
                 !is_list
             });
         }
+
         let mut denied_in: HashMap<_, HashSet<usize>> = HashMap::new();
         for (at, rule, _) in &lists {
             networks(rule).for_each(|network| _ = denied_in.entry(*network).or_default().insert(*at));
         }
+
         let (mut listed, mut seen, mut deny_file) = (Vec::new(), HashSet::new(), None);
         for (_, rule, is_first) in &lists {
             if !is_first || networks(rule).any(|network| denied_in[network].len() < frontends.len()) {
                 report.decide(rule.line, "these clients get 403 on every listener, and before all routes");
             }
+
             for test in rule.condition.tests() {
                 let Test::Source { networks, file } = test else { continue };
                 let path = file.as_deref().and_then(input.context.locate).map(|path| quoted(&path.display()));
@@ -175,6 +184,7 @@ impl<'a> Rules<'a> {
                 }
             }
         }
+
         if let Some(file) = deny_file {
             draft.set("front", "deny_file", file);
         }
@@ -225,10 +235,12 @@ impl<'a> Reader<'a, '_> {
             self.push(line, Phase::DefaultBackend, Condition::always(), Action::Backend(backend));
             return carried("the destination of the requests that match no rule");
         }
+
         let route = format!("exact_path: {}, readiness: true", quoted(&value));
         if let Err(reason) = check_path(value, false).and_then(|()| self.input.context.check_route(&route)) {
             return not_carried(reason);
         }
+
         let condition = Condition::always().and(Test::Path(vec![Pattern::Exact(value.to_owned())]));
         self.push(line, Phase::Monitor, condition, Action::Reply("readiness: true".into()));
         carried("routes[].readiness: 200 while the proxy is ready, and otherwise 503; a query is ignored")
@@ -251,11 +263,13 @@ impl<'a> Reader<'a, '_> {
             },
             _ => return None,
         };
+
         let mut headers = Headers::default();
         let action = match action {
             "allow" | "accept" => Ok(Action::Allow),
             _ => reply::read(action, tokens, &mut headers, self.input.context)?.map(Action::Reply),
         };
+
         let rule = action.and_then(|action| Ok((action, self.acls.condition(tokens)?)));
         Some(match rule {
             Ok((action, condition)) => {
@@ -275,14 +289,17 @@ impl<'a> Reader<'a, '_> {
 
     fn use_backend(&mut self, tokens: &mut Tokens<'a>) -> Option<Verdict> {
         let (line, name) = (tokens.line, tokens.word());
+
         if let Some(verdict) = self.host_map(name, tokens) {
             return Some(verdict.unwrap_or_else(not_carried));
         }
+
         if name.contains('%') {
             self.push(line, Phase::UseBackend, Condition::always(), Action::Dynamic);
             self.section.dropped.push(Action::Dynamic);
             return None;
         }
+
         let Some(backend) = self.input.backend(name) else { return Some(not_carried(unknown_backend(name))) };
         Some(match self.acls.condition(tokens) {
             Ok(condition) => {
@@ -304,17 +321,20 @@ impl<'a> Reader<'a, '_> {
         if !matches!(sample.as_str(), "req.hdr(host)" | "hdr(host)") {
             return None;
         }
+
         let (file, fallback) = arguments.split_once(',').map_or((arguments, None), |(file, name)| (file, Some(name)));
         let text = match (self.input.context.read)(file) {
             Ok(text) => text,
             Err(error) => return Some(Err(format!("{file} {error}"))),
         };
+
         let (entries, method) = (Map::parse(&text).entries, method.strip_prefix('_').unwrap_or("str"));
         if entries.len() > MAX_MAP_HOSTS {
             let what = "entries in a map of host names";
             self.error = Some(ImportError::TooMany { what, count: entries.len(), limit: MAX_MAP_HOSTS });
             return Some(Err(String::new()));
         }
+
         let (mut rules, mut by_backend) = (Vec::new(), BTreeMap::<usize, Vec<String>>::new());
         for chunk in entries.chunks(HOSTS_PER_CHECK) {
             let all: Vec<_> = chunk.iter().map(|(host, _)| host.clone()).collect();
@@ -333,11 +353,13 @@ impl<'a> Reader<'a, '_> {
                 }
             }
         }
+
         by_backend.values().filter_map(|names| port_difference(names)).for_each(|reason| tokens.decide(reason));
         rules.extend(fallback.and_then(|name| self.input.backend(name)).map(|backend| (Condition::always(), backend)));
         for (condition, backend) in rules {
             self.push(tokens.line, Phase::UseBackend, condition, Action::Backend(backend));
         }
+
         Some(Ok(carried(format!("routes, as {file} currently specifies"))))
     }
 }

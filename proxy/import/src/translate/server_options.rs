@@ -129,6 +129,7 @@ impl<'a> Options<'a> {
         {
             tokens.decide("health checks use the same TLS settings as requests");
         }
+
         let tls = self.ssl.then(|| format!("tls: {{ {} }}", self.tls(input, tokens).join(", ")));
         tls.into_iter().chain(self.send_proxy.map(|version| format!("send_proxy: {version}"))).collect()
     }
@@ -142,6 +143,7 @@ impl<'a> Options<'a> {
             is_valid
         };
         let (sni, verify_host) = (self.sni.filter(&mut valid), self.verify_host.filter(&mut valid));
+
         let mut fields = Vec::new();
         if self.verify.unwrap_or_else(|| input.global("ssl-server-verify").is_none_or(|line| line.word(1) != "none")) {
             let file = self.ca.filter(|file| *file != "@system-ca");
@@ -159,6 +161,7 @@ impl<'a> Options<'a> {
             fields.push("verify: false".into());
             fields.extend(sni.map(|name| format!("sni: {}", quoted(&name))));
         }
+
         fields.extend(self.alpn.then(|| format!("alpn: {}", quoted_list(&["http/1.1"]))));
         fields
     }

@@ -41,6 +41,7 @@ pub(super) fn read(
     let (mut targets, mut shards) = (Targets::new(), Shards::default());
     // The `default-server` options of each `defaults` section.
     let mut inherited: HashMap<usize, Options<'_>> = HashMap::new();
+
     for at in input.proxies() {
         let block = &input.blocks[at];
         let mut defaults = input.parent(at).and_then(|parent| inherited.get(&parent).cloned()).unwrap_or_default();
@@ -51,6 +52,7 @@ pub(super) fn read(
             reaching: reaching.map(|(_, listener)| listener).collect(),
             release: releases.of_block(block),
         };
+
         let (role, mut service) = (roles.of_backend(at), Service::default());
         for line in &block.lines {
             report.offer(line, |tokens| match (line.word(0), role) {
@@ -72,6 +74,7 @@ pub(super) fn read(
                 _ => None,
             });
         }
+
         match role {
             Role::Instance(offset) => _ = targets.insert(at, format!("to: {}", quoted(&instance_address(offset)))),
             _ => targets.extend(service.action().map(|action| (at, action))),
@@ -80,10 +83,12 @@ pub(super) fn read(
             inherited.insert(at, defaults);
         }
     }
+
     // If any server has a weight, all need an explicit one: HAProxy's default is 1, but Roompin's is 100.
     if draft.shards.iter().any(|shard| shard.weight.is_some()) {
         draft.shards.iter_mut().for_each(|shard| _ = shard.weight.get_or_insert(1));
     }
+
     targets
 }
 
@@ -112,6 +117,7 @@ impl Backend<'_, '_> {
         let slots = slots.map(|slots| slots.ok_or("invalid number of servers")).transpose()?;
         let text = tokens.word();
         options.read(tokens);
+
         let address = address::server(text).or_else(|| {
             let port = self.default_port(options.uses_tls(), text.starts_with('_'), tokens);
             address::server(&format!("{}:{port}", text.trim_end_matches(':')))
@@ -134,6 +140,7 @@ impl Backend<'_, '_> {
         let same_protocol = imported.clone().find(|listener| listener.tls == tls);
         let port = same_protocol.or(imported.clone().next()).map(|listener| listener.address.port());
         let port = port.unwrap_or(if tls { 443 } else { 80 });
+
         if !is_srv && ports != BTreeSet::from([port]) {
             tokens.decide(format!("HAProxy connects to the port that the client used, and Roompin always to {port}"));
         }
@@ -164,6 +171,7 @@ impl Service {
         if server.options.disabled || (server.options.weight == Some(0)) {
             return Verdict::NotNeeded("this server receives no requests".into());
         }
+
         let address = match &server.address {
             ShardAddress::Host { host, .. } if host.starts_with('_') => {
                 return not_carried("routes do not support SRV records: list the servers in the route's field to");
@@ -175,6 +183,7 @@ impl Service {
         if let Err(reason) = input.context.check_route(&format!("path: /a, to: {}", quoted_list(&all))) {
             return not_carried(reason);
         }
+
         let connection = server.options.connection(input, tokens);
         if *self.connection.get_or_insert_with(|| connection.clone()) != connection {
             tokens.decide("a route uses the TLS and PROXY settings of its first server for all");
@@ -185,6 +194,7 @@ impl Service {
         if !server.options.backup && (!self.addresses.is_empty() || server.slots.is_some()) {
             tokens.decide("a route does not balance: it sends all requests to its first reachable server");
         }
+
         if server.options.backup { &mut self.backups } else { &mut self.addresses }.push(address);
         carried("routes[].to")
     }
@@ -227,6 +237,7 @@ impl Shards {
             release: release.clone(),
             aliases,
         };
+
         let field = match (address, slots) {
             (ShardAddress::Host { host, .. }, _) if host.starts_with('_') => {
                 if state.is_some() || weight.is_some() {
@@ -240,15 +251,18 @@ impl Shards {
                 if self.lookups > MAX_LOOKUPS {
                     return not_carried(format!("the import resolves at most {MAX_LOOKUPS} names"));
                 }
+
                 let found = (backend.input.context.resolve)(&host);
                 if found.is_empty() {
                     return not_carried(format!("{host} cannot be resolved here: list its addresses in shards.static"));
                 }
+
                 // HAProxy assigns addresses to slots in no fixed order, so a shard must not be named after a slot.
                 for ip in found.into_iter().take(slots) {
                     let name = to_shard_name(&format!("{name}-{ip}"));
                     self.insert(shard(name, ShardAddress::Fixed((ip, port).into()), Vec::new()), tokens, draft);
                 }
+
                 tokens.decide(format!(
                     "each address that {host} has now became a shard, and later DNS changes are not followed; to \
                      follow them, publish SRV records and use shards.dns[].srv"
@@ -260,6 +274,7 @@ impl Shards {
                 // Aliases are the server's numeric ID, and its HAProxy name if the shard had to be renamed.
                 let aliases = (!is_valid).then_some(name).into_iter().chain(options.id);
                 let aliases = aliases.filter(|alias| is_protocol_name(alias)).map(str::to_owned).collect();
+
                 let is_fixed = matches!(address, ShardAddress::Fixed(_));
                 if !self.insert(
                     shard(if is_valid { name.to_owned() } else { to_shard_name(name) }, address, aliases),
@@ -274,6 +289,7 @@ impl Shards {
                 if is_fixed { "shards.static" } else { "shards.dns, all addresses of the name as one shard" }
             }
         };
+
         self.apply_shared_options(&options, backend.input, tokens, draft);
         carried(field)
     }
@@ -290,9 +306,11 @@ impl Shards {
         if *draft.connection.get_or_insert_with(|| connection.clone()) != connection {
             tokens.decide("shards.tls and shards.send_proxy apply to all shards, and have the first server's values");
         }
+
         if !draft.checks.timing.merge(&options.timing) {
             tokens.decide("the timing of health checks applies to all shards, and has an earlier server's values");
         }
+
         if *self.max_connections.get_or_insert(options.max_connections) != options.max_connections {
             tokens
                 .decide("maxconn: upstream.shard_connections applies to all shards, and has the first server's value");
@@ -309,9 +327,11 @@ impl Shards {
         if self.by_address.get(&shard.address).is_some_and(|at| settings(&draft.shards[*at]) != settings(&shard)) {
             tokens.decide("the shard has the state, weight and agent port of the first server with this address");
         }
+
         if let Some(&known) = self.by_name.get(&shard.name) {
             return draft.shards[known].address == shard.address;
         }
+
         match self.by_address.get(&shard.address) {
             Some(&known) => draft.shards[known].aliases.extend(std::iter::once(shard.name).chain(shard.aliases)),
             None => {
@@ -334,6 +354,7 @@ fn state(options: &Options<'_>, is_dns: bool, tokens: &mut Tokens<'_>) -> Option
         }
         return Some("down");
     }
+
     options.backup.then(|| {
         let (state, remedy) =
             if is_dns { ("has weight 0", "raise its weight") } else { ("is draining", "set it to ready") };

@@ -58,17 +58,20 @@ pub(super) fn read(input: &Input<'_>, roles: &Roles, draft: &mut Draft, report: 
     // A partial input without frontends has its client settings in the backends' `defaults`.
     let frontends = if input.frontends.is_empty() { &roles.shards } else { &input.frontends };
     let backends: Vec<usize> = roles.shards.iter().copied().chain(roles.services()).collect();
+
     for setting in &SETTINGS {
         let sections = match (setting.section, setting.field) {
             ("front", _) => frontends,
             (_, "response_timeout" | "idle") => &roles.shards,
             _ => &backends,
         };
+
         let mut chosen = None;
         for line in sections.iter().filter_map(|at| input.effective(*at, setting.directive)) {
             report.translate(line, |tokens| setting.translate(tokens, &mut chosen, draft));
         }
     }
+
     for line in roles.services().filter_map(|at| input.effective(at, "timeout tunnel")) {
         let is_same =
             parse_duration(line.word(2)).map(format_duration).as_ref() == draft.fields.get(&("tunnels", "idle"));
@@ -81,6 +84,7 @@ pub(super) fn read(input: &Input<'_>, roles: &Roles, draft: &mut Draft, report: 
             }
         });
     }
+
     let mut timeouts = Timeouts::new();
     for (at, line) in roles.services().filter_map(|at| Some((at, input.effective(at, "timeout server")?))) {
         let shared = draft.fields.get(&("upstream", "response_timeout"));
@@ -89,7 +93,9 @@ pub(super) fn read(input: &Input<'_>, roles: &Roles, draft: &mut Draft, report: 
         report.translate(line, |tokens| route_timeout(tokens).map_or_else(not_carried, |_| carried(field)));
         timeouts.extend(own.map(|time| (at, time)));
     }
+
     connections(input, frontends, draft, report);
+
     for line in input.proxies().flat_map(|at| input.lines(at)) {
         let name = directive(line);
         report.offer(line, |tokens| match name.as_str() {
@@ -106,6 +112,7 @@ pub(super) fn read(input: &Input<'_>, roles: &Roles, draft: &mut Draft, report: 
             _ => None,
         });
     }
+
     timeouts
 }
 
@@ -130,15 +137,18 @@ impl Setting {
             tokens.word().parse::<u64>().ok().map(|retries| retries.saturating_add(1))
         };
         let Some(value) = value else { return not_carried(format!("{name} accepts no such value")) };
+
         if let Some((_, reason)) = self.harmful_below.filter(|(limit, _)| value < *limit) {
             return not_carried(format!("this value is too short for {name}: {reason}"));
         }
+
         let value = tokens.clamp(value, self.range.0, self.range.1, &name);
         let value = if is_timeout { format_duration(value) } else { value.to_string() };
         let first = chosen.get_or_insert_with(|| value.clone());
         if *first != value {
             return not_carried(format!("{name} applies to all requests, and is {first}"));
         }
+
         draft.set(self.section, self.field, value);
         carried(name)
     }
@@ -149,12 +159,14 @@ fn connections(input: &Input<'_>, frontends: &[usize], draft: &mut Draft, report
     const MAX: u64 = 10_000_000;
     let parse = |text: &str| text.parse::<u64>().ok().filter(|count| *count > 0);
     let limit = |line: Option<&Line>| parse(line?.word(1)).map(|count| count.min(MAX));
+
     let lines: Vec<_> = frontends.iter().map(|at| input.effective(*at, "maxconn")).collect();
     let sum = lines.iter().copied().map(limit).sum::<Option<u64>>().filter(|sum| *sum > 0);
     let total = sum.into_iter().chain(limit(input.global("maxconn"))).min();
     if let Some(total) = total {
         draft.set("front", "max_connections", total.min(MAX));
     }
+
     for line in lines.into_iter().flatten().chain(input.lines_of("global").filter(|line| line.word(0) == "maxconn")) {
         report.translate(line, |tokens| match (parse(tokens.word()), total) {
             (Some(count), Some(total)) => {

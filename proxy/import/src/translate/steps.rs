@@ -12,6 +12,7 @@ pub(super) fn leave_hash_balancing(input: &Input<'_>, backend: usize, key: &str,
     let local_peer = input.global("localpeer").map(|line| line.word(1));
     let existing = input.blocks.iter().find(|block| block.kind == "peers");
     let (own_name, peers) = (word(own_name), existing.map_or_else(|| "roompin".into(), |block| word(&block.name)));
+
     let mut additions = Vec::new();
     let mut appended = Vec::new();
     if existing.is_some() {
@@ -24,14 +25,17 @@ pub(super) fn leave_hash_balancing(input: &Input<'_>, backend: usize, key: &str,
         appended.push(format!("  peer {} 127.0.0.1:1024", word(local_peer.unwrap_or("haproxy"))));
         appended.push(format!("  peer {own_name} 127.0.0.1:1025"));
     }
+
     appended.extend([format!("backend {TABLE}"), "  mode http".to_owned()]);
     appended.push(format!("  stick-table type string len 256 size 200k expire 1d peers {peers}"));
+
     let block = &input.blocks[backend];
     additions.push((format!("{} {}", block.kind, word(&block.name)), format!("stick on {} table {TABLE}", word(key))));
     let additions: String = additions
         .iter()
         .map(|(section, line)| format!("   Add to the section '{section}':\n       {line}\n"))
         .collect();
+
     format!(
         "HAProxy places rooms by a hash and does not record them. Roompin's hash differs, so switching now would split \
          running conferences. Switch when there are none, or follow these steps:\n\

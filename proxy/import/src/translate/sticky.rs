@@ -41,12 +41,14 @@ pub(super) fn read<'a>(
 ) -> Option<&'a str> {
     set_parameters(keys, draft);
     let peers = tables(input, roles, keys, draft, report);
+
     let present = present_with_room(input, roles, keys);
     for &at in &roles.shards {
         let rules: Vec<_> =
             input.lines(at).iter().filter(|line| line.word(0) == "stick" && keys.uses_room(line)).collect();
         let sticks = !rules.is_empty();
         let is_single = matches!(input.servers(at).collect::<Vec<_>>()[..], [line] if line.word(0) == "server");
+
         if let Some(line) = input.effective(at, "balance") {
             report.translate(line, |tokens| match key(line).filter(|_| keys.uses_room(line)) {
                 _ if sticks || is_single => tokens.not_needed(PLACEMENT),
@@ -56,6 +58,7 @@ pub(super) fn read<'a>(
         } else if let Some(line) = input.servers(at).next().filter(|_| !sticks && !is_single) {
             report.decide(line, format!("without balance or stick, {NOT_BY_ROOM}"));
         }
+
         if !is_single {
             report_differences(&rules, &Acls::of(input, at), keys, &present, report);
         }
@@ -66,6 +69,7 @@ pub(super) fn read<'a>(
             });
         }
     }
+
     for at in input.proxies() {
         for line in input.lines(at) {
             report.offer(line, |tokens| match line.word(0) {
@@ -78,11 +82,13 @@ pub(super) fn read<'a>(
             });
         }
     }
+
     // With a tenant map, the same room name can be on a different release for each tenant.
     draft.tenant = keys.includes_tenant();
     if keys.is_used() && !draft.tenant && draft.tenants.is_empty() {
         draft.set("rooms", "tenant_in_key", false);
     }
+
     peers
 }
 
@@ -142,6 +148,7 @@ fn rule(tokens: &mut Tokens<'_>, keys: &Keys) -> Verdict {
             "no stickiness by {key}: a request without a room goes to the shard of its page, or else to any ready shard"
         ));
     }
+
     // The table and the condition are examined by `tables` and `report_differences`.
     tokens.rest();
     if keys.uses_room(tokens.line) {
@@ -166,6 +173,7 @@ fn tables<'a>(
         let rules = block.lines.iter().filter(|line| line.word(0) == "stick" && keys.uses_room(line));
         rules.filter_map(|line| by_name.get(line.after("table").unwrap_or(&block.name)).copied())
     });
+
     let mut peers = None;
     for (index, (line, block)) in used.enumerate() {
         if index == 0 {
@@ -179,6 +187,7 @@ fn tables<'a>(
             ),
         });
     }
+
     for (line, _) in declarations() {
         report.translate(line, |tokens| tokens.not_needed("this table holds no rooms; see the rules that use it"));
     }
@@ -198,6 +207,7 @@ fn table(tokens: &mut Tokens<'_>, block: &Block, has_peers: bool, draft: &mut Dr
     if tokens.line.word(0) == "table" {
         tokens.take();
     }
+
     draft.table = Some(name);
     let mut fields = vec!["haproxy.table"];
     while let Some(word) = tokens.take() {

@@ -90,6 +90,7 @@ impl Rewrite {
         if is_literal(argument) {
             return Some(Self { constant: Some(argument.into()), matches_more: true, ..Self::default() });
         }
+
         let arguments = argument.strip_prefix("%[path,regsub(")?.strip_suffix(")]")?;
         let (expression, to) = arguments.split_once(',')?;
         Self::of(REGSUB, expression.trim_matches(['"', '\'']), to.trim_matches(['"', '\'']))
@@ -100,12 +101,15 @@ impl Rewrite {
         let (start, to, continuations) = forms.iter().find_map(|(end, reference, continuations)| {
             Some((expression.strip_suffix(end)?, to.strip_suffix(reference)?, *continuations))
         })?;
+
         let literal = start.strip_prefix('^').unwrap_or(start).replace(r"\.", ".");
         if !is_literal(&literal) || !is_literal(to) {
             return None;
         }
+
         let matches_more = !start.starts_with('^') || start.replace(r"\.", "").contains('.');
         let mut rewrite = Self { matches_more, ..Self::default() };
+
         for (pattern, matched, kept) in continuations {
             let (from, to) = match pattern(format!("{literal}{matched}")) {
                 Pattern::Prefix(text) if text.is_empty() && !to.ends_with('/') => (Pattern::Any, format!("{to}/")),
@@ -114,15 +118,18 @@ impl Rewrite {
             };
             let text = Some(from.as_path()).filter(|text| !text.is_empty())?;
             check_path(text, false).ok()?;
+
             if matches!(from, Pattern::Prefix(_)) && !text.ends_with('/') {
                 rewrite.paths.push(Pattern::Prefix(format!("{text}/")));
             }
             rewrite.paths.push(from.clone());
+
             // A route does not double a slash, so the one for `/pad` also serves `/pad/`.
             let is_redundant = |last: &mut Replacement| to.ends_with('/') && last.to == to && from.covers(&last.from);
             let drops_slash = rewrite.replacements.pop_if(is_redundant).is_some();
             rewrite.replacements.push(Replacement { from, to, drops_slash });
         }
+
         Some(rewrite)
     }
 

@@ -40,10 +40,12 @@ impl Client {
 
     fn all_hold(self, section: &[Line], mut terms: &[String], decrypts: bool) -> Option<bool> {
         let (mut failures, mut negated) = (Vec::new(), false);
+
         while let Some((word, rest)) = terms.split_first() {
             terms = rest;
             let name = word.trim_start_matches('!');
             negated ^= (word.len() - name.len()) % 2 == 1;
+
             let acls = || section.iter().filter(|line| line.word(0) == "acl" && line.word(1) == name);
             let holds = match name {
                 "" => continue,
@@ -57,9 +59,11 @@ impl Client {
                 "TRUE" | "WAIT_END" | "REQ_CONTENT" => Some(true),
                 _ => None,
             };
+
             failures.push(holds.map(|holds| holds == negated));
             negated = false;
         }
+
         any(failures.into_iter()).map(|fails| !fails)
     }
 
@@ -81,6 +85,7 @@ impl Client {
             },
             _ => return None,
         };
+
         let mut ignores_case = false;
         loop {
             match values {
@@ -90,6 +95,7 @@ impl Client {
                 _ => break,
             }
         }
+
         let compare: fn(&str, &str) -> bool = match method {
             "found" => return Some(!sample.is_empty()),
             "bin" => return Some(values.iter().any(|value| value.eq_ignore_ascii_case(&hex(&sample)))),
@@ -98,6 +104,7 @@ impl Client {
             "sub" => |text, value| text.contains(value),
             _ => return None,
         };
+
         let fold = |text: &str| if ignores_case { text.to_ascii_lowercase() } else { text.to_owned() };
         let text = fold(&String::from_utf8_lossy(&sample));
         Some(values.iter().any(|value| compare(&text, &fold(value))))

@@ -11,6 +11,7 @@ pub(super) fn of_rule(section: &[Line], rule: &Line) -> Option<Vec<String>> {
     if keyword != "if" {
         return None;
     }
+
     let mut names = Vec::new();
     for mut terms in condition.split(|word| matches!(word.as_str(), "or" | "OR" | "||")) {
         let mut acls = Vec::new();
@@ -28,11 +29,13 @@ pub(super) fn of_rule(section: &[Line], rule: &Line) -> Option<Vec<String>> {
                 acls.push(tests);
             }
         }
+
         let [tests] = &acls[..] else { return None };
         for test in Some(tests).filter(|tests| !tests.is_empty())? {
             names.extend(of_test(test)?);
         }
     }
+
     let mut seen = std::collections::HashSet::new();
     names.retain(|name| seen.insert(name.clone()));
     Some(names)
@@ -46,6 +49,7 @@ fn is_client_hello(test: &[String]) -> bool {
 fn of_test(test: &[String]) -> Option<Vec<String>> {
     let mut words = test.iter().map(String::as_str).peekable();
     words.next().filter(|fetch| matches!(fetch.trim_end_matches(",lower"), "req.ssl_sni" | "req_ssl_sni"))?;
+
     let mut is_suffix = false;
     while let Some(flag) = words.next_if(|word| word.starts_with('-')) {
         match flag {
@@ -54,6 +58,7 @@ fn of_test(test: &[String]) -> Option<Vec<String>> {
             _ => return None,
         }
     }
+
     let name = |word: &str| {
         let name = if is_suffix { word.strip_prefix('.')? } else { word };
         let is_name = matches!(format!("{name}:1").parse(), Ok(Peer::Name { .. })) && !name.ends_with('.');

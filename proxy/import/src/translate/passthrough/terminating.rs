@@ -27,6 +27,7 @@ pub(in crate::translate) fn rewrite<'a>(
     report: &mut Report,
 ) -> (Vec<Block>, Vec<&'a Line>) {
     let (mut blocks, mut servers) = (input.blocks.to_vec(), Vec::new());
+
     for at in tcp_frontends(input).filter(|at| binds(input, *at).any(|line| line.has("ssl"))) {
         let frontend = Frontend { input, at, first_bytes: OnceCell::new() };
         if let Some(split) = frontend.split() {
@@ -34,6 +35,7 @@ pub(in crate::translate) fn rewrite<'a>(
             frontend.rewrite(&split, &mut blocks, draft, report);
         }
     }
+
     (blocks, servers)
 }
 
@@ -68,10 +70,12 @@ impl<'a> Frontend<'_, 'a> {
     fn byte_map(&self) -> Option<ByteMap<'a>> {
         let rule = selections(self.input, self.at).find(|rule| rule.word(1).contains(",map"))?;
         let (sample, call) = rule.word(1).strip_prefix("%[")?.strip_suffix(")]")?.split_once(",map")?;
+
         let captured = self.input.lines(self.at).iter().find_map(|line| line.after("capture"));
         let sample = if sample == "capture.req.hdr(0)" { captured? } else { sample };
         let arguments =
             call.trim_start_matches("_str").strip_prefix('(').filter(|_| sample.ends_with("payload(0,1)"))?;
+
         let (file, default) = arguments.split_once(',').unwrap_or((arguments, ""));
         Some(ByteMap { rule, entries: Map::parse(&(self.input.context.read)(file).ok()?).entries, default })
     }
@@ -96,15 +100,19 @@ impl<'a> Frontend<'_, 'a> {
         let input = self.input;
         let named = |client| selections(input, self.at).filter_map(move |it| Some((it, self.backend(client, it)?)));
         let is_turn = |at: usize| !input.is_http(at) && is_named_turn(input, at);
+
         let mut web = WEB.into_iter().filter_map(|client| self.select(client)).chain(named(WEB[0]));
         let (web_rule, web) = web.find(|(_, at)| !is_turn(*at))?;
+
         // A backend that also receives other protocols may be for SSH or a VPN, unless its name or port says otherwise.
         let other = self.select(OTHER).map(|(_, at)| at);
         let selected = TURN.into_iter().filter_map(|client| self.select(client)).filter(|(_, at)| Some(*at) != other);
         let mut candidates = selected.chain(named(TURN[0]).filter(|(_, at)| is_turn(*at))).map(|(_, at)| at);
         let turn = candidates.find(|at| *at != web && !input.is_http(*at));
+
         let inner = input.servers(web).next().filter(|_| !input.is_http(web)).and_then(|it| local_bind(input, it));
         let inner = inner.filter(|bind| input.frontends.contains(&bind.section));
+
         (input.is_http(web) || inner.is_some() || turn.is_some()).then_some(Split { web, web_rule, inner, turn })
     }
 
@@ -112,10 +120,12 @@ impl<'a> Frontend<'_, 'a> {
         let (input, lines) = (self.input, self.input.lines(self.at));
         // A new line has the position of the rule for HTTP, and so shares its verdict.
         let new_line = |words: [&str; 2]| Line { words: words.map(str::to_owned).into(), ..split.web_rule.clone() };
+
         let turn = split.turn.map(|backend| read_turn_server(input, backend, draft, report));
         let mut kept = self.read_selections(split, turn.and_then(Result::err), report);
         let others = lines.iter().filter(|line| !matches!(line.word(0), "use_backend" | "default_backend"));
         kept.extend(others.filter_map(|line| self.as_http(line, report)));
+
         let mut finished: Vec<usize> = split.turn.filter(|_| turn == Some(Ok(()))).into_iter().collect();
         if let Some(inner) = split.inner {
             read_hop(input, split.web, report);
@@ -123,9 +133,11 @@ impl<'a> Frontend<'_, 'a> {
                 give(inner.line, built_in(ON_SHARED_PORT), report);
                 blocks[inner.section].lines.retain(|line| line.id() != inner.line.id());
             }
+
             if input.proxies().flat_map(|at| input.lines(at)).any(|line| line.text.contains("ssl_fc")) {
                 report.decide(inner.line, "rules with ssl_fc see the client's connection instead of this local one");
             }
+
             blocks[inner.section].lines.extend(binds(input, self.at).cloned());
             blocks[self.at].lines.clear();
             finished.extend([self.at, split.web]);
@@ -135,11 +147,13 @@ impl<'a> Frontend<'_, 'a> {
                 kept.push(new_line(["default_backend", &input.blocks[split.web].name]));
             }
             blocks[self.at].lines = kept;
+
             if !input.is_http(split.web) {
                 blocks[split.web].lines.push(new_line(["mode", "http"]));
                 report.decide(split.web_rule, "the servers of this TCP backend must accept HTTP/1.1");
             }
         }
+
         for line in finished.into_iter().flat_map(|at| input.lines(at)).filter(|line| line.word(0) != "bind") {
             report.translate(line, other_line);
         }
@@ -148,9 +162,11 @@ impl<'a> Frontend<'_, 'a> {
     /// Reports the rules that select a backend by protocol, and returns the others.
     fn read_selections(&self, split: &Split<'a>, turn_error: Option<&str>, report: &mut Report) -> Vec<Line> {
         let (mut kept, mut is_reached) = (Vec::new(), true);
+
         for rule in selections(self.input, self.at) {
             let (backend, is_web_rule) = (self.backend(WEB[0], rule), rule.id() == split.web_rule.id());
             let is_by_protocol = WEB.iter().chain(&TURN).all(|client| self.matches(*client, rule).is_some());
+
             let verdict = if backend.is_some() && backend == split.turn {
                 if !is_by_protocol {
                     report.decide(rule, ANY_NAME);
@@ -169,6 +185,7 @@ impl<'a> Frontend<'_, 'a> {
                 let name = &self.input.blocks[split.web].name;
                 not_carried(format!("all versions of HTTP go to '{name}', and no protocol other than TURN is relayed"))
             };
+
             give(rule, verdict, report);
         }
         kept
@@ -200,6 +217,7 @@ impl<'a> Frontend<'_, 'a> {
             }
             _ => return Some(line.clone()),
         };
+
         give(line, verdict, report);
         None
     }

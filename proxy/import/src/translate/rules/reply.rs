@@ -33,6 +33,7 @@ pub(super) fn read(
         }
         _ => return None,
     };
+
     Some(fields.and_then(|fields| context.check_route(&format!("path: /a, {fields}")).map(|()| fields)))
 }
 
@@ -48,6 +49,7 @@ fn redirect(tokens: &mut Tokens<'_>) -> Result<String, String> {
             _ => tokens.skip(word),
         }
     }
+
     let (kind, target) = target.ok_or("this redirect has no target")?;
     let prefix = REQUEST_TARGET.iter().find_map(|suffix| target.strip_suffix(suffix));
     let (target, keep_path) = match (kind, prefix.filter(|_| is_format)) {
@@ -61,12 +63,14 @@ fn redirect(tokens: &mut Tokens<'_>) -> Result<String, String> {
     if is_format && target.contains('%') {
         return Err("the target of a route's redirect cannot contain expressions".into());
     }
+
     if keep_path && drop_query {
         tokens.decide("drop-query: the redirect keeps the query");
     }
     if keep_path && target.ends_with('/') {
         tokens.decide("HAProxy doubles the slash at the end of this prefix, and the route does not");
     }
+
     let keep_path = if keep_path { "" } else { ", keep_path: false" };
     Ok(format!("redirect: {}{keep_path}, status: {status}", quoted(&target)))
 }
@@ -105,15 +109,18 @@ fn respond(
             _ => tokens.skip(word),
         }
     }
+
     let mut fields = format!("respond: {status}");
     if let Some(body) = body.filter(|body| !body.is_empty()) {
         fields += &format!(", body: {}", quoted(&body));
         fields.extend(content_type.map(|value| format!(", content_type: {}", quoted(&value))));
     }
+
     // Such a denial can become `allow` or `front.deny`, which have no headers.
     if fields == FORBIDDEN && std::mem::take(headers) != Headers::default() {
         tokens.decide("hdr is not translated for status 403 without a body");
     }
+
     Ok(fields)
 }
 
