@@ -118,7 +118,8 @@ impl<'a> Edits<'a> {
         role: Option<Role>,
         report: &mut Report,
     ) -> Settings {
-        let (mut settings, mut has_host) = (Settings::default(), false);
+        let mut settings = Settings::default();
+        let mut has_host = false;
 
         for (index, &at) in sections.iter().enumerate().filter(|(_, at)| self.0.contains_key(at)) {
             let last = rules.of(at).iter().find(|it| it.phase == Phase::HttpRequest && it.condition.matches(request));
@@ -255,7 +256,8 @@ fn parse<'a>(tokens: &mut Tokens<'a>, acls: &mut Acls<'a>, input: &Input<'_>) ->
         action => {
             let name = tokens.word();
             let value = if action == "del-header" { "" } else { tokens.word() };
-            if value.contains('%') || value.trim().is_empty() && action != "del-header" || tokens.peek() == "-m" {
+            let is_empty = value.trim().is_empty() && action != "del-header";
+            if value.contains('%') || is_empty || tokens.peek() == "-m" {
                 return Err("routes[].request_headers supports only constant names and values".into());
             }
 

@@ -46,7 +46,8 @@ pub(super) fn read(input: &Input<'_>, roles: &Roles, draft: &mut Draft, report: 
 
 /// Consumes an `errorfile` line, and returns the file and its body unless it is a stock page.
 fn custom_page<'a>(tokens: &mut Tokens<'a>, input: &Input<'_>) -> Result<Option<(&'a str, String)>, String> {
-    let (status, file) = (tokens.word(), tokens.word());
+    let status = tokens.word();
+    let file = tokens.word();
 
     let text = (input.context.read)(file).map_err(|error| format!("{file} {error}"))?.replace("\r\n", "\n");
     let (head, body) = text.split_once("\n\n").unwrap_or((&text, ""));

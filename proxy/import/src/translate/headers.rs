@@ -118,7 +118,8 @@ pub(super) fn read<'a>(
 
         // A route can override a shared header, but cannot restore the server's value.
         let mut values = results.iter().map(|(is_shard, result)| (*is_shard, result.get(&name).map(|rule| rule.value)));
-        if values.any(|(is_shard, own)| own != value && (is_shard || own.is_none())) {
+        let differs = values.any(|(is_shard, own)| own != value && (is_shard || own.is_none()));
+        if differs {
             let effect = match value {
                 None => "leaves this header unchanged".to_owned(),
                 Some("") => "always removes this header".to_owned(),
@@ -159,7 +160,8 @@ fn response_header<'a>(
     field: &str,
     rules: &mut Vec<ResponseRule<'a>>,
 ) -> Verdict {
-    let (action, name) = (tokens.word(), tokens.word());
+    let action = tokens.word();
+    let name = tokens.word();
     let value = if action == "del-header" { "" } else { tokens.word() };
 
     if name.eq_ignore_ascii_case("x-jitsi-shard") && matches!(value, "%[srv_name]" | "%s") {
@@ -199,7 +201,8 @@ fn request_header<'a>(
         header if tokens.line.word(0) == "reqadd" => header.split_once(':').unwrap_or_default(),
         _ => (tokens.word(), tokens.word()),
     };
-    let (name, value) = (name.to_ascii_lowercase(), value.trim().to_ascii_lowercase());
+    let name = name.to_ascii_lowercase();
+    let value = value.trim().to_ascii_lowercase();
 
     let Some((_, expressions)) = FORWARDING_HEADERS.iter().find(|(header, _)| *header == name) else {
         return not_carried("for a route, set this header in routes[].request_headers; for the shards, in their nginx");
@@ -214,7 +217,9 @@ fn request_header<'a>(
 
     if expressions.contains(&value.as_str()) || listeners.iter().all(agrees) {
         tokens.rest();
-        if tokens.line.word(1) == "set-header" && listeners.iter().any(|listener| applies(listener) != Some(false)) {
+        let discards_client_value =
+            tokens.line.word(1) == "set-header" && listeners.iter().any(|listener| applies(listener) != Some(false));
+        if discards_client_value {
             if may_distrust && condition.as_ref().is_some_and(Condition::depends_only_on_listener) {
                 draft.set("front", "trusted_proxies", "[]");
                 return carried("front.trusted_proxies: Roompin sets this header itself, and trusts no client's value");

@@ -42,7 +42,8 @@ impl<'a> Input<'a> {
             let has_kind = |at: usize| [kind, "listen"].contains(&blocks[at].kind.as_str());
             (0..blocks.len()).filter(|at| http[*at] && !is_statistics[*at] && has_kind(*at)).collect()
         };
-        let (frontends, backends) = (of_kind("frontend"), of_kind("backend"));
+        let frontends = of_kind("frontend");
+        let backends = of_kind("backend");
 
         let index = |block: &'a Block| block.lines.iter().map(|line| (directive(line), line)).collect();
         let globals = blocks.iter().filter(|block| block.kind == "global").flat_map(|block| &block.lines);

@@ -63,7 +63,8 @@ impl Keys {
 
     /// Returns the query parameters, and the headers and variables, that an expression depends on.
     fn dependencies(&self, expression: &str) -> (Vec<String>, BTreeSet<String>) {
-        let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut found = Vec::new();
+        let mut seen = BTreeSet::new();
         let mut pending = vec![expression];
 
         while let Some(expression) = pending.pop() {

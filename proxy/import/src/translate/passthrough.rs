@@ -192,9 +192,8 @@ impl<'i, 'a> SharedPort<'i, 'a> {
                     if name.starts_with('*') {
                         report.decide(rule, format!("{name} matches exactly one label"));
                     }
-                    for (served, _) in
-                        earlier.iter().filter(|(it, is_https)| *is_https && server_names::matches(name, it))
-                    {
+                    let covered = earlier.iter().filter(|(it, is_https)| *is_https && server_names::matches(name, it));
+                    for (served, _) in covered {
                         report.decide(rule, format!("{name} also passes {served} through: list the names instead"));
                     }
                 }
@@ -315,7 +314,8 @@ fn has_option(input: &Input<'_>, backend: usize, server: &Line, option: &str) ->
 /// Finds the `bind` line that a server connects to, over TCP or a Unix socket.
 fn local_bind<'a>(input: &Input<'a>, server: &Line) -> Option<LocalBind<'a>> {
     let path = |text: &str| text.strip_prefix("unix@").unwrap_or(text).to_owned();
-    let (target, socket) = (path(server.word(2)), address::socket(server.word(2)));
+    let target = path(server.word(2));
+    let socket = address::socket(server.word(2));
     let accepts = |bound: &str| match (address::socket(bound), socket) {
         (Some(bound), Some(socket)) => bound == socket || socket.ip().is_loopback() && address::covers(bound, socket),
         (None, None) => path(bound) == target,

@@ -47,7 +47,8 @@ fn shares_machine(input: &Input<'_>, section: &Block, own_name: &str) -> bool {
 }
 
 fn peer(tokens: &mut Tokens<'_>, own_name: &str, draft: &mut Draft) -> Verdict {
-    let (name, text) = (tokens.word(), tokens.word());
+    let name = tokens.word();
+    let text = tokens.word();
     if !is_protocol_name(name) {
         return not_carried(
             "the name of a peer must be 1 to 255 visible ASCII characters: if it comes from a variable, set it for the \

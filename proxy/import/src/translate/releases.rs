@@ -71,7 +71,8 @@ impl Releases {
         };
         let variables: BTreeMap<String, Lookup> = lines().filter_map(variable).collect();
 
-        let (mut maps, mut variable_verdicts) = (HashMap::new(), HashMap::new());
+        let mut maps = HashMap::new();
+        let mut variable_verdicts = HashMap::new();
         for line in lines().filter(|line| line.word(0) == "use_backend") {
             let Some(expression) = line.word(1).strip_prefix("%[").and_then(|text| text.strip_suffix(']')) else {
                 continue;
@@ -165,7 +166,8 @@ impl Releases {
 
     /// Adds all tenants of a map to the draft, or none if they exceed the limit. A tenant's first entry wins.
     fn add_tenants(&mut self, file: &str, map: &Map, backends: &BTreeSet<&str>, draft: &mut Draft) -> Verdict {
-        let (mut added, mut keys) = (Vec::new(), HashSet::new());
+        let mut added = Vec::new();
+        let mut keys = HashSet::new();
         for (tenant, backend) in map.entries.iter().filter(|(_, backend)| backends.contains(backend.as_str())) {
             let tenant = tenant.trim_matches('/');
             let key = tenant.to_ascii_lowercase();
@@ -219,12 +221,12 @@ impl Lookup {
         let fallback = arguments.next().map(str::to_owned);
 
         let plain = before.to_ascii_lowercase().replace(' ', "");
-        let tenant = ["group", "tenant"].iter().any(|word| plain.contains(word))
+        let is_tenant = ["group", "tenant"].iter().any(|word| plain.contains(word))
             || ["path,field(2,/)", "path,lower,field(2,/)", "path,word(1,/)", "path,lower,word(1,/)"]
                 .contains(&plain.as_str());
         let word = before.trim().strip_prefix("str(").and_then(|word| word.strip_suffix(')'));
         let lookup_key =
-            word.map(|word| LookupKey::Constant(word.to_owned())).or_else(|| tenant.then_some(LookupKey::Tenant))?;
+            word.map(|word| LookupKey::Constant(word.to_owned())).or_else(|| is_tenant.then_some(LookupKey::Tenant))?;
 
         Some(Self { lookup_key, file, fallback })
     }

@@ -80,8 +80,10 @@ impl<'r> Table<'r> {
         listeners: &'r [Listener],
         report: &mut Report,
     ) -> Result<Self, ImportError> {
-        let (mut hosts, mut paths, mut networks, mut cost) =
-            (Vec::new(), Vec::new(), BTreeSet::new(), 1 + edits.count());
+        let mut hosts = Vec::new();
+        let mut paths = Vec::new();
+        let mut networks = BTreeSet::new();
+        let mut cost = 1 + edits.count();
 
         for test in rules.all().flat_map(|rule| rule.condition.tests()).chain(edits.tests()) {
             cost += test.cost();
@@ -94,7 +96,8 @@ impl<'r> Table<'r> {
             }
         }
 
-        let (mut hosts, mut paths) = (distinct(hosts), distinct(paths));
+        let mut hosts = distinct(hosts);
+        let mut paths = distinct(paths);
         let factors = [hosts.len(), paths.len(), listeners.len(), networks.len() + 1, cost + rules.all().count()];
         if factors.into_iter().fold(1, usize::saturating_mul) > MAX_COMPARISONS {
             return Err(ImportError::TooManyRules);
@@ -211,7 +214,8 @@ fn entries<'r: 'c, 'c>(classes: impl Iterator<Item = &'c Class<'r>>) -> Option<V
             }
 
             let listeners = (0..outcomes.len()).filter(|other| outcomes[*other] == *outcome).collect();
-            let (hosts, paths) = (vec![(*host).clone()], vec![(*path).clone()]);
+            let hosts = vec![(*host).clone()];
+            let paths = vec![(*path).clone()];
             push_merged(&mut entries, Entry { hosts, paths, listeners, outcome: outcome.clone() });
         }
 
@@ -272,9 +276,9 @@ impl<'r> Evaluator<'r> {
         let Some((_, first)) = different.first() else { return others };
 
         let has_no_exception = |network: &IpNet| !same.iter().any(|(denied, _)| network.contains(denied));
-        if others.destination == DENIED
-            && different.iter().all(|(network, to)| to == first && has_no_exception(network))
-        {
+        let is_allow_list = others.destination == DENIED
+            && different.iter().all(|(network, to)| to == first && has_no_exception(network));
+        if is_allow_list {
             return Outcome { allow: different.iter().map(|(network, _)| *network).collect(), ..first.clone() };
         }
 
@@ -295,7 +299,8 @@ impl<'r> Evaluator<'r> {
         matched: &mut Vec<&'r Rule<'r>>,
         report: &mut Report,
     ) -> (Outcome<'r>, Option<usize>) {
-        let (frontend, earlier) = (request.listener.frontend, matched.len());
+        let frontend = request.listener.frontend;
+        let earlier = matched.len();
         let (destination, selected) = self.destination(request, matched);
         let sections: Vec<_> = iter::once(frontend).chain(selected.filter(|at| *at != frontend)).collect();
         let backend = selected.filter(|_| !matches!(destination, Destination::Reply(_)));
@@ -345,7 +350,8 @@ impl<'r> Evaluator<'r> {
         let mut allowed: Option<Phase> = None;
         for rule in &self.rules.sections.get(&at)?.rules {
             let is_preference = rule.action == Action::Dynamic && !self.releases.selects_live_release(rule.line);
-            if is_preference || allowed == Some(rule.phase) || !rule.condition.matches(request) {
+            let is_skipped = is_preference || allowed == Some(rule.phase);
+            if is_skipped || !rule.condition.matches(request) {
                 continue;
             }
 

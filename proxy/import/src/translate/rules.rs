@@ -169,7 +169,9 @@ impl<'a> Rules<'a> {
             networks(rule).for_each(|network| _ = denied_in.entry(*network).or_default().insert(*at));
         }
 
-        let (mut listed, mut seen, mut deny_file) = (Vec::new(), HashSet::new(), None);
+        let mut listed = Vec::new();
+        let mut seen = HashSet::new();
+        let mut deny_file = None;
         for (_, rule, is_first) in &lists {
             if !is_first || networks(rule).any(|network| denied_in[network].len() < frontends.len()) {
                 report.decide(rule.line, "these clients get 403 on every listener, and before all routes");
@@ -179,7 +181,8 @@ impl<'a> Rules<'a> {
                 let Test::Source { networks, file } = test else { continue };
                 let path = file.as_deref().and_then(input.context.locate).map(|path| quoted(&path.display()));
                 let path = path.filter(|path| input.context.check(&format!("front: {{ deny_file: {path} }}")).is_ok());
-                if path.is_none_or(|path| *deny_file.get_or_insert_with(|| path.clone()) != path) {
+                let is_in_deny_file = path.is_some_and(|path| *deny_file.get_or_insert_with(|| path.clone()) == path);
+                if !is_in_deny_file {
                     listed.extend(networks.iter().filter(|network| seen.insert(**network)));
                 }
             }
@@ -229,7 +232,8 @@ impl<'a> Reader<'a, '_> {
 
     /// Translates `monitor-uri` or `default_backend`.
     fn setting(&mut self, tokens: &mut Tokens<'a>) -> Verdict {
-        let (line, value) = (tokens.line, tokens.word());
+        let line = tokens.line;
+        let value = tokens.word();
         if line.word(0) == "default_backend" {
             let Some(backend) = self.input.backend(value) else { return not_carried(unknown_backend(value)) };
             self.push(line, Phase::DefaultBackend, Condition::always(), Action::Backend(backend));
@@ -288,7 +292,8 @@ impl<'a> Reader<'a, '_> {
     }
 
     fn use_backend(&mut self, tokens: &mut Tokens<'a>) -> Option<Verdict> {
-        let (line, name) = (tokens.line, tokens.word());
+        let line = tokens.line;
+        let name = tokens.word();
 
         if let Some(verdict) = self.host_map(name, tokens) {
             return Some(verdict.unwrap_or_else(not_carried));
@@ -328,14 +333,16 @@ impl<'a> Reader<'a, '_> {
             Err(error) => return Some(Err(format!("{file} {error}"))),
         };
 
-        let (entries, method) = (Map::parse(&text).entries, method.strip_prefix('_').unwrap_or("str"));
+        let entries = Map::parse(&text).entries;
+        let method = method.strip_prefix('_').unwrap_or("str");
         if entries.len() > MAX_MAP_HOSTS {
             let what = "entries in a map of host names";
             self.error = Some(ImportError::TooMany { what, count: entries.len(), limit: MAX_MAP_HOSTS });
             return Some(Err(String::new()));
         }
 
-        let (mut rules, mut by_backend) = (Vec::new(), BTreeMap::<usize, Vec<String>>::new());
+        let mut rules = Vec::new();
+        let mut by_backend = BTreeMap::<usize, Vec<String>>::new();
         for chunk in entries.chunks(HOSTS_PER_CHECK) {
             let all: Vec<_> = chunk.iter().map(|(host, _)| host.clone()).collect();
             let all_valid = hosts(&all, method, self.input.context).is_some();

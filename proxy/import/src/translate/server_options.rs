@@ -124,9 +124,9 @@ impl<'a> Options<'a> {
     /// Returns the fields `tls` and `send_proxy`, which shards and routes have in common.
     pub(super) fn connection(&self, input: &Input<'_>, tokens: &mut Tokens<'_>) -> Vec<String> {
         let checks_use_tls = self.ssl && self.timing.port.is_none();
-        if self.check_ssl.is_some_and(|ssl| ssl != checks_use_tls)
-            || self.check_sni.is_some_and(|it| Some(it) != self.sni)
-        {
+        let checks_differ = self.check_ssl.is_some_and(|ssl| ssl != checks_use_tls)
+            || self.check_sni.is_some_and(|it| Some(it) != self.sni);
+        if checks_differ {
             tokens.decide("health checks use the same TLS settings as requests");
         }
 
@@ -142,10 +142,13 @@ impl<'a> Options<'a> {
             }
             is_valid
         };
-        let (sni, verify_host) = (self.sni.filter(&mut valid), self.verify_host.filter(&mut valid));
+        let sni = self.sni.filter(&mut valid);
+        let verify_host = self.verify_host.filter(&mut valid);
 
+        let verifies =
+            self.verify.unwrap_or_else(|| input.global("ssl-server-verify").is_none_or(|line| line.word(1) != "none"));
         let mut fields = Vec::new();
-        if self.verify.unwrap_or_else(|| input.global("ssl-server-verify").is_none_or(|line| line.word(1) != "none")) {
+        if verifies {
             let file = self.ca.filter(|file| *file != "@system-ca");
             let ca = file.and_then(|file| usable_ca(file, input).map_err(|reason| tokens.decide(reason)).ok());
             // HAProxy verifies the name that it sends, and uses `verifyhost` only if it sends none.

@@ -38,7 +38,8 @@ pub(super) fn read(
     draft: &mut Draft,
     report: &mut Report,
 ) -> Targets {
-    let (mut targets, mut shards) = (Targets::new(), Shards::default());
+    let mut targets = Targets::new();
+    let mut shards = Shards::default();
     // The `default-server` options of each `defaults` section.
     let mut inherited: HashMap<usize, Options<'_>> = HashMap::new();
 
@@ -53,7 +54,8 @@ pub(super) fn read(
             release: releases.of_block(block),
         };
 
-        let (role, mut service) = (roles.of_backend(at), Service::default());
+        let role = roles.of_backend(at);
+        let mut service = Service::default();
         for line in &block.lines {
             report.offer(line, |tokens| match (line.word(0), role) {
                 ("default-server", _) => {
@@ -191,7 +193,8 @@ impl Service {
         if server.options.max_connections.is_some() || server.options.agent_port().is_some() {
             tokens.decide("maxconn and agent-check apply only to shards");
         }
-        if !server.options.backup && (!self.addresses.is_empty() || server.slots.is_some()) {
+        let is_balanced = !server.options.backup && (!self.addresses.is_empty() || server.slots.is_some());
+        if is_balanced {
             tokens.decide("a route does not balance: it sends all requests to its first reachable server");
         }
 
@@ -226,8 +229,11 @@ impl Shards {
         draft: &mut Draft,
     ) -> Verdict {
         let Server { name, address, slots, options } = server;
-        let state = state(&options, matches!(address, ShardAddress::Host { .. }) && slots.is_none(), tokens);
-        let (weight, agent_port, release) = (options.weight, options.agent_port(), backend.release.clone());
+        let is_dns = matches!(address, ShardAddress::Host { .. }) && slots.is_none();
+        let state = state(&options, is_dns, tokens);
+        let weight = options.weight;
+        let agent_port = options.agent_port();
+        let release = backend.release.clone();
         let shard = |name, address, aliases| Shard {
             name,
             address,
@@ -276,11 +282,8 @@ impl Shards {
                 let aliases = aliases.filter(|alias| is_protocol_name(alias)).map(str::to_owned).collect();
 
                 let is_fixed = matches!(address, ShardAddress::Fixed(_));
-                if !self.insert(
-                    shard(if is_valid { name.to_owned() } else { to_shard_name(name) }, address, aliases),
-                    tokens,
-                    draft,
-                ) {
+                let name = if is_valid { name.to_owned() } else { to_shard_name(name) };
+                if !self.insert(shard(name, address, aliases), tokens, draft) {
                     return not_carried(
                         "a server with another address has the same name: add this one to shards manually, under a \
                          unique name",

@@ -128,7 +128,8 @@ pub(super) fn route_timeout(tokens: &mut Tokens<'_>) -> Result<String, &'static 
 impl Setting {
     /// Translates a line. `chosen` holds the field's value if an earlier line has set it.
     fn translate(&self, tokens: &mut Tokens<'_>, chosen: &mut Option<String>, draft: &mut Draft) -> Verdict {
-        let (name, is_timeout) = (format!("{}.{}", self.section, self.field), tokens.line.word(0) == "timeout");
+        let name = format!("{}.{}", self.section, self.field);
+        let is_timeout = tokens.line.word(0) == "timeout";
         let value = if is_timeout {
             tokens.take();
             parse_duration(tokens.word()).filter(|value| *value > 0)

@@ -11,7 +11,8 @@ const TABLE: &str = "roompin_rooms";
 pub(super) fn leave_hash_balancing(input: &Input<'_>, backend: usize, key: &str, own_name: &str) -> String {
     let local_peer = input.global("localpeer").map(|line| line.word(1));
     let existing = input.blocks.iter().find(|block| block.kind == "peers");
-    let (own_name, peers) = (word(own_name), existing.map_or_else(|| "roompin".into(), |block| word(&block.name)));
+    let own_name = word(own_name);
+    let peers = existing.map_or_else(|| "roompin".into(), |block| word(&block.name));
 
     let mut additions = Vec::new();
     let mut appended = Vec::new();

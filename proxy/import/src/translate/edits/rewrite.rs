@@ -52,7 +52,8 @@ impl Replacement {
 
     /// Describes the difference if HAProxy doubles a slash, or omits the first one.
     pub(super) fn difference(&self, path: &Pattern) -> Option<String> {
-        let (theirs, ours) = (format!("{}{}", self.to, self.rest(path)), self.prefix_for(path));
+        let theirs = format!("{}{}", self.to, self.rest(path));
+        let ours = self.prefix_for(path);
         (theirs != ours)
             .then(|| format!("HAProxy turns {} into '{theirs}', and the route into '{ours}'", path.as_path()))
     }

@@ -39,7 +39,8 @@ impl Client {
     }
 
     fn all_hold(self, section: &[Line], mut terms: &[String], decrypts: bool) -> Option<bool> {
-        let (mut failures, mut negated) = (Vec::new(), false);
+        let mut failures = Vec::new();
+        let mut negated = false;
 
         while let Some((word, rest)) = terms.split_first() {
             terms = rest;
@@ -89,8 +90,14 @@ impl Client {
         let mut ignores_case = false;
         loop {
             match values {
-                [flag, rest @ ..] if flag == "-i" => (ignores_case, values) = (true, rest),
-                [flag, name, rest @ ..] if flag == "-m" => (method, values) = (name, rest),
+                [flag, rest @ ..] if flag == "-i" => {
+                    ignores_case = true;
+                    values = rest;
+                }
+                [flag, name, rest @ ..] if flag == "-m" => {
+                    method = name;
+                    values = rest;
+                }
                 [flag, ..] if flag.starts_with('-') => return None,
                 _ => break,
             }

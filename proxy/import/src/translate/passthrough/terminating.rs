@@ -26,7 +26,8 @@ pub(in crate::translate) fn rewrite<'a>(
     draft: &mut Draft,
     report: &mut Report,
 ) -> (Vec<Block>, Vec<&'a Line>) {
-    let (mut blocks, mut servers) = (input.blocks.to_vec(), Vec::new());
+    let mut blocks = input.blocks.to_vec();
+    let mut servers = Vec::new();
 
     for at in tcp_frontends(input).filter(|at| binds(input, *at).any(|line| line.has("ssl"))) {
         let frontend = Frontend { input, at, first_bytes: OnceCell::new() };
@@ -113,11 +114,13 @@ impl<'a> Frontend<'_, 'a> {
         let inner = input.servers(web).next().filter(|_| !input.is_http(web)).and_then(|it| local_bind(input, it));
         let inner = inner.filter(|bind| input.frontends.contains(&bind.section));
 
-        (input.is_http(web) || inner.is_some() || turn.is_some()).then_some(Split { web, web_rule, inner, turn })
+        let is_translatable = input.is_http(web) || inner.is_some() || turn.is_some();
+        is_translatable.then_some(Split { web, web_rule, inner, turn })
     }
 
     fn rewrite(&self, split: &Split<'a>, blocks: &mut [Block], draft: &mut Draft, report: &mut Report) {
-        let (input, lines) = (self.input, self.input.lines(self.at));
+        let input = self.input;
+        let lines = self.input.lines(self.at);
         // A new line has the position of the rule for HTTP, and so shares its verdict.
         let new_line = |words: [&str; 2]| Line { words: words.map(str::to_owned).into(), ..split.web_rule.clone() };
 
@@ -161,10 +164,12 @@ impl<'a> Frontend<'_, 'a> {
 
     /// Reports the rules that select a backend by protocol, and returns the others.
     fn read_selections(&self, split: &Split<'a>, turn_error: Option<&str>, report: &mut Report) -> Vec<Line> {
-        let (mut kept, mut is_reached) = (Vec::new(), true);
+        let mut kept = Vec::new();
+        let mut is_reached = true;
 
         for rule in selections(self.input, self.at) {
-            let (backend, is_web_rule) = (self.backend(WEB[0], rule), rule.id() == split.web_rule.id());
+            let backend = self.backend(WEB[0], rule);
+            let is_web_rule = rule.id() == split.web_rule.id();
             let is_by_protocol = WEB.iter().chain(&TURN).all(|client| self.matches(*client, rule).is_some());
 
             let verdict = if backend.is_some() && backend == split.turn {

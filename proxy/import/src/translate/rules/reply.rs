@@ -40,7 +40,9 @@ pub(super) fn read(
 fn redirect(tokens: &mut Tokens<'_>) -> Result<String, String> {
     // Only `http-request redirect` evaluates expressions in its target.
     let is_format = tokens.line.word(0) == "http-request";
-    let (mut target, mut status, mut drop_query) = (None, 302_u16, false);
+    let mut target = None;
+    let mut status = 302_u16;
+    let mut drop_query = false;
     while let Some(word) = tokens.argument() {
         match word {
             "location" | "prefix" | "scheme" => target = Some((word, tokens.word())),
@@ -81,7 +83,8 @@ fn respond(
     headers: &mut Headers,
     context: &ImportContext<'_>,
 ) -> Result<String, String> {
-    let (mut body, mut content_type) = (None, None);
+    let mut body = None;
+    let mut content_type = None;
     while let Some(word) = tokens.argument() {
         match word {
             "status" | "deny_status" => status = tokens.word().parse().map_err(|_| "invalid status code")?,
@@ -97,9 +100,12 @@ fn respond(
                 body = Some(text);
             }
             "hdr" => {
-                let (name, value) = (tokens.word(), tokens.word());
+                let name = tokens.word();
+                let value = tokens.word();
                 let route = format!("respond: 200, response_headers: {{ {}: {} }}", quoted(&name), quoted(&value));
-                if value.contains('%') || headers.get(name).is_some() || context.check_route(&route).is_err() {
+                let is_unsupported =
+                    value.contains('%') || headers.get(name).is_some() || context.check_route(&route).is_err();
+                if is_unsupported {
                     tokens.decide(format!("not translated: hdr {name} {value}"));
                 } else {
                     headers.set(name, value);
