@@ -52,6 +52,7 @@ fn shard_name(routed: Option<&Routed>) -> &str {
 fn path_without_room<'p>(ended: &EndedRequest<'p>) -> Cow<'p, str> {
     let path = str::from_utf8(ended.request.url.path).unwrap_or("?");
     let (parent, last) = path.rsplit_once('/').unwrap_or(("", path));
+
     let ends_in_room = match ended.routed.filter(|routed| routed.service.is_none()) {
         Some(Routed { room: None, .. }) => false,
         Some(Routed { room: Some((_, name)), pin, .. }) => {
@@ -64,6 +65,7 @@ fn path_without_room<'p>(ended: &EndedRequest<'p>) -> Cow<'p, str> {
             !matches!(room::classify(&Request::of(path.as_bytes()), &[""; 0]), Ok(Target::Roomless | Target::Bridge(_)))
         }
     };
+
     if ends_in_room { format!("{parent}/*").into() } else { path.into() }
 }
 
@@ -121,6 +123,7 @@ fn write_request(shared: &ProxyState, message: &str, ended: &EndedRequest<'_>) {
     if !enabled || !tracing::enabled!(target: TARGET, tracing::Level::INFO) {
         return warn_if_failed(shared, ended);
     }
+
     let routed = ended.routed;
     access::write(message, |line| {
         line.address("client", ended.client);
@@ -129,15 +132,18 @@ fn write_request(shared: &ProxyState, message: &str, ended: &EndedRequest<'_>) {
         line.number("status", ended.served.status.into());
         line.display("room", &Room(routed.and_then(Routed::key)));
         line.quoted("shard", shard_name(routed));
+
         // The `tunnel` line reports a WebSocket's pin, and queries that count pins must not find it twice.
         if message != WEBSOCKET {
             line.quoted("pin", routed.map_or(PinOutcome::Roomless, |routed| routed.pin).as_str());
         }
+
         line.number("attempts", ended.attempts.into());
         line.millis("connect_ms", ended.connect);
         line.millis("response_ms", ended.response);
         line.millis("total_ms", Some(ended.total));
         line.number("bytes", ended.served.bytes);
+
         if let Some(error) = ended.error {
             line.display("error", error);
         }
@@ -151,6 +157,7 @@ fn write_request(shared: &ProxyState, message: &str, ended: &EndedRequest<'_>) {
 fn write_client_fields(line: &mut Line<'_>, ended: &EndedRequest<'_>, settings: &Settings) {
     let request = ended.request;
     line.ip("client_ip", request.client_address(ended.client.ip(), settings.trusted()));
+
     for (name, value) in
         [("host", request.host), ("user_agent", request.user_agent), ("request_id", request.id(ended.generated_id))]
     {
@@ -191,6 +198,7 @@ pub(crate) fn tunnel(shared: &ProxyState, ended: &EndedTunnel) {
     if shared.settings.load().access == AccessLog::Off || !tracing::enabled!(target: TARGET, tracing::Level::INFO) {
         return;
     }
+
     let shards = shared.routing.router.shards();
     access::write("tunnel", |line| {
         line.address("client", ended.client);

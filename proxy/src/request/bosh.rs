@@ -40,6 +40,7 @@ fn find_session(body: &[u8]) -> Option<&[u8]> {
     let start = memchr::memchr_iter(b'<', body).find(|&at| body[at..].starts_with(b"<body"))?;
     let tag = body[start..].split(|&byte| byte == b'>').next()?;
     let name = tag.windows(5).position(|part| part[0].is_ascii_whitespace() && &part[1..] == b"sid=")?;
+
     let (&quote, value) = tag[name + 5..].split_first()?;
     let end = value.iter().position(|&byte| byte == quote)?;
     let is_id = matches!(quote, b'\'' | b'"') && (1..=MAX_ID_LEN).contains(&end);

@@ -31,6 +31,7 @@ pub(super) async fn wait_for_shard(
     if full || settings.grace.is_zero() && !is_contested(routing, target) {
         return Err(Refusal::Awaited);
     }
+
     let _waiting = GaugeGuard::new(gauge);
     let deadline = Instant::now() + settings.grace + EXTRA_DELAY;
     loop {

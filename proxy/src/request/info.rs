@@ -83,6 +83,7 @@ impl GeneratedId {
     pub(crate) fn random() -> Self {
         let bytes = rand::random::<u128>().to_le_bytes();
         let digit = |nibble: u8| b"0123456789abcdef"[usize::from(nibble & 0xf)];
+
         let mut digits = [0; 32];
         for (pair, byte) in digits.chunks_exact_mut(2).zip(bytes) {
             (pair[0], pair[1]) = (digit(byte >> 4), digit(byte));

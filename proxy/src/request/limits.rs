@@ -100,6 +100,7 @@ impl Connections {
         counts.open.fetch_add(1, Ordering::Relaxed);
         counts.open_gauge.inc();
         counts.total_counter.inc();
+
         let loads = &self.worker_loads;
         let worker = (0..loads.len()).min_by_key(|worker| Arc::strong_count(&loads[*worker])).unwrap_or(0);
         (worker, ConnectionPermit { load: Arc::clone(&loads[worker]), reservation })

@@ -19,6 +19,7 @@ pub(crate) async fn run(shared: Arc<ProxyState>) {
         if !settings.routes.deny.has_file() && !settings.banned.has_file() {
             continue;
         }
+
         let refresh = move || [settings.routes.deny.refresh(), settings.banned.refresh()];
         // `file_io` has already logged a panic.
         for refreshed in TASKS.file_io("list reload", refresh).await.into_iter().flatten().flatten() {

@@ -72,6 +72,7 @@ impl Pool {
     ) -> Option<(ShardStream, SocketAddr)> {
         let part = self.part();
         let mut all = part.lock();
+
         addresses.iter().find_map(|&address| {
             let idle = all.get_mut(&(shard, address, owner))?;
             loop {
@@ -91,6 +92,7 @@ impl Pool {
         if !connector.may_reuse(&stream) {
             return;
         }
+
         let part = self.part();
         // Read the other workers' counts only if this worker has used up its share. A race can exceed the limit
         // slightly, which is harmless.

@@ -148,6 +148,7 @@ impl Routes {
         if self.is_denied(request, arrival) {
             return Ok(Decision::denied(None));
         }
+
         let is_https = || arrival.origin.is_https(Some(request.forwarded_proto).filter(|proto| !proto.is_empty()));
         let found = self.table.find(request, arrival.listener, is_https)?;
         if let Some(port) = self.redirect_https
@@ -158,6 +159,7 @@ impl Routes {
             let response = redirect::to_https(request, arrival.origin, port)?;
             return Ok(Decision::respond(response, ReplyKind::ToHttps, None));
         }
+
         let decision = match found.route {
             Some(route) => self.apply(route, found.target, request, arrival, state)?,
             None => Decision::Shard,
@@ -189,6 +191,7 @@ impl Routes {
         {
             return Ok(Decision::denied(Some(route.index)));
         }
+
         let (response, kind) = match &route.action {
             Action::Shard => return Ok(Decision::Shard),
             Action::Forward(service) if service.is_too_large(request.content_length) => {
@@ -206,6 +209,7 @@ impl Routes {
                 (LocalResponse::uncached(status, PLAIN_TEXT, text), ReplyKind::Readiness)
             }
         };
+
         Ok(Decision::respond(response, kind, Some(route.index)))
     }
 
@@ -234,6 +238,7 @@ impl Routes {
         if self.acme_domains.is_empty() {
             return None;
         }
+
         let token = str::from_utf8(request.url.path.strip_prefix(ACME_PATH)?).ok()?;
         let is_token = (1..=MAX_TOKEN).contains(&token.len())
             && token.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'));
@@ -242,6 +247,7 @@ impl Routes {
         if !is_token || !is_own_host || !matches!(request.method, b"GET" | b"HEAD") {
             return None;
         }
+
         let thumbprint = state.acme_thumbprint.load_full()?;
         Some(LocalResponse::uncached(200, PLAIN_TEXT, format!("{token}.{thumbprint}")))
     }

@@ -64,6 +64,7 @@ impl ConnectionHandler {
         let _ = tcp.set_nodelay(true);
         let listener = connection.listener;
         let Some((peer, permit, deadline)) = self.admit(&mut tcp, connection).await else { return };
+
         let mut may_be_turn = false;
         let mut client = match self.tls.clone() {
             None => ClientStream::new(tcp, peer, permit),
@@ -81,6 +82,7 @@ impl ConnectionHandler {
                 None => return,
             },
         };
+
         // Both futures last for the whole connection, because registering them for each request is expensive.
         let (mut idle_timer, mut closing) = (pin!(sleep_until(deadline)), pin!(self.closing()));
         for served in 0..u32::MAX {
@@ -93,6 +95,7 @@ impl ConnectionHandler {
             if !has_request {
                 return;
             }
+
             match self.next_request(client, listener, deadline, served, may_be_turn && served == 0).await {
                 Some(next) => client = next,
                 None => return,
@@ -114,6 +117,7 @@ impl ConnectionHandler {
         let fresh = (served == 0).then_some(first_deadline);
         // Load the settings only now, so that a reload during the idle time applies to this request.
         let settings = self.shared.settings.load_full();
+
         // Every TURN connection starts with a STUN request, whose first byte is 0. No HTTP method starts with that byte.
         if may_be_turn
             && let Some(turn) = &settings.relays.turn
@@ -122,6 +126,7 @@ impl ConnectionHandler {
             Box::pin(tunnel::opaque::open(&self.shared, client, turn, &settings)).await;
             return None;
         }
+
         let front = &settings.front;
         // The deadline of the first request starts when the connection is accepted, so that a new connection that sends
         // nothing is not kept for the whole `keepalive` time.
@@ -133,11 +138,13 @@ impl ConnectionHandler {
                 return None;
             }
         };
+
         let request = RequestInfo::from_head(&head, &bytes);
         let origin = self.origin(&client, &settings);
         let last = front.keepalive_requests.is_some_and(|max| served + 1 >= max);
         client.set_body_pace(BodyPace::new(front.body_timeout, front.body_rate));
         let arrival = Arrival { listener, peer: client.peer(), origin: &origin };
+
         let mut ctx = match self.dispatch(&mut client, &head, &request, arrival, &settings).await {
             Ok(ctx) => ctx,
             Err(NotForwarded::Reply(reply)) => {
@@ -151,6 +158,7 @@ impl ConnectionHandler {
             }
             Err(NotForwarded::ClientGone) => return None,
         };
+
         if head.websocket {
             let RequestContext { origin, routed, permit, reservation, generated_id, proxy_addresses, started, .. } =
                 ctx;
@@ -169,6 +177,7 @@ impl ConnectionHandler {
             tunnel::open(&self.shared, client, upgrade).await;
             return None;
         }
+
         ctx.close_connection = last;
         let (shared, shutting_down) = (&*self.shared, &self.shutting_down);
         if let Some(simple) = ctx.simple {
@@ -186,6 +195,7 @@ impl ConnectionHandler {
             };
             return direct.serve(client).await;
         }
+
         let general = General { shared, proxy: &self.proxy, shutting_down, front, request: &request, bytes: &bytes };
         Box::pin(general.serve(client, ctx)).await
     }

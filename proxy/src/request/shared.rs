@@ -53,9 +53,11 @@ impl ProxyState {
         {
             return Err(Refusal::Banned);
         }
+
         let started = Instant::now();
         let mut location = self.routing.locate(&request).await;
         self.metrics.decision_seconds.observe(started.elapsed().as_secs_f64());
+
         if matches!(location, Err(router::Refusal::Awaited)) {
             let settings = self.settings.load_full();
             location = Box::pin(grace::wait_for_shard(&self.routing, &request, &settings)).await;
@@ -118,6 +120,7 @@ impl ProxyState {
         let request = RequestTarget { target, releases: routed.releases.clone() };
         // If routing fails at the moment, retry on the previous shard.
         let Ok(rerouted) = self.route(request).await else { return Ok(()) };
+
         if rerouted.shard != routed.shard {
             *permit = self.try_acquire_permit(&rerouted)?;
         }
@@ -145,6 +148,7 @@ impl ProxyState {
                 Err(_) => return Ok(None),
             }
         }
+
         Ok(Some(other))
     }
 

@@ -159,13 +159,16 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
         {
             continue;
         }
+
         if upgrade.routed.room.is_none() || !outcome.is_retryable() || Instant::now() + RETRY_DELAY > deadline {
             break outcome;
         }
+
         tokio::select! {
             () = tokio::time::sleep(RETRY_DELAY) => {}
             () = client.disconnected() => break AttemptOutcome::ClientGone,
         }
+
         let routing_started = Instant::now();
         if let Err(refusal) = shared.route_again(&mut upgrade.routed, &mut upgrade.permit).await {
             break AttemptOutcome::Failed(refusal, None);
@@ -190,23 +193,27 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
     if let AttemptOutcome::Responded(_, response) = &mut outcome {
         set_headers(&mut response.head, upgrade.routed.response_headers(&shared.settings.load().front));
     }
+
     match outcome {
         AttemptOutcome::Responded(shard, response) if response.status == 101 => {
             upgrade.log(shared, client.peer(), Served { status: response.status, bytes: 0 }, None);
             if let Some(route) = upgrade.routed.route() {
                 shared.metrics.routes.request(route, RequestOutcome::Informational);
             }
+
             let is_tls = client.is_tls();
             client.permit.reservation.become_tunnel(upgrade.reservation, is_tls);
             start(shared, client, shard, response, upgrade.request, (upgrade.routed, upgrade.permit)).await;
         }
         AttemptOutcome::Responded(shard, response) => {
             count(shared, &upgrade.routed, TunnelOutcome::Refused, RequestOutcome::from_status(response.status));
+
             // A server that ignores the upgrade may send a large file.
             socket_options::fix_receive_buffer(shard.tcp());
             if response.status < 300 && upgrade.reservation.hold_buffers(TRANSFER_BYTES).is_err() {
                 return refuse(shared, &upgrade.routed, client, Refusal::Overloaded).await;
             }
+
             forward_rejection(shared, &upgrade, client, shard, response, time_limit).await;
         }
         AttemptOutcome::Failed(refusal, cause) => {
@@ -215,6 +222,7 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
                 Some(error) => error,
                 None => &refusal,
             };
+
             upgrade.log(shared, client.peer(), Served { status: refusal.status(), bytes: 0 }, Some(error));
             refuse(shared, &upgrade.routed, client, refusal).await;
         }
@@ -232,8 +240,10 @@ fn search_next_shard(shared: &ProxyState, upgrade: &mut Upgrade<'_>, searched: &
             (upgrade.routed, upgrade.permit) = (next, permit);
             return true;
         }
+
         searched.push(next.shard);
     }
+
     false
 }
 
@@ -250,10 +260,12 @@ async fn attempt(
     let mut attempts = if routed.room.is_some() { Attempts::single_round() } else { Attempts::default() };
     let dialled = upstream::dial(shared, routed, permit, &mut attempts, *proxy_addresses, failed).await;
     *total_attempts += attempts.count();
+
     let mut shard = match dialled {
         Ok(dialled) => dialled.stream,
         Err(refusal) => return AttemptOutcome::Failed(refusal, None),
     };
+
     let result = tokio::select! {
         result = timeout(time_limit, send_upgrade(&mut shard, upgrade)) => Some(result),
         () = client.disconnected() => None,
@@ -261,12 +273,14 @@ async fn attempt(
     if !matches!(result, Some(Ok(Ok(UpgradeResponse { status: 101, .. })))) {
         socket_options::reset_on_close(shard.tcp(), true);
     }
+
     let Some(result) = result else { return AttemptOutcome::ClientGone };
     let (refusal, cause, outcome) = match result {
         Ok(Ok(response)) => return AttemptOutcome::Responded(shard, response),
         Ok(Err(error)) => (Refusal::ShardBroken, Some(error), RequestOutcome::ShardFailed),
         Err(_) => (Refusal::ShardTimeout, None, RequestOutcome::ShardTimeout),
     };
+
     count(shared, &upgrade.routed, TunnelOutcome::Failed, outcome);
     AttemptOutcome::Failed(refusal, cause)
 }
@@ -283,8 +297,10 @@ async fn send_upgrade(shard: &mut ShardStream, upgrade: &Upgrade<'_>) -> Result<
     let mut request = upstream_head::head(head, origin, request.id(generated_id), &[])
         .ok_or(UpgradeError::Syntax(httparse::Error::Token))?;
     handshake::apply_route(&mut request, routed);
+
     shard.write_all(&request).await?;
     shard.flush().await?;
+
     let name = routed.shard().and_then(|shard| HeaderValue::from_str(shard.name.as_str()).ok());
     handshake::read_response(shard, &name.unwrap_or(HeaderValue::from_static(""))).await
 }
@@ -305,9 +321,11 @@ async fn start(
         upstream::set_user_timeout(shard.tcp(), settings.response_timeout(&routed));
         settings.front.write_timeout.min(HEAD_WRITE_TIMEOUT)
     };
+
     let peer = client.peer();
     let (mut client, client_bytes, connection_permit) = client.into_parts();
     let mut xmpp = if response.xmpp { XmppSession::new(shared, &routed, request, &client_bytes) } else { None };
+
     let mut result = handshake::send(&mut client, &response.head, time_limit).await;
     if let Some(xmpp) = &mut xmpp
         && result.is_ok()
@@ -320,11 +338,13 @@ async fn start(
     } else if let Some(xmpp) = &mut xmpp {
         xmpp.scan_shard(&response.rest);
     }
+
     if result.is_err() {
         socket_options::reset_on_close(shard.tcp(), true);
         shared.counters(&routed).tunnels.inc(TunnelOutcome::ClientGone);
         return;
     }
+
     // Spawn a separate task type for each transport combination, to keep plain TCP tunnels as small as possible.
     match (client, shard) {
         (Transport::Plain(tcp), ShardStream::Plain(shard)) => {
@@ -354,6 +374,7 @@ async fn forward_rejection(
     let (peer, mut served) = (client.peer(), Served { status: response.status, bytes: 0 });
     let (mut client, _, mut permit) = client.into_parts();
     let UpgradeResponse { head, rest: mut part, mut body, .. } = response;
+
     let pass = async {
         client.write_all(&head).await?;
         loop {
@@ -366,6 +387,7 @@ async fn forward_rejection(
             }
         }
     };
+
     let result = timeout(time_limit, pass).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
     let error: Option<&dyn fmt::Display> = match &result {
         Ok(()) if body.is_complete() || body == ResponseBody::UntilClose => None,
@@ -373,6 +395,7 @@ async fn forward_rejection(
         Err(error) => Some(error),
     };
     upgrade.log(shared, peer, served, error);
+
     match result {
         Ok(()) => close_gracefully(&mut client, peer, &mut permit.reservation).await,
         _ if body == ResponseBody::UntilClose => client.reset_on_drop(),

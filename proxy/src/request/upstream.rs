@@ -52,6 +52,7 @@ pub(crate) async fn dial(
 ) -> Result<Dialled, Refusal> {
     loop {
         let address = next_address(shared, routed, permit, attempts).await?;
+
         let began = Instant::now();
         let connect_timeout = shared.settings.load().upstream.connect_timeout;
         match timeout(connect_timeout, shared.connector_for(routed).connect_for(address, client)).await {
@@ -67,6 +68,7 @@ pub(crate) async fn dial(
                     _ => "timed out".into(),
                 };
                 tracing::debug!(%address, attempt = attempts.count(), "connect failed: {reason}");
+
                 on_failure(routed);
                 fail_over(shared, routed, permit, attempts)?;
             }
@@ -83,6 +85,7 @@ pub(crate) fn fail_over(
     attempts: &Attempts,
 ) -> Result<(), Refusal> {
     shared.report_failure(routed.shard);
+
     if attempts.is_complete()
         && let Some(other) = shared.another_shard_with_permit(routed, &attempts.shards(), permit)?
     {
@@ -98,6 +101,7 @@ pub(crate) fn configure_for_requests(tcp: &TcpStream) {
         .with_time(Duration::from_secs(60))
         .with_interval(Duration::from_secs(10))
         .with_retries(3);
+
     // This fails only if the connection is already closed, which the first write reports.
     let _ = socket2::SockRef::from(tcp).set_tcp_keepalive(&KEEPALIVE);
     socket_options::reset_on_close(tcp, true);
@@ -124,6 +128,7 @@ pub(crate) async fn next_address(
         // Boxed, so that it does not enlarge the future of every request to a shard.
         return Box::pin(next_service_address(shared, service, attempts)).await;
     }
+
     // After a failure, the shard's other addresses are tried concurrently, because in sequence each could take a whole
     // timeout. Only the first reachable address is kept and not its connection, which has no PROXY header for this
     // client.
@@ -135,10 +140,12 @@ pub(crate) async fn next_address(
         {
             return Ok(address);
         }
+
         if let Some(other) = shared.another_shard_with_permit(routed, &attempts.shards(), permit)? {
             *routed = other;
         }
     }
+
     loop {
         let next = {
             let shard = routed.shard().ok_or(Refusal::NoShard)?;
@@ -166,6 +173,7 @@ async fn next_service_address(
     if let Some(failed) = attempts.servers().last() {
         service.record_failure(*failed);
     }
+
     let lookup_timeout = shared.settings.load().upstream.connect_timeout;
     let address = service.next_address(attempts.servers(), lookup_timeout).await.ok_or(Refusal::Unreachable)?;
     attempts.add_server(address);
@@ -184,8 +192,10 @@ pub(crate) fn set_keepalive_for_shard_health(tunnel: &TcpStream, shard_health: H
         ),
         false => socket.set_keepalive(false),
     };
+
     #[cfg(target_os = "linux")]
     let result = result.and(socket.set_tcp_user_timeout(Some(if down { SHARD_DOWN_USER_TIMEOUT } else { limit })));
+
     if let Err(error) = result {
         tracing::debug!("failed to configure TCP keepalive for a tunnel: {error}");
     }

@@ -127,11 +127,13 @@ impl RequestContext {
         if self.proxy_addresses.is_some() {
             return None;
         }
+
         let (routed, idle_timeout) = (&self.routed, shared.settings.load().upstream.pool_idle);
         let addresses = if server.is_some() { server.as_slice() } else { &routed.shard()?.addresses[..] };
         let take = |owner| {
             shared.pool_for(routed).take(shared.connector_for(routed), (routed.shard, owner), addresses, idle_timeout)
         };
+
         let own = (self.is_private || routed.service.is_some()).then(|| take(Some(self.origin.client))).flatten();
         self.is_private |= own.is_some();
         own.or_else(|| take(None))

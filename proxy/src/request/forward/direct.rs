@@ -86,6 +86,7 @@ impl Direct<'_> {
     pub(crate) async fn serve(&mut self, mut client: ClientStream) -> Option<ClientStream> {
         let request = self.upstream_request(&HOP_BY_HOP_HEADERS, &client.take_small_body(self.simple.body));
         let result = self.forward(&mut client, request).await;
+
         match self.finish(&result) {
             Ok(()) if self.ctx.close_connection => client.finish().await,
             Ok(()) => return Some(client),
@@ -104,6 +105,7 @@ impl Direct<'_> {
     pub(crate) async fn serve_http2(&mut self, client: &mut Responder, body: &mut RequestBody) {
         let request = self.upstream_request(&HTTP2_HOP_BY_HOP_HEADERS, &body.take_encoded());
         let result = self.forward(client, request).await;
+
         if let Err(Some(refusal)) = self.finish(&result) {
             let front = &self.shared.settings.load().front;
             client.send_local(
@@ -130,6 +132,7 @@ impl Direct<'_> {
             result = self.send_request_and_record_session(&request) => result?,
             () = client.gone() => return Err(Failure::ClientGone),
         };
+
         self.ctx.response = Some(self.ctx.started.elapsed());
         let (reusable, close_delimited) = (response.reusable, response.body == ResponseBody::UntilClose);
 
@@ -145,6 +148,7 @@ impl Direct<'_> {
         if relayed.is_err() && self.served.status != 0 {
             client.abort(close_delimited || matches!(relayed, Err(Failure::Refused(Refusal::WriteTimeout))));
         }
+
         let exact = relayed?;
         if exact && reusable {
             self.ctx.keep_pooled(self.shared, conn.stream, conn.address);
@@ -165,6 +169,7 @@ impl Direct<'_> {
         let (mut conn, response, mut rest) = self.send_request(request).await?;
         if self.ctx.routed.pin == PinOutcome::OpensSession {
             let response_timeout = self.shared.settings.load().upstream.response_timeout;
+
             let mut body = response.body;
             let mut scanned = 0;
             let id = loop {
@@ -178,10 +183,12 @@ impl Direct<'_> {
                     break None;
                 }
             };
+
             if let Some(id) = id {
                 self.shared.routing.session_opened(&id, self.ctx.routed.shard).await;
             }
         }
+
         Ok((conn, response, rest))
     }
 
@@ -202,6 +209,7 @@ impl Direct<'_> {
                 Err(failure) => return Err(failure),
             }
         }
+
         let failed = |routed: &Routed| self.shared.count(routed, RequestOutcome::ConnectFailed);
         let RequestContext { routed, permit, attempts, proxy_addresses, .. } = &mut self.ctx;
         // Boxed, so that it does not enlarge the future of requests that use a pooled connection.
@@ -209,6 +217,7 @@ impl Direct<'_> {
         let Dialled { stream, address, took } = dialled.map_err(Failure::Refused)?;
         upstream::configure_for_requests(stream.tcp());
         self.ctx.connect = Some(took);
+
         let mut conn = UpstreamConn { stream, address };
         let response = self.exchange(&mut conn.stream, request, &mut received).await?;
         Ok((conn, response, received))
@@ -228,13 +237,16 @@ impl Direct<'_> {
             set_headers(&mut response.head, &settings.front.response_headers);
             (settings.upstream.response_timeout, settings.front.write_timeout)
         };
+
         let mut exact = C::extract_body(&mut response.body, &mut data)?;
         self.hold_buffers(shard, data.len(), response.body)?;
         self.served.status = response.status;
         self.ctx.close_connection = response.closes;
+
         let size = data.len() as u64;
         client.send_head(&mut response, &mut data, write_timeout).await?;
         self.served.bytes += size;
+
         let mut body = response.body;
         while !body.is_complete() {
             if let ResponseBody::Length(remaining @ splice::MIN_LENGTH..) = &mut body
@@ -248,6 +260,7 @@ impl Direct<'_> {
                     break;
                 }
             }
+
             data.clear();
             let read = tokio::select! {
                 biased;
@@ -261,13 +274,16 @@ impl Direct<'_> {
                 client.send_body(&mut data, true, write_timeout).await?;
                 return Ok(false);
             }
+
             exact = C::extract_body(&mut body, &mut data)?;
             self.hold_buffers(shard, data.len(), body)?;
+
             let size = data.len() as u64;
             client.send_body(&mut data, body.is_complete(), write_timeout).await?;
             self.ctx.reservation.record_progress();
             self.served.bytes += size;
         }
+
         Ok(exact)
     }
 
@@ -279,6 +295,7 @@ impl Direct<'_> {
         let failure = result.as_ref().err();
         let refusal = failure.and_then(Failure::refusal);
         let failed = failure.map(|cause| Failed { refusal, cause });
+
         let refusal = refusal.filter(|_| self.served.status == 0);
         let status = refusal.map_or(self.served.status, Refusal::status);
         self.ctx.record_outcome(self.shared, self.request, Served { status, ..self.served }, failed.as_ref());

@@ -42,8 +42,10 @@ impl General<'_> {
         let mut session = ServerSession::new_http1(Box::new(client));
         session.set_read_timeout(Some(self.front.body_timeout));
         session.set_write_timeout(Some(self.front.write_timeout));
+
         let (stream, completion) = self.run(session, ctx).await;
         completion.finish()?.record_outcome(self.shared, self.request);
+
         let client: Box<ClientStream> = stream?.into_any().downcast().ok()?;
         client.at_request_boundary().then_some(*client)
     }
@@ -58,10 +60,12 @@ impl General<'_> {
         let (method, target) = line.split_at(self.request.method.len());
         session.set_pipelined_prefix(Bytes::from([method, &escape(target), headers].concat()).into());
         ctx.routed.target = ctx.routed.target.map(|target| escape(&target).into());
+
         // Any value enables keep-alive. The connection handler enforces the idle timeout.
         session.set_keepalive(Some(60));
         session.set_ignore_info_resp(true);
         session.set_connection_user_context(Some(Box::new(HookContext::new(ctx, request_id, on_finish))));
+
         let reusable = self.proxy.process_new_http(session, self.shutting_down).await;
         (reusable.map(|reusable| reusable.consume().0), completion)
     }
@@ -79,5 +83,6 @@ fn escape(target: &[u8]) -> Vec<u8> {
             _ => escaped.push(byte),
         }
     }
+
     escaped
 }

@@ -106,6 +106,7 @@ fn parse(bytes: &[u8], options: ResponseOptions<'_>) -> Result<Option<(ResponseH
     for part in [b"HTTP/1.1 ", &digits[..], b" ", reason.as_bytes(), b"\r\n"] {
         head.extend_from_slice(part);
     }
+
     let mut framing = Framing::default();
     let (mut keep_alive, mut has_shard_header) = (response.version == Some(1), false);
     for field in response.headers.iter() {
@@ -131,23 +132,27 @@ fn parse(bytes: &[u8], options: ResponseOptions<'_>) -> Result<Option<(ResponseH
             write_unfolded(&mut head, field);
         }
     }
+
     let body =
         if options.head_only || matches!(status, ..200 | 204 | 304) { ResponseBody::Length(0) } else { framing.body() };
     let closes = options.close_connection || body == ResponseBody::UntilClose;
     if closes {
         write_header(&mut head, "Connection", b"close");
     }
+
     if let Some(shard) = options.shard.filter(|_| !has_shard_header && may_add_shard_header(status)) {
         write_header(&mut head, SHARD_HEADER, shard.as_bytes());
         // Browsers hide response headers from cross-origin scripts unless they are exposed (Fetch §3.3.1).
         write_header(&mut head, "Access-Control-Expose-Headers", SHARD_HEADER.as_bytes());
     }
     head.extend_from_slice(b"\r\n");
+
     if framing.chunked && framing.length.is_some() {
         // The encoding overrides the length, which must not be forwarded (RFC 9112 §6.3).
         set_headers(&mut head, &[(CONTENT_LENGTH, HeaderValue::from_static(""))]);
         keep_alive = false;
     }
+
     let reusable = keep_alive && body != ResponseBody::UntilClose;
     Ok(Some((ResponseHead { status, head, body, reusable, closes }, used)))
 }
@@ -163,6 +168,7 @@ impl Framing {
     fn length(&mut self, value: &[u8]) -> Result<bool, ResponseError> {
         let digits = str::from_utf8(value).ok().filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
         let length = digits.and_then(|digits| digits.parse().ok()).ok_or(ResponseError::Framing)?;
+
         match self.length.replace(length) {
             None => Ok(true),
             // Drop a duplicate header with the same value.
@@ -175,6 +181,7 @@ impl Framing {
         if self.chunked || !value.eq_ignore_ascii_case(b"chunked") {
             return Err(ResponseError::Framing);
         }
+
         self.chunked = true;
         Ok(true)
     }

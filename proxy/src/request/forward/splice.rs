@@ -68,6 +68,7 @@ impl Splice<'_> {
             if pipe.buffered() == 0 {
                 return Err(SpliceError::ShardClosed);
             }
+
             *remaining -= pipe.buffered() as u64;
             while pipe.buffered() > 0 {
                 let written = timeout(self.write_timeout, self.send(&mut pipe, sent)).await;
@@ -75,6 +76,7 @@ impl Splice<'_> {
                 self.reservation.into_iter().for_each(Reservation::record_progress);
             }
         }
+
         Ok(())
     }
 
@@ -85,6 +87,7 @@ impl Splice<'_> {
             // Unlike `readable`, this uses the task's budget, so a fast transfer yields to other connections.
             poll_fn(|cx| self.shard.poll_read_ready(cx)).await?;
             let Some(mut pipe) = pipes.take() else { return Ok(None) };
+
             // The pipe is empty, so `WouldBlock` can only refer to the socket.
             let Err(error) = self.shard.try_io(Interest::READABLE, || pipe.fill(self.shard, max)) else {
                 return Ok(Some(pipe));

@@ -89,6 +89,7 @@ impl ChunkScanner {
                 at += skipped;
                 continue;
             }
+
             let last = self.state == State::LastLf;
             self.step(bytes[at])?;
             at += 1;
@@ -96,11 +97,13 @@ impl ChunkScanner {
                 return Ok(Some(at));
             }
         }
+
         Ok(None)
     }
 
     fn step(&mut self, byte: u8) -> Result<(), MalformedChunk> {
         self.overhead = self.overhead.checked_add(1).filter(|&all| all <= MAX_OVERHEAD).ok_or(MalformedChunk)?;
+
         self.state = match (self.state, byte) {
             (State::Size(digits), b'0'..=b'9' | b'a'..=b'f' | b'A'..=b'F') if digits < MAX_DIGITS => {
                 let digit = char::from(byte).to_digit(16).unwrap_or_default();
@@ -129,6 +132,7 @@ impl ChunkScanner {
             (State::LastLf, b'\n') => State::LastLf,
             _ => return Err(MalformedChunk),
         };
+
         Ok(())
     }
 }

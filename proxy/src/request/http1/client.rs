@@ -136,6 +136,7 @@ impl ClientStream {
             if !self.read_buffer.is_empty() {
                 return Ok(true);
             }
+
             self.read_buffer = BytesMut::new();
             if !poll_fn(|cx| self.poll_fill(cx)).await? {
                 return Ok(false);
@@ -162,18 +163,22 @@ impl ClientStream {
             if self.drop_empty_lines() {
                 scanned = 0;
             }
+
             if let Some(end) = head::find_end(&self.read_buffer, scanned).map_err(ReadHeadError::Refused)? {
                 if end > max {
                     return Err(ReadHeadError::TooLarge);
                 }
+
                 let bytes = self.read_buffer.split_to(end);
                 let head = head::parse(&bytes).map_err(ReadHeadError::Refused)?;
                 self.body = head.framing.into();
                 return Ok((head, bytes));
             }
+
             if self.read_buffer.len() >= max {
                 return Err(ReadHeadError::TooLarge);
             }
+
             scanned = self.read_buffer.len();
             match tokio::time::timeout_at(deadline, poll_fn(|cx| self.poll_fill(cx))).await {
                 Err(_) => return Err(ReadHeadError::TimedOut { started: scanned > 0 }),
@@ -197,12 +202,14 @@ impl ClientStream {
             if complete || scanned >= MAX_READ_BUFFER {
                 return Ok(());
             }
+
             self.pace.start_waiting(Instant::now().into_std());
             match tokio::time::timeout(self.pace.remaining(), poll_fn(|cx| self.poll_fill(cx))).await {
                 Ok(Ok(true)) => {}
                 Ok(Ok(false) | Err(_)) => return Err(None),
                 Err(_) => return Err(Some(Refusal::BodyTimeout)),
             }
+
             let result = self.pace.record_read(self.read_buffer.len() - scanned, Instant::now().into_std());
             result.map_err(|_| Refusal::BodyTimeout)?;
         }
@@ -284,6 +291,7 @@ impl ClientStream {
                 sent => self.write_buffer.advance(sent),
             }
         }
+
         self.write_buffer = BytesMut::new();
         Poll::Ready(Ok(()))
     }
@@ -295,6 +303,7 @@ impl ClientStream {
                 return Poll::Ready(Ok(()));
             }
         }
+
         // The buffer is full. No waker is registered on purpose: the shard's response will wake the task.
         Poll::Pending
     }
@@ -309,6 +318,7 @@ impl AsyncRead for ClientStream {
             Body::Chunked(_) => usize::MAX,
         };
         let visible = visible.min(buf.remaining()).min(BODY_CHUNK);
+
         if this.read_buffer.is_empty() {
             let mut part = ReadBuf::new(buf.initialize_unfilled_to(visible));
             let Poll::Ready(result) = Pin::new(&mut this.tcp).poll_read(cx, &mut part) else {
@@ -316,9 +326,11 @@ impl AsyncRead for ClientStream {
                 return Poll::Pending;
             };
             result?;
+
             let read = part.filled();
             let in_time = this.pace.record_read(read.len(), Instant::now().into_std());
             in_time.map_err(|slow| io::Error::new(io::ErrorKind::TimedOut, slow))?;
+
             let body_len = this.body.take(read)?;
             this.read_buffer.extend_from_slice(&read[body_len..]);
             buf.advance(body_len);
@@ -328,6 +340,7 @@ impl AsyncRead for ClientStream {
             buf.put_slice(&this.read_buffer[..body_len]);
             this.read_buffer.advance(body_len);
         }
+
         Poll::Ready(Ok(()))
     }
 }
@@ -339,10 +352,12 @@ impl AsyncWrite for ClientStream {
             self.write_buffer.extend_from_slice(bytes);
             return Poll::Ready(Ok(bytes.len()));
         }
+
         if self.write_buffer.is_empty() || self.write_buffer.len() + bytes.len() > MAX_WRITE_BUFFER {
             ready!(self.poll_send(cx))?;
             return Pin::new(&mut self.tcp).poll_write(cx, bytes);
         }
+
         self.write_buffer.extend_from_slice(bytes);
         // The bytes are buffered, so report them as written. The next write or flush sends any remainder.
         match self.poll_send(cx) {

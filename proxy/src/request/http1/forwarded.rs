@@ -47,6 +47,7 @@ pub(crate) fn is_proxy_header(name: &[u8]) -> bool {
         let is_same = |(&byte, &known): (&u8, &u8)| byte.to_ascii_lowercase() == known || (byte, known) == (b'_', b'-');
         name.len() == known.len() && name.iter().zip(known).all(is_same)
     };
+
     name.get(..12).is_some_and(|start| is(start, b"x-forwarded-"))
         || OTHER_PROXY_HEADERS.iter().any(|known| is(name, known))
 }
@@ -74,6 +75,7 @@ impl Origin {
         let ip = peer.ip().to_canonical();
         let peer = HeaderValue::from_str(&ip.to_string()).unwrap_or(HeaderValue::from_static(""));
         let client = ClientId { connection: rand::random(), address: Some(ip) };
+
         Self {
             peer,
             client,
@@ -137,6 +139,7 @@ impl Origin {
     ) -> impl Iterator<Item = (HeaderName, HeaderValue)> {
         let trusted_value =
             |name: &HeaderName| self.if_trusted(field(name)).and_then(|value| HeaderValue::from_bytes(value).ok());
+
         let chain = if self.trusted { joined(chain) } else { None };
         // The list takes precedence, because many load balancers append to it and pass on a client's `X-Real-IP`.
         let real_ip = match (&chain, self.client.address) {
@@ -144,12 +147,15 @@ impl Origin {
             (Some(_), Some(client)) => HeaderValue::try_from(client.to_string()).ok(),
             (Some(_), None) => HeaderValue::from_bytes(UNKNOWN).ok(),
         };
+
         let proto = trusted_value(&PROTO).or(Some(HeaderValue::from_static(if self.tls { "https" } else { "http" })));
         let host = trusted_value(&HOST).or_else(|| HeaderValue::from_bytes(host?).ok());
+
         // A server would take a loopback address at the end of the list for a client on its own machine.
         let extend =
             |list: Vec<u8>| if self.is_loopback { list } else { [&list[..], b", ", self.peer.as_bytes()].concat() };
         let chain = chain.and_then(|list| HeaderValue::try_from(extend(list)).ok());
+
         let or_peer = |value: Option<HeaderValue>| value.or_else(|| Some(self.peer.clone()));
         [(FOR, or_peer(chain)), (PROTO, proto), (HOST, host), (REAL_IP, or_peer(real_ip))]
             .into_iter()
@@ -166,6 +172,7 @@ fn joined<'a>(chain: impl Iterator<Item = &'a [u8]>) -> Option<Vec<u8>> {
             list[list.len() - MAX_CHAIN..].splitn(2, |&byte| byte == b',').nth(1).map(<[u8]>::trim_ascii);
         return Some(whole_entries.filter(|entries| !entries.is_empty()).unwrap_or(UNKNOWN).to_vec());
     }
+
     (!list.is_empty()).then_some(list)
 }
 

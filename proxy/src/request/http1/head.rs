@@ -123,6 +123,7 @@ impl Simple {
     fn of(method: &str, framing: Framing, close: bool) -> Option<Self> {
         let Framing::Length(length) = framing else { return None };
         let body = usize::try_from(length).ok().filter(|&length| length <= MAX_SMALL_BODY)?;
+
         let safe = matches!(method, "GET" | "HEAD" | "OPTIONS");
         let simple = if safe { body == 0 } else { method == "POST" };
         simple.then_some(Self { body, idempotent: safe, head_only: method == "HEAD", close })
@@ -176,10 +177,12 @@ pub(crate) fn find_end(bytes: &[u8], scanned: usize) -> Result<Option<usize>, He
         if !ok {
             return Err(HeadError::LineEnding);
         }
+
         if bytes[at] == b'\n' && bytes[..=at].ends_with(b"\r\n\r\n") {
             return Ok(Some(at + 1));
         }
     }
+
     Ok(None)
 }
 
@@ -192,6 +195,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Head, HeadError> {
         // httparse would skip a leading empty line, but other code assumes that the request line comes first.
         return Err(HeadError::Syntax);
     }
+
     let mut fields = [const { MaybeUninit::uninit() }; MAX_HEADERS];
     let mut request = httparse::Request::new(&mut []);
     match request.parse_with_uninit_headers(bytes, &mut fields) {
@@ -200,17 +204,20 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Head, HeadError> {
         Err(httparse::Error::Version) if has_http_version(bytes) => return Err(HeadError::Version),
         Ok(_) | Err(_) => return Err(HeadError::Syntax),
     }
+
     let (Some(method), Some(target), Some(version)) = (request.method, request.path, request.version) else {
         return Err(HeadError::Syntax);
     };
     if method == "CONNECT" {
         return Err(HeadError::Connect);
     }
+
     let http_11 = version == 1;
     let fields = HeaderSummary::collect(request.headers)?;
     if fields.hosts > 1 || (http_11 && fields.hosts == 0) {
         return Err(HeadError::Host);
     }
+
     let framing = fields.framing(http_11)?;
     let websocket = http_11 && fields.upgrade_token && fields.websocket;
     if websocket && (method != "GET" || framing != Framing::Length(0)) {
@@ -227,6 +234,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Head, HeadError> {
         start..start + part.len()
     };
     let value_range = |value: Option<&[u8]>| value.filter(|value| !value.is_empty()).map_or(0..0, range_of);
+
     let (path, query) = split_target(target)?;
     Ok(Head {
         len: bytes.len(),
@@ -279,6 +287,7 @@ fn split_target(target: &str) -> Result<(&str, Option<&str>), HeadError> {
         let start = after_scheme.find(['/', '?']).unwrap_or(after_scheme.len());
         &after_scheme[start..]
     };
+
     Ok(match local.split_once('?') {
         Some((path, query)) => (path, Some(query)),
         None => (local, None),

@@ -76,6 +76,7 @@ impl Linger {
             if progress.has_measured() {
                 ready!(progress.poll_due(cx));
             }
+
             self.undelivered = progress.measure(transport.socket());
             reservation.set_buffers(self.undelivered.max(1));
 

@@ -185,6 +185,7 @@ impl Refusal {
             }
             None => LocalResponse::uncached(status, PLAIN_TEXT, format!("{self}\n")),
         };
+
         if status == 503 {
             response.headers.push(("Retry-After", RETRY_AFTER));
         }

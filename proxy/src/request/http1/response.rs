@@ -43,6 +43,7 @@ impl LocalResponse {
     pub(crate) fn to_http1(&self, method: &[u8], closes: bool, configured: &[(HeaderName, HeaderValue)]) -> Vec<u8> {
         let phrase = StatusCode::from_u16(self.status).ok().and_then(|code| code.canonical_reason());
         let mut bytes = format!("HTTP/1.1 {} {}\r\n", self.status, phrase.unwrap_or_default()).into_bytes();
+
         for (name, value) in &self.headers {
             write_header(&mut bytes, name, value.as_bytes());
         }
@@ -53,6 +54,7 @@ impl LocalResponse {
             write_header(&mut bytes, "Connection", b"close");
         }
         bytes.extend_from_slice(b"\r\n");
+
         set_headers(&mut bytes, &self.applicable(configured));
         bytes.extend_from_slice(&self.body_for(method));
         bytes
@@ -71,6 +73,7 @@ pub(crate) fn write_unfolded(head: &mut Vec<u8>, field: &httparse::Header<'_>) {
     if memchr::memchr(b'\n', field.value).is_none() {
         return write_header(head, field.name, field.value);
     }
+
     let lines: Vec<_> = field.value.split(|&byte| byte == b'\n').map(<[u8]>::trim_ascii).collect();
     write_header(head, field.name, &lines.join(&b' '));
 }
@@ -86,6 +89,7 @@ pub(crate) fn set_headers(head: &mut Vec<u8>, configured: &[(HeaderName, HeaderV
     if configured.is_empty() {
         return;
     }
+
     head.truncate(head.len().saturating_sub(2));
     let line_end = |head: &[u8], start: usize| memchr::memchr(b'\n', &head[start..]).map(|at| start + at + 1);
     let mut start = line_end(head, 0).unwrap_or(head.len());
@@ -98,6 +102,7 @@ pub(crate) fn set_headers(head: &mut Vec<u8>, configured: &[(HeaderName, HeaderV
             start = end;
         }
     }
+
     for (name, value) in configured.iter().filter(|(_, value)| !value.is_empty()) {
         write_header(head, name.as_str(), value.as_bytes());
     }

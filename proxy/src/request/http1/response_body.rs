@@ -46,11 +46,13 @@ impl ResponseBody {
             bytes.truncate(body_len);
             return Ok(body_len);
         };
+
         let mut content = BytesMut::with_capacity(bytes.len());
         let end = chunks.scan_data(bytes, |range| content.extend_from_slice(&bytes[range]))?;
         if end.is_some() {
             *self = Self::Length(0);
         }
+
         let body_len = end.unwrap_or(bytes.len());
         *bytes = content;
         Ok(body_len)

@@ -28,9 +28,11 @@ pub(crate) fn head(head: &[u8], origin: &Origin, request_id: &[u8], excluded: &[
     let mut request = httparse::Request::new(&mut []);
     request.parse_with_uninit_headers(head, &mut fields).ok()?;
     let fields = &*request.headers;
+
     let is = |field: &httparse::Header<'_>, name: &HeaderName| field.name.eq_ignore_ascii_case(name.as_str());
     let first = |name: &HeaderName| fields.iter().find(|field| is(field, name)).map(|field| field.value);
     let chain = fields.iter().filter(|field| is(field, &forwarded::HEADERS[0])).map(|field| field.value);
+
     let mut peer_sent_any = false;
     let mut is_forwarded = |field: &httparse::Header<'_>| {
         let is_ours = forwarded::HEADERS.iter().any(|ours| is(field, ours));
@@ -50,6 +52,7 @@ pub(crate) fn head(head: &[u8], origin: &Origin, request_id: &[u8], excluded: &[
         copied = fields.get(index + 1).map_or(head.len() - 2, offset_of);
     }
     bytes.extend_from_slice(&head[copied..head.len() - 2]);
+
     let host = first(&http::header::HOST);
     if let Some(fields) = origin.own_headers(host, peer_sent_any) {
         fields.iter().for_each(|(name, value)| write_header(&mut bytes, name.as_str(), value));
@@ -58,6 +61,7 @@ pub(crate) fn head(head: &[u8], origin: &Origin, request_id: &[u8], excluded: &[
             write_header(&mut bytes, name.as_str(), value.as_bytes());
         }
     }
+
     write_header(&mut bytes, forwarded::REQUEST_ID.as_str(), request_id);
     write_header(&mut bytes, forwarded::LOOP.as_str(), forwarded::OWN_NAME.as_bytes());
     bytes.extend_from_slice(b"\r\n");

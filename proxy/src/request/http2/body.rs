@@ -71,6 +71,7 @@ impl RequestBody {
         let deadline = *self.deadline.get_or_insert(now + self.pace.remaining());
         let part = timeout_at(deadline, poll_fn(|cx| self.stream.poll_data(cx))).await;
         self.deadline = None;
+
         match part.map_err(|_| Refusal::BodyTimeout)? {
             Some(Ok(data)) => {
                 self.pace.record_read(data.len(), Instant::now().into_std()).map_err(|_| Refusal::BodyTimeout)?;
@@ -81,6 +82,7 @@ impl RequestBody {
             Some(Err(_)) => return Err(None),
             None => self.is_received = true,
         }
+
         Ok(())
     }
 
@@ -103,6 +105,7 @@ impl RequestBody {
         if !self.is_chunked {
             return data;
         }
+
         let mut encoded = match data.len() {
             0 => Vec::new(),
             size => [format!("{size:x}\r\n").as_bytes(), &data, b"\r\n"].concat(),

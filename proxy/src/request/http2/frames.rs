@@ -33,9 +33,11 @@ impl HeadTracker {
                 if self.filled < self.header.len() {
                     break;
                 }
+
                 self.remaining = self.header[..3].iter().fold(0, |length, byte| length << 8 | usize::from(*byte));
                 is_in_head |= self.header[3] == HEADERS;
             }
+
             let count = data.len().min(self.remaining);
             (self.remaining, data) = (self.remaining - count, &data[count..]);
             if self.remaining == 0 {
@@ -45,6 +47,7 @@ impl HeadTracker {
                 }
             }
         }
+
         if is_in_head {
             self.incomplete_since.get_or_insert_with(now);
         }

@@ -27,11 +27,13 @@ pub(crate) fn request(parts: &message::Parts, has_body: bool) -> Result<(Head, V
         return Err(HeadError::Connect);
     }
     let target = parts.uri.path_and_query().ok_or(HeadError::Target)?.as_str();
+
     let mut bytes = Vec::with_capacity(REQUEST_CAPACITY);
     for part in [parts.method.as_str(), " ", target, " HTTP/1.1\r\n"] {
         bytes.extend_from_slice(part.as_bytes());
     }
     write_header(&mut bytes, "Host", host(parts)?);
+
     let (mut has_cookies, mut has_length) = (false, false);
     for (name, value) in &parts.headers {
         has_length |= name == header::CONTENT_LENGTH;
@@ -41,17 +43,20 @@ pub(crate) fn request(parts: &message::Parts, has_body: bool) -> Result<(Head, V
             write_header(&mut bytes, name.as_str(), value.as_bytes());
         }
     }
+
     if has_cookies {
         // HTTP/2 clients may send several `Cookie` headers, but HTTP/1.1 allows only one (RFC 9113 §8.2.3).
         let cookies: Vec<_> = parts.headers.get_all(header::COOKIE).iter().map(HeaderValue::as_bytes).collect();
         write_header(&mut bytes, "cookie", &cookies.join(&b"; "[..]));
     }
+
     if !has_length && has_body {
         write_header(&mut bytes, "transfer-encoding", b"chunked");
     } else if !has_length && matches!(parts.method, Method::POST | Method::PUT | Method::PATCH) {
         // Some servers reject these methods without a length (RFC 9110 §8.6).
         write_header(&mut bytes, "content-length", b"0");
     }
+
     bytes.extend_from_slice(b"\r\n");
     Ok((head::parse(&bytes)?, bytes))
 }
@@ -67,6 +72,7 @@ fn host(parts: &message::Parts) -> Result<&[u8], HeadError> {
         }
         (Some(host), ..) | (_, Some(host), _) => host,
     };
+
     if host.is_empty() || host.contains(&b'@') { Err(HeadError::InvalidHost) } else { Ok(host) }
 }
 
@@ -80,6 +86,7 @@ pub(super) fn response(status: u16, head: &[u8]) -> Option<Response<()>> {
         start = end + 1;
         let Some(colon) = line.iter().position(|&byte| byte == b':') else { break };
         let name = HeaderName::from_bytes(&line[..colon]).ok()?;
+
         // Clients treat a response with one of these headers as malformed (RFC 9113 §8.2.2, RFC 9110 §8.6).
         let is_forbidden = matches!(name, header::CONNECTION | header::TRANSFER_ENCODING | header::TE)
             || (status == 204 && name == header::CONTENT_LENGTH);
@@ -88,6 +95,7 @@ pub(super) fn response(status: u16, head: &[u8]) -> Option<Response<()>> {
             headers.append(name, HeaderValue::from_bytes(line[colon + 1..].trim_ascii_start()).ok()?);
         }
     }
+
     let mut response = Response::new(());
     *response.status_mut() = StatusCode::from_u16(status).ok()?;
     *response.headers_mut() = headers;

@@ -100,9 +100,11 @@ impl Responder {
                 return Ok(body.send_data(data, true)?);
             }
         }
+
         if !data.is_empty() {
             let (_on_drop, mut dropped) = oneshot::channel();
             body.send_data(Bytes::from_owner(TrackedPart { data, _on_drop }), is_last)?;
+
             // A reset drops the part too, and makes the next call fail.
             let mut extensions = 0..MAX_EXTENSIONS;
             let mut sent = self.total_sent.load(Relaxed);
@@ -113,6 +115,7 @@ impl Responder {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -124,6 +127,7 @@ impl Responder {
         headers: &[(HeaderName, HeaderValue)],
     ) {
         let (head, data) = (response.to_http1(b"HEAD", false, headers), response.body_for(method));
+
         // Ignore errors, because they mean that the client no longer wants the response.
         let _ = self.start(response.status, &head, data.is_empty());
         if let Some(body) = self.body.as_mut().filter(|_| !data.is_empty()) {

@@ -94,6 +94,7 @@ impl State {
                 sent => self.sent += sent,
             }
         }
+
         if self.collected.capacity() > 0 {
             self.total_sent.fetch_add(mem::take(&mut self.sent), Relaxed);
             self.collected.clear();
@@ -122,6 +123,7 @@ impl AsyncWrite for &Socket {
             state.collected = SPARE_BUFFER.take();
             state.collected.reserve_exact(MAX_COLLECTED);
         }
+
         let count = bytes.len().min(MAX_COLLECTED - state.collected.len());
         state.collected.extend_from_slice(&bytes[..count]);
         Poll::Ready(Ok(count))

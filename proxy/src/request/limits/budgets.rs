@@ -78,9 +78,11 @@ impl Budgets {
     pub(crate) fn tick(&self, shards: &ShardSet, now: Instant) {
         let addresses = shards.iter().map(|shard| (Destination::Shard(shard.id).index(), shard.addresses.len() as u64));
         self.ledger.lock().addresses = addresses.filter(|(_, count)| *count > 1).collect();
+
         while let Some((_, charge)) = self.time_wait.lock().pop_front_if(|(free_at, _)| *free_at <= now) {
             self.ledger.lock().remove(charge);
         }
+
         self.queues.lock().retain(|_, queue| Arc::strong_count(queue) > 1);
         self.export();
     }
@@ -113,6 +115,7 @@ impl Budgets {
         let (charge, mut ledger) = (Charge { source, cost }, self.ledger.lock());
         ledger.check(charge)?;
         ledger.add(charge);
+
         let may_autotune = cost.buffers == 0 || ledger.has_few_transfers();
         Ok(Reservation { budgets: Arc::clone(self), charge, may_autotune, excess: 0 })
     }
@@ -169,6 +172,7 @@ impl Budgets {
                 Budget::Ports => "net.ipv4.ip_local_port_range",
                 Budget::Memory | Budget::Buffers => "front.memory",
             };
+
             let (source, name, percent) = (source.map(tracing::field::display), budget.as_str(), 100.0 * utilisation);
             tracing::warn!(
                 source,
@@ -178,6 +182,7 @@ impl Budgets {
                 "client refused: the {name} budget is {percent:.0}% used ({setting})"
             );
         }
+
         OverBudget(budget)
     }
 }
@@ -216,12 +221,14 @@ impl Reservation {
         if source == self.charge.source {
             return Ok(());
         }
+
         let mut ledger = self.budgets.ledger.lock();
         ledger.remove(self.charge);
         self.charge.source = source;
         let result = ledger.check(self.charge);
         ledger.add(self.charge);
         drop(ledger);
+
         result.map_err(|budget| self.budgets.refuse(source, budget))
     }
 

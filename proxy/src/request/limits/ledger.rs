@@ -150,6 +150,7 @@ impl Ledger {
             used = self.ports.get(to).copied().unwrap_or(0);
             limit *= self.addresses.get(&to).copied().unwrap_or(1);
         }
+
         let measured = if matches!(budget, Budget::Memory | Budget::Buffers) { self.measured } else { 0.0 };
         ((used as f64 / limit as f64).max(measured), limit)
     }
@@ -160,6 +161,7 @@ impl Ledger {
         if self.measured < PRESSURE && self.total.iter().zip(&self.limits).all(|(used, limit)| *used < limit / 2) {
             return Ok(());
         }
+
         let held = source.and_then(|source| self.sources.get(&source)).copied().unwrap_or_default();
         for (&budget, _) in Budget::ALL.iter().zip(cost.amounts()).filter(|(_, amount)| *amount > 0) {
             let ((utilisation, limit), held) =
@@ -170,6 +172,7 @@ impl Ledger {
                 return Err(budget);
             }
         }
+
         Ok(())
     }
 
@@ -185,14 +188,17 @@ impl Ledger {
         let update = |sums: &mut Amounts| {
             sums.iter_mut().zip(cost.amounts()).for_each(|(sum, amount)| *sum = operation(*sum, amount));
         };
+
         update(&mut self.total);
         self.transfers = operation(self.transfers, cost.is_transfer.into());
+
         if let Some(index) = cost.upstream.map(Destination::index) {
             if self.ports.len() <= index {
                 self.ports.resize(index + 1, 0);
             }
             self.ports[index] = operation(self.ports[index], 1);
         }
+
         let Some(source) = source else { return };
         let mut held = match self.sources.entry(source) {
             Entry::Occupied(entry) => entry,

@@ -45,6 +45,7 @@ impl BodyPace {
     pub(crate) fn record_read(&mut self, bytes: usize, now: Instant) -> Result<(), TooSlow> {
         let waited = self.waiting_since.take().map_or(Duration::ZERO, |since| now.saturating_duration_since(since));
         let remaining = self.remaining.checked_sub(waited).ok_or(TooSlow)?;
+
         // `bytes` is the size of a single read, so the conversion cannot overflow.
         let earned = Duration::from_secs_f64(bytes as f64 / f64::from(self.per_second));
         self.remaining = remaining.saturating_add(earned);

@@ -54,6 +54,7 @@ impl Progress {
         if has_advanced {
             self.advanced_at = now;
         }
+
         self.timer.as_mut().reset(now + MEASUREMENT_INTERVAL);
         delivery.pending
     }

@@ -78,6 +78,7 @@ impl ShardQueue {
     fn enter(self: &Arc<Self>, limit: usize, queue: usize, metrics: Arc<ShardMetrics>) -> Admission {
         let mut state = self.lock();
         state.limit = limit;
+
         // Do not overtake queued requests, even if a reload has raised the limit.
         if state.taken < limit && state.waiting.iter().all(Waiter::is_cancelled) {
             state.waiting.clear();
@@ -85,15 +86,18 @@ impl ShardQueue {
             drop(state);
             return Admission::Granted(ShardPermit::new(self, metrics));
         }
+
         if state.waiting.len() >= queue {
             state.waiting.retain(|waiting| !waiting.is_cancelled());
         }
         if state.waiting.len() >= queue {
             return Admission::Full;
         }
+
         let (permit, wait) = oneshot::channel();
         state.waiting.push_back(Waiter { sender: permit, metrics });
         drop(state);
+
         self.serve_waiting();
         Admission::Wait(wait)
     }
@@ -110,9 +114,11 @@ impl ShardQueue {
                 if next.is_cancelled() {
                     continue;
                 }
+
                 state.taken += 1;
                 next
             };
+
             // If the receiver was just dropped, `send` returns the permit, which is then dropped and thereby released.
             drop(next.sender.send(ShardPermit::new(self, next.metrics)));
         }

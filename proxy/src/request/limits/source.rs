@@ -60,6 +60,7 @@ pub(crate) fn client_address(peer: IpAddr, forwarded_for: &[u8], trusted: &[IpNe
     if forwarded_for.is_empty() {
         return Some(client);
     }
+
     for entry in forwarded_for.rsplit(|&byte| byte == b',') {
         if !is_trusted(client, trusted) {
             break;

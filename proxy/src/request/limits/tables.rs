@@ -72,11 +72,13 @@ impl SourceRates {
         let windows =
             self.windows.get_or_init(|| Windows { since: now, period: AtomicU64::new(0), tables: [table(), table()] });
         let elapsed_fraction = windows.advance_to(now, self.period);
+
         let [current, previous] = windows.current();
         let before = count(previous.get(source)) as f64 * (1.0 - elapsed_fraction);
         if !is_allowed(count(current.get(source)) as f64 + before) {
             return false;
         }
+
         current.incr(source, 1);
         true
     }
@@ -89,6 +91,7 @@ impl Windows {
         let periods = now.saturating_duration_since(self.since).as_secs_f64() / period.as_secs_f64();
         #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a non-negative period count")]
         let period = periods as u64;
+
         let last = self.period.load(Ordering::Relaxed);
         if period > last && self.period.compare_exchange(last, period, Ordering::Relaxed, Ordering::Relaxed).is_ok() {
             // The reset may lose a few concurrent increments, once per period.
@@ -97,6 +100,7 @@ impl Windows {
                 self.table(period + 1).reset();
             }
         }
+
         periods.fract()
     }
 

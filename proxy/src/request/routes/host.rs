@@ -11,6 +11,7 @@ pub(super) fn without_port(host: &[u8]) -> Option<&[u8]> {
             host.iter().position(|byte| !is_name_char(byte)).unwrap_or(host.len())
         }
     };
+
     let (name, port) = host.split_at(end);
     let is_port = port.is_empty() || port.strip_prefix(b":").is_some_and(|port| port.iter().all(u8::is_ascii_digit));
     (!name.is_empty() && is_port).then_some(name)
@@ -22,6 +23,7 @@ pub(super) fn for_matching(host: &[u8]) -> Option<Cow<'_, [u8]>> {
     if let Some((address, _)) = ipv6(name) {
         return Some(address.to_string().into_bytes().into());
     }
+
     while let Some(shorter) = name.strip_suffix(b".") {
         name = shorter;
     }

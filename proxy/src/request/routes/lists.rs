@@ -113,15 +113,18 @@ impl<S: EntrySet> List<S> {
     pub(crate) fn refresh(&self) -> Option<Refreshed> {
         let WatchedFile { field, path, set, state } = self.file.as_ref()?;
         let mut state = state.lock();
+
         // A file that is rewritten in place is briefly incomplete, so it must be the same at two consecutive checks.
         let current = version(path);
         if state.seen.replace(current) != Some(current) || state.read == Some(current) {
             return None;
         }
+
         let file = list_file::read::<S::Entry>(path);
         if version(path) != current {
             return None;
         }
+
         state.read = Some(current);
         let had_failed = std::mem::replace(&mut state.has_failed, file.is_err());
         let result = match file {
@@ -133,6 +136,7 @@ impl<S: EntrySet> List<S> {
             }
             Err(error) => Err(error),
         };
+
         Some(Refreshed { field, result })
     }
 }

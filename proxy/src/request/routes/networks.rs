@@ -16,6 +16,7 @@ impl Networks {
     pub(super) fn contains(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
         let (ranges, number) = (if address.is_ipv4() { &self.v4 } else { &self.v6 }, to_number(address));
+
         let candidate = ranges.partition_point(|(_, last)| *last < number);
         ranges.get(candidate).is_some_and(|(first, _)| *first <= number)
     }
@@ -33,6 +34,7 @@ impl FromIterator<IpNet> for Networks {
             let ranges = if first.to_canonical().is_ipv4() { &mut set.v4 } else { &mut set.v6 };
             ranges.push((to_number(first), to_number(last)));
         }
+
         for ranges in [&mut set.v4, &mut set.v6] {
             ranges.sort_unstable();
             ranges.dedup_by(|next, previous| {
@@ -43,6 +45,7 @@ impl FromIterator<IpNet> for Networks {
                 overlaps
             });
         }
+
         set
     }
 }

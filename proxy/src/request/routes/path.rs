@@ -27,6 +27,7 @@ impl NormalPath<'_> {
         if matches!(self.bytes, Cow::Borrowed(_)) || !self.bytes.contains(&b';') {
             return None;
         }
+
         let mut bytes = self.bytes.split(|&byte| byte == b'/').map(segment_name).collect::<Vec<_>>().join(&b'/');
         bytes.dedup_by(|next, previous| *next == b'/' && *previous == b'/');
         Some(bytes)
@@ -59,6 +60,7 @@ impl PathPattern {
         if self.is_exact {
             return self.matches(&normalise(sent).bytes).then_some(sent.len());
         }
+
         let is_escape = |at: usize| matches!(sent[at..], [b'%', high, low, ..] if high.is_ascii_hexdigit() && low.is_ascii_hexdigit());
         let ends: Vec<_> = (1..=sent.len()).filter(|&end| !(end.saturating_sub(2)..end).any(is_escape)).collect();
         ends.get(ends.partition_point(|&end| !self.matches(&normalise_prefix(&sent[..end])))).copied()
@@ -71,6 +73,7 @@ impl PathPattern {
         if self.is_at_any_depth {
             return if self.is_exact { path.ends_with(own) } else { memchr::memmem::find(path, own).is_some() };
         }
+
         // Most routes differ in the byte after the leading slash, and comparing it first saves a call of `memcmp`.
         own.get(1).is_none_or(|byte| path.get(1) == Some(byte))
             && if self.is_exact { path == own } else { path.starts_with(own) }
@@ -90,6 +93,7 @@ pub(super) fn replace_prefix(
 ) -> Result<Vec<u8>, HeadError> {
     let length = patterns.iter().filter_map(|pattern| pattern.matched_length(sent)).max();
     let (matched, mut rest) = sent.split_at(length.ok_or(HeadError::Prefix)?);
+
     if replacement.ends_with(b"/") && !rest.is_empty() {
         rest = &rest[rest.iter().take_while(|&&byte| byte == b'/').count()..];
         let equivalent = rebuild(&[matched, b"/", rest].concat());
@@ -97,6 +101,7 @@ pub(super) fn replace_prefix(
             return Err(HeadError::Prefix);
         }
     }
+
     let path = [replacement, rest].concat();
     if normalise(&path).had_dot_segments { Err(HeadError::Prefix) } else { Ok(path) }
 }
@@ -137,11 +142,13 @@ fn rebuild(path: &[u8]) -> NormalPath<'static> {
     let decoded: Cow<'_, [u8]> = percent_decode(path).into();
     let mut bytes = Vec::with_capacity(decoded.len() + 1);
     let (mut had_dot_segments, mut is_directory) = (false, true);
+
     for segment in decoded.split(|byte| matches!(byte, b'/' | b'\\')) {
         let name = segment_name(segment);
         let is_dots = matches!(name, b"." | b"..");
         had_dot_segments |= is_dots;
         is_directory = is_dots || segment.is_empty();
+
         if name == b".." {
             bytes.truncate(memchr::memrchr(b'/', &bytes).unwrap_or(0));
         } else if !is_directory {
@@ -149,6 +156,7 @@ fn rebuild(path: &[u8]) -> NormalPath<'static> {
             bytes.extend_from_slice(segment);
         }
     }
+
     if is_directory {
         bytes.push(b'/');
     }

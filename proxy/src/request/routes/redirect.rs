@@ -44,6 +44,7 @@ pub(super) fn response(
             format!("https://{}{port}/", String::from_utf8_lossy(host))
         }
     };
+
     if rule.keep_path {
         // The appended path always starts with a slash, so it cannot extend the host name.
         location.truncate(location.trim_end_matches('/').len());
@@ -54,6 +55,7 @@ pub(super) fn response(
             location.extend(percent_encode(query, UNSAFE));
         }
     }
+
     // 308 preserves the method and the body. `GET` and `HEAD` get 301, which more clients support.
     let status = rule.status.unwrap_or(if matches!(request.method, b"GET" | b"HEAD") { 301 } else { 308 });
     let location = HeaderValue::try_from(location).map_err(|_| HeadError::Target)?;

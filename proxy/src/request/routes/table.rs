@@ -92,11 +92,13 @@ impl RouteTable {
         if request.is_ambiguous {
             return Err(HeadError::AmbiguousTarget);
         }
+
         let host = match self.uses_hosts && !request.host.is_empty() {
             true => host::for_matching(request.host).ok_or(HeadError::InvalidHost)?,
             false => Cow::Borrowed(&[][..]),
         };
         let path = if self.uses_paths { path::normalise(request.url.path) } else { NormalPath::default() };
+
         let first_match = |path: &[u8]| {
             self.routes.iter().find(|route| {
                 (route.paths.is_empty() || route.paths.iter().any(|pattern| pattern.matches(path)))
@@ -108,16 +110,19 @@ impl RouteTable {
         };
         let bytes = &*path.bytes;
         let route = first_match(bytes);
+
         let is_other_route = |path: &[u8]| first_match(path).map(|route| route.index) != route.map(|route| route.index);
         // Java servers read `/admin;x/` as `/admin/` and other servers do not, so both readings must have one route.
         if path.without_parameters().is_some_and(|plain| is_other_route(&plain)) {
             return Err(HeadError::PathParameters);
         }
+
         let precedes_redirect = route.is_some_and(|route| route.before_redirect || route.is_for_challenge(bytes));
         let target = match route.filter(|_| !path.had_dot_segments) {
             Some(route) => route.target(request, |path| !is_other_route(path))?,
             None => None,
         };
+
         Ok(Found {
             target,
             route,
@@ -135,9 +140,11 @@ impl Route {
         let variants = variants.map(|path| path.strip_suffix('/').map_or_else(|| format!("{path}/"), str::to_owned));
         let exact = route.exact_paths.iter().cloned().chain(variants);
         let exact = exact.map(|exact| PathPattern::new(&exact, true, route.ignore_case));
+
         let inherited =
             front.response_headers.iter().filter(|(name, _)| route.response_headers.iter().all(|(own, _)| own != name));
         let response_headers: Vec<_> = inherited.chain(&route.response_headers).cloned().collect();
+
         let action = match &route.action {
             RouteAction::Shard => Action::Shard,
             RouteAction::Forward(backend) => {
@@ -152,6 +159,7 @@ impl Route {
             }
             RouteAction::Readiness => Action::Readiness,
         };
+
         Ok(Self {
             index,
             hosts: route.hosts.iter().map(|host| host.as_bytes().to_vec()).collect(),
@@ -179,6 +187,7 @@ impl Route {
             // A URL as the target would override a new `Host` header.
             None => sent.to_vec(),
         };
+
         if let Some(query) = request.url.query {
             target.push(b'?');
             target.extend_from_slice(query);

@@ -61,11 +61,13 @@ impl ConnectionHandler {
         let settings = self.shared.settings.load_full();
         let mut deadline = Instant::now() + settings.front.head_timeout;
         let client = if proxied { self.read_proxy_header(tcp, peer, &settings, deadline).await? } else { peer };
+
         let (budgets, source) = (&self.shared.budgets, Source::new(client.ip()));
         let is_denied = settings.routes.denies(client.ip());
         if settings.trusts(client.ip()) && !is_denied {
             return Some((client, permit, deadline));
         }
+
         permit.reservation.assign(Some(source)).map_err(|over| self.shared.count_closed(over)).ok()?;
         if is_denied {
             deadline = deadline.min(Instant::now() + DENIED_TIMEOUT);
@@ -76,6 +78,7 @@ impl ConnectionHandler {
                 return None;
             }
         }
+
         if let Some(max) = settings.front.source_connections
             && budgets.connections_of(source) > max as u64
         {
@@ -86,6 +89,7 @@ impl ConnectionHandler {
             }
             return None;
         }
+
         Some((client, permit, deadline))
     }
 
@@ -107,6 +111,7 @@ impl ConnectionHandler {
             }
             return None;
         }
+
         match proxy_protocol::receive(tcp, deadline).await {
             // A dual-stack load balancer may send an IPv4-mapped IPv6 address.
             Ok(client) => Some(client.map_or(peer, |client| (client.ip().to_canonical(), client.port()).into())),
@@ -127,6 +132,7 @@ impl ConnectionHandler {
     pub(super) fn check_rate_limit(&self, client: SocketAddr, source: Option<Source>, settings: &Settings) -> bool {
         let Some(per_second) = settings.front.source_requests else { return true };
         let Some(source) = source else { return true };
+
         let allowed = self.shared.limits.requests.admit(source, per_second, StdInstant::now());
         if !allowed && let Some(times) = self.shared.limits.throttles.source_requests.due(StdInstant::now()) {
             tracing::warn!(%client, times, "request refused: source exceeds {per_second} requests per second \
@@ -157,6 +163,7 @@ impl ConnectionHandler {
         if routing.router.look(key, routing.clock.now()) != Route::Unknown {
             return Ok(());
         }
+
         if let Target::Room(name) = target
             && level.is_reserved()
             && !starts_session
@@ -170,6 +177,7 @@ impl ConnectionHandler {
             }
             return Err(Refusal::TooManyRooms);
         }
+
         Ok(())
     }
 
@@ -191,15 +199,18 @@ impl ConnectionHandler {
         let destination = route.map_or(Destination::Shard(routed.shard), Destination::Route);
         let cost = Cost::upstream(destination, shared.connector_for(routed).uses_tls(), is_transfer);
         let cost = if uses_pingora { cost.with_pingora() } else { cost };
+
         if let Ok(reservation) = shared.budgets.try_reserve(source, cost) {
             return Ok(reservation);
         }
+
         // The futures are boxed, so that they do not enlarge that of every request.
         let limit = shared.settings.load().front.budget_timeout;
         let reservation = tokio::select! {
             reserved = Box::pin(shared.budgets.wait(source, cost, limit)) => reserved.map_err(Refusal::from)?,
             () = disconnected => return Err(None),
         };
+
         // The room may have moved during the wait.
         Box::pin(shared.route_again(routed, &mut None)).await?;
         Ok(reservation)
@@ -223,6 +234,7 @@ impl ConnectionHandler {
             Some(Admission::Wait(waiting)) => Some(waiting),
             Some(Admission::Full) => None,
         };
+
         let counters = self.shared.counters(routed);
         let refusal = if let Some(waiting) = waiting {
             counters.queued.inc();
@@ -243,6 +255,7 @@ impl ConnectionHandler {
         } else {
             Refusal::QueueFull
         };
+
         counters.requests.inc(RequestOutcome::Refused);
         if let Some(times) = self.shared.limits.throttles.queue.due(StdInstant::now()) {
             let shard = routed.shard().map_or("", |shard| shard.name.as_str());

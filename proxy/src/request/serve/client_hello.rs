@@ -31,6 +31,7 @@ pub(super) async fn peek_hello(tcp: &TcpStream) -> Option<Hello> {
                 let (length, _) = recv(tcp, &mut buffer[..MAX_HELLO_BYTES], RecvFlags::PEEK)?;
                 let mut unparsed = buffer.get(parsed..length).unwrap_or_default();
                 parsed = length;
+
                 while !unparsed.is_empty() {
                     acceptor.read_tls(&mut unparsed)?;
                     if let Some(accepted) = acceptor.accept().map_err(|_| io::ErrorKind::InvalidData)? {
@@ -39,11 +40,13 @@ pub(super) async fn peek_hello(tcp: &TcpStream) -> Option<Hello> {
                         return Ok(hello.server_name().map(|name| Hello { server_name: name.into(), is_validation }));
                     }
                 }
+
                 // Peeked data stays in the socket. `WouldBlock` clears the readiness, so that the next iteration waits
                 // for further data.
                 if is_closed || length == MAX_HELLO_BYTES { Ok(None) } else { Err(io::ErrorKind::WouldBlock.into()) }
             })
         };
+
         match tcp.try_io(Interest::READABLE, peek) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             result => return result.ok().flatten(),

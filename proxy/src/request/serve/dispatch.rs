@@ -112,13 +112,16 @@ impl ConnectionHandler {
     ) -> Result<RequestContext, NotForwarded> {
         let (shared, started) = (&*self.shared, Instant::now());
         let mut needs_continue = head.expects_continue;
+
         let address = request.client_address(arrival.peer.ip(), settings.trusted());
         let source = Source::of_request(arrival.peer.ip(), address, settings.trusted());
         if !self.check_rate_limit(arrival.peer, source, settings) {
             return Err(Refusal::TooManyRequests.into());
         }
+
         // Behind a trusted proxy, the source is known only now.
         client.reservation().assign(source).map_err(Refusal::from)?;
+
         let is_post = request.method == b"POST";
         let mut routed = match self.decide(request, arrival, settings)? {
             Decision::Shard => {
@@ -159,6 +162,7 @@ impl ConnectionHandler {
                 return Err(NotForwarded::Reply(reply));
             }
         };
+
         if is_post && bosh::is_call(&request.url) {
             if mem::take(&mut needs_continue) {
                 client.send_continue(settings.front.write_timeout).await;
@@ -172,6 +176,7 @@ impl ConnectionHandler {
             // If the room moves, Jigasi gets an error and sends a new request, which is checked for the new shard.
             routed.is_bound = true;
         }
+
         if !R::FORWARDS_EXPECT && mem::take(&mut needs_continue) {
             client.send_continue(settings.front.write_timeout).await;
         }
@@ -179,14 +184,17 @@ impl ConnectionHandler {
             shared.count(&routed, refusal.map_or(RequestOutcome::ClientGone, |_| RequestOutcome::Refused));
             return Err(refusal.into());
         }
+
         let simple = client.simple(head, request.method);
         // Signalling needs no buffers, so it never waits behind downloads.
         let is_signalling = head.websocket || (is_post && simple.is_some());
         let simple = simple.filter(|_| settings.upstream.fast_path && routed.service.is_none());
         let uses_pingora = simple.is_none() && !head.websocket;
+
         let reservation =
             self.reserve_upstream(client.gone(), &mut routed, source, !is_signalling, uses_pingora).await?;
         let permit = self.acquire_shard_permit(client.gone(), &routed, settings).await?;
+
         let proxy_addresses = settings.needs_proxy_header(&routed).then(|| client.proxy_addresses()).flatten();
         let origin = arrival.origin.for_client(address);
         let mut ctx = RequestContext::new(routed, permit, reservation, origin, arrival.peer, proxy_addresses, started);

@@ -41,6 +41,7 @@ impl ConnectionHandler {
                 hello = timeout_at(deadline, Box::pin(peek_hello(&tcp))) => hello.ok().flatten(),
                 () = self.closing() => return None,
             };
+
             let validation = hello.as_ref().filter(|hello| hello.is_validation);
             if let Some(pending) = validation.and_then(|hello| tls.challenges.find(&hello.server_name)) {
                 match challenge::server_config(&pending) {
@@ -49,6 +50,7 @@ impl ConnectionHandler {
                 }
                 return None;
             }
+
             // Without a name, the handshake encounters the same timeout or invalid data, and records the result.
             if let Some(server) = hello.and_then(|hello| settings.relays.passthrough(&hello.server_name)) {
                 let client = ClientStream::new(tcp, peer, permit);
@@ -56,6 +58,7 @@ impl ConnectionHandler {
                 return None;
             }
         }
+
         self.tls_handshake(tls.current(), tcp, peer, permit, deadline).await
     }
 
@@ -90,11 +93,13 @@ impl ConnectionHandler {
                 return None;
             }
         };
+
         let done = tokio::select! {
             biased;
             done = timeout_at(deadline, stream.handshake()) => done,
             () = self.closing() => return None,
         };
+
         let metrics = &self.shared.metrics;
         let result = match &done {
             Ok(Ok(())) if stream.is_resumed() => Handshake::Resumed,
@@ -105,6 +110,7 @@ impl ConnectionHandler {
             Err(_) => Handshake::TimedOut,
         };
         metrics.tls.handshakes.inc(result);
+
         match done {
             Ok(Ok(())) => return Some((stream, permit)),
             Ok(Err(HandshakeError::PlainHttp)) => {

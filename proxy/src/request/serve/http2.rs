@@ -98,6 +98,7 @@ async fn serve(handler: ConnectionHandler, client: ClientStream, listener: Socke
     if let Err(error) = run(&handler, &endpoints, client, &mut requests, deadline).await {
         tracing::debug!(client = %endpoints.peer, "HTTP/2 connection failed: {error}");
     }
+
     // The remaining requests detect the closed connection and log it.
     while requests.next().await.is_some() {}
 }
@@ -112,12 +113,14 @@ async fn run<'a>(
     let _open = GaugeGuard::new(&handler.shared.metrics.tls.http2_open);
     let (transport, _, mut permit) = client.into_parts();
     permit.reservation.set(Cost::HTTP2_CONNECTION);
+
     let is_under_pressure = handler.shared.budgets.is_under_pressure(&[Budget::Memory, Budget::Buffers]);
     let max_streams = if is_under_pressure { MAX_STREAMS_UNDER_PRESSURE } else { MAX_STREAMS };
     let socket = Socket::new(transport);
     let settings = handler.shared.settings.load_full();
     // Boxed, so that the state of the handshake is freed afterwards.
     let h2 = Box::pin(handshake(&socket, &settings, max_streams, deadline)).await?;
+
     let now = Instant::now();
     let mut connection = Connection {
         handler,
@@ -141,6 +144,7 @@ async fn run<'a>(
         is_shutting_down: false,
         goaway_sent: None,
     };
+
     let mut shutting_down = handler.shutting_down.clone();
     let mut shutdown = pin!(shutting_down.wait_for(|&shutting_down| shutting_down).map(drop));
     let mut timer = pin!(sleep_until(now));
@@ -178,6 +182,7 @@ async fn handshake<'s>(
         .max_header_list_size(u32::try_from(settings.front.head_max_bytes).unwrap_or(u32::MAX))
         .initial_connection_window_size(CONNECTION_WINDOW)
         .handshake(socket);
+
     let handshake = poll_fn(|cx| -> Poll<Result<_, ConnectionError>> {
         let result = handshake.poll_unpin(cx)?;
         let _ = socket.poll_send(cx)?;
@@ -227,16 +232,19 @@ impl Connection<'_, '_> {
             }
             self.h2_wakeup.suspend(cx.waker());
             self.requests_wakeup.suspend(cx.waker());
+
             let head_deadline =
                 self.socket.incomplete_head_since().map(|since| since + self.settings.front.head_timeout);
             let Some(deadline) = self.deadline().into_iter().chain(head_deadline).min() else { return Poll::Pending };
             if timer.deadline() != deadline {
                 timer.as_mut().reset(deadline);
             }
+
             // Polling alone would miss the deadline if the client's frames use up the task's budget every time.
             if !timer.is_elapsed() {
                 ready!(timer.as_mut().poll(cx));
             }
+
             if head_deadline == Some(deadline) {
                 self.handler.record_refusal(self.endpoints.peer, Refusal::HeadTimeout);
                 return Poll::Ready(Err(ConnectionError::HeadTimeout));
@@ -310,6 +318,7 @@ impl Connection<'_, '_> {
             respond.send_reset(h2::Reason::REFUSED_STREAM);
             return Ok(());
         }
+
         let Self { handler, endpoints, .. } = *self;
         handler.shared.metrics.tls.http2_streams.inc();
         let settings = handler.shared.settings.load_full();
@@ -317,23 +326,27 @@ impl Connection<'_, '_> {
             self.origin = Origin::new(endpoints.peer, settings.trusted()).over_tls(true);
             self.settings = Arc::clone(&settings);
         }
+
         let front = &settings.front;
         self.accepted = self.accepted.saturating_add(1);
         self.is_denied = settings.routes.denies(endpoints.peer.ip());
         if self.is_denied || front.keepalive_requests.is_some_and(|max| self.accepted >= max) {
             self.send_goaway();
         }
+
         let mut responder = Responder::new(respond, self.socket.total_sent());
         // A stream that the client has already reset must not cost a connection to a shard.
         if responder.closed().now_or_never().is_some() {
             return Ok(());
         }
+
         let (parts, body) = request.into_parts();
         let admitted = head::request(&parts, !body.is_end_stream()).map_err(Refusal::Head).and_then(|(head, bytes)| {
             let body_length = if let Framing::Length(length) = head.framing { length } else { u64::MAX };
             let cost = Cost::http2_request(bytes.len(), body_length);
             Ok((head, bytes, handler.shared.budgets.reserve(self.source, cost)?))
         });
+
         match admitted {
             Ok((head, bytes, reservation)) => {
                 let (body, origin) = (RequestBody::new(body, head.framing, front), self.origin.clone());
@@ -353,6 +366,7 @@ impl Connection<'_, '_> {
                 self.malformed += u32::from(refusal != Refusal::Overloaded);
             }
         }
+
         if self.malformed >= MAX_MALFORMED {
             return Err(ConnectionError::TooManyMalformed);
         }

@@ -32,22 +32,26 @@ pub(crate) async fn accept(
     mut closed: watch::Receiver<bool>,
 ) {
     socket_options::limit_unsent(&listener);
+
     loop {
         let accepted = tokio::select! {
             accepted = common::net::accept(&listener) => accepted,
             _ = closed.wait_for(|&closed| closed) => return,
         };
+
         let dispatched = accepted.and_then(|(tcp, peer)| {
             let proxied = handler.shared.settings.load().front.accept_proxy.contains(&configured);
             let reserved = handler.shared.budgets.reserve(None, Cost::CONNECTION);
             // Close the connection without a response, because responding would use the resources that the budgets
             // protect.
             let Ok(reservation) = reserved.map_err(|over| handler.shared.count_closed(over)) else { return Ok(()) };
+
             let (worker, permit) = connections.admit(reservation);
             let (handler, connection) =
                 (handler.clone(), AcceptedConnection { peer, listener: configured, proxied, permit });
             workers[worker].serve(tcp, move |tcp| handler.serve(tcp, connection))
         });
+
         match dispatched {
             Ok(()) => {}
             // The client disconnected before the connection was accepted.

@@ -44,15 +44,18 @@ pub(crate) async fn receive(tcp: &mut TcpStream, deadline: Instant) -> Result<Op
 async fn read(tcp: &mut TcpStream) -> Result<Option<SocketAddr>, ReceiveError> {
     let mut header = Vec::new();
     let mut buffer = [0; PEEK_SIZE];
+
     loop {
         let peeked = tcp.peek(&mut buffer).await?;
         if peeked == 0 {
             return Err(if header.is_empty() { ReceiveError::NoData } else { ReceiveError::Closed });
         }
+
         let length = header_bytes_in(&header, &buffer[..peeked])?;
         let header_bytes = &mut buffer[..length];
         tcp.read_exact(header_bytes).await?;
         header.extend_from_slice(header_bytes);
+
         if let Some(client) = parse(&header)? {
             return Ok(client);
         }

@@ -38,6 +38,7 @@ impl ConnectionHandler {
         if arrival.origin.is_tls() && settings.relays.passes_host(request.host) {
             return Err(Refusal::Misdirected);
         }
+
         let state = ProcessState { readiness: &self.shared.readiness, acme_thumbprint: &self.shared.acme_thumbprint };
         settings.routes.decide(request, arrival, state)
     }
@@ -72,12 +73,14 @@ impl ConnectionHandler {
             ReplyKind::TooLarge => metrics.refusals.inc(FrontRefusal::BodyTooLarge),
             ReplyKind::Readiness | ReplyKind::Content => {}
         }
+
         if let Some(route) = reply.route {
             let is_refused = reply.kind == ReplyKind::TooLarge;
             metrics
                 .routes
                 .request(route, if is_refused { RequestOutcome::Refused } else { RequestOutcome::from_status(status) });
         }
+
         let ended = EndedRequest {
             client,
             request,
@@ -108,10 +111,12 @@ impl ConnectionHandler {
             matches!(reply.kind, ReplyKind::ToHttps | ReplyKind::Denied) || settings.routes.denies(client.peer().ip());
         let closes = is_final || !keep_alive || *self.shutting_down.borrow();
         let bytes = reply.response.to_http1(method, closes, settings.reply_headers(reply));
+
         if closes {
             client.respond_and_close(&bytes).await;
             return None;
         }
+
         tokio::time::timeout(settings.front.write_timeout, client.send(&bytes)).await.ok()?.ok()?;
         Some(client)
     }

@@ -40,16 +40,19 @@ impl RelayServers {
     pub(super) fn new(config: &Config) -> Result<Self, String> {
         let mut servers = Self { turn: None, passthrough: HashMap::new(), idle: defaults::RELAY_IDLE };
         let Some(relays) = config.tls.as_ref().map(|tls| &tls.relays) else { return Ok(servers) };
+
         servers.idle = relays.idle;
         if let Some(address) = &relays.turn {
             // Without the header, coturn would report the proxy's address to the client, and Firefox discards an
             // allocation that reports a loopback address.
             servers.turn = Some(RelayServer::new(TURN_SERVER, "tls.turn", address, Some(ProxyVersion::V2))?);
         }
+
         for entry in &relays.passthrough {
             let server = RelayServer::new(&entry.server_name, "tls.passthrough", &entry.address, entry.send_proxy)?;
             servers.passthrough.insert(entry.server_name.clone(), server);
         }
+
         Ok(servers)
     }
 

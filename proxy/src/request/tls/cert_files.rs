@@ -50,6 +50,7 @@ impl Source {
             let fingerprint = Some(fingerprint(settings, &chain));
             Ok(WatchedFile { certificate: Some(read(settings, &chain)?), chain, error: None, fingerprint })
         };
+
         let files = list(settings)?.into_iter().map(load).collect::<Result<_, String>>()?;
         Ok(Self { settings: settings.clone(), files, error: None })
     }
@@ -61,6 +62,7 @@ impl Source {
             Ok(chains) => chains,
             Err(error) => return self.fail(&error, metrics),
         };
+
         let old = |chain: &PathBuf| self.files.binary_search_by(|file| file.chain.cmp(chain)).ok();
         let mut changed = false;
         let mut files = Vec::new();
@@ -70,6 +72,7 @@ impl Source {
             changed |= file.refresh(&self.settings, metrics);
             files.push(file);
         }
+
         let usable = |files: &[WatchedFile]| files.iter().any(|file| file.certificate.is_some());
         if usable(&self.files) && !usable(&files) {
             // An empty directory is more likely a lost mount or an unfinished deployment than the operator's intention.
@@ -80,10 +83,12 @@ impl Source {
             let error = format!("{} has no usable certificate", self.settings.chain.display());
             return self.fail(&error, metrics) || changed;
         }
+
         for old in self.files.iter().filter(|old| files.binary_search_by(|new| new.chain.cmp(&old.chain)).is_err()) {
             tracing::info!(chain = %old.chain.display(), "certificate removed");
             changed = true;
         }
+
         self.files = files;
         self.error.take().is_some() || changed
     }
@@ -96,6 +101,7 @@ impl Source {
             tracing::error!("the old certificates stay in force: {error}");
             metrics.tls.reloads.inc(false.into());
         }
+
         self.error = status;
         is_new
     }
@@ -108,14 +114,17 @@ impl WatchedFile {
         if Some(before) == self.fingerprint {
             return false;
         }
+
         let loaded = read(settings, &self.chain);
         if fingerprint(settings, &self.chain) != before {
             // The files changed while they were being read, so the chain and the key may not match.
             return false;
         }
+
         self.fingerprint = Some(before);
         metrics.tls.reloads.inc(loaded.is_ok().into());
         self.error = loaded.as_ref().err().map(|error| format!("Reload failed: {error}"));
+
         match loaded {
             Ok(certificate) => {
                 let days = certificate.days_left(Clock::unix_seconds());

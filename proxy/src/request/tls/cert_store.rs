@@ -114,6 +114,7 @@ impl Tls {
             tickets,
             metrics,
         };
+
         tls.report_status(&tls.state.lock());
         Ok(tls)
     }
@@ -137,6 +138,7 @@ impl Tls {
         let mut state = self.state.lock();
         let new = State { settings: settings.clone(), sources, managed: state.managed.clone() };
         self.current.store(Arc::new(new.server_config(&self.tickets)?));
+
         *state = new;
         self.report_status(&state);
         Ok(())
@@ -169,6 +171,7 @@ impl Tls {
         for source in &mut sources {
             changed |= source.refresh(&self.metrics);
         }
+
         let mut state = self.state.lock();
         // A configuration reload may have replaced the sources in the meantime.
         if changed && Arc::ptr_eq(&old, &state.sources) {
@@ -193,6 +196,7 @@ impl Tls {
                 self.metrics.tls.remove_expiry(&old.file);
             }
         }
+
         for CertificateStatus { file, certificate, .. } in &statuses {
             let Some(&Certificate { not_before, not_after, .. }) = certificate.as_deref() else { continue };
             self.metrics.tls.set_expiry(file, not_before, not_after);
@@ -201,6 +205,7 @@ impl Tls {
                 tracing::warn!(chain = %file, "this certificate expired {} days ago", expired_for / 86_400);
             }
         }
+
         self.statuses.store(Arc::new(statuses));
     }
 }
@@ -225,6 +230,7 @@ impl State {
                 error: file.error.clone().or_else(|| source.error.clone()),
             }));
         }
+
         statuses.extend(self.managed.iter().map(|managed| CertificateStatus {
             names: vec![managed.domain.clone()],
             file: managed.file.display().to_string(),
@@ -241,6 +247,7 @@ impl State {
                 resolver.add(served_names(source, certificate), certificate);
             }
         }
+
         let mut missing = Vec::new();
         for ManagedCertificate { domain, certificate, is_staging, .. } in &self.managed {
             match certificate {
@@ -248,6 +255,7 @@ impl State {
                 None => missing.push(domain.clone()),
             }
         }
+
         if !missing.is_empty() {
             // Without names, the self-signed certificate is served only if there is no other.
             resolver.add(&[], &Arc::new(Certificate::self_signed(&missing)?));
@@ -264,6 +272,7 @@ impl State {
             .with_protocol_versions(versions)?
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(self.resolver()?));
+
         config.alpn_protocols = match self.settings.http2 {
             true => vec![ALPN_H2.into(), b"http/1.1".into()],
             false => vec![b"http/1.1".into()],
@@ -272,6 +281,7 @@ impl State {
             // These come first, because some TURN clients also offer HTTP, and no HTTP client offers TURN.
             config.alpn_protocols.splice(..0, ALPN_STUN.map(Vec::from));
         }
+
         // Sessions are resumed from stateless tickets, so a mass reconnect cannot overflow a server-side session cache.
         config.ticketer = Arc::clone(tickets);
         config.session_storage = Arc::new(NoServerSessionStorage {});

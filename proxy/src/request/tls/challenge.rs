@@ -19,8 +19,10 @@ pub(crate) fn server_config(challenge: &Challenge) -> anyhow::Result<Arc<ServerC
     let (key, mut params) =
         (KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?, CertificateParams::new([challenge.domain.clone()])?);
     params.custom_extensions.push(CustomExtension::new_acme_identifier(&challenge.digest));
+
     let (chain, provider) = (vec![params.self_signed(&key)?.der().clone()], certificate::provider());
     let key = provider.key_provider.load_private_key(PrivateKeyDer::Pkcs8(key.serialize_der().into()))?;
+
     // `with_single_cert` would reject the critical extension.
     let mut config = ServerConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()?

@@ -107,6 +107,7 @@ impl Engine {
         if rest.is_empty() {
             return false;
         }
+
         let count = rest.len().min(out.remaining());
         out.put_slice(&rest[..count]);
         self.plain.take(count);
@@ -122,6 +123,7 @@ impl Engine {
         if self.broken {
             return Err(Error::General("the connection has already failed".into()));
         }
+
         self.incoming = Vec::new();
         let used = self.drive(input, out, |_| Ok(()))?;
         self.incoming = input[used..].to_vec();
@@ -139,6 +141,7 @@ impl Engine {
         if mem::replace(&mut self.close_queued, true) || self.broken || self.is_handshaking() {
             return Ok(());
         }
+
         let mut ciphertext = [0; CLOSE_BUFFER_SIZE];
         let length = self.with_traffic(|mut traffic| traffic.queue_close_notify(&mut ciphertext))?;
         self.queue_outgoing(&ciphertext[..length]);
@@ -174,6 +177,7 @@ impl Engine {
         if self.broken {
             return Err(io::ErrorKind::BrokenPipe.into());
         }
+
         // Pass the incomplete input again, because rustls keeps offsets into it.
         let mut incoming = mem::take(&mut self.incoming);
         let mut written = None;
@@ -183,6 +187,7 @@ impl Engine {
         });
         incoming.drain(..used.map_err(io::Error::other)?);
         self.incoming = incoming;
+
         // `write` is skipped only if the connection is closed in both directions.
         written.ok_or(io::ErrorKind::BrokenPipe.into())
     }
@@ -198,6 +203,7 @@ impl Engine {
         let Self { tls, plain, outgoing, peer_closed, broken, .. } = self;
         let mut start = 0;
         let mut failed = None;
+
         loop {
             let UnbufferedStatus { mut discard, state } = tls.process_tls_records(&mut input[start..]);
             let mut done = false;
@@ -226,6 +232,7 @@ impl Engine {
                                 break;
                             }
                         };
+
                         discard += record.discard;
                         let fits = if plain.rest().is_empty() { out.remaining().min(record.payload.len()) } else { 0 };
                         out.put_slice(&record.payload[..fits]);
@@ -247,6 +254,7 @@ impl Engine {
                     return Err(Error::General("unexpected state".into()));
                 }
             }
+
             start += discard;
             // After a failure, drain all output that rustls has queued, because the alert comes last (in TLS 1.3
             // possibly after a `ServerHello`). Stop once the queue is empty, because another call would process the

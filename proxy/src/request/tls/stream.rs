@@ -86,6 +86,7 @@ impl TlsStream {
             Ok(_) if first[0].is_ascii_alphabetic() => return Err(HandshakeError::PlainHttp),
             Ok(_) => return Err(HandshakeError::NotTls),
         }
+
         let result = poll_fn(|cx| self.poll_handshake(cx)).await;
         if matches!(result, Err(HandshakeError::Failed(_))) {
             // Sends the alert. The client may have disconnected already.
@@ -105,6 +106,7 @@ impl TlsStream {
             if self.eof {
                 return Poll::Ready(Err(HandshakeError::Closed));
             }
+
             match ready!(self.poll_receive(cx, &mut ReadBuf::new(&mut []))) {
                 Ok(()) => {}
                 Err(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -168,6 +170,7 @@ impl TlsStream {
                 )));
             }
             buffer[..buffered].copy_from_slice(engine.incoming());
+
             // Read only slightly more than the caller requested, because the excess has to be buffered.
             let max_read = (out.remaining() + MAX_READ - MAX_WRITE).clamp(MAX_RECORD, MAX_READ);
             let mut read = ReadBuf::new(&mut buffer[buffered..buffered + max_read]);
@@ -177,6 +180,7 @@ impl TlsStream {
                 *eof = true;
                 return Poll::Ready(Ok(()));
             }
+
             let received = engine.receive(&mut buffer[..buffered + count], out);
             Poll::Ready(received.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error)))
         })
@@ -191,6 +195,7 @@ impl AsyncRead for TlsStream {
         if let Poll::Ready(Err(error)) = this.poll_send(cx) {
             return Poll::Ready(Err(error));
         }
+
         let before = buf.filled().len();
         while buf.remaining() > 0 && buf.filled().len() == before && !this.engine.take_plain(buf) {
             if this.eof || this.engine.peer_closed() {
@@ -199,12 +204,14 @@ impl AsyncRead for TlsStream {
             if this.engine.is_broken() {
                 return Poll::Ready(Err(io::ErrorKind::InvalidData.into()));
             }
+
             if let Err(error) = ready!(this.poll_receive(cx, buf)) {
                 // Try to send the alert without waiting.
                 let _ = this.poll_send(cx);
                 return Poll::Ready(Err(error));
             }
         }
+
         Poll::Ready(Ok(()))
     }
 }
@@ -219,9 +226,11 @@ impl AsyncWrite for TlsStream {
         if bytes.is_empty() {
             return Poll::Ready(Ok(0));
         }
+
         WRITE_BUFFER.with_borrow_mut(|ciphertext| {
             let length = this.engine.encrypt(bytes, ciphertext)?;
             let ciphertext = &ciphertext[..length];
+
             let mut sent = 0;
             // Write directly only if encryption queued no TLS message that must be sent first.
             if this.engine.outgoing().is_empty()
@@ -230,6 +239,7 @@ impl AsyncWrite for TlsStream {
                 sent = written?;
             }
             this.engine.queue_outgoing(&ciphertext[sent..]);
+
             // This also registers the waker if the socket is full.
             if let Poll::Ready(Err(error)) = this.poll_send(cx) {
                 return Poll::Ready(Err(error));

@@ -71,6 +71,7 @@ impl FrameScanner {
             }
             at += self.step(&bytes[at..]);
         }
+
         Some(at)
     }
 
@@ -125,6 +126,7 @@ impl FrameScanner {
                 }
             }
         }
+
         1
     }
 

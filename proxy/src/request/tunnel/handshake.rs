@@ -59,6 +59,7 @@ pub(super) fn apply_route(request: &mut Vec<u8>, routed: &Routed) {
     {
         request.splice(..line_end, [b"GET ", &target[..], b" HTTP/1.1"].concat());
     }
+
     if !routed.request_headers().is_empty() {
         set_headers(request, routed.request_headers());
         // The client must not mark these headers as hop-by-hop.
@@ -81,6 +82,7 @@ pub(super) async fn read_response(
             bytes.drain(..used);
             continue;
         }
+
         if bytes.len() >= MAX_RESPONSE_HEAD {
             return Err(UpgradeError::TooLarge);
         }
@@ -99,6 +101,7 @@ pub(super) fn parse_response(
     let httparse::Status::Complete(used) = response_parser().parse_response(&mut response, bytes)? else {
         return Ok(None);
     };
+
     let status = response.code.unwrap_or_default();
     // httparse accepts codes such as `001`, which would be written back with fewer than three digits.
     if status < 100 {
@@ -114,6 +117,7 @@ pub(super) fn parse_response(
         has_shard_header |= is(SHARD_HEADER);
         websocket |= is("upgrade") && field.value.eq_ignore_ascii_case(b"websocket");
         xmpp |= is("sec-websocket-protocol") && field.value == b"xmpp";
+
         if is("content-length") {
             let length = std::str::from_utf8(field.value).ok().and_then(|digits| digits.parse().ok());
             body = length.map_or(ResponseBody::UntilClose, ResponseBody::Length);
@@ -121,14 +125,17 @@ pub(super) fn parse_response(
         if is("transfer-encoding") && field.value.eq_ignore_ascii_case(b"chunked") {
             body = ResponseBody::Chunked(ChunkScanner::for_response());
         }
+
         // The proxy closes the connection after a rejected upgrade, so it drops the shard's keep-alive headers.
         if upgraded || !(is("connection") || is("keep-alive")) {
             write_unfolded(&mut head, field);
         }
     }
+
     if upgraded && !websocket {
         return Err(UpgradeError::Protocol);
     }
+
     if !upgraded {
         write_header(&mut head, "Connection", b"close");
     }
@@ -136,6 +143,7 @@ pub(super) fn parse_response(
         write_header(&mut head, SHARD_HEADER, shard_name.as_bytes());
     }
     head.extend_from_slice(b"\r\n");
+
     if matches!(status, 204 | 304) {
         body = ResponseBody::Length(0);
     }

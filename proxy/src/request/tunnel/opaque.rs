@@ -36,12 +36,14 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, client: ClientStream, server:
         shared.metrics.refusals.inc(FrontRefusal::Denied);
         return tracing::debug!(client = %peer, server = server.name, "connection closed: the client is in front.deny");
     }
+
     // This fails only if the client has disconnected.
     let Some(addresses) = client.addresses() else { return };
     let cost = Cost::upstream(Destination::Relay, false, false);
     let Ok(reservation) = shared.budgets.reserve(client.permit.reservation.source(), cost) else {
         return shared.metrics.refusals.inc(FrontRefusal::Overloaded);
     };
+
     // Register before connecting, so that a drain also waits for this connection.
     let registered = shared.tunnels.register_relay(NO_SHARD);
     let counters = shared.metrics.relays.server(&server.name);
@@ -57,10 +59,12 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, client: ClientStream, server:
             return;
         }
     };
+
     counters.record_open();
     shared.tunnels.set_buffer_max(settings.tunnels.buffer_max_bytes);
     let (transport, already_read, mut permit) = client.into_parts();
     permit.reservation.become_tunnel(reservation, transport.is_tls());
+
     let bookkeeping = Bookkeeping { counters, shared: Arc::clone(shared), opened: Instant::now(), peer, permit };
     let relay = Relay::new(transport, upstream, &already_read, &[], registered);
     // A task of its own frees the much larger task that serves HTTP.
@@ -74,6 +78,7 @@ async fn connect(
     time_limit: Duration,
 ) -> io::Result<ShardStream> {
     let (service, mut tried, mut last_error) = (&server.service, Vec::new(), None);
+
     while let Some(address) = service.next_address(&tried, time_limit).await {
         // The configuration rejects a literal address of the proxy, but a host name can resolve to one.
         let is_loop = (address.ip().to_canonical(), address.port()) == (client.1.ip().to_canonical(), client.1.port());
@@ -83,15 +88,18 @@ async fn connect(
             }
             service.connector.connect_for(address, Some(client)).await
         };
+
         last_error = Some(match timeout(time_limit, connect).await {
             Ok(Ok(stream)) => return Ok(stream),
             Ok(Err(error)) if local_error::is_local(&error) => return Err(error),
             Ok(Err(error)) => error,
             Err(_) => io::Error::other("timed out (upstream.connect_timeout)"),
         });
+
         service.record_failure(address);
         tried.push(address);
     }
+
     Err(last_error.unwrap_or_else(|| io::Error::other("the host name has no known address")))
 }
 
@@ -123,6 +131,7 @@ impl Future for Session {
         let polled = relay.poll(cx, &mut **bookkeeping);
         let polled = relay.account(cx, polled, &mut bookkeeping.permit.reservation);
         let after = relay.byte_counts();
+
         // All workers share the counters, so a direction without traffic is not written.
         for (direction, bytes) in
             [(RelayDirection::ToServer, after.up - before.up), (RelayDirection::ToClient, after.down - before.down)]
@@ -131,6 +140,7 @@ impl Future for Session {
                 bookkeeping.counters.bytes.inc_by(direction, bytes);
             }
         }
+
         polled.map(|ended| {
             *end = match ended {
                 TunnelEnd::Client => RelayEnd::Client,
@@ -149,9 +159,11 @@ impl Drop for Session {
         let Bookkeeping { counters, shared, opened, peer, .. } = &*self.bookkeeping;
         counters.open.dec();
         counters.closed.inc(self.end);
+
         if shared.settings.load().access == AccessLog::Off || !tracing::enabled!(target: TARGET, tracing::Level::INFO) {
             return;
         }
+
         let ByteCounts { up, down } = self.relay.byte_counts();
         access::write("relay", |line| {
             line.address("client", *peer);

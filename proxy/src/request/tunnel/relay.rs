@@ -109,6 +109,7 @@ impl<C, S> Relay<C, S> {
             up_finished: false,
             down_finished: false,
         };
+
         relay.up.push_backlog(from_client);
         relay.frames.scan(from_shard);
         relay.down.push_backlog(from_shard);
@@ -161,6 +162,7 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
             self.waker_registered = true;
             self.registered.tunnel().task().register(cx.waker());
         }
+
         if self.closing.is_none()
             && let Some(cause) = self.registered.tunnel().close_cause()
         {
@@ -170,6 +172,7 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
         if self.closing.is_some() {
             return self.poll_close(cx, scratch, session_status);
         }
+
         let Some(shard) = &mut self.shard else { return Poll::Ready(TunnelEnd::Failed) };
         if let Some(shard_health) = shard_health {
             upstream::set_keepalive_for_shard_health(shard.tcp(), shard_health, session_status.send_timeout());
@@ -177,6 +180,7 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
                 self.up.push_backlog(session_status.probe(shard_health));
             }
         }
+
         let before = (self.up.bytes_written, self.down.bytes_written);
         let max_len = self.registered.buffer_max().min(scratch.len());
         let scratch = &mut scratch[..max_len];
@@ -184,6 +188,7 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
             true => Poll::Ready(Stop::Ended),
             false => self.up.poll(cx, &mut self.client, shard, scratch, |bytes| session_status.scan_client(bytes)),
         };
+
         let scan = |bytes: &[u8]| {
             if T::IS_WEBSOCKET {
                 self.frames.scan(bytes);
@@ -194,6 +199,7 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
             true => Poll::Ready(Stop::Ended),
             false => self.down.poll(cx, shard, &mut self.client, scratch, scan),
         };
+
         if before != (self.up.bytes_written, self.down.bytes_written) {
             self.registered.touch();
         }
@@ -223,6 +229,7 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
         let down =
             if self.down_finished { Poll::Ready(Ok(())) } else { self.down.poll_end(cx, down, &mut self.client) };
         (self.up_finished, self.down_finished) = (up.is_ready(), down.is_ready());
+
         for (result, end) in [(&up, TunnelEnd::Client), (&down, TunnelEnd::Shard)] {
             match result {
                 Poll::Ready(Err(_)) => return Poll::Ready(*self.first_end.get_or_insert(TunnelEnd::Failed)),
@@ -235,6 +242,7 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
                 Poll::Pending => {}
             }
         }
+
         match (up, down, self.first_end) {
             (Poll::Ready(_), Poll::Ready(_), Some(end)) => Poll::Ready(end),
             _ => Poll::Pending,

@@ -111,9 +111,11 @@ impl<C, S> Session<C, S> {
         let counters = shared.counters(routed);
         counters.tunnels.inc(TunnelOutcome::Opened);
         counters.tunnels_open.inc();
+
         let registered = shared.tunnels.register(routed.room.as_ref().map(|(key, name)| (*key, name)), routed.shard);
         let now = shared.routing.clock.now();
         let moved = routed.key().is_some_and(|key| !shared.routing.router.tunnel_opened(key, routed.shard, now));
+
         // After handing over to a new process, this process receives no more overrides, so its view of the room and
         // the shard may be stale. The new process closes misplaced tunnels when they are reported to it.
         let moved = moved && shared.routing.decider.is_local();
@@ -127,6 +129,7 @@ impl<C, S> Session<C, S> {
             // other tunnels.
             registered.tunnel().close(CloseCause::Moved);
         }
+
         // Do not keep the room name or the shard set alive, because a tunnel may be open for hours.
         let bookkeeping = Bookkeeping {
             counters,
@@ -155,6 +158,7 @@ impl<C, S> Session<C, S> {
             let Bookkeeping { counters, shared, opened, peer, pin, .. } = *bookkeeping;
             counters.tunnels_open.dec();
             counters.tunnels_closed.inc(end.reason());
+
             let tunnel = self.relay.tunnel();
             if self.relay.dropped_by_shard() {
                 shared.report_failure(tunnel.shard());
@@ -162,6 +166,7 @@ impl<C, S> Session<C, S> {
             if let Some(key) = tunnel.room() {
                 shared.routing.router.tunnel_closed(key, tunnel.shard(), shared.routing.clock.now());
             }
+
             let moved = self.relay.byte_counts();
             let ended = EndedTunnel {
                 client: peer.into(),
@@ -186,9 +191,11 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
         let Some(bookkeeping) = &mut this.bookkeeping else { return Poll::Ready(()) };
+
         let before = this.relay.byte_counts();
         let polled = this.relay.poll(cx, &mut **bookkeeping);
         let polled = this.relay.account(cx, polled, &mut bookkeeping.permits.0.reservation);
+
         if let Some(xmpp) = &mut bookkeeping.xmpp {
             xmpp.account(&mut bookkeeping.permits.0.reservation);
 
@@ -197,11 +204,13 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
                 xmpp.suspend(&bookkeeping.shared, this.relay.tunnel().shard());
             }
         }
+
         this.count_bytes(before);
         let is_busy = |counts: ByteCounts| counts.up + counts.down >= MIN_BUSY_BYTES;
         if !is_busy(before) && is_busy(this.relay.byte_counts()) {
             this.relay.sockets().for_each(socket_options::limit_for_websocket);
         }
+
         polled.map(|end| this.record_close(end))
     }
 }

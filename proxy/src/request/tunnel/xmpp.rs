@@ -181,6 +181,7 @@ impl XmppSession {
             let view = shared.routing.router.lookup(room, now);
             view.is_some_and(|view| view.pin.epoch > 1 && now.since(view.pin.created) < RECENT_MOVE_TTL)
         };
+
         parameter(request, b"previd=").is_some() && self.observer.is_some() && routed.key().is_some_and(has_just_moved)
     }
 
@@ -207,9 +208,11 @@ impl XmppSession {
                 } else if text.is_some_and(|text| text.starts_with("<resumed ")) {
                     return Ok(());
                 }
+
                 send(client, &to_client[..length], time_limit).await?;
                 to_client.drain(..length);
             }
+
             let length = tokio::select! {
                 length = shard.read_buf(to_client) => {
                     let length = length?;
@@ -224,11 +227,13 @@ impl XmppSession {
                 }
                 () = sleep_until(deadline) => break,
             };
+
             if length == 0 {
                 break;
             }
             total += length;
         }
+
         Ok(())
     }
 

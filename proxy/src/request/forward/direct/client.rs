@@ -73,6 +73,7 @@ impl Client for ClientStream {
             bytes.drain(..sent_of_head);
             data.advance(sent - sent_of_head);
         }
+
         bytes.extend_from_slice(data);
         send_within(self, &bytes, limit).await
     }

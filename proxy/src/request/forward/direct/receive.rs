@@ -39,6 +39,7 @@ impl Direct<'_> {
         if !self.ctx.reservation.may_autotune {
             socket_options::fix_receive_buffer(shard.tcp());
         }
+
         let find_response = |read: usize, received: &mut BytesMut| {
             let options = ResponseOptions {
                 head_only: self.simple.head_only,
@@ -49,10 +50,12 @@ impl Direct<'_> {
             };
             if read == 0 { Err(ResponseError::Closed) } else { response::find(received, options) }
         };
+
         let response_timeout = self.shared.settings.load().upstream.response_timeout;
         let exchange = pin!(async {
             shard.write_all(request).await?;
             shard.flush().await?;
+
             loop {
                 let read = poll_fn(|cx| poll_read_large(shard, cx, received, self.read_limit.get())).await?;
                 if let Some(response) = find_response(read, received)? {
@@ -60,6 +63,7 @@ impl Direct<'_> {
                 }
             }
         });
+
         wait_for_server(&mut self.ctx.reservation, response_timeout, exchange).await?
     }
 
@@ -82,6 +86,7 @@ impl Direct<'_> {
             _ => u64::MAX,
         };
         let bytes = u32::try_from(rest.saturating_add(size as u64)).unwrap_or(u32::MAX).min(TRANSFER_BYTES);
+
         if bytes > MAX_SMALL_MESSAGE && !self.ctx.reservation.has_buffers() {
             socket_options::fix_receive_buffer(shard.tcp());
             self.ctx.reservation.hold_buffers(bytes)?;
@@ -99,6 +104,7 @@ async fn wait_for_server<T>(
     if let Ok(result) = timeout(limit.min(QUIET_TIMEOUT), &mut data).await {
         return Ok(result);
     }
+
     reservation.release_buffers();
     timeout(limit.saturating_sub(QUIET_TIMEOUT), data).await
 }

@@ -93,6 +93,7 @@ impl Lease {
     pub(super) fn set_status(&self, status: u16, is_body_sent: bool) {
         let mut upstream = self.upstream.lock();
         upstream.status = Some(status);
+
         if let Some(stream) = upstream.stream.as_ref().filter(|_| status < 300 && !is_body_sent) {
             // The server has accepted the request early, and a reset would discard the end of the body.
             socket_options::reset_on_close(stream.get_ref().tcp(), false);
@@ -109,6 +110,7 @@ impl Lease {
     pub(super) fn release(&self, shared: &ProxyState, ctx: &mut RequestContext) {
         let mut upstream = self.upstream.lock();
         ctx.reservation = upstream.reservation.take();
+
         if let Some(stream) =
             upstream.stream.take().filter(|stream| stream.buffer().is_empty() && upstream.unread.is_empty())
         {
@@ -130,14 +132,17 @@ impl l4::Connect for Lease {
             if stream.as_ref().is_err_and(local_error::is_local) {
                 return Err(Refusal::Overloaded).or_err(ConnectError, "connecting to the server");
             }
+
             let stream = stream.or_err(ConnectError, "connecting to the server")?;
             upstream::configure_for_requests(stream.tcp());
             self.upstream.lock().stream = Some(buffered(stream));
         }
+
         let upstream = self.upstream.lock();
         if let Some(stream) = upstream.stream.as_ref().filter(|_| !upstream.reservation.may_autotune) {
             socket_options::fix_receive_buffer(stream.get_ref().tcp());
         }
+
         Ok(VirtualSocketStream::new(Box::new(LentSocket(Arc::clone(&self.upstream)))).into())
     }
 }

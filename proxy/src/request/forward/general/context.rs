@@ -87,9 +87,11 @@ impl HookContext {
     /// Maps a pingora error to an error response. Returns `None` if the client has disconnected.
     pub(super) fn refusal(&self, error: &Error) -> Option<Refusal> {
         use pingora::ErrorType::{ConnectionClosed, ReadError, ReadTimedout, WriteError, WriteTimedout};
+
         let cause = error.root_cause();
         let io_error = cause.downcast_ref::<io::Error>();
         let own = cause.downcast_ref::<Refusal>().or_else(|| io_error?.get_ref()?.downcast_ref());
+
         // `ClientStream` reports a malformed body as `InvalidData`, and a slow body as `TimedOut`.
         let refusal = match (own, error.esource(), error.etype(), io_error.map(io::Error::kind)) {
             (Some(refusal), ..) => *refusal,
@@ -103,6 +105,7 @@ impl HookContext {
             (_, ErrorSource::Upstream, ReadTimedout | WriteTimedout, _) => Refusal::ShardTimeout,
             _ => Refusal::ShardBroken,
         };
+
         Some(refusal.for_destination(self.request.routed.service.is_some()))
     }
 

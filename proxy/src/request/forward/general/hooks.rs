@@ -100,11 +100,13 @@ impl ProxyHttp for PingoraHooks {
         if !request.forwards_expect {
             session.req_header_mut().remove_header(&header::EXPECT);
         }
+
         if request.close_connection {
             // Keep-alive cannot be disabled earlier, because pingora resets it to the client's preference when it reads
             // the head.
             session.set_keepalive(None);
         }
+
         // WebSocket upgrades become tunnels and never reach this hook. Any other upgrade is served as an ordinary
         // request (RFC 9110 §7.8). Pingora would treat `Upgrade: websocket` as an upgrade even without `Connection:
         // upgrade`.
@@ -115,6 +117,7 @@ impl ProxyHttp for PingoraHooks {
     async fn upstream_peer(&self, _session: &mut Session, ctx: &mut Context) -> Result<Box<HttpPeer>> {
         let ctx = attached(ctx)?;
         let (shared, request) = (&*self.shared, &mut ctx.request);
+
         // If a pooled connection has failed, the server closed it just as it was reused. That does not count as an
         // attempt, and the request is repeated at once on a new connection.
         let previous = ctx.lease.take().inspect(|lease| lease.release(shared, request));
@@ -122,13 +125,16 @@ impl ProxyHttp for PingoraHooks {
         if pooled_failed {
             (request.attempts, request.connect) = (Attempts::default(), None);
         }
+
         let RequestContext { routed, permit, attempts, .. } = request;
         let address = upstream::next_address(shared, routed, permit, attempts).await.map_err(refuse)?;
         (ctx.connect_started, ctx.body_bytes) = (Instant::now(), 0);
+
         let pooled = if pooled_failed { None } else { request.take_pooled(shared, Some(address)) };
         let mut peer = ctx.lease.insert(Lease::new(shared, request, address, pooled.map(|(stream, _)| stream))).peer();
         // The socket has its own timeout for reads, because pingora's also runs while the client pauses its upload.
         peer.options.write_timeout = Some(shared.settings.load().response_timeout(&request.routed));
+
         Ok(Box::new(peer))
     }
 
@@ -147,6 +153,7 @@ impl ProxyHttp for PingoraHooks {
             took = ctx.connect_started.elapsed();
             self.shared.counters(&ctx.request.routed).connected_in(took);
         }
+
         ctx.request.connect = Some(took);
         ctx.request.attempts.connected();
         Ok(())
@@ -163,9 +170,11 @@ impl ProxyHttp for PingoraHooks {
         if ctx.refusal(&error) == Some(Refusal::Overloaded) {
             return refuse(Refusal::Overloaded);
         }
+
         let RequestContext { routed, permit, attempts, client, .. } = &mut ctx.request;
         tracing::debug!(%client, %peer, attempt = attempts.count(), "connect failed: {}", error.root_cause());
         self.shared.count(routed, RequestOutcome::ConnectFailed);
+
         error.set_retry(true);
         upstream::fail_over(&self.shared, routed, permit, attempts).map_or_else(refuse, |()| error)
     }
@@ -202,6 +211,7 @@ impl ProxyHttp for PingoraHooks {
         for name in headers.keys().filter(|name| request.origin.forbids(name.as_str())) {
             upstream.remove_header(name);
         }
+
         let first = |name: &HeaderName| headers.get(name).map(HeaderValue::as_bytes);
         let chain = headers.get_all(forwarded::HEADERS[0].clone());
         // An HTTP/1.0 request may carry the host only in its target.
@@ -210,15 +220,18 @@ impl ProxyHttp for PingoraHooks {
         for (name, value) in request.origin.headers(first, chain.iter().map(HeaderValue::as_bytes), host) {
             upstream.insert_header(name, value)?;
         }
+
         if let Some(lease) = lease.as_ref().filter(|_| host.is_none()) {
             // The request is forwarded as HTTP/1.1, which requires the header.
             upstream.insert_header(header::HOST, lease.address.to_string())?;
         }
+
         upstream.insert_header(forwarded::REQUEST_ID, request_id.as_slice())?;
         upstream.append_header(forwarded::LOOP, forwarded::OWN_NAME.as_str())?;
         if let Some(target) = &request.routed.target {
             upstream.set_raw_path(target)?;
         }
+
         for (name, value) in request.routed.request_headers() {
             // CGI and WSGI servers cannot tell `X_User` from `X-User`.
             for alias in headers.keys().filter(|sent| is_same_name(sent.as_ref(), name.as_ref())).chain([name]) {
@@ -228,6 +241,7 @@ impl ProxyHttp for PingoraHooks {
                 upstream.insert_header(name.clone(), value)?;
             }
         }
+
         Ok(())
     }
 
@@ -241,6 +255,7 @@ impl ProxyHttp for PingoraHooks {
     ) -> Result<()> {
         let ctx = attached(ctx)?;
         ctx.lease.iter().for_each(|lease| lease.set_awaits_client(!end));
+
         ctx.body_bytes = ctx.body_bytes.saturating_add(body.as_ref().map_or(0, Bytes::len));
         match &ctx.request.routed.service {
             Some(service) if service.is_too_large(ctx.body_bytes as u64) => Err(refuse(Refusal::BodyTooLarge)),
@@ -262,16 +277,19 @@ impl ProxyHttp for PingoraHooks {
             attached(ctx)?.lease.iter().for_each(|lease| lease.set_awaits_client(!session.is_body_done()));
             return Ok(());
         }
+
         // Pingora checks for shutdown only when a request starts, so it misses a shutdown that began later.
         if *self.shutting_down.borrow() {
             session.set_keepalive(None);
         }
+
         let HookContext { request, lease, served, .. } = attached(ctx)?;
         served.status = response.status.as_u16();
         request.response = Some(request.started.elapsed());
         if let Some(lease) = lease {
             lease.set_status(response.status.as_u16(), session.is_body_done());
         }
+
         if !response.headers.contains_key(SHARD_HEADER)
             && upstream_head::may_add_shard_header(response.status.as_u16())
             && let Some(shard) = request.routed.shard()
@@ -280,6 +298,7 @@ impl ProxyHttp for PingoraHooks {
             // Browsers hide response headers from cross-origin scripts unless they are exposed (Fetch §3.3.1).
             response.append_header(header::ACCESS_CONTROL_EXPOSE_HEADERS, SHARD_HEADER)?;
         }
+
         responses::prepare(session, response, request.routed.response_headers(&self.shared.settings.load().front))
     }
 
@@ -302,6 +321,7 @@ impl ProxyHttp for PingoraHooks {
     async fn fail_to_proxy(&self, session: &mut Session, error: &Error, ctx: &mut Context) -> FailToProxy {
         let refusal = ctx.0.as_ref().and_then(|ctx| ctx.refusal(error));
         responses::reset_if_needed(session, refusal == Some(Refusal::WriteTimeout));
+
         if let (Some(ctx), Some(refusal)) = (&ctx.0, refusal)
             && session.response_written().is_none_or(|response| response.status.is_informational())
         {
@@ -312,6 +332,7 @@ impl ProxyHttp for PingoraHooks {
                 tracing::debug!(%error, "client disconnected before the error response was sent");
             }
         }
+
         FailToProxy { error_code: refusal.map_or(0, Refusal::status), can_reuse_downstream: false }
     }
 
@@ -334,8 +355,10 @@ impl ProxyHttp for PingoraHooks {
         if let Some(lease) = ctx.lease.take() {
             lease.release(&self.shared, &mut ctx.request);
         }
+
         // Release the permit early, because closing the client connection can take time.
         ctx.request.permit = None;
+
         let status = session
             .response_written()
             .map(|response| response.status.as_u16())
@@ -345,10 +368,12 @@ impl ProxyHttp for PingoraHooks {
         if let Some(error) = error {
             ctx.set_failure(error);
         }
+
         if status != 0 {
             // Closing a connection with unread data resets it, and the client could lose the response.
             let _ = timeout(LINGER_TIMEOUT, session.drain_request_body()).await;
         }
+
         ctx.hand_back();
     }
 }

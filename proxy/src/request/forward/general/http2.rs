@@ -46,11 +46,13 @@ impl General<'_> {
         let mut session = ServerSession::new_http1(Box::new(far));
         // The stream enforces the client's timeouts.
         session.set_read_timeout(None);
+
         let pingora = async { self.run(session, ctx).await.1 };
         let (completion, result) = tokio::join!(pingora, self.relay(near, client, body));
         if result.is_err() && client.has_started() {
             client.reset();
         }
+
         let Some(mut finished) = completion.finish() else { return };
         match result {
             // The rest of an upload that the server has rejected is not a failure.
@@ -65,6 +67,7 @@ impl General<'_> {
                 }
             }
         }
+
         finished.record_outcome(self.shared, self.request);
     }
 
@@ -78,11 +81,13 @@ impl General<'_> {
         let (mut reader, writer) = tokio::io::split(pipe);
         let is_received = body.is_received();
         let mut upload = std::pin::pin!(upload(body, writer));
+
         let status = tokio::select! {
             biased;
             refusal = &mut upload => return Err(Interrupted::Client(refusal)),
             status = self.download(&mut reader, client) => status?,
         };
+
         // Let pingora finish, because a server may accept a request before it has read the body.
         if status < 300 || is_received {
             let mut excess = [0];
@@ -107,6 +112,7 @@ impl General<'_> {
                 Err(_) => return Err(Interrupted::Client(Some(Refusal::ShardBroken))),
             }
         };
+
         client.start(response.status, &response.head, response.body.is_complete())?;
         while !response.body.is_complete() {
             if data.is_empty() {
@@ -117,6 +123,7 @@ impl General<'_> {
                 .send(std::mem::take(&mut data).freeze(), response.body.is_complete(), self.front.write_timeout)
                 .await?;
         }
+
         Ok(response.status)
     }
 }

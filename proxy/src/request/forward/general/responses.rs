@@ -36,15 +36,18 @@ pub(super) fn prepare(
     for name in ["keep-alive", "proxy-connection", "upgrade"] {
         head.remove_header(name);
     }
+
     // Pingora has checked that repeated lengths are equal.
     if let Some(length) = head.headers.get_all(header::CONTENT_LENGTH).iter().nth(1).cloned() {
         head.insert_header(header::CONTENT_LENGTH, length)?;
     }
+
     let is_http_10 = session.req_header().version == Version::HTTP_10;
     // HTTP/1.0 has no chunked encoding (RFC 9112 §6.1), so closing the connection ends the body.
     if is_http_10 && head.remove_header(&header::TRANSFER_ENCODING).is_some() {
         session.set_keepalive(None);
     }
+
     for (name, value) in configured {
         if value.is_empty() {
             head.remove_header(name);
@@ -52,6 +55,7 @@ pub(super) fn prepare(
             head.insert_header(name.clone(), value)?;
         }
     }
+
     Ok(())
 }
 
@@ -66,8 +70,10 @@ pub(super) async fn respond(
         head.insert_header(*name, value)?;
     }
     head.insert_header(header::CONTENT_LENGTH, response.body.len())?;
+
     session.set_keepalive(None);
     prepare(session, &mut head, &response.applicable(configured))?;
+
     let body = response.body_for(session.req_header().method.as_str().as_bytes());
     session.write_response_header(Box::new(head), false).await?;
     session.write_response_body(Some(body), true).await

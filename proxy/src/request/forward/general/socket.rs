@@ -47,6 +47,7 @@ impl NewSession {
     fn observe(&mut self, data: &[u8]) {
         let Self::Expected { routing, shard, seen } = self else { return };
         seen.extend_from_slice(data);
+
         if let Some(id) = bosh::session(seen) {
             let (routing, shard) = (Arc::clone(routing), *shard);
             *self = Self::Sharing(async move { routing.session_opened(&id, shard).await }.boxed());
@@ -129,9 +130,11 @@ impl Upstream {
         let (start, max) = (self.unread.len(), self.read_size());
         let stream = self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
         let read = ready!(poll_read_into(stream, cx, &mut self.unread, max))?;
+
         if read > 0 && !self.has_responded {
             (self.has_responded, self.burst) = (true, 0);
         }
+
         self.new_session.observe(&self.unread[start..]);
         Poll::Ready(self.record_transfer(read).map(|()| read))
     }
@@ -149,16 +152,19 @@ impl Upstream {
                 self.reservation.release_buffers();
                 (self.burst, self.unread) = (0, BytesMut::new());
             }
+
             if self.awaits_client && !self.is_write_stuck {
                 return Poll::Pending;
             }
             ready!(self.deadline.get_or_insert_with(|| Box::pin(sleep(self.read_timeout))).poll_unpin(cx));
             return Poll::Ready(Err(io::Error::other(Refusal::ShardTimeout)));
         }
+
         if let NewSession::Sharing(sharing) = &mut self.new_session {
             ready!(sharing.poll_unpin(cx));
             self.new_session = NewSession::None;
         }
+
         buf.put_slice(&self.unread.split_to(self.unread.len().min(buf.remaining())));
         Poll::Ready(Ok(()))
     }
@@ -172,15 +178,18 @@ impl Upstream {
     ) -> Poll<io::Result<T>> {
         let result = operation(Pin::new(self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?), cx);
         self.is_write_stuck = !matches!(result, Poll::Ready(Ok(_)));
+
         if result.is_pending() {
             // When the write times out, the server must not get the same time again for its response.
             self.deadline.get_or_insert_with(|| Box::pin(sleep(self.read_timeout)));
             while self.unread.len() < 4 * self.read_size() && matches!(self.poll_fill(cx)?, Poll::Ready(1..)) {}
+
             let is_error = self.unread.starts_with(b"HTTP/1.") && matches!(self.unread.get(9), Some(b'3'..=b'5'));
             if self.status.map_or(is_error, |status| status >= 300 && !self.unread.is_empty()) {
                 return Poll::Ready(Err(io::Error::other("the server has rejected the request body")));
             }
         }
+
         result
     }
 }

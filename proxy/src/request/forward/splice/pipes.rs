@@ -86,6 +86,7 @@ impl State {
         if self.unopened == 0 || self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY) {
             return None;
         }
+
         let ends = Ends::open().inspect_err(|error| self.record_failure(error)).ok()?;
         self.unopened -= 1;
         Some(ends)

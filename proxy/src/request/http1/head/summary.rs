@@ -58,6 +58,7 @@ impl<'a> HeaderSummary<'a> {
                     if names.any(|name| is_proxy_header(name) || name.eq_ignore_ascii_case(b"host")) {
                         return Err(HeadError::ProtectedHeader);
                     }
+
                     fields.upgrade_token |= has_token(header.value, "upgrade");
                     fields.close |= has_token(header.value, "close");
                     fields.hop_by_hop |= !only_tokens(header.value, ["close", "keep-alive"]);
@@ -78,6 +79,7 @@ impl<'a> HeaderSummary<'a> {
                 _ => {}
             }
         }
+
         Ok(fields)
     }
 

@@ -62,6 +62,7 @@ impl Stream<'_> {
         let (handler, client, front) = (self.handler, &mut self.client, &self.settings.front);
         let &Endpoints { listener, peer, .. } = client.endpoints;
         let arrival = Arrival { listener, peer, origin: &self.origin };
+
         match handler.dispatch(client, &head, request, arrival, &self.settings).await {
             Ok(ctx) => {
                 let (shared, shutting_down, bytes) = (&*handler.shared, &handler.shutting_down, &bytes[..]);
@@ -97,6 +98,7 @@ impl Stream<'_> {
             }
             Err(NotForwarded::ClientGone) => {}
         }
+
         if !client.responder.has_started() {
             return Outcome::Cancelled;
         }

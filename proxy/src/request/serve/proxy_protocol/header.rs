@@ -38,6 +38,7 @@ pub(crate) enum HeaderError {
 pub(super) fn header_bytes_in(have: &[u8], next: &[u8]) -> Result<usize, HeaderError> {
     let at = |index: usize| have.get(index).or_else(|| next.get(index - have.len()));
     let begins = |with: &[u8]| (0..with.len()).all(|index| at(index).is_none_or(|byte| *byte == with[index]));
+
     if begins(V1) {
         let max_len = MAX_V1 - have.len();
         match next.iter().take(max_len).position(|&byte| byte == b'\n') {
@@ -70,6 +71,7 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Option<Option<SocketAddr>>, HeaderEr
     if bytes.starts_with(V1) {
         return if bytes.ends_with(b"\n") { parse_v1(bytes).map(Some) } else { Ok(None) };
     }
+
     match length_v2(bytes)? {
         Some(whole) if whole == bytes.len() => parse_v2(bytes).map(Some),
         _ => Ok(None),
@@ -84,6 +86,7 @@ fn parse_v1(bytes: &[u8]) -> Result<Option<SocketAddr>, HeaderError> {
     if line == "UNKNOWN" || line.starts_with("UNKNOWN ") {
         return Ok(None);
     }
+
     let fields: Vec<&str> = line.splitn(6, ' ').collect();
     let &[family, source, destination, port, to_port] = fields.as_slice() else { return Err(HeaderError::Syntax) };
     let source = match family {
@@ -91,6 +94,7 @@ fn parse_v1(bytes: &[u8]) -> Result<Option<SocketAddr>, HeaderError> {
         "TCP6" => IpAddr::V6(addresses::<Ipv6Addr>(source, destination)?),
         _ => return Err(HeaderError::Unknown),
     };
+
     port_number(to_port)?;
     Ok(Some(SocketAddr::new(source, port_number(port)?)))
 }
@@ -116,6 +120,7 @@ fn parse_v2(bytes: &[u8]) -> Result<Option<SocketAddr>, HeaderError> {
         0x21 => {}
         _ => return Err(HeaderError::Unknown),
     }
+
     match family {
         0x11 => {
             let &[a, b, c, d, _, _, _, _, high, low, _, _] = payload.first_chunk().ok_or(HeaderError::Syntax)?;

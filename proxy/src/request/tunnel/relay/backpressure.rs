@@ -45,6 +45,7 @@ impl<C: OverTcp, S: OverTcp> Relay<C, S> {
                 return true;
             }
         }
+
         false
     }
 }

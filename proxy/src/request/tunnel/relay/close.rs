@@ -140,6 +140,7 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Un
                 Step::FinishMessage => self.poll_finish_message(cx, scratch, session_status),
                 Step::AwaitRejoin | Step::AwaitClose => self.poll_client_end(cx, scratch, step),
             };
+
             match (step, polled) {
                 (_, Poll::Pending) if !has_timed_out => return Poll::Pending,
                 (Step::FinishMessage, Poll::Ready(Ok(()))) => self.end_session(session_status),
@@ -150,6 +151,7 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Un
                 _ => break,
             }
         }
+
         Poll::Ready(self.first_end.unwrap_or(TunnelEnd::Failed))
     }
 
@@ -165,14 +167,17 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Un
             if self.down_finished || self.frames.at_boundary() {
                 break;
             }
+
             let bytes = ready!(poll_read(cx, shard, scratch))?;
             if bytes.is_empty() {
                 return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
             }
+
             let length = self.frames.scan_to_boundary(bytes).unwrap_or(bytes.len());
             session_status.scan_shard(&bytes[..length]);
             self.down.push_backlog(&bytes[..length]);
         }
+
         Poll::Ready(Ok(()))
     }
 
@@ -182,12 +187,14 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Un
             // The client must not wait for a shard that has failed.
             let _ = self.up.poll_flush(cx, shard);
         }
+
         if let Step::AwaitRejoin = step {
             ready!(self.down.poll_flush(cx, &mut self.client))?;
         } else if !self.down_finished {
             ready!(self.down.poll_end(cx, Poll::Ready(Stop::Ended), &mut self.client))?;
             self.down_finished = true;
         }
+
         while !ready!(poll_read(cx, &mut self.client, scratch))?.is_empty() {}
         Poll::Ready(Ok(()))
     }
@@ -197,6 +204,7 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Un
         if let Some(closing) = &mut self.closing {
             closing.step = Step::AwaitClose;
         }
+
         let accepts_frames = T::IS_WEBSOCKET && !self.down_finished;
         let is_open = accepts_frames && !self.frames.closing();
         let Some(lost) = is_open.then(|| session_status.end_if_lost(self.registered.tunnel())).flatten() else {
@@ -207,10 +215,12 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Un
             }
             return;
         };
+
         if lost.client_at_boundary {
             // Otherwise the shard would keep the participant for a minute, and show a duplicate if the room returns.
             self.up.push_backlog(CLIENT_STREAM_END);
         }
+
         if lost.rejoin_frames.is_empty() {
             self.queue_close(STREAM_ERROR);
         } else {

@@ -54,6 +54,7 @@ impl Flow {
             if bytes.is_empty() {
                 return Poll::Ready(Stop::Ended);
             }
+
             inspect(bytes);
             match Pin::new(&mut *sink).poll_write(cx, bytes) {
                 Poll::Ready(Ok(written)) => {
@@ -67,6 +68,7 @@ impl Flow {
                 }
             }
         }
+
         cx.waker().wake_by_ref();
         Poll::Pending
     }
@@ -82,12 +84,14 @@ impl Flow {
             if written == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
+
             self.bytes_written += written as u64;
             backlog.written += written;
             if backlog.written == backlog.bytes.len() {
                 self.backlog = None;
             }
         }
+
         let flushed = Pin::new(sink).poll_flush(cx);
         // An empty backlog records that the sink holds the data, without making idle tunnels larger.
         self.backlog = flushed.is_pending().then(|| self.backlog.take().unwrap_or_default());
@@ -119,6 +123,7 @@ impl Flow {
         if ready!(stop) != Stop::Ended {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
+
         ready!(self.poll_flush(cx, sink))?;
         Pin::new(sink).poll_shutdown(cx)
     }
@@ -127,6 +132,7 @@ impl Flow {
         if bytes.is_empty() {
             return;
         }
+
         match &mut self.backlog {
             Some(backlog) => backlog.bytes.extend_from_slice(bytes),
             None => self.backlog = Some(Box::new(Backlog { bytes: bytes.to_vec(), ..Backlog::default() })),
@@ -147,6 +153,7 @@ pub(super) fn poll_read<'a>(
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
         result => result?,
     }
+
     let read = buf.filled().len();
     Poll::Ready(Ok(&scratch[..read]))
 }
