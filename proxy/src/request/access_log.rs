@@ -174,7 +174,8 @@ fn warn_if_failed(shared: &ProxyState, ended: &EndedRequest<'_>) {
     if let Some(error) = ended.error
         && let Some(times) = shared.limits.throttles.failed.due(Instant::now())
     {
-        let (shard, status) = (shard_name(ended.routed), ended.served.status);
+        let shard = shard_name(ended.routed);
+        let status = ended.served.status;
         tracing::warn!(client = %ended.client, shard, route = ended.route, status, times, "request failed: {error}");
     }
 }

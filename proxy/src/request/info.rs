@@ -68,9 +68,12 @@ impl<'a> RequestInfo<'a> {
     /// Returns the request's ID: its `X-Request-Id`, the trace ID of its `traceparent`, or else `generated`. Invalid
     /// values are skipped.
     pub(crate) fn id<'s>(&'s self, generated: &'s GeneratedId) -> &'s [u8] {
-        if (1..=MAX_REQUEST_ID).contains(&self.request_id.len()) && self.request_id.iter().all(u8::is_ascii_graphic) {
+        let is_valid =
+            (1..=MAX_REQUEST_ID).contains(&self.request_id.len()) && self.request_id.iter().all(u8::is_ascii_graphic);
+        if is_valid {
             return self.request_id;
         }
+
         trace_id(self.traceparent).unwrap_or(&generated.0)
     }
 }
@@ -86,7 +89,8 @@ impl GeneratedId {
 
         let mut digits = [0; 32];
         for (pair, byte) in digits.chunks_exact_mut(2).zip(bytes) {
-            (pair[0], pair[1]) = (digit(byte >> 4), digit(byte));
+            pair[0] = digit(byte >> 4);
+            pair[1] = digit(byte);
         }
         Self(digits)
     }

@@ -244,7 +244,8 @@ impl Routes {
             && token.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'));
         let host = host::for_matching(request.host)?;
         let is_own_host = self.acme_domains.iter().any(|domain| host.eq_ignore_ascii_case(domain.as_bytes()));
-        if !is_token || !is_own_host || !matches!(request.method, b"GET" | b"HEAD") {
+        let is_challenge = is_token && is_own_host && matches!(request.method, b"GET" | b"HEAD");
+        if !is_challenge {
             return None;
         }
 

@@ -84,7 +84,8 @@ impl ConnectionHandler {
         };
 
         // Both futures last for the whole connection, because registering them for each request is expensive.
-        let (mut idle_timer, mut closing) = (pin!(sleep_until(deadline)), pin!(self.closing()));
+        let mut idle_timer = pin!(sleep_until(deadline));
+        let mut closing = pin!(self.closing());
         for served in 0..u32::MAX {
             let has_request = tokio::select! {
                 biased;
@@ -114,7 +115,7 @@ impl ConnectionHandler {
         served: u32,
         may_be_turn: bool,
     ) -> Option<ClientStream> {
-        let fresh = (served == 0).then_some(first_deadline);
+        let fixed_deadline = (served == 0).then_some(first_deadline);
         // Load the settings only now, so that a reload during the idle time applies to this request.
         let settings = self.shared.settings.load_full();
 
@@ -130,7 +131,7 @@ impl ConnectionHandler {
         let front = &settings.front;
         // The deadline of the first request starts when the connection is accepted, so that a new connection that sends
         // nothing is not kept for the whole `keepalive` time.
-        let deadline = fresh.unwrap_or_else(|| Instant::now() + front.head_timeout);
+        let deadline = fixed_deadline.unwrap_or_else(|| Instant::now() + front.head_timeout);
         let (head, bytes) = match client.read_head(front.head_max_bytes, deadline).await {
             Ok(read) => read,
             Err(error) => {
@@ -141,7 +142,7 @@ impl ConnectionHandler {
 
         let request = RequestInfo::from_head(&head, &bytes);
         let origin = self.origin(&client, &settings);
-        let last = front.keepalive_requests.is_some_and(|max| served + 1 >= max);
+        let is_last = front.keepalive_requests.is_some_and(|max| served + 1 >= max);
         client.set_body_pace(BodyPace::new(front.body_timeout, front.body_rate));
         let arrival = Arrival { listener, peer: client.peer(), origin: &origin };
 
@@ -149,7 +150,7 @@ impl ConnectionHandler {
             Ok(ctx) => ctx,
             Err(NotForwarded::Reply(reply)) => {
                 // The body is not read, so only a request without one leaves the connection usable.
-                let keep_alive = !last && head.simple.is_some_and(|simple| simple.body == 0 && !simple.close);
+                let keep_alive = !is_last && head.simple.is_some_and(|simple| simple.body == 0 && !simple.close);
                 return Box::pin(self.send_reply(client, &reply, request.method, keep_alive, &settings)).await;
             }
             Err(NotForwarded::Refused(refusal)) => {
@@ -178,8 +179,9 @@ impl ConnectionHandler {
             return None;
         }
 
-        ctx.close_connection = last;
-        let (shared, shutting_down) = (&*self.shared, &self.shutting_down);
+        ctx.close_connection = is_last;
+        let shared = &*self.shared;
+        let shutting_down = &self.shutting_down;
         if let Some(simple) = ctx.simple {
             ctx.close_connection |= simple.close;
             let mut direct = Direct {

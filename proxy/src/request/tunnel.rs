@@ -160,7 +160,9 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
             continue;
         }
 
-        if upgrade.routed.room.is_none() || !outcome.is_retryable() || Instant::now() + RETRY_DELAY > deadline {
+        let may_retry =
+            upgrade.routed.room.is_some() && outcome.is_retryable() && Instant::now() + RETRY_DELAY <= deadline;
+        if !may_retry {
             break outcome;
         }
 
@@ -237,7 +239,8 @@ fn search_next_shard(shared: &ProxyState, upgrade: &mut Upgrade<'_>, searched: &
     searched.push(upgrade.routed.shard);
     while let Some(next) = shared.routing.next_bridge_shard(&upgrade.routed, searched) {
         if let Ok(permit) = shared.try_acquire_permit(&next) {
-            (upgrade.routed, upgrade.permit) = (next, permit);
+            upgrade.routed = next;
+            upgrade.permit = permit;
             return true;
         }
 
@@ -371,7 +374,8 @@ async fn forward_rejection(
     response: UpgradeResponse,
     time_limit: Duration,
 ) {
-    let (peer, mut served) = (client.peer(), Served { status: response.status, bytes: 0 });
+    let peer = client.peer();
+    let mut served = Served { status: response.status, bytes: 0 };
     let (mut client, _, mut permit) = client.into_parts();
     let UpgradeResponse { head, rest: mut part, mut body, .. } = response;
 

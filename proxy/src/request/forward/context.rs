@@ -128,7 +128,8 @@ impl RequestContext {
             return None;
         }
 
-        let (routed, idle_timeout) = (&self.routed, shared.settings.load().upstream.pool_idle);
+        let routed = &self.routed;
+        let idle_timeout = shared.settings.load().upstream.pool_idle;
         let addresses = if server.is_some() { server.as_slice() } else { &routed.shard()?.addresses[..] };
         let take = |owner| {
             shared.pool_for(routed).take(shared.connector_for(routed), (routed.shard, owner), addresses, idle_timeout)

@@ -134,7 +134,8 @@ impl Direct<'_> {
         };
 
         self.ctx.response = Some(self.ctx.started.elapsed());
-        let (reusable, close_delimited) = (response.reusable, response.body == ResponseBody::UntilClose);
+        let reusable = response.reusable;
+        let close_delimited = response.body == ResponseBody::UntilClose;
 
         // Closing the connection marks this body as complete, so the kernel must reset it if the process exits early.
         if close_delimited {
@@ -146,7 +147,8 @@ impl Direct<'_> {
         }
 
         if relayed.is_err() && self.served.status != 0 {
-            client.abort(close_delimited || matches!(relayed, Err(Failure::Refused(Refusal::WriteTimeout))));
+            let is_stalled = matches!(relayed, Err(Failure::Refused(Refusal::WriteTimeout)));
+            client.abort(close_delimited || is_stalled);
         }
 
         let exact = relayed?;
@@ -176,9 +178,11 @@ impl Direct<'_> {
                 let id = bosh::session(&rest);
                 body.take(&rest[scanned..])?;
                 scanned = rest.len();
-                if id.is_some() || body.is_complete() || scanned >= MAX_SESSION_SEARCH_BYTES {
+                let is_search_over = id.is_some() || body.is_complete() || scanned >= MAX_SESSION_SEARCH_BYTES;
+                if is_search_over {
                     break id;
                 }
+
                 if self.read_body(&mut conn.stream, &mut rest, response_timeout).await? == 0 {
                     break None;
                 }

@@ -73,7 +73,8 @@ impl General<'_> {
 
 /// Percent-encodes the characters that pingora rejects in a request target. Browsers encode them too.
 fn escape(target: &[u8]) -> Vec<u8> {
-    let (mut escaped, mut is_query) = (Vec::with_capacity(target.len()), false);
+    let mut escaped = Vec::with_capacity(target.len());
+    let mut is_query = false;
     for &byte in target {
         is_query |= byte == b'?';
         match (byte, is_query) {

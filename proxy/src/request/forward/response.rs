@@ -108,7 +108,8 @@ fn parse(bytes: &[u8], options: ResponseOptions<'_>) -> Result<Option<(ResponseH
     }
 
     let mut framing = Framing::default();
-    let (mut keep_alive, mut has_shard_header) = (response.version == Some(1), false);
+    let mut keep_alive = response.version == Some(1);
+    let mut has_shard_header = false;
     for field in response.headers.iter() {
         let is = |name: &str| field.name.eq_ignore_ascii_case(name);
         // Compare the length first, because most headers match none of these names.
@@ -133,8 +134,8 @@ fn parse(bytes: &[u8], options: ResponseOptions<'_>) -> Result<Option<(ResponseH
         }
     }
 
-    let body =
-        if options.head_only || matches!(status, ..200 | 204 | 304) { ResponseBody::Length(0) } else { framing.body() };
+    let is_bodiless = options.head_only || matches!(status, ..200 | 204 | 304);
+    let body = if is_bodiless { ResponseBody::Length(0) } else { framing.body() };
     let closes = options.close_connection || body == ResponseBody::UntilClose;
     if closes {
         write_header(&mut head, "Connection", b"close");

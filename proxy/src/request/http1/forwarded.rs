@@ -34,7 +34,7 @@ pub(crate) static OWN_NAME: LazyLock<String> = LazyLock::new(|| format!("roompin
 /// has written.
 const MAX_CHAIN: usize = 1024;
 
-/// Stands for an address that is not known (RFC 7239 §6.2).
+/// Placeholder for an address that is not known (RFC 7239 §6.2).
 const UNKNOWN: &[u8] = b"unknown";
 
 /// Headers besides `X-Forwarded-*` from which servers take the client's address or the request's path.
@@ -93,7 +93,7 @@ impl Origin {
     /// Returns whether a request header must be removed because the peer may not set it. No proxy writes underscores,
     /// so a trusted peer has only passed such a header on.
     pub(crate) fn forbids(&self, name: &str) -> bool {
-        is_feed_header(name) || is_proxy_header(name.as_bytes()) && (!self.trusted || name.contains('_'))
+        is_feed_header(name) || (is_proxy_header(name.as_bytes()) && (!self.trusted || name.contains('_')))
     }
 
     /// Sets whether the proxy terminates TLS on this connection.
@@ -123,7 +123,9 @@ impl Origin {
         host: Option<&'a [u8]>,
         peer_sent_any: bool,
     ) -> Option<[(HeaderName, &'a [u8]); 4]> {
-        let (peer, proto) = (self.peer.as_bytes(), if self.tls { &b"https"[..] } else { b"http" });
+        let peer = self.peer.as_bytes();
+        let proto = if self.tls { &b"https"[..] } else { b"http" };
+
         host.filter(|_| !(self.trusted && peer_sent_any))
             .map(|host| [(FOR, peer), (PROTO, proto), (HOST, host), (REAL_IP, peer)])
     }

@@ -169,12 +169,12 @@ pub(crate) fn find_end(bytes: &[u8], scanned: usize) -> Result<Option<usize>, He
     // Rescan the last bytes, because a line ending may be split across two reads.
     let from = scanned.saturating_sub(3);
     for at in memchr::memchr3_iter(b'\r', b'\n', 0, &bytes[from..]).map(|at| from + at) {
-        let ok = match bytes[at] {
+        let is_valid = match bytes[at] {
             b'\n' => at > 0 && bytes[at - 1] == b'\r',
             b'\r' => bytes.get(at + 1).is_none_or(|&next| next == b'\n'),
             _ => false,
         };
-        if !ok {
+        if !is_valid {
             return Err(HeadError::LineEnding);
         }
 

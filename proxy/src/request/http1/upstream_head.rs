@@ -34,7 +34,7 @@ pub(crate) fn head(head: &[u8], origin: &Origin, request_id: &[u8], excluded: &[
     let chain = fields.iter().filter(|field| is(field, &forwarded::HEADERS[0])).map(|field| field.value);
 
     let mut peer_sent_any = false;
-    let mut is_forwarded = |field: &httparse::Header<'_>| {
+    let mut should_forward = |field: &httparse::Header<'_>| {
         let is_ours = forwarded::HEADERS.iter().any(|ours| is(field, ours));
         peer_sent_any |= is_ours;
         !is_ours
@@ -47,7 +47,7 @@ pub(crate) fn head(head: &[u8], origin: &Origin, request_id: &[u8], excluded: &[
     // Copy each run of forwarded header lines unchanged, in one piece.
     let offset_of = |field: &httparse::Header<'_>| field.name.as_ptr().addr() - head.as_ptr().addr();
     let mut copied = 0;
-    for (index, field) in fields.iter().enumerate().filter(|(_, field)| !is_forwarded(field)) {
+    for (index, field) in fields.iter().enumerate().filter(|(_, field)| !should_forward(field)) {
         bytes.extend_from_slice(&head[copied..offset_of(field)]);
         copied = fields.get(index + 1).map_or(head.len() - 2, offset_of);
     }

@@ -29,7 +29,8 @@ impl HeadTracker {
             if self.filled < self.header.len() {
                 let count = data.len().min(self.header.len() - self.filled);
                 self.header[self.filled..][..count].copy_from_slice(&data[..count]);
-                (self.filled, data) = (self.filled + count, &data[count..]);
+                self.filled += count;
+                data = &data[count..];
                 if self.filled < self.header.len() {
                     break;
                 }
@@ -39,11 +40,15 @@ impl HeadTracker {
             }
 
             let count = data.len().min(self.remaining);
-            (self.remaining, data) = (self.remaining - count, &data[count..]);
+            self.remaining -= count;
+            data = &data[count..];
+
             if self.remaining == 0 {
                 self.filled = 0;
-                if matches!(self.header[3], HEADERS | CONTINUATION) && self.header[4] & END_HEADERS != 0 {
-                    (is_in_head, self.incomplete_since) = (false, None);
+                let ends_head = matches!(self.header[3], HEADERS | CONTINUATION) && self.header[4] & END_HEADERS != 0;
+                if ends_head {
+                    is_in_head = false;
+                    self.incomplete_since = None;
                 }
             }
         }

@@ -34,7 +34,8 @@ pub(crate) fn request(parts: &message::Parts, has_body: bool) -> Result<(Head, V
     }
     write_header(&mut bytes, "Host", host(parts)?);
 
-    let (mut has_cookies, mut has_length) = (false, false);
+    let mut has_cookies = false;
+    let mut has_length = false;
     for (name, value) in &parts.headers {
         has_length |= name == header::CONTENT_LENGTH;
         if name == header::COOKIE {

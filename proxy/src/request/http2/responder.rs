@@ -126,7 +126,8 @@ impl Responder {
         method: &[u8],
         headers: &[(HeaderName, HeaderValue)],
     ) {
-        let (head, data) = (response.to_http1(b"HEAD", false, headers), response.body_for(method));
+        let head = response.to_http1(b"HEAD", false, headers);
+        let data = response.body_for(method);
 
         // Ignore errors, because they mean that the client no longer wants the response.
         let _ = self.start(response.status, &head, data.is_empty());

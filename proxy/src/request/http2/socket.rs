@@ -106,7 +106,8 @@ impl State {
 
 impl AsyncRead for &Socket {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let (mut state, start) = (self.0.lock(), buf.filled().len());
+        let mut state = self.0.lock();
+        let start = buf.filled().len();
         ready!(Pin::new(&mut state.transport).poll_read(cx, buf))?;
         state.heads.scan(&buf.filled()[start..], Instant::now);
         Poll::Ready(Ok(()))

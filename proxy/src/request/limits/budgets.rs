@@ -53,8 +53,14 @@ pub(crate) struct Budgets {
 
 impl Budgets {
     pub(crate) fn new(capacity: Capacity, metrics: Arc<Metrics>) -> Arc<Self> {
-        let (ledger, queues, time_wait, throttles) = Default::default();
-        let budgets = Self { ledger, queues, time_wait, throttles, progress: AtomicU64::new(0), metrics };
+        let budgets = Self {
+            ledger: Mutex::default(),
+            queues: Mutex::default(),
+            time_wait: Mutex::default(),
+            throttles: Default::default(),
+            progress: AtomicU64::new(0),
+            metrics,
+        };
         budgets.set_capacity(capacity);
         Arc::new(budgets)
     }
@@ -112,7 +118,8 @@ impl Budgets {
 
     /// Like [`Self::reserve`], but a failure does not count as a refusal.
     pub(crate) fn try_reserve(self: &Arc<Self>, source: Option<Source>, cost: Cost) -> Result<Reservation, Budget> {
-        let (charge, mut ledger) = (Charge { source, cost }, self.ledger.lock());
+        let charge = Charge { source, cost };
+        let mut ledger = self.ledger.lock();
         ledger.check(charge)?;
         ledger.add(charge);
 
@@ -162,10 +169,12 @@ impl Budgets {
     fn refuse(&self, source: Option<Source>, budget: Budget) -> OverBudget {
         self.metrics.budgets.refusals.inc(budget);
         if let Some(times) = self.throttles[budget.index()].due(Instant::now()) {
-            let (utilisation, limit, held) = {
-                let ledger = self.ledger.lock();
-                (ledger.utilisation(budget), ledger.limit(budget), source.map(|source| ledger.held(source, budget)))
-            };
+            let ledger = self.ledger.lock();
+            let utilisation = ledger.utilisation(budget);
+            let limit = ledger.limit(budget);
+            let held = source.map(|source| ledger.held(source, budget));
+            drop(ledger);
+
             let setting = match budget {
                 Budget::Connections => "front.max_connections",
                 Budget::Files => "LimitNOFILE, ulimit -n",
@@ -173,7 +182,9 @@ impl Budgets {
                 Budget::Memory | Budget::Buffers => "front.memory",
             };
 
-            let (source, name, percent) = (source.map(tracing::field::display), budget.as_str(), 100.0 * utilisation);
+            let source = source.map(tracing::field::display);
+            let name = budget.as_str();
+            let percent = 100.0 * utilisation;
             tracing::warn!(
                 source,
                 held,

@@ -81,7 +81,8 @@ impl Cost {
     }
 
     pub(super) fn amounts(self) -> Amounts {
-        let (client, upstream) = (u64::from(self.has_client), u64::from(self.upstream.is_some()));
+        let client = u64::from(self.has_client);
+        let upstream = u64::from(self.upstream.is_some());
         [client, client + upstream, upstream, self.memory.into(), self.buffers.into()]
     }
 }

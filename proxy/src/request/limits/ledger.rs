@@ -145,7 +145,8 @@ impl Ledger {
 
     /// Returns the utilisation and the size of a budget, for work with the destination of this index.
     fn level(&self, budget: Budget, destination: Option<usize>) -> (f64, u64) {
-        let (mut used, mut limit) = (self.total[budget.index()], self.limit(budget));
+        let mut used = self.total[budget.index()];
+        let mut limit = self.limit(budget);
         if let (Budget::Ports, Some(to)) = (budget, destination) {
             used = self.ports.get(to).copied().unwrap_or(0);
             limit *= self.addresses.get(&to).copied().unwrap_or(1);
@@ -164,11 +165,11 @@ impl Ledger {
 
         let held = source.and_then(|source| self.sources.get(&source)).copied().unwrap_or_default();
         for (&budget, _) in Budget::ALL.iter().zip(cost.amounts()).filter(|(_, amount)| *amount > 0) {
-            let ((utilisation, limit), held) =
-                (self.level(budget, cost.upstream.map(Destination::index)), held[budget.index()]);
-            if utilisation >= 1.0
-                || (held >= PARTICIPANT[budget.index()] && !is_within_share(held as f64, limit, utilisation))
-            {
+            let (utilisation, limit) = self.level(budget, cost.upstream.map(Destination::index));
+            let held = held[budget.index()];
+            let exceeds_share =
+                || held >= PARTICIPANT[budget.index()] && !is_within_share(held as f64, limit, utilisation);
+            if utilisation >= 1.0 || exceeds_share() {
                 return Err(budget);
             }
         }

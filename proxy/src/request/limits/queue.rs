@@ -94,12 +94,12 @@ impl ShardQueue {
             return Admission::Full;
         }
 
-        let (permit, wait) = oneshot::channel();
-        state.waiting.push_back(Waiter { sender: permit, metrics });
+        let (sender, receiver) = oneshot::channel();
+        state.waiting.push_back(Waiter { sender, metrics });
         drop(state);
 
         self.serve_waiting();
-        Admission::Wait(wait)
+        Admission::Wait(receiver)
     }
 
     /// Gives free permits to queued requests, in order.

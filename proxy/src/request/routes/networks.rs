@@ -15,7 +15,8 @@ impl Networks {
     /// Returns whether one of the networks contains the address. An IPv4-mapped address counts as IPv4.
     pub(super) fn contains(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
-        let (ranges, number) = (if address.is_ipv4() { &self.v4 } else { &self.v6 }, to_number(address));
+        let ranges = if address.is_ipv4() { &self.v4 } else { &self.v6 };
+        let number = to_number(address);
 
         let candidate = ranges.partition_point(|(_, last)| *last < number);
         ranges.get(candidate).is_some_and(|(first, _)| *first <= number)
@@ -30,7 +31,8 @@ impl FromIterator<IpNet> for Networks {
     fn from_iter<T: IntoIterator<Item = IpNet>>(networks: T) -> Self {
         let mut set = Self::default();
         for network in networks {
-            let (first, last) = (network.network(), network.broadcast());
+            let first = network.network();
+            let last = network.broadcast();
             let ranges = if first.to_canonical().is_ipv4() { &mut set.v4 } else { &mut set.v6 };
             ranges.push((to_number(first), to_number(last)));
         }

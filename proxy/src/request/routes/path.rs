@@ -69,14 +69,15 @@ impl PathPattern {
     /// Returns whether a normalised path matches.
     pub(super) fn matches(&self, path: &[u8]) -> bool {
         let folded = self.ignores_case.then(|| fold_case(path));
-        let (own, path) = (&self.bytes[..], folded.as_deref().unwrap_or(path));
+        let own = &self.bytes[..];
+        let path = folded.as_deref().unwrap_or(path);
         if self.is_at_any_depth {
             return if self.is_exact { path.ends_with(own) } else { memchr::memmem::find(path, own).is_some() };
         }
 
         // Most routes differ in the byte after the leading slash, and comparing it first saves a call of `memcmp`.
-        own.get(1).is_none_or(|byte| path.get(1) == Some(byte))
-            && if self.is_exact { path == own } else { path.starts_with(own) }
+        let may_match = own.get(1).is_none_or(|byte| path.get(1) == Some(byte));
+        may_match && if self.is_exact { path == own } else { path.starts_with(own) }
     }
 }
 
@@ -141,7 +142,8 @@ fn segment_name(segment: &[u8]) -> &[u8] {
 fn rebuild(path: &[u8]) -> NormalPath<'static> {
     let decoded: Cow<'_, [u8]> = percent_decode(path).into();
     let mut bytes = Vec::with_capacity(decoded.len() + 1);
-    let (mut had_dot_segments, mut is_directory) = (false, true);
+    let mut had_dot_segments = false;
+    let mut is_directory = true;
 
     for segment in decoded.split(|byte| matches!(byte, b'/' | b'\\')) {
         let name = segment_name(segment);

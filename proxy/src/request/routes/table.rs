@@ -149,7 +149,8 @@ impl Route {
             RouteAction::Shard => Action::Shard,
             RouteAction::Forward(backend) => {
                 let mut service = Service::new(index, backend)?;
-                (service.forwarding, service.response_headers) = (route.forwarding.clone(), response_headers.clone());
+                service.forwarding = route.forwarding.clone();
+                service.response_headers = response_headers.clone();
                 Action::Forward(Arc::new(service))
             }
             RouteAction::Redirect(redirect) => Action::Redirect(redirect.clone()),

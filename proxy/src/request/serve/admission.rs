@@ -62,7 +62,8 @@ impl ConnectionHandler {
         let mut deadline = Instant::now() + settings.front.head_timeout;
         let client = if proxied { self.read_proxy_header(tcp, peer, &settings, deadline).await? } else { peer };
 
-        let (budgets, source) = (&self.shared.budgets, Source::new(client.ip()));
+        let budgets = &self.shared.budgets;
+        let source = Source::new(client.ip());
         let is_denied = settings.routes.denies(client.ip());
         if settings.trusts(client.ip()) && !is_denied {
             return Some((client, permit, deadline));
@@ -71,9 +72,9 @@ impl ConnectionHandler {
         permit.reservation.assign(Some(source)).map_err(|over| self.shared.count_closed(over)).ok()?;
         if is_denied {
             deadline = deadline.min(Instant::now() + DENIED_TIMEOUT);
-            if budgets.connections_of(source) > MAX_DENIED_CONNECTIONS
-                || budgets.is_under_pressure(&[Budget::Connections, Budget::Files, Budget::Memory])
-            {
+            let should_close = budgets.connections_of(source) > MAX_DENIED_CONNECTIONS
+                || budgets.is_under_pressure(&[Budget::Connections, Budget::Files, Budget::Memory]);
+            if should_close {
                 self.shared.metrics.refusals.inc(FrontRefusal::Denied);
                 return None;
             }
@@ -152,7 +153,8 @@ impl ConnectionHandler {
         source: Option<Source>,
         starts_session: bool,
     ) -> Result<(), Refusal> {
-        let (routing, limits) = (&self.shared.routing, &self.shared.limits);
+        let routing = &self.shared.routing;
+        let limits = &self.shared.limits;
         let level = TableLevel { pins: routing.router.len(), max: routing.router.limits().1 };
         let key = match &*target {
             _ if !level.is_under_pressure() => return Ok(()),

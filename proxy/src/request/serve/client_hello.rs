@@ -23,7 +23,9 @@ pub(super) struct Hello {
 /// Waits for a complete `ClientHello` and parses it. Returns `None` if it has no server name, is invalid or too
 /// large, or if the client disconnects. The caller must apply a timeout.
 pub(super) async fn peek_hello(tcp: &TcpStream) -> Option<Hello> {
-    let (mut acceptor, mut parsed) = (Acceptor::default(), 0);
+    let mut acceptor = Acceptor::default();
+    let mut parsed = 0;
+
     loop {
         let is_closed = tcp.ready(Interest::READABLE).await.ok()?.is_read_closed();
         let peek = || {

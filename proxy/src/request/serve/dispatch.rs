@@ -110,7 +110,8 @@ impl ConnectionHandler {
         arrival: Arrival<'_>,
         settings: &Settings,
     ) -> Result<RequestContext, NotForwarded> {
-        let (shared, started) = (&*self.shared, Instant::now());
+        let shared = &*self.shared;
+        let started = Instant::now();
         let mut needs_continue = head.expects_continue;
 
         let address = request.client_address(arrival.peer.ip(), settings.trusted());
@@ -199,7 +200,8 @@ impl ConnectionHandler {
         let origin = arrival.origin.for_client(address);
         let mut ctx = RequestContext::new(routed, permit, reservation, origin, arrival.peer, proxy_addresses, started);
         ctx.is_private = head.authenticates_connection;
-        (ctx.simple, ctx.forwards_expect) = (simple, needs_continue);
+        ctx.simple = simple;
+        ctx.forwards_expect = needs_continue;
         Ok(ctx)
     }
 }

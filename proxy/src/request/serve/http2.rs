@@ -349,7 +349,8 @@ impl Connection<'_, '_> {
 
         match admitted {
             Ok((head, bytes, reservation)) => {
-                let (body, origin) = (RequestBody::new(body, head.framing, front), self.origin.clone());
+                let body = RequestBody::new(body, head.framing, front);
+                let origin = self.origin.clone();
                 let client = StreamClient { endpoints, body, responder, reservation };
                 let stream = Stream { handler, settings, origin, read_limit: self.read_limit.clone(), client };
                 self.requests.push(Box::pin(stream.serve(head, bytes)));

@@ -47,8 +47,8 @@ pub(crate) async fn accept(
             let Ok(reservation) = reserved.map_err(|over| handler.shared.count_closed(over)) else { return Ok(()) };
 
             let (worker, permit) = connections.admit(reservation);
-            let (handler, connection) =
-                (handler.clone(), AcceptedConnection { peer, listener: configured, proxied, permit });
+            let handler = handler.clone();
+            let connection = AcceptedConnection { peer, listener: configured, proxied, permit };
             workers[worker].serve(tcp, move |tcp| handler.serve(tcp, connection))
         });
 

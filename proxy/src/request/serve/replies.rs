@@ -60,7 +60,9 @@ impl ConnectionHandler {
 
     /// Updates the metrics and writes the access log line for a response of the proxy itself.
     pub(super) fn record_reply(&self, reply: &Reply, request: &RequestInfo<'_>, client: SocketAddr, started: Instant) {
-        let (metrics, status) = (&self.shared.metrics, reply.response.status);
+        let metrics = &self.shared.metrics;
+        let status = reply.response.status;
+
         match reply.kind {
             ReplyKind::ToHttps if request.forwarded_proto.eq_ignore_ascii_case(b"https") => {
                 let (count, peer) = &mut *metrics.redirect_loops.lock();
@@ -76,9 +78,8 @@ impl ConnectionHandler {
 
         if let Some(route) = reply.route {
             let is_refused = reply.kind == ReplyKind::TooLarge;
-            metrics
-                .routes
-                .request(route, if is_refused { RequestOutcome::Refused } else { RequestOutcome::from_status(status) });
+            let outcome = if is_refused { RequestOutcome::Refused } else { RequestOutcome::from_status(status) };
+            metrics.routes.request(route, outcome);
         }
 
         let ended = EndedRequest {

@@ -167,7 +167,8 @@ impl Tls {
 
     fn reload_changed(&self) {
         let old = Arc::clone(&self.state.lock().sources);
-        let (mut sources, mut changed) = (old.to_vec(), false);
+        let mut sources = old.to_vec();
+        let mut changed = false;
         for source in &mut sources {
             changed |= source.refresh(&self.metrics);
         }

@@ -16,11 +16,12 @@ pub(crate) const ALPN_ACME: &[u8] = b"acme-tls/1";
 
 /// Returns the configuration for the authority's handshake, with a self-signed certificate that contains the digest.
 pub(crate) fn server_config(challenge: &Challenge) -> anyhow::Result<Arc<ServerConfig>> {
-    let (key, mut params) =
-        (KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?, CertificateParams::new([challenge.domain.clone()])?);
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+    let mut params = CertificateParams::new([challenge.domain.clone()])?;
     params.custom_extensions.push(CustomExtension::new_acme_identifier(&challenge.digest));
 
-    let (chain, provider) = (vec![params.self_signed(&key)?.der().clone()], certificate::provider());
+    let chain = vec![params.self_signed(&key)?.der().clone()];
+    let provider = certificate::provider();
     let key = provider.key_provider.load_private_key(PrivateKeyDer::Pkcs8(key.serialize_der().into()))?;
 
     // `with_single_cert` would reject the critical extension.

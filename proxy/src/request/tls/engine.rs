@@ -138,7 +138,8 @@ impl Engine {
     /// Queues a `close_notify` alert in [`Engine::outgoing`]. Does nothing on repeated calls, during the handshake, or
     /// after an error.
     pub(super) fn queue_close(&mut self) -> io::Result<()> {
-        if mem::replace(&mut self.close_queued, true) || self.broken || self.is_handshaking() {
+        let was_queued = mem::replace(&mut self.close_queued, true);
+        if was_queued || self.broken || self.is_handshaking() {
             return Ok(());
         }
 

@@ -110,7 +110,9 @@ pub(super) fn parse_response(
     let upgraded = status == 101;
 
     let mut head = format!("HTTP/1.1 {status} {}\r\n", response.reason.unwrap_or_default()).into_bytes();
-    let (mut has_shard_header, mut websocket, mut xmpp) = (false, false, false);
+    let mut has_shard_header = false;
+    let mut websocket = false;
+    let mut xmpp = false;
     let mut body = ResponseBody::UntilClose;
     for field in response.headers.iter() {
         let is = |name: &str| field.name.eq_ignore_ascii_case(name);
@@ -139,7 +141,8 @@ pub(super) fn parse_response(
     if !upgraded {
         write_header(&mut head, "Connection", b"close");
     }
-    if !has_shard_header && !shard_name.is_empty() && may_add_shard_header(status) {
+    let adds_shard_header = !has_shard_header && !shard_name.is_empty() && may_add_shard_header(status);
+    if adds_shard_header {
         write_header(&mut head, SHARD_HEADER, shard_name.as_bytes());
     }
     head.extend_from_slice(b"\r\n");

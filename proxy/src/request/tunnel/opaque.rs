@@ -77,7 +77,9 @@ async fn connect(
     client: (SocketAddr, SocketAddr),
     time_limit: Duration,
 ) -> io::Result<ShardStream> {
-    let (service, mut tried, mut last_error) = (&server.service, Vec::new(), None);
+    let service = &server.service;
+    let mut tried = Vec::new();
+    let mut last_error = None;
 
     while let Some(address) = service.next_address(&tried, time_limit).await {
         // The configuration rejects a literal address of the proxy, but a host name can resolve to one.
@@ -133,9 +135,9 @@ impl Future for Session {
         let after = relay.byte_counts();
 
         // All workers share the counters, so a direction without traffic is not written.
-        for (direction, bytes) in
-            [(RelayDirection::ToServer, after.up - before.up), (RelayDirection::ToClient, after.down - before.down)]
-        {
+        let relayed =
+            [(RelayDirection::ToServer, after.up - before.up), (RelayDirection::ToClient, after.down - before.down)];
+        for (direction, bytes) in relayed {
             if bytes > 0 {
                 bookkeeping.counters.bytes.inc_by(direction, bytes);
             }

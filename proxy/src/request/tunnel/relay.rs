@@ -228,7 +228,8 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
         let up = if self.up_finished { Poll::Ready(Ok(())) } else { self.up.poll_end(cx, up, shard) };
         let down =
             if self.down_finished { Poll::Ready(Ok(())) } else { self.down.poll_end(cx, down, &mut self.client) };
-        (self.up_finished, self.down_finished) = (up.is_ready(), down.is_ready());
+        self.up_finished = up.is_ready();
+        self.down_finished = down.is_ready();
 
         for (result, end) in [(&up, TunnelEnd::Client), (&down, TunnelEnd::Shard)] {
             match result {

@@ -87,7 +87,8 @@ impl SessionStatus for Bookkeeping {
 
         // After a hand-over, this process learns a room's current shard only when it is told that the room has moved.
         let is_informed = routing.decider.is_local() || tunnel.close_cause() == Some(CloseCause::Moved);
-        if !(xmpp.was_refused || is_informed && routing.has_left(tunnel.room()?, tunnel.shard())) {
+        let is_lost = xmpp.was_refused || (is_informed && routing.has_left(tunnel.room()?, tunnel.shard()));
+        if !is_lost {
             return None;
         }
 
@@ -124,7 +125,8 @@ impl<C, S> Session<C, S> {
                 && shared.routing.router.shards().get(routed.shard).is_some_and(|shard| {
                     shard.operator == Some(ShardState::Down) || shard.discovery == ShardState::Down
                 });
-        if moved || taken_down || xmpp.as_ref().is_some_and(|xmpp| xmpp.was_refused) {
+        let must_close = moved || taken_down || xmpp.as_ref().is_some_and(|xmpp| xmpp.was_refused);
+        if must_close {
             // The room moved or the shard went down before this tunnel was registered, so it was not closed with the
             // other tunnels.
             registered.tunnel().close(CloseCause::Moved);
@@ -167,15 +169,15 @@ impl<C, S> Session<C, S> {
                 shared.routing.router.tunnel_closed(key, tunnel.shard(), shared.routing.clock.now());
             }
 
-            let moved = self.relay.byte_counts();
+            let relayed = self.relay.byte_counts();
             let ended = EndedTunnel {
                 client: peer.into(),
                 room: tunnel.room(),
                 shard: tunnel.shard(),
                 pin,
                 end: end.as_str(),
-                to_shard_bytes: moved.up,
-                to_client_bytes: moved.down,
+                to_shard_bytes: relayed.up,
+                to_client_bytes: relayed.down,
                 duration: shared.routing.clock.now().since(opened),
             };
             access_log::tunnel(&shared, &ended);

@@ -1,9 +1,9 @@
 //! The XMPP session in a tunnel, and its attempt to resume after the room has moved.
 //!
-//! When a shard drops a tunnel, nobody knows yet whether the shard will recover. The proxy passes the disconnect on at
-//! once, so that the client's reconnection delay runs during the outage. If the room then moves, the new shard refuses to
-//! resume the session (XEP-0198), and the page would reload. If it is safe to rejoin, the proxy replaces that refusal
-//! with a request to do so.
+//! When a shard drops a tunnel, it is not yet known whether the shard will recover. The proxy passes the disconnect on
+//! at once, so that the client's reconnection delay runs during the outage. If the room then moves, the new shard
+//! refuses to resume the session (XEP-0198), and the page would reload. If it is safe to rejoin, the proxy replaces
+//! that refusal with a request to do so.
 
 use std::{io, time::Duration};
 

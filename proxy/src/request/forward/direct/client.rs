@@ -48,7 +48,8 @@ pub(super) trait Client {
 
 impl Client for ClientStream {
     fn extract_body(body: &mut ResponseBody, data: &mut BytesMut) -> Result<bool, MalformedChunk> {
-        let (received, body_len) = (data.len(), body.take(data)?);
+        let received = data.len();
+        let body_len = body.take(data)?;
         data.truncate(body_len);
         Ok(body_len == received)
     }

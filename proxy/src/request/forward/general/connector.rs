@@ -54,6 +54,7 @@ impl Lease {
             _ => NewSession::None,
         };
         let read_timeout = shared.settings.load().response_timeout(&ctx.routed);
+
         Arc::new(Self {
             connector: shared.connector_for(&ctx.routed).clone(),
             address,
@@ -110,10 +111,10 @@ impl Lease {
     pub(super) fn release(&self, shared: &ProxyState, ctx: &mut RequestContext) {
         let mut upstream = self.upstream.lock();
         ctx.reservation = upstream.reservation.take();
+        let stream = upstream.stream.take();
 
-        if let Some(stream) =
-            upstream.stream.take().filter(|stream| stream.buffer().is_empty() && upstream.unread.is_empty())
-        {
+        let is_drained = |stream: &BufWriter<ShardStream>| stream.buffer().is_empty() && upstream.unread.is_empty();
+        if let Some(stream) = stream.filter(is_drained) {
             ctx.keep_pooled(shared, stream.into_inner(), self.address);
         }
     }

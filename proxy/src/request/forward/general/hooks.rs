@@ -116,22 +116,26 @@ impl ProxyHttp for PingoraHooks {
 
     async fn upstream_peer(&self, _session: &mut Session, ctx: &mut Context) -> Result<Box<HttpPeer>> {
         let ctx = attached(ctx)?;
-        let (shared, request) = (&*self.shared, &mut ctx.request);
+        let shared = &*self.shared;
+        let request = &mut ctx.request;
 
         // If a pooled connection has failed, the server closed it just as it was reused. That does not count as an
         // attempt, and the request is repeated at once on a new connection.
         let previous = ctx.lease.take().inspect(|lease| lease.release(shared, request));
         let pooled_failed = previous.is_some_and(|lease| lease.reused);
         if pooled_failed {
-            (request.attempts, request.connect) = (Attempts::default(), None);
+            request.attempts = Attempts::default();
+            request.connect = None;
         }
 
         let RequestContext { routed, permit, attempts, .. } = request;
         let address = upstream::next_address(shared, routed, permit, attempts).await.map_err(refuse)?;
-        (ctx.connect_started, ctx.body_bytes) = (Instant::now(), 0);
+        ctx.connect_started = Instant::now();
+        ctx.body_bytes = 0;
 
         let pooled = if pooled_failed { None } else { request.take_pooled(shared, Some(address)) };
-        let mut peer = ctx.lease.insert(Lease::new(shared, request, address, pooled.map(|(stream, _)| stream))).peer();
+        let lease = Lease::new(shared, request, address, pooled.map(|(stream, _)| stream));
+        let mut peer = ctx.lease.insert(lease).peer();
         // The socket has its own timeout for reads, because pingora's also runs while the client pauses its upload.
         peer.options.write_timeout = Some(shared.settings.load().response_timeout(&request.routed));
 
@@ -192,9 +196,10 @@ impl ProxyHttp for PingoraHooks {
             ctx.lease.as_deref().is_some_and(Lease::may_be_stale)
                 && matches!(ctx.refusal(&error), Some(Refusal::ShardBroken | Refusal::ServiceBroken))
         });
-        error.set_retry(
-            is_stale && session.req_header().method.is_idempotent() && !session.as_ref().retry_buffer_truncated(),
-        );
+        let may_retry =
+            is_stale && session.req_header().method.is_idempotent() && !session.as_ref().retry_buffer_truncated();
+
+        error.set_retry(may_retry);
         error
     }
 
@@ -326,8 +331,8 @@ impl ProxyHttp for PingoraHooks {
             && session.response_written().is_none_or(|response| response.status.is_informational())
         {
             let front = &self.shared.settings.load_full().front;
-            let (response, headers) =
-                (refusal.response(front.error_page.as_ref()), ctx.request.routed.response_headers(front));
+            let response = refusal.response(front.error_page.as_ref());
+            let headers = ctx.request.routed.response_headers(front);
             if let Err(error) = responses::respond(session, &response, headers).await {
                 tracing::debug!(%error, "client disconnected before the error response was sent");
             }

@@ -10,19 +10,20 @@ use crate::request::{
 
 /// Rejects a response that pingora accepts, but that not every client could receive.
 pub(super) fn validate(head: &ResponseHeader) -> Result<(), ResponseError> {
-    let mut codings = head.headers.get_all(header::TRANSFER_ENCODING).iter();
     if head.status == 101 {
-        Err(ResponseError::Switch(101))
-    } else if codings.next().is_some_and(|coding| !coding.as_bytes().eq_ignore_ascii_case(b"chunked"))
-        || codings.next().is_some()
-        || head.headers.get_all(header::CONTENT_LENGTH).iter().any(|length| length.as_bytes().contains(&b','))
-    {
-        Err(ResponseError::Framing)
-    } else if head.headers.iter().map(|(name, value)| name.as_str().len() + value.len() + 4).sum::<usize>() > MAX_HEAD {
-        Err(ResponseError::TooLarge)
-    } else {
-        Ok(())
+        return Err(ResponseError::Switch(101));
     }
+
+    let mut codings = head.headers.get_all(header::TRANSFER_ENCODING).iter();
+    let has_invalid_coding = codings.next().is_some_and(|coding| !coding.as_bytes().eq_ignore_ascii_case(b"chunked"))
+        || codings.next().is_some();
+    let is_list = |length: &HeaderValue| length.as_bytes().contains(&b',');
+    if has_invalid_coding || head.headers.get_all(header::CONTENT_LENGTH).iter().any(is_list) {
+        return Err(ResponseError::Framing);
+    }
+
+    let size: usize = head.headers.iter().map(|(name, value)| name.as_str().len() + value.len() + 4).sum();
+    if size > MAX_HEAD { Err(ResponseError::TooLarge) } else { Ok(()) }
 }
 
 /// Removes the hop-by-hop headers of a final response, and applies the `configured` headers. Pingora then sets

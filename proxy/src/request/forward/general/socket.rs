@@ -49,7 +49,8 @@ impl NewSession {
         seen.extend_from_slice(data);
 
         if let Some(id) = bosh::session(seen) {
-            let (routing, shard) = (Arc::clone(routing), *shard);
+            let routing = Arc::clone(routing);
+            let shard = *shard;
             *self = Self::Sharing(async move { routing.session_opened(&id, shard).await }.boxed());
         } else if seen.len() >= MAX_SESSION_SEARCH_BYTES {
             *self = Self::None;
@@ -79,8 +80,9 @@ pub(super) struct Upstream {
     quiet: Option<Pin<Box<Sleep>>>,
     deadline: Option<Pin<Box<Sleep>>>,
     read_timeout: Duration,
-    /// Whether the client has not sent the whole body yet, and whether the server has stopped accepting it.
+    /// Whether the client has not sent the whole body yet.
     pub(super) awaits_client: bool,
+    /// Whether the server has stopped accepting the body.
     is_write_stuck: bool,
 }
 
@@ -111,7 +113,9 @@ impl Upstream {
 
     /// Ensures that the request has buffers once more than a small message has passed.
     fn record_transfer(&mut self, bytes: usize) -> io::Result<()> {
-        (self.burst, self.quiet, self.deadline) = (self.burst.saturating_add(bytes), None, None);
+        self.burst = self.burst.saturating_add(bytes);
+        self.quiet = None;
+        self.deadline = None;
         self.reservation.record_progress();
 
         if self.burst > MAX_SMALL_MESSAGE as usize && !self.reservation.has_buffers() {
@@ -127,12 +131,14 @@ impl Upstream {
 
     /// Reads once into `unread`, and returns the number of bytes.
     fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
-        let (start, max) = (self.unread.len(), self.read_size());
+        let start = self.unread.len();
+        let max = self.read_size();
         let stream = self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
         let read = ready!(poll_read_into(stream, cx, &mut self.unread, max))?;
 
         if read > 0 && !self.has_responded {
-            (self.has_responded, self.burst) = (true, 0);
+            self.has_responded = true;
+            self.burst = 0;
         }
 
         self.new_session.observe(&self.unread[start..]);
@@ -150,7 +156,8 @@ impl Upstream {
 
             if self.quiet.get_or_insert_with(|| Box::pin(sleep(QUIET_TIMEOUT))).poll_unpin(cx).is_ready() {
                 self.reservation.release_buffers();
-                (self.burst, self.unread) = (0, BytesMut::new());
+                self.burst = 0;
+                self.unread = BytesMut::new();
             }
 
             if self.awaits_client && !self.is_write_stuck {
@@ -185,7 +192,8 @@ impl Upstream {
             while self.unread.len() < 4 * self.read_size() && matches!(self.poll_fill(cx)?, Poll::Ready(1..)) {}
 
             let is_error = self.unread.starts_with(b"HTTP/1.") && matches!(self.unread.get(9), Some(b'3'..=b'5'));
-            if self.status.map_or(is_error, |status| status >= 300 && !self.unread.is_empty()) {
+            let is_rejected = self.status.map_or(is_error, |status| status >= 300 && !self.unread.is_empty());
+            if is_rejected {
                 return Poll::Ready(Err(io::Error::other("the server has rejected the request body")));
             }
         }

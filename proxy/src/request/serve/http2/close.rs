@@ -73,7 +73,8 @@ impl Drop for Connection<'_, '_> {
     fn drop(&mut self) {
         let pending = || self.socket.with_transport(|transport| socket_options::delivery(transport.socket())).pending;
 
-        if self.is_shutting_down && self.is_closing() && (self.h2.has_streams() || pending() > 0) {
+        let is_interrupted = self.is_shutting_down && self.is_closing();
+        if is_interrupted && (self.h2.has_streams() || pending() > 0) {
             log_undelivered(self.endpoints.peer);
         }
     }

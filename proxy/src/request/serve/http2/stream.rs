@@ -59,15 +59,21 @@ impl Stream<'_> {
     /// Serves the request. `bytes` is the translated head that `head` was parsed from.
     pub(super) async fn serve(mut self, head: Head, bytes: Vec<u8>) -> Outcome {
         let request = &RequestInfo::from_head(&head, &bytes);
-        let (handler, client, front) = (self.handler, &mut self.client, &self.settings.front);
+        let handler = self.handler;
+        let client = &mut self.client;
+        let front = &self.settings.front;
         let &Endpoints { listener, peer, .. } = client.endpoints;
         let arrival = Arrival { listener, peer, origin: &self.origin };
 
         match handler.dispatch(client, &head, request, arrival, &self.settings).await {
             Ok(ctx) => {
-                let (shared, shutting_down, bytes) = (&*handler.shared, &handler.shutting_down, &bytes[..]);
+                let shared = &*handler.shared;
+                let shutting_down = &handler.shutting_down;
+                let bytes = &bytes[..];
+
                 if let Some(simple) = ctx.simple {
-                    let (served, read_limit) = (Served::default(), self.read_limit);
+                    let served = Served::default();
+                    let read_limit = self.read_limit;
                     let mut direct = Direct {
                         shared,
                         shutting_down,

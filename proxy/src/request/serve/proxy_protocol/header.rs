@@ -113,7 +113,10 @@ fn port_number(text: &str) -> Result<u16, HeaderError> {
 
 /// Parses a version 2 header and returns the source address of a TCP connection. Options are ignored.
 fn parse_v2(bytes: &[u8]) -> Result<Option<SocketAddr>, HeaderError> {
-    let (command, family, payload) = (bytes[12], bytes[13], &bytes[FIXED_V2..]);
+    let command = bytes[12];
+    let family = bytes[13];
+    let payload = &bytes[FIXED_V2..];
+
     match command {
         // LOCAL: the load balancer opened the connection itself, and the rest of the header must be ignored.
         0x20 => return Ok(None),
