@@ -52,6 +52,7 @@ impl Acme {
         let (settings_tx, stop) = (watch::Sender::new(settings.clone()), watch::Sender::new(false));
         let mut renewer = Renewer::new(Reporter::new(tls, shared, metrics), settings_tx.subscribe(), stop.subscribe());
         renewer.configure(settings).await;
+
         Self { renewer: Arc::new(Mutex::new(renewer)), settings: settings_tx, stop, task: None }
     }
 

@@ -32,6 +32,7 @@ pub(super) async fn open(
     let Some(external) = &settings.external_account else {
         return Ok(builder().create_from_key(pair, directory.into()).await?.0);
     };
+
     // An existing account is not bound again, because some authorities accept the credentials only once.
     match builder().from_key(pair, directory.into()).await {
         Err(Error::Api(_)) if https.retry_after().is_none() => {
@@ -53,6 +54,7 @@ async fn register(
 ) -> Result<String, Error> {
     let path = external.key_file.clone();
     let secret = file_io(move || read_hmac_key(&path)).await.map_err(|error| Error::Other(error.into()))?;
+
     let Directory { new_nonce, new_account: url, .. } = https.get(directory).await?;
     let response = https.request(Request::head(new_nonce).body(BodyWrapper::default())?).await?;
     let (nonce, jwk) = (required_header(&response, "replay-nonce")?, serde_json::from_str::<Value>(&key.jwk)?);

@@ -27,6 +27,7 @@ impl Domain {
         let in_memory = previous.iter().filter(|old| old.subject.domains == subject.domains);
         let in_memory = in_memory.filter_map(|old| Some((old.certificate.clone()?, old.suggested)));
         let all = stored.into_iter().map(|issued| (Arc::new(issued), None)).chain(in_memory);
+
         let (certificate, suggested) = all
             .filter(|(issued, _)| issued.missing_domain(&subject).is_none())
             .max_by_key(|(issued, _)| (issued.is_for(&subject), issued.start()))

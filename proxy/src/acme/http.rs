@@ -66,11 +66,13 @@ impl Https {
             .map_err(|error| error.to_string())?
             .with_root_certificates(roots(ca)?)
             .with_no_client_auth();
+
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
         tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
         let mut connector = HttpsConnector::from((tcp, tls));
         connector.enforce_https();
+
         Ok(Self { client: Client::builder(TokioExecutor::new()).build(connector), retry_after: Arc::default() })
     }
 
@@ -93,12 +95,14 @@ impl Https {
         request.headers_mut().insert(header::USER_AGENT, HeaderValue::from_static(USER_AGENT));
         let is_post = request.method() == Method::POST;
         let (parts, body) = self.client.request(request).await.map_err(|error| root_cause(&error))?.into_parts();
+
         let retry_after = parts.headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok());
         let retry_after = retry_after.and_then(|value| parse_retry_after(value, Clock::unix_seconds()));
         *self.retry_after.lock() = retry_after.map(|time| (time, parts.status));
 
         let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
         let body = body.map_err(|error| format!("cannot read the response: {error}"))?.to_bytes();
+
         if !parts.status.is_success() {
             // `instant-acme` handles only problem documents in response to a POST, and reports others as invalid JSON.
             match serde_json::from_slice::<Problem>(&body).ok().filter(|problem| problem.r#type.is_some()) {
@@ -107,6 +111,7 @@ impl Https {
                 _ => return Err(format!("status {}", parts.status)),
             }
         }
+
         Ok(BytesResponse { parts, body: Box::new(body) })
     }
 }
@@ -131,6 +136,7 @@ fn roots(ca: Option<&Path>) -> Result<RootCertStore, String> {
         Some(path) => certificate::read_chain(path).map_err(|error| format!("{} {error}", path.display()))?,
         None => rustls_native_certs::load_native_certs().certs,
     });
+
     match roots.is_empty() {
         true => {
             Err("there is no usable CA certificate; install the package ca-certificates, or set tls.acme.ca".into())

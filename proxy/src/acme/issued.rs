@@ -49,6 +49,7 @@ impl Issued {
             CertificateError::Mismatch => OTHER_KEY.to_owned(),
             other => format!("the response {other}"),
         })?;
+
         let Certificate { not_before, not_after, key, .. } = &*issued.certificate;
         if let Some(domain) = issued.missing_domain(subject) {
             return Err(format!("it is not valid for {domain}"));
@@ -59,6 +60,7 @@ impl Issued {
         if let [leaf, issuer, ..] = key.cert.as_slice() {
             verify(leaf, issuer, now.max(*not_before)).map_err(|error| format!("its chain is invalid: {error}"))?;
         }
+
         Ok(issued)
     }
 

@@ -103,6 +103,7 @@ impl Order {
             // The address is optional, so a rejected one must not prevent a renewal.
             tracing::warn!("cannot register tls.acme.email: {}", Failure::from(error).message);
         }
+
         let identifiers = [Identifier::Dns(domain.subject.name())];
         if let Some(replaced) = domain.current().and_then(|issued| issued.identifier()) {
             match account.new_order(&NewOrder::new(&identifiers).replaces(replaced)).await {
@@ -111,6 +112,7 @@ impl Order {
                 order => return Ok(Self { order: order?, https: https.clone() }),
             }
         }
+
         Ok(Self { order: account.new_order(&NewOrder::new(&identifiers)).await?, https: https.clone() })
     }
 
@@ -131,18 +133,22 @@ impl Order {
             });
             let mut challenge =
                 challenge.ok_or_else(|| Failure::free("the authority does not offer this tls.acme.challenge"))?;
+
             if kind == AcmeChallenge::TlsAlpn01 {
                 let digest = challenge.key_authorization().digest().as_ref().try_into().map_err(|_| Error::Crypto)?;
                 let response = Challenge { domain: challenge.identifier().to_string(), digest };
                 let accepted = timeout(OFFER_TIMEOUT, challenges.offer(&response, cluster)).await;
                 offer = Some(accepted.map_err(|_| Failure::free("the other replicas did not accept the challenge"))?);
             }
+
             if challenge.status == ChallengeStatus::Pending {
                 started = challenge.set_ready().await;
             }
         }
+
         self.wait_for_authorization(kind, started.err()).await?;
         drop(offer);
+
         match self.poll_while(OrderStatus::Pending).await? {
             OrderStatus::Ready => Ok(()),
             OrderStatus::Processing | OrderStatus::Valid => Err(Failure::free(SHARED_ORDER)),
@@ -159,18 +165,21 @@ impl Order {
     ) -> Result<(), Failure> {
         let mut authorizations = self.order.authorizations();
         let Some(mut authorization) = authorizations.next().await.transpose()? else { return Ok(()) };
+
         let (mut poll, mut last_error) = (Poll::new(), None);
         while authorization.status == AuthorizationStatus::Pending {
             if !poll.wait(&self.https).await {
                 let timed_out = || Failure::free(&validation_error(&authorization, kind));
                 return Err(last_error.or(start_error).map_or_else(timed_out, Failure::from));
             }
+
             last_error = authorization.refresh().await.err();
             let is_idle = authorization.challenges.iter().all(|it| it.status == ChallengeStatus::Pending);
             if let Some(error) = start_error.take_if(|_| is_idle) {
                 return Err(error.into());
             }
         }
+
         match authorization.status {
             AuthorizationStatus::Invalid => Err(Failure::charged(&validation_error(&authorization, kind))),
             _ => Ok(()),
@@ -181,18 +190,21 @@ impl Order {
     pub(super) async fn issue(&mut self, subject: &Subject) -> Result<Issued, Failure> {
         let request = signing_request(subject);
         let (key, request) = request.map_err(|error| Failure::free(&format!("cannot create a key: {error}")))?;
+
         let lost_response = match self.order.finalize_csr(request.der()).await {
             Ok(()) => None,
             Err(error @ Error::Api(_)) => return Err(error.into()),
             // The authority may have received the request, so the order's status decides.
             Err(error) => Some(Failure::from(error).message),
         };
+
         // From here on, a certificate may exist even if it never arrives.
         let charged = |failure| Failure { charged: true, ..failure };
         if self.poll_while(OrderStatus::Processing).await.map_err(charged)? != OrderStatus::Valid {
             let cause = lost_response.unwrap_or_else(|| self.order_error());
             return Err(Failure::free(&format!("the authority issued no certificate: {cause}")));
         }
+
         let mut poll = Poll::new();
         let chain = loop {
             match self.order.certificate().await {
@@ -201,6 +213,7 @@ impl Order {
                 Err(_) => {}
             }
         };
+
         Issued::accept(subject, &key.serialize_pem(), &chain, Clock::unix_seconds()).map_err(|error| {
             match error.as_str() {
                 OTHER_KEY => Failure::free(SHARED_ORDER),

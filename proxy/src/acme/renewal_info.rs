@@ -15,6 +15,7 @@ pub(super) async fn fetch(https: &Https, directory: &str, issued: &Issued) -> Re
     let Some(identifier) = issued.identifier() else { return Ok(None) };
     let Some(url) = https.get::<Directory>(directory).await?.renewal_info else { return Ok(None) };
     let info: Value = https.get(&format!("{}/{identifier}", url.trim_end_matches('/'))).await?;
+
     let time = |name: &str| info["suggestedWindow"][name].as_str()?.parse::<jiff::Timestamp>().ok();
     match (time("start"), time("end")) {
         (Some(start), Some(end)) if start < end => Ok(Some(start.as_second()..end.as_second())),

@@ -66,16 +66,19 @@ impl Renewer {
             self.store = None;
         }
         self.settings.clone_from(&settings);
+
         let Some(settings) = settings else {
             self.domains.clear();
             self.set_account_key(None);
             return self.publish(None);
         };
+
         self.read_domains(&settings).await;
         let path = store::account_key_path(&settings);
         // `open` reports an error, or creates a missing key.
         let key = file_io(move || AccountKey::read(&path).map_err(|error| error.to_string())).await;
         self.set_account_key(key.ok());
+
         self.publish(None);
     }
 
@@ -83,6 +86,7 @@ impl Renewer {
     pub(super) async fn run(&mut self, skip_backoff: bool) {
         self.skip_backoff = skip_backoff;
         let stop = self.stop.clone();
+
         while let Some((settings, key, index)) = unless_stopped(&stop, self.wait_for_order()).await {
             match self.order(&settings, &key, &self.domains[index].clone()).await.transpose() {
                 Some(result) => self.finish(index, result).await,
@@ -93,6 +97,7 @@ impl Renewer {
                 }
             }
         }
+
         self.store = None;
     }
 
@@ -106,10 +111,12 @@ impl Renewer {
                     Ok(key) => {
                         let stored = self.save().await;
                         self.publish(stored.err());
+
                         let replicas = self.reporter.replicas();
                         let times = self.domains.iter().map(|domain| domain.next_order(&self.history, replicas));
                         let (time, index) = times.zip(0..).min().unwrap_or((i64::MAX, 0));
                         pause = pause.min(time - Clock::unix_seconds());
+
                         if pause <= 0 && !self.reloads.has_changed().unwrap_or(false) {
                             return (settings, key, index);
                         }
@@ -119,6 +126,7 @@ impl Renewer {
                     }
                 }
             }
+
             tokio::select! {
                 biased;
                 Ok(()) = self.reloads.changed() => {
@@ -139,11 +147,13 @@ impl Renewer {
             self.read_domains(settings).await;
             self.history = self.with_store(|store| Ok(store.read_history())).await?;
         }
+
         self.history.retain(&settings.subjects);
         self.history.expire(Clock::unix_seconds());
         if std::mem::take(&mut self.skip_backoff) {
             self.history.skip_backoff();
         }
+
         if self.account_key.is_none() {
             let settings = settings.clone();
             let key = self.with_store(move |store| store.account_key(&settings)).await?;
@@ -158,6 +168,7 @@ impl Renewer {
         let Some(domain) = self.domains.iter_mut().find(|domain| domain.next_check <= now) else { return false };
         domain.next_check = schedule::next_check(None, now);
         let Some(issued) = domain.current().cloned() else { return true };
+
         let window = async {
             let https = client(settings).await?;
             let window = renewal_info::fetch(&https, &domain.subject.directory, &issued).await;
@@ -165,6 +176,7 @@ impl Renewer {
             window.map_err(Failure::from)
         };
         let (window, domains) = (window.await, domain.subject.name());
+
         match window.map(|window| window.map(|window| issued.renew_within(window))) {
             Ok(Some(time)) if domain.suggested != Some(time) => {
                 tracing::info!(domains, renewal = %format_time(time), "following the authority's renewal information");
@@ -192,13 +204,16 @@ impl Renewer {
             domains = %subject.name(), directory = %subject.directory,
             "ordering a certificate; configuring tls.acme accepts the authority's terms of service"
         );
+
         let https = client(settings).await?;
         let stages = async {
             let creation = Order::create(&https, key, settings, domain);
             let Some(mut order) = unless_stopped(&self.stop, creation).await.transpose()? else { return Ok(None) };
+
             self.begin(subject, Stage::Validation).await?;
             let validation = order.validate(settings.challenge, self.reporter.challenges(), self.reporter.cluster());
             let Some(()) = unless_stopped(&self.stop, validation).await.transpose()? else { return Ok(None) };
+
             self.history.refund();
             self.begin(subject, Stage::Issuance).await?;
             order.issue(subject).await.map(Some)
@@ -232,9 +247,11 @@ impl Renewer {
                 None
             }
         };
+
         self.history_changed = true;
         let stored = self.save().await;
         self.publish(stored.err());
+
         match issued {
             Some(issued) => self.reporter.order_succeeded(&issued),
             None => self.reporter.order_failed(),

@@ -88,6 +88,7 @@ impl Reporter {
                 let severity = if issued.is_some() { Severity::Warn } else { Severity::Bad };
                 self.shared.routing.events.record(Category::Proxy, severity, None, format!("ACME: {name}: {error}"));
             }
+
             errors.extend(error.clone().map(|error| (name.clone(), error)));
             managed.push(ManagedCertificate {
                 domain: name,
@@ -97,6 +98,7 @@ impl Reporter {
                 error,
             });
         }
+
         self.tls.set_managed(managed);
         self.metrics.failing.set((!errors.is_empty()).into());
         let next_order = domains.iter().map(|domain| domain.next_order(history, self.replicas()).max(now)).min();
@@ -112,6 +114,7 @@ impl Reporter {
             time if next > now && next == limited_until => format!("rate limits delay the next attempt until {time}"),
             time => format!("next attempt at {time}; reload the configuration to retry earlier"),
         };
+
         match (history.error(subject), self.errors.get(&subject.name())) {
             _ if domain.due() > now => None,
             // The text stays the same during the retry, so that the error is not reported twice.
@@ -125,6 +128,7 @@ impl Reporter {
         self.metrics.orders.inc(Success::Ok);
         let (domains, expires) = (issued.certificate.names.join(", "), format_time(issued.certificate.not_after));
         tracing::info!(domains, %expires, renewal = %format_time(issued.renew_at()), "certificate issued");
+
         let text = format!("a certificate valid until {expires} was issued for {domains}");
         self.shared.routing.events.record(Category::Proxy, Severity::Good, None, text);
     }

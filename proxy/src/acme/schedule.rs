@@ -138,6 +138,7 @@ impl History {
     pub(super) fn limited_until(&self, subject: &Subject, replicas: usize) -> i64 {
         let total = if subject.is_staging() { STAGING_RATE_LIMIT } else { RATE_LIMIT };
         let share = (total / replicas.max(1)).max(1);
+
         let below = |limit: Limit, allowed: usize| {
             // The authority counts failed validations per domain, so they also apply to an overlapping set of domains.
             let applies = |other: &Subject| match limit {
@@ -146,11 +147,13 @@ impl History {
                 }
                 Limit::IdenticalCertificates | Limit::RetryAfter => other == subject,
             };
+
             let charges = self.charges.iter().filter(|charge| charge.limit == limit && applies(&charge.subject));
             let mut ends: Vec<_> = charges.map(|charge| charge.until).collect();
             ends.sort_unstable();
             ends.into_iter().nth_back(allowed - 1).unwrap_or(0)
         };
+
         below(Limit::FailedValidations, share)
             .max(below(Limit::IdenticalCertificates, share))
             .max(below(Limit::RetryAfter, 1))
@@ -194,10 +197,12 @@ impl History {
         let mut backoff = self.backoff_for(subject).cloned().unwrap_or_else(fresh);
         self.other_backoffs.extend(self.backoff.take());
         self.other_backoffs.retain(|other| other.subject != *subject);
+
         backoff.stage = stage;
         backoff.failures[stage as usize] = backoff.failures[stage as usize].saturating_add(1);
         backoff.until = now + backoff.delay();
         self.backoff = Some(backoff);
+
         let limit = match stage {
             Stage::Request => return,
             Stage::Validation => Limit::FailedValidations,
@@ -224,6 +229,7 @@ impl History {
         if backoff.stage != Stage::Request {
             backoff.failures[Stage::Request as usize] = 0;
         }
+
         if let Some(until) = retry_after {
             self.charges.push(Charge { limit: Limit::RetryAfter, subject: backoff.subject.clone(), until });
         }

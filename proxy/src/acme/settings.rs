@@ -29,6 +29,7 @@ impl Settings {
             "tls.acme.state: is required outside systemd; set it to a directory that is kept across restarts, such as \
              /var/lib/roompin/acme",
         )?;
+
         let subjects = acme.domains.chunks(1).map(|domain| Subject::new(&acme.directory, domain)).collect();
         Ok(Some(Self {
             subjects,

@@ -99,6 +99,7 @@ impl Store {
         let lock = create_directory(directory)
             .and_then(|()| File::options().create(true).append(true).mode(0o600).open(&path))
             .map_err(|error| format!("cannot write to {}: {error}", directory.display()))?;
+
         match lock.try_lock() {
             Ok(()) => Ok(Some(Self { directory: directory.into(), _lock: lock })),
             Err(TryLockError::WouldBlock) => Ok(None),
@@ -114,6 +115,7 @@ impl Store {
             Err(CertificateError::Unreadable(error)) if error.kind() == ErrorKind::NotFound => Ok(History::default()),
             Err(error) => Err(error.to_string()),
         };
+
         parsed
             .inspect_err(|error| tracing::warn!("ignoring past orders: {} {error}", path.display()))
             .unwrap_or_default()
@@ -182,10 +184,12 @@ impl Store {
                 let _ = fs::rename(&path, path.with_extension("key.damaged"));
             }
         }
+
         let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
             .map_err(|error| format!("cannot generate an account key: {error}"))?;
         self.write(&path, key.serialize_pem().as_bytes())?;
         tracing::info!(file = %path.display(), "created an ACME account key");
+
         AccountKey::read(&path).map_err(|error| format!("{} {error}", path.display()))
     }
 
