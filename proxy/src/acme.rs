@@ -49,7 +49,8 @@ impl Acme {
         shared: Arc<ProxyState>,
         metrics: AcmeMetrics,
     ) -> Self {
-        let (settings_tx, stop) = (watch::Sender::new(settings.clone()), watch::Sender::new(false));
+        let settings_tx = watch::Sender::new(settings.clone());
+        let stop = watch::Sender::new(false);
         let mut renewer = Renewer::new(Reporter::new(tls, shared, metrics), settings_tx.subscribe(), stop.subscribe());
         renewer.configure(settings).await;
 
@@ -61,7 +62,8 @@ impl Acme {
         let renewer = Arc::clone(&self.renewer);
         let mut skip_backoff = took_over;
         self.task = Some(tokio::spawn(TASKS.restarting("certificate renewal", move || {
-            let (renewer, skip_backoff) = (Arc::clone(&renewer), std::mem::take(&mut skip_backoff));
+            let renewer = Arc::clone(&renewer);
+            let skip_backoff = std::mem::take(&mut skip_backoff);
             async move { renewer.lock().await.run(skip_backoff).await }
         })));
     }

@@ -57,7 +57,8 @@ async fn register(
 
     let Directory { new_nonce, new_account: url, .. } = https.get(directory).await?;
     let response = https.request(Request::head(new_nonce).body(BodyWrapper::default())?).await?;
-    let (nonce, jwk) = (required_header(&response, "replay-nonce")?, serde_json::from_str::<Value>(&key.jwk)?);
+    let nonce = required_header(&response, "replay-nonce")?;
+    let jwk = serde_json::from_str::<Value>(&key.jwk)?;
 
     let binding = jws(&json!({"alg": "HS256", "kid": external.key_id, "url": url}), &jwk, |input| {
         Some(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &secret), input))

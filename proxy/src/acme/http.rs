@@ -121,7 +121,8 @@ impl HttpClient for Https {
         &self,
         request: Request<BodyWrapper<Bytes>>,
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, Error>> + Send>> {
-        let (this, url) = (self.clone(), request.uri().clone());
+        let this = self.clone();
+        let url = request.uri().clone();
         Box::pin(async move {
             let result = tokio::time::timeout(REQUEST_TIMEOUT, this.send(request)).await;
             let result = result.unwrap_or_else(|_| Err(format!("no response within {REQUEST_TIMEOUT:?}")));
@@ -145,7 +146,7 @@ fn roots(ca: Option<&Path>) -> Result<RootCertStore, String> {
     }
 }
 
-/// Returns the innermost error, because the outer ones only say "client error".
+/// Returns the innermost error, because the text of the outer ones is only "client error".
 fn root_cause(error: &hyper_util::client::legacy::Error) -> String {
     let innermost = std::iter::successors(error.source(), |cause| (*cause).source()).last();
     innermost.map_or_else(|| error.to_string(), ToString::to_string)

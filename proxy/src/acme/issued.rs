@@ -122,7 +122,8 @@ impl Issued {
 fn verify(leaf: &CertificateDer<'_>, issuer: &CertificateDer<'_>, time: i64) -> Result<(), webpki::Error> {
     let anchors = [webpki::anchor_from_trusted_cert(issuer)?];
     let time = UnixTime::since_unix_epoch(Duration::from_secs(time.unsigned_abs()));
-    let (leaf, usage) = (webpki::EndEntityCert::try_from(leaf)?, webpki::KeyUsage::server_auth());
+    let leaf = webpki::EndEntityCert::try_from(leaf)?;
+    let usage = webpki::KeyUsage::server_auth();
     match leaf.verify_for_usage(webpki::ALL_VERIFICATION_ALGS, &anchors, &[], time, usage, None, None) {
         // Clients may support algorithms that ring lacks, such as P-521.
         Ok(_)

@@ -123,7 +123,8 @@ impl Order {
         challenges: &Challenges,
         cluster: Option<&ClusterHandle>,
     ) -> Result<(), Failure> {
-        let (mut offer, mut started) = (None, Ok(()));
+        let mut offer = None;
+        let mut started = Ok(());
         if let Some(mut authorization) = self.order.authorizations().next().await.transpose()?
             && authorization.status == AuthorizationStatus::Pending
         {
@@ -166,7 +167,8 @@ impl Order {
         let mut authorizations = self.order.authorizations();
         let Some(mut authorization) = authorizations.next().await.transpose()? else { return Ok(()) };
 
-        let (mut poll, mut last_error) = (Poll::new(), None);
+        let mut poll = Poll::new();
+        let mut last_error = None;
         while authorization.status == AuthorizationStatus::Pending {
             if !poll.wait(&self.https).await {
                 let timed_out = || Failure::free(&validation_error(&authorization, kind));
@@ -242,7 +244,8 @@ impl Order {
 
 fn validation_error(authorization: &AuthorizationState, kind: AcmeChallenge) -> String {
     let problem = authorization.challenges.iter().find_map(|challenge| challenge.error.as_ref());
-    let (domain, cause) = (authorization.identifier(), problem.map_or_else(|| "it gave no result".into(), describe));
+    let domain = authorization.identifier();
+    let cause = problem.map_or_else(|| "it gave no result".into(), describe);
     let requirement = match kind {
         AcmeChallenge::Http01 => "port 80 of all its addresses reaches a proxy with this account key",
         AcmeChallenge::TlsAlpn01 => "port 443 of all its addresses reaches tls.listen of a replica of this release",

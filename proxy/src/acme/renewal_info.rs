@@ -1,4 +1,4 @@
-//! Asks the authority when to renew a certificate (ARI, RFC 9773).
+//! Queries the authority for the time to renew a certificate (ARI, RFC 9773).
 
 use std::ops::Range;
 

@@ -175,7 +175,8 @@ impl Renewer {
             domain.next_check = schedule::next_check(https.poll_after(), now);
             window.map_err(Failure::from)
         };
-        let (window, domains) = (window.await, domain.subject.name());
+        let window = window.await;
+        let domains = domain.subject.name();
 
         match window.map(|window| window.map(|window| issued.renew_within(window))) {
             Ok(Some(time)) if domain.suggested != Some(time) => {
@@ -234,8 +235,9 @@ impl Renewer {
             Ok(issued) => {
                 self.history.succeed(issued.renew_at());
                 let domain = &mut self.domains[index];
+                domain.suggested = None;
                 // The first check waits, so that an authority that always suggests a renewal cannot cause a loop.
-                (domain.suggested, domain.next_check) = (None, schedule::next_check(None, issued.start()));
+                domain.next_check = schedule::next_check(None, issued.start());
                 domain.certificate = Some(Arc::new(issued));
                 domain.certificate.clone()
             }
@@ -274,7 +276,8 @@ impl Renewer {
     }
 
     async fn read_domains(&mut self, settings: &Settings) {
-        let (settings, previous) = (settings.clone(), self.domains.clone());
+        let settings = settings.clone();
+        let previous = self.domains.clone();
         if let Ok(domains) = file_io(move || Ok(store::read_domains(&settings, &previous))).await {
             self.domains = domains;
         }

@@ -79,9 +79,13 @@ impl Reporter {
     /// Serves the certificates and publishes their status.
     pub(super) fn publish(&mut self, domains: &[Domain], history: &History, storage_error: Option<String>) {
         let storage_error = storage_error.map(|error| format!("The state cannot be stored: {error}"));
-        let (now, mut managed, mut errors) = (Clock::unix_seconds(), Vec::new(), HashMap::new());
+        let now = Clock::unix_seconds();
+
+        let mut managed = Vec::new();
+        let mut errors = HashMap::new();
         for domain in domains {
-            let (name, issued) = (domain.subject.name(), domain.certificate.as_deref());
+            let name = domain.subject.name();
+            let issued = domain.certificate.as_deref();
             let error = storage_error.clone().or_else(|| self.order_error(domain, history, now));
             if let Some(error) = error.as_ref().filter(|error| Some(*error) != self.errors.get(&name)) {
                 tracing::error!(domains = %name, "ACME: {error}");
@@ -108,7 +112,8 @@ impl Reporter {
 
     /// Explains why a certificate that is due has not been obtained.
     fn order_error(&self, domain: &Domain, history: &History, now: i64) -> Option<String> {
-        let (subject, next) = (&domain.subject, domain.next_order(history, self.replicas()));
+        let subject = &domain.subject;
+        let next = domain.next_order(history, self.replicas());
         let limited_until = history.limited_until(subject, self.replicas());
         let retry = match format_time(next.max(now)) {
             time if next > now && next == limited_until => format!("rate limits delay the next attempt until {time}"),
@@ -126,7 +131,8 @@ impl Reporter {
 
     pub(super) fn order_succeeded(&self, issued: &Issued) {
         self.metrics.orders.inc(Success::Ok);
-        let (domains, expires) = (issued.certificate.names.join(", "), format_time(issued.certificate.not_after));
+        let domains = issued.certificate.names.join(", ");
+        let expires = format_time(issued.certificate.not_after);
         tracing::info!(domains, %expires, renewal = %format_time(issued.renew_at()), "certificate issued");
 
         let text = format!("a certificate valid until {expires} was issued for {domains}");
