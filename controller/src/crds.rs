@@ -20,10 +20,12 @@ pub fn definitions() -> [CustomResourceDefinition; 2] {
 fn without_repetitions(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let schemas =
         crd.spec.versions.iter_mut().filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut());
+
     for fields in schemas.filter_map(|schema| schema.properties.as_mut()?.get_mut("spec")?.properties.as_mut()) {
         let mut original = fields.get("jvb").cloned().unwrap_or_default();
         let mut known = BTreeSet::new();
         visit_descriptions(&mut original, &mut |text| known.extend([text.clone()]));
+
         for (_, field) in fields.iter_mut().filter(|(name, _)| *name != "jvb") {
             visit_descriptions(field, &mut |text| {
                 if known.contains(text) {
@@ -32,6 +34,7 @@ fn without_repetitions(mut crd: CustomResourceDefinition) -> CustomResourceDefin
             });
         }
     }
+
     crd
 }
 

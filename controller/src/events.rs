@@ -31,6 +31,7 @@ impl Events {
     pub async fn publish(&self, about: &ObjectReference, notes: &[Note]) {
         for note in notes {
             pass::require_fresh().await;
+
             tracing::info!(
                 object = format!("{}/{}", about.kind.as_deref().unwrap_or(""), about.name.as_deref().unwrap_or("")),
                 reason = note.reason,
@@ -41,6 +42,7 @@ impl Events {
             if note.warning {
                 self.metrics.warned(note.reason);
             }
+
             let event = Event {
                 type_: if note.warning { EventType::Warning } else { EventType::Normal },
                 reason: note.reason.to_owned(),
@@ -51,6 +53,7 @@ impl Events {
                 action: note.text.chars().take(128).collect(),
                 secondary: None,
             };
+
             let published = self.leadership.write(Duration::from_secs(5), self.recorder.publish(&event, about)).await;
             match published {
                 Ok(Ok(())) => {}

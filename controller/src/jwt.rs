@@ -130,13 +130,16 @@ impl<'a> Token<'a> {
         if text.len() > LIMIT {
             return Err(Error::Malformed);
         }
+
         let (signed, signature) = text.rsplit_once('.').ok_or(Error::Malformed)?;
         let (header, payload) = signed.split_once('.').ok_or(Error::Malformed)?;
         let decode = |part: &str| URL_SAFE_NO_PAD.decode(part).map_err(|_| Error::Malformed);
+
         let header: Header = serde_json::from_slice(&decode(header)?).map_err(|_| Error::Malformed)?;
         if header.alg != "RS256" {
             return Err(Error::Algorithm);
         }
+
         Ok(Self { signed, payload: decode(payload)?, signature: decode(signature)?, kid: header.kid })
     }
 
@@ -160,7 +163,9 @@ impl<'a> Token<'a> {
         if !keys.iter().any(signed_by) {
             return Err(Error::Signature);
         }
+
         let claims: Claims = serde_json::from_slice(&self.payload).map_err(|_| Error::Malformed)?;
+
         #[allow(clippy::cast_precision_loss, reason = "Unix seconds fit into an f64")]
         let (now, leeway) = (now.as_second() as f64, LEEWAY.as_secs_f64());
         match claims.exp {
@@ -170,12 +175,14 @@ impl<'a> Token<'a> {
         if claims.nbf.is_some_and(|nbf| now + leeway < nbf) {
             return Err(Error::Early);
         }
+
         if !rules.audiences.is_empty() && !claims.aud.any_of(&rules.audiences) {
             return Err(Error::Audience);
         }
         if !rules.issuers.is_empty() && !claims.iss.as_ref().is_some_and(|iss| rules.issuers.contains(iss)) {
             return Err(Error::Issuer);
         }
+
         Ok(claims)
     }
 }

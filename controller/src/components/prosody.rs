@@ -62,6 +62,7 @@ impl Definition for Prosody {
             // Prosody trusts any peer on this port that claims the domain of a visitor node.
             listeners.push(Listener::tcp(objects::S2S_PORT, &[Client::Pods(Component::Visitors)]));
         }
+
         Some(Wiring {
             listeners,
             budget: Some(Budget::NoneWhileInUse),
@@ -75,6 +76,7 @@ impl Definition for Prosody {
         let with_brewery_module = brewery::should_load(model, context.running, context.revision);
         let stateful_set =
             objects::stateful_set(context.shard, with_brewery_module).annotated(SIGNALLING_REVISION, context.revision);
+
         accounts::config_map(model)
             .into_iter()
             .chain(shard_module::config_maps(model))

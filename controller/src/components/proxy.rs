@@ -58,6 +58,7 @@ impl Definition for Proxy {
     fn jitsi_objects(&self, input: &JitsiInput<'_>) -> Vec<Object> {
         let model = input.model;
         let Some(edge) = &model.edge else { return Vec::new() };
+
         let mut all = objects::secrets(model, input.secrets);
         all.extend(common::access(model, Component::Proxy, WATCHED));
         all.push(common::config_map(model, Component::Proxy, &config::config(model, &edge.proxy)));

@@ -135,6 +135,7 @@ impl SharedService {
     pub(super) fn add_web_variable(&self, model: &mut JitsiModel, problems: &mut Problems) {
         let Some(variable) = self.web_variable() else { return };
         let url = self.url(&model.name, &model.sample);
+
         if *model.template.variables.entry(variable.to_owned()).or_insert_with(|| url.clone()) != url {
             let path = self.descriptor.spec_path;
             problems.warn(
@@ -167,6 +168,7 @@ impl SharedService {
         let component = self.descriptor.component;
         parts.env.extend([env::value("PORT", &self.port.to_string()), env::value("TZ", &model.sample.timezone)]);
         parts.ports.insert(0, pod::port("http", self.port));
+
         let parts = Parts {
             container: component.as_str(),
             labels: of_jitsi(model, component.as_str()),
@@ -176,10 +178,12 @@ impl SharedService {
             user: self.user,
             ..parts
         };
+
         let target = || Target::in_jitsi(model, component);
         let mut service = cluster_ip(target(), vec![service_port("http", self.port)]);
         // Etherpad and the subtitles server listen on one address, which is the pod's primary one.
         service.spec.get_or_insert_default().ip_family_policy = Some("SingleStack".to_owned());
+
         // Two pods at once would separate the participants of a conference, or write to the same database file.
         vec![service.into(), workload::deployment(target(), 1, Rollout::Recreate, pod::template(settings, parts))]
     }

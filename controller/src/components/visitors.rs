@@ -55,8 +55,10 @@ impl Definition for Visitors {
                 (0..visitors.nodes).map(|node| format!("{}:{port}", objects::host(model, node))).collect();
             env::value("VISITORS_XMPP_SERVER", &all.join(","))
         };
+
         let auth_domain = model.variables.get("XMPP_AUTH_DOMAIN").cloned();
         let auth_domain = auth_domain.unwrap_or_else(|| format!("auth.{}", env::xmpp_domain(model)));
+
         Some(Wiring {
             listeners: vec![
                 Listener::tcp(XMPP_PORT, &[Client::Pods(Component::Jicofo)]),

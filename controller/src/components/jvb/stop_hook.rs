@@ -54,9 +54,11 @@ pub(crate) fn with_existing(desired: &Object, existing: &DaemonSet, bridges: &Br
     let Object::DaemonSet(mut desired) = desired.clone() else { return None };
     let existing = existing.spec.as_ref()?.template.spec.as_ref()?;
     let pod = desired.spec.as_mut()?.template.spec.as_mut()?;
+
     pod.termination_grace_period_seconds = bridges.graceful.map(grace_seconds);
     for container in &mut pod.containers {
         container.lifecycle.clone_from(&existing.containers.iter().find(|old| old.name == container.name)?.lifecycle);
     }
+
     Some(desired.into())
 }

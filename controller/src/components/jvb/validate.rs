@@ -18,6 +18,7 @@ pub(super) fn settings(input: &SpecInput<'_>, problems: &mut Problems) -> Bridge
     let empty = BridgeSpec::default();
     let jvb = input.spec.jvb.as_ref().unwrap_or(&empty);
     let strategy = strategy::resolve("spec.jvb", jvb.strategy.as_ref(), problems);
+
     let ports = jvb.ports.clone().unwrap_or_default();
     if ports.tcp.is_some() {
         problems.warn(
@@ -27,12 +28,14 @@ pub(super) fn settings(input: &SpecInput<'_>, problems: &mut Problems) -> Bridge
     }
     let port = ports.udp.unwrap_or(10_000);
     problems.check((1..=65_535).contains(&port), "spec.jvb.ports.udp", "must be a port from 1 to 65535");
+
     for address in jvb.advertise_ips.iter().filter(|text| !syntax::advertised(text)) {
         problems.add(
             "spec.jvb.advertiseIPs",
             format!("'{address}' is not an IP address; use the form '203.0.113.7' or '203.0.113.7#10000'"),
         );
     }
+
     let timeout = duration(
         jvb.graceful_shutdown_timeout.as_ref(),
         "spec.jvb.gracefulShutdownTimeout",
@@ -45,6 +48,7 @@ pub(super) fn settings(input: &SpecInput<'_>, problems: &mut Problems) -> Bridge
         "spec.jvb.ports.perNode",
         "must be a number from 1 to 100, and 'udp' + 'perNode' must not exceed 65536",
     );
+
     let exposure = jvb.exposure.unwrap_or_default();
     let balanced = exposure == ExposureType::LoadBalancer;
     problems.check(
@@ -58,6 +62,7 @@ pub(super) fn settings(input: &SpecInput<'_>, problems: &mut Problems) -> Bridge
         "a load balancer needs a separate port for each bridge, which a DaemonSet cannot provide; set 'type: static' \
          or 'type: autoscaled' in 'strategy'",
     );
+
     problems.check(
         !jvb.shared || input.spec.existing_secret.is_some(),
         "spec.jvb.shared",
@@ -70,6 +75,7 @@ pub(super) fn settings(input: &SpecInput<'_>, problems: &mut Problems) -> Bridge
             format!("{server:?} is not a valid server address; use the form 'stun.example.org:3478'"),
         );
     }
+
     let service = jvb.service.clone().unwrap_or_default();
     let (resources, heap) = heap::heap(&jvb.pod, &input.spec.variables, problems);
     BridgesModel {
@@ -99,6 +105,7 @@ pub(super) fn settings(input: &SpecInput<'_>, problems: &mut Problems) -> Bridge
 /// Warns about bridge settings that conflict with the number of shards.
 pub(super) fn across_shards(spec: &JitsiSpec, model: &JitsiModel, problems: &mut Problems) {
     let bridges = &model.sample.bridges;
+
     let one_per_shard_and_node = bridges.strategy == Strategy::Daemonset && bridges.exposure == ExposureType::HostPort;
     if spec.autoscaling.is_some() && bridges.shared {
         problems.warn(
@@ -106,6 +113,7 @@ pub(super) fn across_shards(spec: &JitsiSpec, model: &JitsiModel, problems: &mut
             "all shared bridges are replaced whenever 'autoscaling' adds a shard; remove this field",
         );
     }
+
     let max_shards = spec.autoscaling.as_ref().map_or(spec.shards, |autoscaling| autoscaling.max_shards);
     // One additional shard exists while a shard is being replaced.
     let concurrent_shards = max_shards.saturating_add(i32::from(model.graceful_upgrade));

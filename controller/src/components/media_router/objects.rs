@@ -32,9 +32,11 @@ const EXIT_MARGIN_SECONDS: i64 = 15;
 pub(crate) fn all(model: &JitsiModel) -> Vec<Object> {
     let mut all = common::access(model, MEDIA, &[("", "pods")]);
     all.push(common::config_map(model, MEDIA, &config(model)));
+
     // Routers that serve only TURN clients need no public UDP port.
     let turn_only = model.sample.turn_server.is_some() && model.sample.bridges.exposure != ExposureType::Router;
     all.extend((!turn_only).then(|| service(model)));
+
     all.push(deployment(model));
     all
 }
@@ -55,6 +57,7 @@ fn config(model: &JitsiModel) -> Value {
         "admin": { "address": format!("[::]:{ADMIN_PORT}") },
         "log": { "format": "json" },
     });
+
     if model.sample.turn_server.is_some() {
         sidecar::configure_router(&mut config);
     }
@@ -67,6 +70,7 @@ fn service(model: &JitsiModel) -> Object {
     // A load balancer sends traffic only to nodes with a router. With a node port, clients may reach any node.
     let (kind, traffic) = if media.node_port { ("NodePort", "Cluster") } else { ("LoadBalancer", "Local") };
     let node_port = media.node_port.then_some(media.port);
+
     let target = Target::in_jitsi(model, MEDIA);
     Service {
         metadata: ObjectMeta { annotations, ..target.metadata },
@@ -98,16 +102,20 @@ fn deployment(model: &JitsiModel) -> Object {
         pod::port("admin", ADMIN_PORT),
     ];
     parts.grace = i64::try_from(media.drain.as_secs()).ok().map(|drain| drain + EXIT_MARGIN_SECONDS);
+
     // A hung router does not get the long grace period of a draining one.
     parts.liveness =
         parts.liveness.map(|probe| Probe { termination_grace_period_seconds: Some(EXIT_MARGIN_SECONDS), ..probe });
+
     let turn = model.sample.turn_server.as_ref();
     if let Some(server) = turn {
         sidecar::extend_router(&mut parts, server);
     }
+
     let mut template = pod::template(&media.pod, parts);
     if let Some(server) = turn {
         sidecar::add_coturn(&mut template, server, &media.pod.pull_policy);
     }
+
     workload::deployment(Target::in_jitsi(model, MEDIA), media.replicas, Rollout::Surge, template)
 }

@@ -38,6 +38,7 @@ pub(super) fn settings(
             "requires 'jvb.exposure: router' or 'turn.server'; set one of them or remove this field",
         );
     }
+
     let service = media.service.unwrap_or_default();
     let node_port = service.kind.as_deref() == Some("NodePort");
     let port = media.port.unwrap_or(if node_port { 30_000 } else { 10_000 });
@@ -49,6 +50,7 @@ pub(super) fn settings(
         "spec.media.service.loadBalancerClass",
         "requires 'type: LoadBalancer'; set that or remove this field",
     );
+
     MediaModel {
         pod: pod::resolve("spec.media", &media.pod, Source::proxy(spec, defaults), requests("100m", "128Mi"), problems),
         replicas: media.replicas.unwrap_or(2),
@@ -68,6 +70,7 @@ fn check_bridges(spec: &ShardTemplate, has_jitsi: bool, path: &str, alternative:
         path,
         &format!("media routers require a Jitsi; create one with 'shards: 1', or {alternative}"),
     );
+
     let jvb = spec.jvb.as_ref();
     problems.check(
         jvb.and_then(|jvb| jvb.strategy.as_ref()?.kind) != Some(StrategyType::Daemonset),
@@ -75,6 +78,7 @@ fn check_bridges(spec: &ShardTemplate, has_jitsi: bool, path: &str, alternative:
         "media routers need a separate label for each bridge, which a DaemonSet cannot provide; set 'type: static' or \
          'type: autoscaled' in 'strategy'",
     );
+
     let in_env = jvb.is_some_and(|jvb| jvb.pod.env.iter().any(|variable| variable.name == JAVA_OPTIONS));
     for (is_set, path) in [(in_env, "spec.jvb.env"), (spec.variables.contains_key(JAVA_OPTIONS), "spec.variables")] {
         problems.check(

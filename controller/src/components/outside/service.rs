@@ -30,6 +30,7 @@ pub(super) fn of_shard(model: &ShardModel) -> Option<Object> {
 fn service(outside: &OutsideModel, metadata: ObjectMeta, pods: Labels) -> Object {
     let annotations = Some(outside.balancer.annotations.clone()).filter(|all| !all.is_empty());
     let ports = (0..outside.ports).zip(XMPP_PORT..).map(|(ordinal, number)| service_port(&port::name(ordinal), number));
+
     Service {
         metadata: ObjectMeta { annotations, ..metadata },
         spec: Some(ServiceSpec {

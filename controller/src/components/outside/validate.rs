@@ -26,8 +26,10 @@ pub(super) fn settings(template: &ShardTemplate, problems: &mut Problems) -> Opt
         "spec.outside.ports",
         &format!("must be a number from 1 to {MAX_PORTS}"),
     );
+
     let service = spec.service.clone().unwrap_or_default();
     let service_type = service.kind.unwrap_or_else(|| "LoadBalancer".to_owned());
+
     // A load balancer knows which nodes run a Prosody, but not which node serves which port, so every node must forward
     // every port.
     let default_policy = (service_type != "ClusterIP").then_some("Cluster");
@@ -36,6 +38,7 @@ pub(super) fn settings(template: &ShardTemplate, problems: &mut Problems) -> Opt
         "spec.outside.service.externalTrafficPolicy",
         "requires 'type: NodePort' or 'type: LoadBalancer'; set one of them or remove this field",
     );
+
     for (field, is_set) in [
         ("loadBalancerClass", service.balancer.load_balancer_class.is_some()),
         ("allocateLoadBalancerNodePorts", service.allocate_load_balancer_node_ports.is_some()),
@@ -46,6 +49,7 @@ pub(super) fn settings(template: &ShardTemplate, problems: &mut Problems) -> Opt
             "requires 'type: LoadBalancer'; set that or remove this field",
         );
     }
+
     Some(OutsideModel {
         from: networks(&spec.from, problems),
         ports: 1,
@@ -60,18 +64,21 @@ pub(super) fn settings(template: &ShardTemplate, problems: &mut Problems) -> Opt
 fn networks(from: &[String], problems: &mut Problems) -> Vec<String> {
     const PATH: &str = "spec.outside.from";
     problems.check(!from.is_empty(), PATH, "must list the networks of the machines, such as '10.20.0.0/16'");
+
     let mut networks = Vec::new();
     for text in from {
         let Some(network) = text.parse::<IpNet>().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from)) else {
             problems.add(PATH, format!("'{text}' is not an IP address or network; use the form '10.20.0.0/16'"));
             continue;
         };
+
         if network.prefix_len() == 0 {
             let advice = "admits every address, but bridges do not verify Prosody's certificate; use a private network";
             problems.warn(PATH, format!("'{text}' {advice}"));
         }
         networks.push(network.trunc().to_string());
     }
+
     networks
 }
 
@@ -90,10 +97,12 @@ pub(super) fn overlays(model: &JitsiModel, problems: &mut Problems) {
 /// Sets the number of ports of a Jitsi's Service.
 pub(super) fn ports(spec: &JitsiSpec, model: &mut JitsiModel, problems: &mut Problems) {
     let (Some(settings), Some(outside)) = (&spec.template.outside, &mut model.sample.outside) else { return };
+
     let max_shards = spec.autoscaling.as_ref().map_or(spec.shards, |autoscaling| autoscaling.max_shards).max(1);
     // A new shard takes the lowest free ordinal, and each active shard can have a draining predecessor.
     let recommended = max_shards.saturating_mul(2).min(MAX_PORTS);
     let ports = settings.ports.unwrap_or(recommended).clamp(1, MAX_PORTS);
+
     if ports < max_shards.saturating_add(i32::from(model.graceful_upgrade)) {
         problems.warn(
             "spec.outside.ports",
@@ -102,5 +111,6 @@ pub(super) fn ports(spec: &JitsiSpec, model: &mut JitsiModel, problems: &mut Pro
             ),
         );
     }
+
     outside.ports = ports.unsigned_abs();
 }

@@ -23,9 +23,11 @@ pub(super) fn config_map(model: &ShardModel) -> Option<Object> {
 /// Adds the variables and volumes for accounts to Prosody's pod.
 pub(super) fn add(model: &ShardModel, env: &mut Vec<EnvVar>, volumes: &mut Vec<(Volume, Vec<VolumeMount>)>) {
     let Some(secret) = &model.accounts else { return };
+
     // The image splits `GLOBAL_CONFIG` into lines at each literal backslash followed by `n`.
     let custom = model.variables.get("GLOBAL_CONFIG").map_or("", String::as_str).replace('$', "$$");
     env.push(env::value("GLOBAL_CONFIG", &format!(r#"authentication = "roompin"\n{custom}"#)));
+
     // Mount the module in `/prosody-plugins`, so that `/prosody-plugins-custom` remains available for a custom volume.
     volumes.push(pod::file("accounts-module", &name(model), MODULE, &format!("/prosody-plugins/{MODULE}"), None));
     volumes.push(pod::secret_directory(references::ACCOUNTS_VOLUME, secret, "/accounts"));

@@ -24,6 +24,7 @@ pub(super) fn variables(spec: &ShardTemplate, problems: &mut Problems) -> BTreeM
     let Some(accounts) = &spec.accounts else {
         return spec.jwt.as_ref().map(|jwt| jwt_variables(jwt, problems)).unwrap_or_default();
     };
+
     problems.check(
         spec.jwt.is_none(),
         "spec.accounts",
@@ -34,6 +35,7 @@ pub(super) fn variables(spec: &ShardTemplate, problems: &mut Problems) -> BTreeM
         "spec.prosody.env",
         "setting GLOBAL_CONFIG here would disable 'accounts'; move it to 'variables'",
     );
+
     // The image's template sets no provider for an unknown authentication type, so the global provider applies.
     let required = [("ENABLE_AUTH", "1"), ("AUTH_TYPE", "internal"), ("PROSODY_AUTH_TYPE", "roompin")];
     for (name, value) in required {
@@ -41,6 +43,7 @@ pub(super) fn variables(spec: &ShardTemplate, problems: &mut Problems) -> BTreeM
             spec.variables.get(name).is_none_or(|custom| custom == value || (value, &**custom) == ("1", "true"));
         problems.check(agrees, "spec.variables", &format!("{name} would disable 'accounts'; remove it"));
     }
+
     let guests = ("ENABLE_GUESTS", if accounts.guests { "1" } else { "0" });
     required.into_iter().chain([guests]).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
@@ -51,6 +54,7 @@ fn jwt_variables(jwt: &JwtSpec, problems: &mut Problems) -> BTreeMap<String, Str
         "spec.jwt",
         "set either 'secret' (a key shared with the issuer) or 'asapKeyServer' (the URL of its public keys)",
     );
+
     let mut all = BTreeMap::new();
     let mut set = |name: &str, value: String| all.insert(name.to_owned(), value);
     set("ENABLE_AUTH", "1".to_owned());
@@ -58,6 +62,7 @@ fn jwt_variables(jwt: &JwtSpec, problems: &mut Problems) -> BTreeMap<String, Str
     set("ENABLE_GUESTS", if jwt.guests { "1" } else { "0" }.to_owned());
     set("JWT_APP_ID", lua(&jwt.app_id));
     set("JWT_ALLOW_EMPTY", if jwt.allow_empty { "1" } else { "0" }.to_owned());
+
     if let Some(server) = &jwt.asap_key_server {
         set("JWT_ASAP_KEYSERVER", lua(server));
     }
@@ -70,5 +75,6 @@ fn jwt_variables(jwt: &JwtSpec, problems: &mut Problems) -> BTreeMap<String, Str
     if let Some(url) = &jwt.auth_url {
         set("TOKEN_AUTH_URL", javascript(url));
     }
+
     all
 }

@@ -39,10 +39,12 @@ pub(super) fn should_load(model: &ShardModel, running: Option<&StatefulSet>, rev
         annotated.is_none_or(|existing| existing == revision)
             && volumes.into_iter().flatten().all(|volume| volume.name != VOLUME)
     });
+
     // Skip the module in a customised pod: its file cannot be mounted into a read-only custom directory, and a module
     // list from `envFrom` cannot be extended.
     let is_customised = model.prosody.mounts.iter().any(|mount| mount.mount_path.trim_end_matches('/') == DIRECTORY)
         || !model.prosody.env_from.is_empty();
+
     !runs_without && !is_customised
 }
 
@@ -56,9 +58,11 @@ pub(super) fn config_map(model: &ShardModel) -> Object {
 pub(super) fn add(model: &ShardModel, env: &mut Vec<EnvVar>, volumes: &mut Vec<(Volume, Vec<VolumeMount>)>) {
     let custom = model.variables.get(MODULES).filter(|custom| !custom.is_empty());
     let all = custom.map_or_else(|| MODULE.to_owned(), |custom| format!("{MODULE},{}", custom.replace('$', "$$")));
+
     // Use the fully qualified name, because Prosody's resolver ignores search domains.
     let jicofo = labels::name(&model.name, Component::Jicofo);
     let jicofo = format!("http://{jicofo}.{}.svc.{}:8888", model.namespace, model.cluster_domain);
+
     env.extend([env::value(MODULES, &all), env::value("ROOMPIN_JICOFO_URL", &jicofo)]);
     volumes.push(pod::file(VOLUME, &name(model), FILE, &format!("{DIRECTORY}/{FILE}"), None));
 }

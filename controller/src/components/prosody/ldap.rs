@@ -28,6 +28,7 @@ pub(super) fn variables(ldap: &LdapSpec, problems: &mut Problems) -> BTreeMap<St
     let has_scheme =
         |scheme| ldap.url.split(' ').all(|url| url.strip_prefix(scheme).is_some_and(|host: &str| !host.is_empty()));
     let is_encrypted = has_scheme("ldaps://") || ldap.start_tls;
+
     problems.check(
         has_scheme("ldaps://") || has_scheme("ldap://"),
         "spec.ldap.url",
@@ -38,6 +39,7 @@ pub(super) fn variables(ldap: &LdapSpec, problems: &mut Problems) -> BTreeMap<St
         "spec.ldap.startTLS",
         "applies only to 'ldap://'; remove it",
     );
+
     problems.check(ldap.ca.is_none() || is_encrypted, "spec.ldap.ca", "requires 'ldaps://' or 'startTLS: true'");
     problems.check(
         ldap.bind_dn.is_some() == ldap.bind_password.is_some(),
@@ -49,9 +51,11 @@ pub(super) fn variables(ldap: &LdapSpec, problems: &mut Problems) -> BTreeMap<St
         "spec.ldap.filter",
         "must contain '%u', or every user name would match the same entry",
     );
+
     if !is_encrypted {
         problems.warn("spec.ldap.url", "passwords are sent unencrypted; use 'ldaps://' or set 'startTLS: true'");
     }
+
     let switch = |on| if on { "1" } else { "0" };
     let mut all = vec![
         ("ENABLE_AUTH", "1"),
@@ -62,6 +66,7 @@ pub(super) fn variables(ldap: &LdapSpec, problems: &mut Problems) -> BTreeMap<St
         ("LDAP_START_TLS", switch(ldap.start_tls)),
     ];
     all.extend(ldap.ca.as_ref().map(|_| ("LDAP_TLS_CACERT_FILE", CA_FILE)));
+
     for (field, variable, value) in [
         ("url", "LDAP_URL", Some(&ldap.url)),
         ("baseDN", "LDAP_BASE", Some(&ldap.base_dn)),
@@ -77,6 +82,7 @@ pub(super) fn variables(ldap: &LdapSpec, problems: &mut Problems) -> BTreeMap<St
         );
         all.push((variable, value));
     }
+
     all.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 

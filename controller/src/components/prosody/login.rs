@@ -44,6 +44,7 @@ impl Environment {
         let shard = WiredShard::new(model, Vec::new());
         let template = overlay::apply(&model.overlays, Component::Prosody, objects::template(&shard, false));
         let container = template.spec.and_then(|pod| pod.containers.into_iter().next()).unwrap_or_default();
+
         let (mut custom, mut has_unknown_sources) = (model.variables.clone(), false);
         // The first source is the shared environment.
         for source in container.env_from.iter().flatten().skip(1) {
@@ -61,6 +62,7 @@ impl Environment {
                 variable.value_from = None;
             }
         }
+
         Self { own, has_unknown_sources, custom, shared: shard.shared_env }
     }
 
@@ -168,17 +170,20 @@ pub(crate) fn check(input: &SpecInput<'_>, model: &ShardModel, problems: &mut Pr
     let (prosody, field) = (Environment::of_prosody(model, input.existing), Field::of(input.spec));
     let path = format!("spec.{}", field.as_ref().map_or("variables", |field| field.name));
     let mut check = Check { model, prosody, field, errors: Vec::new(), warnings: Vec::new() };
+
     if may_be_true(check.prosody.get("ENABLE_AUTH")) {
         check.method();
         check.guests();
     } else {
         check.without_login();
     }
+
     // Configuration that the controller cannot read may provide the login.
     let has_custom_login = check.prosody.has_custom_login(model);
     if has_custom_login || check.prosody.has_unknown_sources || model.prosody_config.is_some() {
         check.warnings.append(&mut check.errors);
     }
+
     check.errors.into_iter().for_each(|advice| problems.add(&path, advice));
     check.warnings.into_iter().for_each(|advice| problems.warn(&path, advice));
 }
@@ -202,6 +207,7 @@ impl Check<'_> {
             ]
         });
         let mut settings = ["AUTH_TYPE", "PROSODY_AUTH_TYPE"].into_iter().chain(SETTINGS.map(|(name, _)| name));
+
         if self.field.is_some() {
             self.errors.push("ENABLE_AUTH turns this login off, so anybody could join; remove the variable".to_owned());
         } else if switches.flatten().any(may_be_true) {
@@ -226,12 +232,14 @@ impl Check<'_> {
         if method == UNKNOWN {
             return;
         }
+
         if self.field.as_ref().is_some_and(|field| !field.methods.contains(&method)) {
             self.errors.push(
                 "AUTH_TYPE or PROSODY_AUTH_TYPE replaces this login with another; remove the variable".to_owned(),
             );
             return;
         }
+
         let is_chosen =
             self.field.is_none() && ["AUTH_TYPE", "PROSODY_AUTH_TYPE"].into_iter().any(|name| prosody.is_set(name));
         let is_known = method.starts_with("internal") || method == "ldap" || TOKEN_METHODS.contains(&method);
@@ -241,6 +249,7 @@ impl Check<'_> {
                 TOKEN_METHODS.join(", ")
             ));
         }
+
         if let Some((name, methods)) =
             SETTINGS.iter().find(|(name, methods)| prosody.is_set(name) && !methods.contains(&method))
         {
@@ -250,10 +259,12 @@ impl Check<'_> {
             );
             if is_chosen { &mut self.warnings } else { &mut self.errors }.push(advice);
         }
+
         if method == "ldap" && !(prosody.is_set("LDAP_URL") && ["ldap", UNKNOWN].contains(&prosody.get("AUTH_TYPE"))) {
             self.warnings
                 .push("the image needs AUTH_TYPE 'ldap' and LDAP_URL for an LDAP login; use 'ldap' instead".to_owned());
         }
+
         let has_no_key = prosody.explicit("JWT_APP_SECRET") == Some("") && !prosody.is_set("JWT_ASAP_KEYSERVER");
         if method == "jwt" && has_no_key && self.field.is_none() {
             self.errors.push("JWT_APP_SECRET is empty; set its value".to_owned());
@@ -267,6 +278,7 @@ impl Check<'_> {
         let (model, prosody) = (self.model, &self.prosody);
         let uses_tokens = TOKEN_METHODS.contains(&prosody.method());
         let has_guests = may_be_true(prosody.get("ENABLE_GUESTS"));
+
         if self.field.as_ref().is_some_and(|field| !field.admits_guests)
             && (has_guests || (uses_tokens && may_be_true(prosody.get("JWT_ALLOW_EMPTY"))))
         {
@@ -274,6 +286,7 @@ impl Check<'_> {
                 "ENABLE_GUESTS or JWT_ALLOW_EMPTY admits people without a login; use 'guests' instead".to_owned(),
             );
         }
+
         // Prosody admits every guest. It is Jicofo, or a custom module, that keeps guests from starting a conference.
         let may_be_checked_elsewhere = prosody.is_set("XMPP_MUC_MODULES") || !model.jicofo.env_from.is_empty();
         if has_guests && !prosody.jicofo_checks_login(model) && !prosody.waits_for_host() {

@@ -44,12 +44,14 @@ pub(crate) fn server_env(
         // restricts access instead. Prosody matches IPv6 addresses too if the prefix length is 0.
         ("PROSODY_METRICS_ALLOWED_CIDR", "0.0.0.0/0"),
     ];
+
     let turn_port = model.turn.as_ref().map(|(_, _, port)| port.to_string()).unwrap_or_default();
     if let Some((prefix, host, _)) = &model.turn {
         let names = if *prefix == "TURNS" { ("TURNS_HOST", "TURNS_PORT") } else { ("TURN_HOST", "TURN_PORT") };
         defaults.extend([(names.0, host.as_str()), (names.1, turn_port.as_str())]);
     }
     defaults.extend_from_slice(extra_defaults);
+
     let mut env = shard.container_env(component, &defaults);
     env.extend(env::passwords(model, passwords));
     env.extend(model.turn_secret.clone().map(|selector| env::from_secret("TURN_CREDENTIALS", selector)));
@@ -109,12 +111,14 @@ pub(crate) fn template(shard: &WiredShard<'_>, with_brewery_module: bool) -> Pod
         let path = "/defaults/conf.d/jitsi-meet.cfg.lua";
         volumes.push(pod::file("prosody-config", config_map, "jitsi-meet.cfg.lua", path, None));
     }
+
     accounts::add(model, &mut env, &mut volumes);
     ldap::add(model, &mut env, &mut volumes);
     volumes.extend(shard.exported_volumes(PROSODY));
     if with_brewery_module {
         brewery::add(model, &mut env, &mut volumes);
     }
+
     pod::template(&model.prosody, server_parts(shard, PROSODY, env, volumes, &xmpp_port_name(model)))
 }
 

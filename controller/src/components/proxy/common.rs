@@ -55,6 +55,7 @@ pub(crate) fn access(model: &JitsiModel, component: Component, watched: &[(&str,
         verbs: vec!["get".to_owned(), "list".to_owned(), "watch".to_owned()],
         ..Default::default()
     };
+
     vec![
         ServiceAccount { metadata: meta(), automount_service_account_token: Some(false), ..Default::default() }.into(),
         Role { metadata: meta(), rules: Some(watched.iter().map(rule).collect()) }.into(),
@@ -95,9 +96,11 @@ pub(crate) fn parts(
         ..Default::default()
     };
     let settings = (settings, vec![pod::mount("settings", "/etc/roompin/config")]);
+
     // This volume survives a process crash but is lost when the pod is deleted. That is sufficient, because other
     // replicas also have the pins, and media flows cannot outlive the pod's IP address.
     let data = pod::empty_dir("data", "/var/lib/roompin", Some("1Gi"), false);
+
     Parts {
         container: component.as_str(),
         labels: of_jitsi(model, component.as_str()),

@@ -54,11 +54,13 @@ pub(super) fn config(model: &JitsiModel, proxy: &ProxyModel) -> Value {
         },
         "log": { "format": "json" },
     });
+
     let trusted = &model.sample.trusted_proxies;
     if trusted.len() <= MAX_TRUSTED_PROXIES {
         generated["front"] =
             json!({ "trusted_proxies": trusted.iter().filter_map(|text| network(text)).collect::<Vec<_>>() });
     }
+
     if let Some(domain) = rejoin_domain(model).filter(|_| !proxy.has_custom_image) {
         generated["tunnels"] = json!({ "rejoin": { "muc_domains": [domain] } });
     }
@@ -66,6 +68,7 @@ pub(super) fn config(model: &JitsiModel, proxy: &ProxyModel) -> Value {
         generated["jitsi"] = json!({ "domain": public_host(model) });
         generated["shard_module"] = json!({ "key_file": format!("/etc/roompin/shard/{SHARD_KEY_KEY}") });
     }
+
     if let Some(generated) = generated.as_object_mut() {
         merge_into(generated, &proxy.config);
     }
@@ -91,6 +94,7 @@ fn rejoin_domain(model: &JitsiModel) -> Option<String> {
     let (_, tag) = shard.web.pod.image.rsplit('/').next()?.split_once(':')?;
     let domain =
         shard.variables.get("XMPP_MUC_DOMAIN").cloned().unwrap_or_else(|| format!("muc.{}", env::xmpp_domain(shard)));
+
     let is_official = tag.starts_with("stable") || tag.starts_with("unstable");
     Some(domain.to_ascii_lowercase()).filter(|domain| is_official && syntax::host_name(domain))
 }

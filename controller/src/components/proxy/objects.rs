@@ -32,6 +32,7 @@ pub(super) fn services(model: &JitsiModel, proxy: &ProxyModel) -> Vec<Object> {
     front.annotations = (!proxy.service_annotations.is_empty()).then(|| proxy.service_annotations.clone());
     let port =
         ServicePort { node_port: proxy.node_port, app_protocol: Some("http".to_owned()), ..service_port("http", 80) };
+
     vec![
         Service {
             metadata: front,
@@ -78,11 +79,13 @@ pub(super) fn stateful_set(model: &JitsiModel, proxy: &ProxyModel) -> Object {
             vec![pod::mount(SHARD_KEY_VOLUME, "/etc/roompin/shard")],
         ),
     ];
+
     let mut parts = parts(model, PROXY, &config(model, proxy), secrets);
     parts.annotations.extend(pod::safe_to_evict("data"));
     parts.env = vec![env::field("ROOMPIN_ADVERTISE", "status.podIP")];
     parts.ports = vec![pod::port("http", HTTP_PORT), pod::port("admin", ADMIN_PORT), pod::port("mesh", MESH_PORT)];
     parts.grace = i64::try_from(DRAIN_DELAY_SECONDS + proxy.drain_window.as_secs() + EXIT_MARGIN_SECONDS).ok();
+
     let spec = StatefulSetSpec {
         replicas: Some(proxy.replicas),
         service_name: Some(mesh_name(model)),

@@ -35,6 +35,7 @@ fn ingress(model: &JitsiModel, desired: &IngressModel) -> Object {
         TIMEOUT_ANNOTATIONS.iter().map(|key| ((*key).to_owned(), "3600".to_owned())).collect();
     annotations.extend(desired.annotations.clone());
     metadata.annotations = Some(annotations);
+
     let rules = desired.hosts.iter().map(|host| IngressRule {
         host: Some(host.clone()),
         http: Some(HTTPIngressRuleValue {
@@ -51,6 +52,7 @@ fn ingress(model: &JitsiModel, desired: &IngressModel) -> Object {
             }],
         }),
     });
+
     Ingress {
         spec: Some(IngressSpec {
             ingress_class_name: desired.class.clone(),
@@ -69,6 +71,7 @@ fn ingress(model: &JitsiModel, desired: &IngressModel) -> Object {
 fn route(model: &JitsiModel, desired: &GatewayModel) -> Object {
     let mut metadata = jitsi_meta(model, format!("{}-web", model.name), "route");
     metadata.annotations = (!desired.annotations.is_empty()).then(|| desired.annotations.clone());
+
     let backend =
         json!({ "group": "", "kind": "Service", "name": name(&model.name, Component::Proxy), "port": 80, "weight": 1 });
     let parents: Vec<_> = desired
@@ -83,6 +86,7 @@ fn route(model: &JitsiModel, desired: &GatewayModel) -> Object {
             reference
         })
         .collect();
+
     let data = json!({ "spec": {
         "parentRefs": parents,
         "hostnames": desired.hosts,
@@ -94,6 +98,7 @@ fn route(model: &JitsiModel, desired: &GatewayModel) -> Object {
             "backendRefs": [backend],
         }],
     } });
+
     let kind = ApiResource::from_gvk(&Kinds::http_route_gvk());
     let mut object = DynamicObject::new("", &kind).data(data);
     object.metadata = metadata;

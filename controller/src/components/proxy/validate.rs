@@ -25,6 +25,7 @@ pub(super) fn edge(spec: &JitsiSpec, defaults: &Defaults, problems: &mut Problem
     let settings = spec.proxy.as_ref().unwrap_or(&empty);
     let ingress = spec.ingress.as_ref().filter(|ingress| ingress.enabled);
     let gateway = spec.gateway.as_ref().filter(|gateway| gateway.enabled);
+
     if !settings.enabled.unwrap_or(true) {
         for (is_set, field) in [(ingress.is_some(), "ingress"), (gateway.is_some(), "gateway")] {
             problems.check(
@@ -35,6 +36,7 @@ pub(super) fn edge(spec: &JitsiSpec, defaults: &Defaults, problems: &mut Problem
         }
         return None;
     }
+
     Some(EdgeModel {
         proxy: proxy(settings, spec, defaults, problems),
         ingress: ingress.map(|ingress| IngressModel {
@@ -78,10 +80,12 @@ fn hosts(spec: &JitsiSpec, additional: &[HostName], path: &str, problems: &mut P
 fn proxy(settings: &ProxySpec, spec: &JitsiSpec, defaults: &Defaults, problems: &mut Problems) -> ProxyModel {
     let replicas = settings.replicas.unwrap_or(2);
     problems.check((1..=16).contains(&replicas), "spec.proxy.replicas", "must be a number from 1 to 16");
+
     let config = settings.config.clone().unwrap_or_default();
     for key in GENERATED_SECTIONS.iter().filter(|key| config.contains_key(**key)) {
         problems.add(format!("spec.proxy.config.{key}"), "the controller generates this section; remove it");
     }
+
     if spec.template.trusted_proxies.len() > MAX_TRUSTED_PROXIES {
         let advice = format!(
             "the proxies accept at most {} networks, so they use their default instead; merge networks",
@@ -89,6 +93,7 @@ fn proxy(settings: &ProxySpec, spec: &JitsiSpec, defaults: &Defaults, problems: 
         );
         problems.warn("spec.trustedProxies", advice);
     }
+
     let drain_window = match &settings.drain_window {
         None => Duration::from_secs(20),
         Some(text) => parse_time(text).filter(|time| time.as_secs() <= 3600).unwrap_or_else(|| {
@@ -96,6 +101,7 @@ fn proxy(settings: &ProxySpec, spec: &JitsiSpec, defaults: &Defaults, problems: 
             Duration::from_secs(20)
         }),
     };
+
     let service = settings.service.clone().unwrap_or_default();
     let service_type = service.kind.unwrap_or_else(|| "ClusterIP".to_owned());
     if service_type == "ClusterIP" {
@@ -110,6 +116,7 @@ fn proxy(settings: &ProxySpec, spec: &JitsiSpec, defaults: &Defaults, problems: 
             );
         }
     }
+
     let source = Source::proxy(&spec.template, defaults);
     ProxyModel {
         has_custom_image: settings.pod.image.is_some(),
@@ -130,13 +137,17 @@ pub(super) fn custom_config(model: &JitsiModel, defaults: &Defaults, problems: &
     let Some(proxy) = model.edge.as_ref().map(|edge| &edge.proxy).filter(|proxy| !proxy.config.is_empty()) else {
         return;
     };
+
     let check = |proxy: &ProxyModel| proxy_config::check_without_files(&to_yaml(&config(model, proxy)));
     let (errors, warnings) = check(proxy);
+
     // Without its files, the generated configuration has findings of its own.
     let generated = <[_; 2]>::from(check(&ProxyModel { config: Default::default(), ..proxy.clone() })).concat();
+
     // Another release of the proxy may have other fields.
     let tag = |image: &str| image.split('@').next()?.rsplit_once(':').map(|(_, tag)| tag.to_owned());
     let is_our_release = tag(&proxy.pod.image) == tag(&defaults.proxy_image);
+
     for (findings, is_error) in [(errors, is_our_release), (warnings, false)] {
         for finding in findings {
             if !generated.iter().any(|one| (&one.field, &one.message) == (&finding.field, &finding.message)) {

@@ -24,10 +24,12 @@ pub(super) fn module_config_map(model: &ShardModel) -> Object {
 
 pub(super) fn module_volume(model: &ShardModel) -> MountedVolume {
     let config_map = name(&model.name, Component::Subtitles);
+
     // A file cannot be mounted into a read-only volume, so avoid the directories that the user has mounted.
     let mounts = &model.prosody.mounts;
     let is_free = |directory: &&str| mounts.iter().all(|mount| mount.mount_path.trim_end_matches('/') != *directory);
     let directory = MODULE_DIRECTORIES.into_iter().find(is_free).unwrap_or(MODULE_DIRECTORIES[0]);
+
     pod::file("roompin-subtitles", &config_map, MODULE_FILE, &format!("{directory}/{MODULE_FILE}"), None)
 }
 

@@ -44,6 +44,7 @@ pub(super) fn shard(input: &SpecInput<'_>, model: &mut ShardModel, problems: &mu
         }
         _ => return problems.add("spec.subtitles", "set exactly one of 'secretName' and 'url'"),
     };
+
     // The Java launcher removes the double quotes. Without them, it would interpret an apostrophe in the URL.
     let option = format!("\"-Djicofo.transcription.url-template={url}\"");
     let mut prepend = |path: &str, pod: &mut PodModel, name: &str, value: &str, separator: char| {
@@ -55,15 +56,18 @@ pub(super) fn shard(input: &SpecInput<'_>, model: &mut ShardModel, problems: &mu
             );
             problems.warn(format!("{path}From"), advice);
         }
+
         if !env::prepend(&mut pod.env, name, value, separator, shared) {
             problems.add(path, format!("subtitles extend {name}, so it needs a 'value' instead of 'valueFrom'"));
         }
     };
+
     prepend("spec.jicofo.env", &mut model.jicofo, "JDK_JAVA_OPTIONS", &option, ' ');
     // These are not shared variables, because the Prosody servers for visitors read those too and lack the module.
     for modules in ["XMPP_MUC_MODULES", "XMPP_BREAKOUT_MUC_MODULES"] {
         prepend("spec.prosody.env", &mut model.prosody, modules, MODULE, ',');
     }
+
     model.subtitles = Some(SubtitlesModel { url });
 }
 
@@ -72,10 +76,12 @@ pub(super) fn jitsi(spec: &ShardTemplate, defaults: &Defaults, model: &mut Jitsi
     model.template.subtitles = model.sample.subtitles.as_ref().map(|subtitles| {
         Box::new(SubtitlesSpec { enabled: true, url: Some(subtitles.url.clone()), ..SubtitlesSpec::default() })
     });
+
     let Some(subtitles) = enabled(spec) else { return };
     let Some(secret) = &subtitles.secret_name else { return };
     let pod = SUBTITLES.pod_model(&subtitles.pod, spec, defaults, problems);
     model.services.subtitles = Some(SubtitlesServerModel { pod, secret: secret.to_string() });
+
     if model.sample.outside.is_some() {
         let advice = "bridges outside the cluster cannot reach the subtitles server; run a server that all bridges \
                       can reach, and set 'url' instead";

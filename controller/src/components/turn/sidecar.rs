@@ -84,9 +84,11 @@ pub(crate) fn add_coturn(template: &mut PodTemplateSpec, server: &TurnServerMode
     ]
     .into_iter()
     .unzip();
+
     let mut security_context = pod::security_context();
     // The image's executable has this file capability, so the kernel refuses to run it without the capability.
     security_context.capabilities.get_or_insert_default().add = Some(vec!["NET_BIND_SERVICE".to_owned()]);
+
     let spec = template.spec.get_or_insert_default();
     spec.volumes.get_or_insert_default().extend(volumes);
     spec.containers.push(Container {
@@ -172,6 +174,7 @@ fn wait_for_router() -> Lifecycle {
         "misses=\nwhile [ \"$misses\" != xxx ]; do\n  if {}; then misses=; else misses=x$misses; fi\n  sleep 1\ndone\n",
         is_listening(ADMIN_PORT)
     );
+
     let command = Some(["/bin/sh", "-c", &script].map(str::to_owned).to_vec());
     let hook = LifecycleHandler { exec: Some(ExecAction { command }), ..Default::default() };
     Lifecycle { pre_stop: Some(hook), ..Default::default() }

@@ -31,6 +31,7 @@ pub(super) fn dependencies(spec: &ShardTemplate) -> Vec<Dependency> {
 pub(super) fn settings(spec: &ShardTemplate, model: &mut ShardModel, problems: &mut Problems) {
     let (Some(turn), Some(server)) = (&spec.turn, spec.turn_server()) else { return };
     let port = turn.port.unwrap_or(HTTPS_PORT);
+
     problems.check(
         turn.secret.is_none(),
         "spec.turn.secret",
@@ -46,6 +47,7 @@ pub(super) fn settings(spec: &ShardTemplate, model: &mut ShardModel, problems: &
         "spec.jvb.env",
         &format!("{ADVERTISED} would replace the address that 'turn.server' needs; use 'jvb.advertiseIPs' instead"),
     );
+
     let service = server.service.clone().unwrap_or_default();
     let service_type = service.kind.unwrap_or_else(|| "LoadBalancer".to_owned());
     problems.check(
@@ -58,12 +60,14 @@ pub(super) fn settings(spec: &ShardTemplate, model: &mut ShardModel, problems: &
         "spec.turn.server.service.loadBalancerClass",
         "requires 'type: LoadBalancer'; set that or remove this field",
     );
+
     let generated = || secret_name(model.jitsi.as_deref().unwrap_or_default());
     let credentials = SecretKeySelector {
         name: spec.existing_secret.as_ref().map_or_else(generated, ToString::to_string),
         key: CREDENTIALS.to_owned(),
         optional: None,
     };
+
     model.turn = Some(("TURNS", turn.host.to_string(), port));
     model.turn_secret = Some(credentials.clone());
     model.turn_server = Some(TurnServerModel {

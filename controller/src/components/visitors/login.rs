@@ -27,6 +27,7 @@ pub(super) fn check(spec: &ShardTemplate, model: &ShardModel, nodes: &PodModel, 
     let mut in_other_pods =
         [&model.jicofo, &model.web.pod, nodes].into_iter().filter_map(|pod| value(&pod.env, "ENABLE_AUTH"));
     let requires_login = may_be_true(switch("ENABLE_AUTH")) || in_other_pods.any(may_be_true);
+
     if requires_login && !allows_guests && !allows_empty_token {
         let advice = match (&spec.jwt, &spec.accounts) {
             _ if has_custom_sources => {
@@ -47,6 +48,7 @@ pub(super) fn check(spec: &ShardTemplate, model: &ShardModel, nodes: &PodModel, 
             ),
         );
     }
+
     if model.prosody_config.is_some() {
         problems.warn(
             "spec.visitors",

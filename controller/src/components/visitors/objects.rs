@@ -45,6 +45,7 @@ pub(super) fn host(model: &ShardModel, node: impl std::fmt::Display) -> String {
 
 pub(super) fn template(shard: &WiredShard<'_>, visitors: &VisitorsModel, node: i32) -> PodTemplateSpec {
     let model = shard.model;
+
     // The hard limit also counts Jicofo and the conference's participants, and Jicofo keeps sending visitors when all
     // nodes are full.
     let limit = (2 * i64::from(visitors.per_node) + i64::from(visitors.after)).to_string();
@@ -55,10 +56,12 @@ pub(super) fn template(shard: &WiredShard<'_>, visitors: &VisitorsModel, node: i
         ("XMPP_SERVER", main_server.as_str()),
         (LIMIT_VARIABLE, limit.as_str()),
     ];
+
     let env = prosody::server_env(shard, VISITORS, &defaults, PASSWORDS);
     let mut parts = prosody::server_parts(shard, VISITORS, env, prosody::server_volumes(), XMPP_PORT_NAME);
     parts.labels.insert(VISITOR_NODE_LABEL.to_owned(), index);
     parts.affinity = pod::prefer_away_from(shard_pods(model, VISITORS));
+
     pod::template(&visitors.pod, parts)
 }
 
@@ -73,6 +76,7 @@ fn target(model: &ShardModel, name: String, node: i32) -> Target {
 pub(super) fn all(shard: &WiredShard<'_>) -> Vec<Object> {
     let model = shard.model;
     let Some(visitors) = &model.visitors else { return Vec::new() };
+
     let of_node = |node| -> [Object; 2] {
         let spec = StatefulSetSpec {
             replicas: Some(1),
@@ -86,5 +90,6 @@ pub(super) fn all(shard: &WiredShard<'_>) -> Vec<Object> {
             workload::stateful_set(target(model, stateful_set_name(model, node), node), spec),
         ]
     };
+
     (0..visitors.nodes).flat_map(of_node).collect()
 }

@@ -18,6 +18,7 @@ const SAFE_PER_NODE: i32 = 2000;
 /// Returns the desired state of the nodes. `model` already has the settings of Prosody, Jicofo and the web servers.
 pub(super) fn settings(input: &SpecInput<'_>, model: &ShardModel, problems: &mut Problems) -> Option<VisitorsModel> {
     let spec = input.spec.visitors.as_ref()?;
+
     let mut number = |field: &str, value: Option<i32>, default: i32, max: i32| {
         let value = value.unwrap_or(default);
         let advice = format!("must be a number from 1 to {max}");
@@ -28,10 +29,12 @@ pub(super) fn settings(input: &SpecInput<'_>, model: &ShardModel, problems: &mut
     let nodes = number("nodes", spec.nodes, 1, MAX_NODES);
     let after = number("after", spec.after, 50, MAX_PARTICIPANTS);
     let per_node = number("perNode", spec.per_node, 1000, MAX_PARTICIPANTS);
+
     if per_node > SAFE_PER_NODE {
         let advice = format!("more than {SAFE_PER_NODE} visitors can overload a node; raise 'nodes' instead");
         problems.warn(format!("{PATH}.perNode"), advice);
     }
+
     for name in VISITOR_VARIABLES.into_iter().filter(|name| model.variables.contains_key(*name)) {
         problems.add(
             format!("spec.variables.{name}"),
@@ -41,6 +44,7 @@ pub(super) fn settings(input: &SpecInput<'_>, model: &ShardModel, problems: &mut
     for variable in spec.pod.env.iter().filter(|one| ["PROSODY_MODE", "PROSODY_VISITOR_INDEX"].contains(&&*one.name)) {
         problems.add(format!("{PATH}.env"), format!("the controller sets {} for each node; remove it", variable.name));
     }
+
     if model.variables.contains_key("OCTO_BRIDGE_SELECTION_STRATEGY") {
         problems.warn(
             "spec.variables.OCTO_BRIDGE_SELECTION_STRATEGY",
@@ -53,6 +57,7 @@ pub(super) fn settings(input: &SpecInput<'_>, model: &ShardModel, problems: &mut
     if spec.pod.image.as_ref().is_none_or(String::is_empty) {
         pod.image.clone_from(&model.prosody.image);
     }
+
     login::check(input.spec, model, &pod, problems);
     Some(VisitorsModel { pod, nodes, after, per_node })
 }

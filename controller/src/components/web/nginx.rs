@@ -33,6 +33,7 @@ pub(super) fn qualify_service_names(model: &ShardModel, env: &mut [EnvVar]) {
 fn fully_qualified(model: &ShardModel, url: &str) -> Option<String> {
     let (scheme, rest) = url.split_once("://")?;
     let host = rest.split([':', '/']).next().filter(|host| !host.is_empty() && *host != "localhost")?;
+
     let domain = &model.cluster_domain;
     let qualified = if host.ends_with(".svc") {
         format!("{host}.{domain}")
@@ -41,6 +42,7 @@ fn fully_qualified(model: &ShardModel, url: &str) -> Option<String> {
     } else {
         return None;
     };
+
     Some(format!("{scheme}://{}", rest.replacen(host, &qualified, 1)))
 }
 
@@ -49,6 +51,7 @@ pub(super) fn data(model: &ShardModel) -> BTreeMap<&'static str, String> {
     // Pass on each client's own address. Otherwise Prosody would apply its per-address limits to all clients together.
     let trusted: String = model.trusted_proxies.iter().map(|net| format!("set_real_ip_from {net};\n")).collect();
     let real_ip = format!("{trusted}real_ip_header X-Forwarded-For;\nreal_ip_recursive on;\n");
+
     let visitors = visitors::nginx::content(model).map(|content| (visitors::nginx::KEY, content));
     [("open-files.conf", OPEN_FILES.to_owned()), ("real-ip.conf", real_ip)].into_iter().chain(visitors).collect()
 }
@@ -74,6 +77,7 @@ pub(super) fn files(model: &ShardModel) -> impl Iterator<Item = WebFile> {
         let mut mounts = model.web.pod.mounts.iter().map(|mount| &mount.mount_path);
         mounts.any(|mount| mount.starts_with(part) || Path::new(path).starts_with(mount))
     };
+
     let optional = all.into_iter().filter(move |(part, _, _, path)| !is_overridden(part, path));
     let visitors = model.visitors.as_ref().map(|_| ("roompin-visitors", visitors::nginx::KEY, visitors::nginx::PATH));
     let files = optional.map(|(_, volume, key, path)| (volume, key, path)).chain(visitors);

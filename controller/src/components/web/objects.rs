@@ -37,18 +37,22 @@ pub(super) fn deployment(shard: &WiredShard<'_>) -> Object {
         ("NGINX_WORKER_CONNECTIONS", nginx::CONNECTIONS),
         ("XMPP_BOSH_URL_BASE", bosh.as_str()),
     ];
+
     let mut env = shard.container_env(WEB, &defaults);
     if model.variables.contains_key("WEB_CONFIG_PREFIX") {
         let custom = env.iter_mut().filter(|variable| variable.name == "WEB_CONFIG_PREFIX");
         custom.for_each(|variable| variable.value.get_or_insert_default().insert_str(0, REJOIN_SCRIPT));
     }
     nginx::qualify_service_names(model, &mut env);
+
     let mut volumes = pod::official_volumes("16Mi");
     volumes.push(pod::empty_dir("storage", "/storage", Some("256Mi"), false));
     let files = model.web.files.iter().cloned().chain(nginx::files(model));
     volumes.extend(files.map(|file| pod::file(file.volume, &file.config_map, file.key, file.path, None)));
+
     let mut annotations = pod::safe_to_evict("run,tmp,config,storage");
     annotations.insert(FILES_CHECKSUM.to_owned(), checksum(&nginx::data(model)));
+
     let template = pod::template(
         &model.web.pod,
         Parts {
@@ -62,6 +66,7 @@ pub(super) fn deployment(shard: &WiredShard<'_>) -> Object {
             ..shard.pod_parts(WEB, env, annotations)
         },
     );
+
     // Tunnels run through these pods, so a new pod must be ready before an old one terminates.
     workload::deployment(Target::in_shard(model, WEB), model.web.replicas, Rollout::Surge, template)
 }
@@ -81,10 +86,12 @@ pub(super) fn service(model: &ShardModel, state: Option<ShardState>) -> Object {
     let mut port = service_port("http", 80);
     port.app_protocol = Some("http".to_owned());
     let mut service = cluster_ip(Target::in_shard(model, WEB), vec![port]);
+
     let labels = service.metadata.labels.get_or_insert_default();
     labels.insert(REGION_LABEL.to_owned(), model.region.clone());
     if let Some(state) = state {
         labels.insert(SHARD_STATE_LABEL.to_owned(), state.as_str().to_owned());
     }
+
     service.into()
 }
