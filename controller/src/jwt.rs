@@ -167,7 +167,8 @@ impl<'a> Token<'a> {
         let claims: Claims = serde_json::from_slice(&self.payload).map_err(|_| Error::Malformed)?;
 
         #[allow(clippy::cast_precision_loss, reason = "Unix seconds fit into an f64")]
-        let (now, leeway) = (now.as_second() as f64, LEEWAY.as_secs_f64());
+        let now = now.as_second() as f64;
+        let leeway = LEEWAY.as_secs_f64();
         match claims.exp {
             Some(exp) if now < exp + leeway => {}
             _ => return Err(Error::Expired),
@@ -179,7 +180,8 @@ impl<'a> Token<'a> {
         if !rules.audiences.is_empty() && !claims.aud.any_of(&rules.audiences) {
             return Err(Error::Audience);
         }
-        if !rules.issuers.is_empty() && !claims.iss.as_ref().is_some_and(|iss| rules.issuers.contains(iss)) {
+        let has_accepted_issuer = claims.iss.as_ref().is_some_and(|iss| rules.issuers.contains(iss));
+        if !rules.issuers.is_empty() && !has_accepted_issuer {
             return Err(Error::Issuer);
         }
 

@@ -136,7 +136,8 @@ impl SharedService {
         let Some(variable) = self.web_variable() else { return };
         let url = self.url(&model.name, &model.sample);
 
-        if *model.template.variables.entry(variable.to_owned()).or_insert_with(|| url.clone()) != url {
+        let address = model.template.variables.entry(variable.to_owned()).or_insert_with(|| url.clone());
+        if *address != url {
             let path = self.descriptor.spec_path;
             problems.warn(
                 format!("spec.variables.{variable}"),

@@ -86,8 +86,10 @@ fn networks(from: &[String], problems: &mut Problems) -> Vec<String> {
 pub(super) fn overlays(model: &JitsiModel, problems: &mut Problems) {
     let overlays = &model.sample.overlays;
     for overlay in overlays.all_pods.iter().chain(overlays.by_component.get(&Component::Prosody)) {
+        let uses_port_name =
+            model.sample.outside.is_some() && json!(overlay.patch).to_string().contains(r#""port":"xmpp-"#);
         problems.check(
-            model.sample.outside.is_none() || !json!(overlay.patch).to_string().contains(r#""port":"xmpp-"#),
+            !uses_port_name,
             &overlay.path,
             "with 'outside', Prosody's XMPP port has a different name in each shard; use 'port: 5222'",
         );

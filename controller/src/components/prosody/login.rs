@@ -45,7 +45,8 @@ impl Environment {
         let template = overlay::apply(&model.overlays, Component::Prosody, objects::template(&shard, false));
         let container = template.spec.and_then(|pod| pod.containers.into_iter().next()).unwrap_or_default();
 
-        let (mut custom, mut has_unknown_sources) = (model.variables.clone(), false);
+        let mut custom = model.variables.clone();
+        let mut has_unknown_sources = false;
         // The first source is the shared environment.
         for source in container.env_from.iter().flatten().skip(1) {
             let found = dependency::env_source(source).and_then(|one| existing?.variables.get(&(one.kind, one.name)));
@@ -167,7 +168,8 @@ pub(crate) fn inputs(spec: &JitsiShardSpec) -> Value {
 
 /// Checks the login of a shard whose components have all been validated.
 pub(crate) fn check(input: &SpecInput<'_>, model: &ShardModel, problems: &mut Problems) {
-    let (prosody, field) = (Environment::of_prosody(model, input.existing), Field::of(input.spec));
+    let prosody = Environment::of_prosody(model, input.existing);
+    let field = Field::of(input.spec);
     let path = format!("spec.{}", field.as_ref().map_or("variables", |field| field.name));
     let mut check = Check { model, prosody, field, errors: Vec::new(), warnings: Vec::new() };
 
@@ -180,7 +182,8 @@ pub(crate) fn check(input: &SpecInput<'_>, model: &ShardModel, problems: &mut Pr
 
     // Configuration that the controller cannot read may provide the login.
     let has_custom_login = check.prosody.has_custom_login(model);
-    if has_custom_login || check.prosody.has_unknown_sources || model.prosody_config.is_some() {
+    let may_have_login = has_custom_login || check.prosody.has_unknown_sources || model.prosody_config.is_some();
+    if may_have_login {
         check.warnings.append(&mut check.errors);
     }
 
@@ -198,7 +201,9 @@ struct Check<'a> {
 
 impl Check<'_> {
     fn without_login(&mut self) {
-        let (model, prosody) = (self.model, &self.prosody);
+        let model = self.model;
+        let prosody = &self.prosody;
+
         let switches = ["ENABLE_AUTH", "JICOFO_ENABLE_AUTH"].into_iter().flat_map(|name| {
             [
                 model.variables.get(name).map(String::as_str),
@@ -228,7 +233,8 @@ impl Check<'_> {
     }
 
     fn method(&mut self) {
-        let (prosody, method) = (&self.prosody, self.prosody.method());
+        let prosody = &self.prosody;
+        let method = self.prosody.method();
         if method == UNKNOWN {
             return;
         }
@@ -250,9 +256,8 @@ impl Check<'_> {
             ));
         }
 
-        if let Some((name, methods)) =
-            SETTINGS.iter().find(|(name, methods)| prosody.is_set(name) && !methods.contains(&method))
-        {
+        let ignored = SETTINGS.iter().find(|(name, methods)| prosody.is_set(name) && !methods.contains(&method));
+        if let Some((name, methods)) = ignored {
             let advice = format!(
                 "{name} is ignored, because another login is in effect; remove it, or use only AUTH_TYPE '{}'",
                 methods[0]
@@ -260,7 +265,8 @@ impl Check<'_> {
             if is_chosen { &mut self.warnings } else { &mut self.errors }.push(advice);
         }
 
-        if method == "ldap" && !(prosody.is_set("LDAP_URL") && ["ldap", UNKNOWN].contains(&prosody.get("AUTH_TYPE"))) {
+        let has_ldap_variables = prosody.is_set("LDAP_URL") && ["ldap", UNKNOWN].contains(&prosody.get("AUTH_TYPE"));
+        if method == "ldap" && !has_ldap_variables {
             self.warnings
                 .push("the image needs AUTH_TYPE 'ldap' and LDAP_URL for an LDAP login; use 'ldap' instead".to_owned());
         }
@@ -275,13 +281,14 @@ impl Check<'_> {
     }
 
     fn guests(&mut self) {
-        let (model, prosody) = (self.model, &self.prosody);
+        let model = self.model;
+        let prosody = &self.prosody;
         let uses_tokens = TOKEN_METHODS.contains(&prosody.method());
         let has_guests = may_be_true(prosody.get("ENABLE_GUESTS"));
 
-        if self.field.as_ref().is_some_and(|field| !field.admits_guests)
-            && (has_guests || (uses_tokens && may_be_true(prosody.get("JWT_ALLOW_EMPTY"))))
-        {
+        let field_refuses_guests = self.field.as_ref().is_some_and(|field| !field.admits_guests);
+        let allows_empty_tokens = uses_tokens && may_be_true(prosody.get("JWT_ALLOW_EMPTY"));
+        if field_refuses_guests && (has_guests || allows_empty_tokens) {
             self.warnings.push(
                 "ENABLE_GUESTS or JWT_ALLOW_EMPTY admits people without a login; use 'guests' instead".to_owned(),
             );
@@ -289,7 +296,8 @@ impl Check<'_> {
 
         // Prosody admits every guest. It is Jicofo, or a custom module, that keeps guests from starting a conference.
         let may_be_checked_elsewhere = prosody.is_set("XMPP_MUC_MODULES") || !model.jicofo.env_from.is_empty();
-        if has_guests && !prosody.jicofo_checks_login(model) && !prosody.waits_for_host() {
+        let guests_can_start = has_guests && !prosody.jicofo_checks_login(model) && !prosody.waits_for_host();
+        if guests_can_start {
             let advice = "guests can start conferences, because Jicofo checks no login; set ENABLE_AUTH only in 'variables', and \
                  remove JICOFO_ENABLE_AUTH";
             // A deployment can be open on purpose, and use tokens only to identify participants.

@@ -36,7 +36,8 @@ pub(super) fn dependencies(spec: &ShardTemplate) -> Vec<Dependency> {
 
 pub(super) fn settings(input: &SpecInput<'_>, model: &mut ShardModel, problems: &mut Problems) {
     let spec = input.spec;
-    let (prosody, turn) = (spec.prosody.as_ref(), spec.turn.as_ref().filter(|turn| turn.server.is_none()));
+    let prosody = spec.prosody.as_ref();
+    let turn = spec.turn.as_ref().filter(|turn| turn.server.is_none());
 
     model.turn = turn.map(|turn| {
         let (prefix, port) = if turn.tls { ("TURNS", 5349) } else { ("TURN", 3478) };

@@ -150,7 +150,9 @@ pub(super) fn custom_config(model: &JitsiModel, defaults: &Defaults, problems: &
 
     for (findings, is_error) in [(errors, is_our_release), (warnings, false)] {
         for finding in findings {
-            if !generated.iter().any(|one| (&one.field, &one.message) == (&finding.field, &finding.message)) {
+            let is_in_generated =
+                generated.iter().any(|one| (&one.field, &one.message) == (&finding.field, &finding.message));
+            if !is_in_generated {
                 let path = format!("spec.proxy.config.{}", finding.field);
                 if is_error { problems.add(path, finding.message) } else { problems.warn(path, finding.message) }
             }

@@ -49,7 +49,9 @@ pub(super) fn shard(input: &SpecInput<'_>, model: &mut ShardModel, problems: &mu
     let option = format!("\"-Djicofo.transcription.url-template={url}\"");
     let mut prepend = |path: &str, pod: &mut PodModel, name: &str, value: &str, separator: char| {
         let shared = input.spec.variables.get(name);
-        if !pod.env_from.is_empty() && shared.is_none() && pod.env.iter().all(|variable| variable.name != name) {
+        let may_override_source =
+            !pod.env_from.is_empty() && shared.is_none() && pod.env.iter().all(|variable| variable.name != name);
+        if may_override_source {
             let advice = format!(
                 "subtitles set {name}, which overrides any value from these sources; set your value in 'env' instead, \
                  or an empty value to confirm that you need none"
@@ -93,8 +95,11 @@ pub(super) fn jitsi(spec: &ShardTemplate, defaults: &Defaults, model: &mut Jitsi
 fn check_url(url: &str, problems: &mut Problems) {
     let rest = url.strip_prefix("ws://").or_else(|| url.strip_prefix("wss://"));
     let has_host = rest.is_some_and(|rest| rest.starts_with(|c| !"/?#".contains(c)));
+    let has_valid_characters =
+        url.chars().all(|c| c.is_ascii_alphanumeric() || "-._~:/?#@!$&'()*+,;=%{}[]".contains(c));
+
     problems.check(
-        has_host && url.chars().all(|c| c.is_ascii_alphanumeric() || "-._~:/?#@!$&'()*+,;=%{}[]".contains(c)),
+        has_host && has_valid_characters,
         "spec.subtitles.url",
         "must begin with ws:// or wss://, with spaces, double quotes and other special characters percent-encoded",
     );

@@ -49,7 +49,8 @@ pub(super) fn template(shard: &WiredShard<'_>, visitors: &VisitorsModel, node: i
     // The hard limit also counts Jicofo and the conference's participants, and Jicofo keeps sending visitors when all
     // nodes are full.
     let limit = (2 * i64::from(visitors.per_node) + i64::from(visitors.after)).to_string();
-    let (index, main_server) = (node.to_string(), qualified(model, &name(&model.name, Component::Prosody)));
+    let index = node.to_string();
+    let main_server = qualified(model, &name(&model.name, Component::Prosody));
     let defaults = [
         ("PROSODY_MODE", "visitors"),
         ("PROSODY_VISITOR_INDEX", index.as_str()),
