@@ -45,6 +45,7 @@ impl JsonSchema for PodOverlay {
             let rule = json!({ "rule": "false", "message": message });
             json!({ "type": "string", "x-kubernetes-validations": [rule] })
         };
+
         let keys = json!({
             "type": "object",
             "additionalProperties": { "type": "string", "nullable": true },
@@ -69,6 +70,7 @@ impl JsonSchema for PodOverlay {
             },
             "x-kubernetes-preserve-unknown-fields": true,
         });
+
         json_schema!({
             "type": "object",
             // Server-side apply would merge an overlay with its previous version, and lose its null values.

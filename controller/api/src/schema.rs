@@ -34,6 +34,7 @@ pub(crate) fn compact<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema 
 /// Removes `description` where it is a keyword, not where it is the name of a property.
 fn strip_descriptions(value: &mut Value) {
     let Value::Object(map) = value else { return };
+
     map.remove("description");
     for (key, inner) in map.iter_mut() {
         match (key.as_str(), inner) {

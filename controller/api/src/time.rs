@@ -7,11 +7,13 @@ use std::time::Duration;
 pub fn parse_time(text: &str) -> Option<Duration> {
     let mut total: u64 = 0;
     let mut digits: Option<u64> = None;
+
     for c in text.chars() {
         if let Some(digit) = c.to_digit(10) {
             digits = Some(digits.unwrap_or(0).checked_mul(10)?.checked_add(u64::from(digit))?);
             continue;
         }
+
         let unit = match c {
             's' => 1,
             'm' => 60,
@@ -21,6 +23,7 @@ pub fn parse_time(text: &str) -> Option<Duration> {
         };
         total = total.checked_add(digits.take()?.checked_mul(unit)?)?;
     }
+
     (digits.is_none() && (1..=30 * 86_400).contains(&total)).then(|| Duration::from_secs(total))
 }
 

@@ -73,6 +73,7 @@ pub(super) fn variables_allow_guests() -> Rule {
         format!("('{name}' in self.variables && self.variables['{name}'] in ['1','t','T','true','TRUE','True'])")
     };
     let [login, guests, empty_token] = ["ENABLE_AUTH", "ENABLE_GUESTS", "JWT_ALLOW_EMPTY"].map(is_true);
+
     login_rule(
         &format!(
             "has(self.jwt) || has(self.accounts) || has(self.ldap) || !has(self.variables) \

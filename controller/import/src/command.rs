@@ -99,6 +99,7 @@ impl Import {
         let Some(path) = &self.out else {
             return out.write_all(yaml.as_bytes()).map_err(|error| format!("stdout: {error}"));
         };
+
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
         file.and_then(|mut file| file.write_all(yaml.as_bytes()))
             .map_err(|error| format!("{}: {error}; choose another file with --out", path.display()))

@@ -107,6 +107,7 @@ impl Draft {
             }
             &mut parent[key]
         });
+
         let field = format!("spec.{}", field.join("."));
         if let Some(earlier) = self.origins.insert(field.clone(), origin.clone()) {
             self.report.push((earlier, if *slot == value { Verdict::Carried(field) } else { OVERRIDDEN }));
@@ -198,6 +199,7 @@ impl Draft {
     fn environment(&mut self) -> Map<String, Value> {
         let mut secrets = Map::new();
         let mut lists = BTreeMap::<&str, BTreeMap<String, Value>>::new();
+
         // Shared variables sort first, so a component's own variables replace them.
         for ((scope, name), (content, origin)) in std::mem::take(&mut self.variables) {
             let key = secret_key(scope, &name);

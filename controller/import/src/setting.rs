@@ -74,6 +74,7 @@ impl Settings {
             report.push((setting.origin, EMPTY));
             return;
         }
+
         for replaced in self.overlapping(&path) {
             report.extend(self.0.remove(&replaced).map(|old| (old.origin, OVERRIDDEN)));
         }

@@ -98,6 +98,7 @@ pub(crate) fn load(source: Option<Source>, files: &[(String, String)]) -> Result
         for (file, text) in &files {
             dotenv::parse(file, text, &mut settings, &mut report)?;
         }
+
         if !settings.0.keys().flatten().any(|name| is_jitsi_variable(name)) {
             return Err(format!("{first_file}: no variable of docker-jitsi-meet was found"));
         }
@@ -201,10 +202,12 @@ fn first_shard(all: &Settings, report: &mut Report) -> Settings {
             shards.push(format!("shard{number}"));
         }
     }
+
     let mut kept = Settings::default();
     for (path, setting) in &all.0 {
         let Some((section, rest)) = path.split_first() else { continue };
         let mut note = |verdict| report.push((setting.origin.clone(), verdict));
+
         if ["haproxy", "global", "serviceAccount"].contains(&section.as_str()) {
             kept.0.insert(path.clone(), setting.clone());
         } else if !shards.contains(section) || rest.is_empty() {

@@ -179,6 +179,7 @@ impl Reader<'_> {
             releases.push(release);
             return Ok(());
         }
+
         for child in node.children().filter(|child| !holds_values(child)) {
             self.search(child, &lineage, releases)?;
         }
