@@ -24,7 +24,8 @@ pub fn parse_time(text: &str) -> Option<Duration> {
         total = total.checked_add(digits.take()?.checked_mul(unit)?)?;
     }
 
-    (digits.is_none() && (1..=30 * 86_400).contains(&total)).then(|| Duration::from_secs(total))
+    let is_valid = digits.is_none() && (1..=30 * 86_400).contains(&total);
+    is_valid.then(|| Duration::from_secs(total))
 }
 
 /// Formats a duration with the largest possible units: `4h`, `1h30m`, or `1m30s` for 90 seconds.

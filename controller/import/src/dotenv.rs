@@ -83,7 +83,8 @@ fn assignment(line: &str) -> Option<(&str, &str)> {
 
     // The second line of a wrapped base64 secret must not appear in the report as a name.
     let may_be_secret = name.chars().any(char::is_lowercase) && matches!(raw.trim(), "" | "=");
-    (!name.is_empty() && name.chars().all(is_name_character) && !may_be_secret).then_some((name, raw))
+    let is_valid_name = !name.is_empty() && name.chars().all(is_name_character);
+    (is_valid_name && !may_be_secret).then_some((name, raw))
 }
 
 fn is_name_character(character: char) -> bool {

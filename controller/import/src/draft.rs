@@ -181,7 +181,8 @@ impl Draft {
             self.report.extend(unused.map(|(_, (_, origin))| (origin, verdict.clone())));
         }
 
-        let (Some(guests), false) = (guests, has_own_variables || may_replace_login || has_unread_variables) else {
+        let must_keep_variables = has_own_variables || may_replace_login || has_unread_variables;
+        let (Some(guests), false) = (guests, must_keep_variables) else {
             let advice = "registered users are not imported; if you have any, use 'accounts' instead of the variables";
             return self.note(&origin, Verdict::decision(advice));
         };
@@ -267,7 +268,7 @@ impl Draft {
         report.extend(origins.into_iter().map(|(field, origin)| (origin, Verdict::Carried(field))));
         report.sort();
 
-        // A section takes one line.
+        // The settings of a section share one name, so remove duplicates to report the section in one line.
         let mut seen = BTreeSet::new();
         report.retain(|(origin, verdict)| {
             origin.name.is_empty() || seen.insert((origin.file.clone(), origin.name.clone(), verdict.clone()))

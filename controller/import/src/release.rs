@@ -43,7 +43,9 @@ pub(crate) fn merge(mut releases: Vec<(usize, Release)>, report: &mut Report) ->
         let Some((release, place)) = choose(of_file.collect(), known_prefix.as_deref(), report) else { continue };
 
         // Values without a characteristic key do not show whether there is a parent chart.
-        if place.score > 0 && known_prefix.replace(place.prefix.clone()).is_some_and(|known| known != place.prefix) {
+        let has_other_parent =
+            place.score > 0 && known_prefix.replace(place.prefix.clone()).is_some_and(|known| known != place.prefix);
+        if has_other_parent {
             report.push((release.origin, Verdict::blocking(OTHER_PARENT)));
         }
         let prefix = known_prefix.as_deref().unwrap_or_default();

@@ -56,7 +56,8 @@ pub(crate) fn has_shell_variable(text: &str) -> bool {
 
 fn is_upper_case_name(text: &str) -> bool {
     let is_name_character = |c: char| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_';
-    text.len() >= 3 && text.starts_with(|first: char| first.is_ascii_uppercase()) && text.chars().all(is_name_character)
+    let starts_with_capital = text.starts_with(|first: char| first.is_ascii_uppercase());
+    text.len() >= 3 && starts_with_capital && text.chars().all(is_name_character)
 }
 
 fn between<'a>(text: &'a str, opening: &'a str, closing: &'a str) -> impl Iterator<Item = &'a str> {

@@ -328,7 +328,8 @@ fn holds_values(node: &Node) -> bool {
 /// Splits the name of a parameter at the dots that are not escaped. Returns `None` if it names an item of a list.
 fn parameter_path(name: &str) -> Option<Path> {
     let path: Path = name.replace("\\.", "\0").split('.').map(|key| key.replace('\0', ".")).collect();
-    (!name.is_empty() && !name.contains('[') && path.len() <= MAX_PARAMETER_DEPTH).then_some(path)
+    let is_supported = !name.is_empty() && !name.contains('[') && path.len() <= MAX_PARAMETER_DEPTH;
+    is_supported.then_some(path)
 }
 
 /// Converts the text of a parameter as `helm --set` does.
