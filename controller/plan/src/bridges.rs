@@ -67,11 +67,13 @@ pub fn plan(rules: &Rules, bridges: &[Bridge], now: Timestamp) -> Plan {
     let statuses: Vec<BridgeStatus<'_>> = bridges.iter().map(|bridge| state::classify(bridge, now)).collect();
     let counts = state::counts(&statuses);
     let choice = choose::choose(rules, &statuses, counts, now);
+
     let mut actions: Vec<Action> = statuses
         .iter()
         .zip(&choice.decisions)
         .flat_map(|(status, decision)| lifecycle::step(rules, &choice, status, *decision, now))
         .collect();
+
     let ended: BTreeSet<&str> = statuses
         .iter()
         .filter(|status| status.state == State::Ended)
@@ -84,6 +86,7 @@ pub fn plan(rules: &Rules, bridges: &[Bridge], now: Timestamp) -> Plan {
         .collect();
     let creations = create::create_pods(rules, &statuses, &deleted, choice.create, now);
     actions.extend(creations);
+
     Plan {
         actions,
         counts,

@@ -64,6 +64,7 @@ impl Autoscaling {
         // Shards that are still starting are counted too. Otherwise, another shard would be added after each grace
         // period for as long as no node has capacity.
         let serving_shards = (count - number(|shard| shard.active() && shard.announced && !reports_load(shard))).max(1);
+
         let demand = self.demand(shards);
         for shard in shards.iter().filter(|shard| shard.active() && reports_load(shard)) {
             samples.push(Sample { instance: shard.name.clone(), at: now, value: demand });
@@ -75,6 +76,7 @@ impl Autoscaling {
         let memory = before.map(restore_state).unwrap_or_default();
         let input = ScalingInput { model: &self.rule, memory: &memory, count, busy: 0, samples: &spread, now };
         let mut decision = scaling::decide_with_guard(&input);
+
         let scaled_up_at: Option<Timestamp> = before.and_then(|(_, status)| status.grown_at.as_ref()?.parse().ok());
         if let Some(until) = scaled_up_at
             .and_then(|scaled_up_at| scaled_up_at.checked_add(SCALE_DOWN_HOLD_PERIODS * self.rule.grace).ok())
@@ -84,6 +86,7 @@ impl Autoscaling {
             decision = scaling::decide(&ScalingInput { samples: &[], ..input });
             decision.why = format!("scaled up recently: no scale-down until {until}");
         }
+
         let (stress, options) = (demand / f64::from(serving_shards), decision.options);
         if self.rule.autoscale && options.up_quantity > 0 && stress >= BURST_FACTOR * options.up_threshold {
             let available = number(Shard::is_available_spare).min(options.max - count);
@@ -102,6 +105,7 @@ impl Autoscaling {
             let reason = if desired > change.from { "ScaledUp" } else { "ScaledDown" };
             Note::normal(reason, format!("{why}: from {} to {desired}", change.from))
         });
+
         let mut stored = GroupStatus::default();
         scaling::write_state(&decision.memory, &mut stored);
         let GroupStatus { grace_until, period, period_options, base, edge, .. } = stored;
@@ -124,6 +128,7 @@ impl Autoscaling {
             base,
             edge,
         };
+
         let spares = usize::try_from(self.spares.min(decision.options.max - desired)).unwrap_or_default();
         Outcome { desired, spares, status, note }
     }

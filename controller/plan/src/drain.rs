@@ -167,6 +167,7 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
             closed: false,
         };
     }
+
     let mut notes = Vec::new();
     let started = memory.started.unwrap_or_else(|| {
         notes.push(Note::normal(
@@ -190,9 +191,11 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
                 let since = memory.quiet_since.filter(|since| *since <= input.now).unwrap_or(input.now);
                 quiet_since = Some(since);
                 let quiet = elapsed(since, input.now);
+
                 let pinned = idle_pins(input) > 0 && input.now < deadline_at;
                 let required = if pinned { IDLE_PIN_TIMEOUT } else { QUIET_PERIOD };
                 closed = quiet >= required && (pinned || input.told == Some(ShardState::Down));
+
                 if quiet < required {
                     Progress::Waiting(format!(
                         "the shard to stay empty for another {}",
@@ -208,6 +211,7 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
             Some(obstacle) => Progress::Waiting(obstacle.waiting),
         }
     };
+
     let mut over = memory.over;
     if !over && progress.is_over() {
         over = true;
@@ -225,6 +229,7 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
     // A drained shard can get participants again, for example through an operator's pin. Reset the flag so that the
     // event is published again.
     over &= progress.is_over();
+
     Outcome {
         memory: DrainState { started: Some(started), quiet_since, over },
         progress,
@@ -244,6 +249,7 @@ pub fn evacuation(overdue: &Outcome, input: &DrainInput<'_>) -> Option<(u64, Out
     {
         return None;
     }
+
     let outcome = Outcome {
         memory: DrainState { over: false, ..overdue.memory },
         progress: Progress::Waiting(format!("{} to move to other shards", count(tunnels, "participant"))),
@@ -323,6 +329,7 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
             interrupted: "an unknown number of conferences".to_owned(),
         });
     };
+
     let (mut waiting, mut interrupted) = (Vec::new(), Vec::new());
     match &reports.conferences {
         Ok(0) => {}
@@ -337,6 +344,7 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
             interrupted.push("an unknown number of conferences, as jicofo does not respond".to_owned());
         }
     }
+
     let (mut unresponsive, mut unaware) = (Vec::new(), Vec::new());
     let (mut rooms, mut tunnels) = (0, 0);
     for proxy in &reports.proxies {
@@ -353,6 +361,7 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
             }
         }
     }
+
     if !unresponsive.is_empty() {
         waiting.push(format!("proxies to respond: {}", unresponsive.join(", ")));
         let noun = if unresponsive.len() == 1 { "proxy" } else { "proxies" };
@@ -370,6 +379,7 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
         waiting.push(format!("{} and {} at the proxies to end", count(rooms, "room"), count(tunnels, "tunnel")));
         interrupted.push(format!("{} and {} at the proxies", count(rooms, "room"), count(tunnels, "tunnel")));
     }
+
     if waiting.is_empty() {
         return None;
     }

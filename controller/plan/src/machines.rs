@@ -113,6 +113,7 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
     state.clamp_times(input.model.grace, input.now);
     observed.prune(state, input.timeouts, input.now);
     observed.assess_sidecars(state, input.timeouts, input.now);
+
     let wait = input.timeouts.initial_wait.saturating_sub(elapsed(observed.waiting_since, input.now));
     let mut plan = Plan { events: inventory::add(input, state, observed), ..Plan::default() };
     plan.events.extend(paused.then_some(Event::Paused));
@@ -125,12 +126,14 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
     if plan.summary.outage {
         observed.healthy_since = input.now;
     }
+
     let has_inventory = wait.is_zero() && (!input.provider.list || observed.list().is_some());
     if has_inventory {
         plan.events.extend(forget::forget(input, state, observed));
     }
     plan.summary.wants_list = forget::wants_list(input, state, observed);
     scale::record_samples(input, state, observed);
+
     if !has_inventory {
         plan.summary.outage &= wait.is_zero();
         plan.summary.count = i32::try_from(state.size()).unwrap_or(i32::MAX);
@@ -146,10 +149,12 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
     let mut retire = remove::unusable(input, &snapshot);
     let scaled = scale::scale(input, &snapshot, &retire);
     let finished = remove::finished(input, &snapshot);
+
     let missing = usize::try_from(scaled.target - scaled.count).unwrap_or(0);
     let needs_probe = plan.summary.outage && scaled.decision.desired > 0 && launch::needs_probe(input, &snapshot);
     let missing = missing.max(needs_probe.into());
     let (launch, limit) = launch::allowed(input, &snapshot, missing, scaled.decision.options.max);
+
     let is_full = scaled.target > scaled.decision.options.max && scaled.count >= scaled.decision.desired;
     let limit = if is_full { Some(Limit::NoRoomToReplace) } else { limit };
     let repeat = launch::repeats(input, &snapshot);
@@ -180,6 +185,7 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
         failed: snapshot.machines.iter().filter(|one| one.has_failed() && !one.is_leaving()).map(id).collect(),
         ..plan.summary
     };
+
     if !plan.summary.is_short {
         launch::expire_failed_starts(input, state);
     }
@@ -187,6 +193,7 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
     // After a dry run, the first real start must still keep the machines that it finds.
     state.keep_existing &= input.dry_run && state.scaling.heard == scaled.decision.memory.heard;
     (state.scaling, state.outdated_max) = (scaled.decision.memory, scaled.outdated_max);
+
     if !input.model.launch {
         plan.summary.limit = (scaled.count != scaled.target).then_some(Limit::Disabled);
         return plan;
@@ -199,12 +206,14 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
         plan.summary.limit = (!texts.is_empty()).then(|| Limit::DryRun(texts.join(", "))).or(plan.summary.limit);
         return plan;
     }
+
     // A failed start must be counted before its replacement is launched, because the count determines the backoff.
     let launch = if retire.iter().any(|(_, reason)| reason.is_failed_start()) { 0 } else { launch };
     for (id, reason) in retire {
         state.retire(&id, reason, input.image, input.now);
         plan.events.push(Event::Retired { id, reason });
     }
+
     // Launches take precedence, because participants may be waiting for them.
     let mut requests = input.free_requests.saturating_sub(launch);
     plan.launch = launch;

@@ -70,13 +70,16 @@ pub(super) fn choose(rules: &Rules, statuses: &[BridgeStatus<'_>], counts: Count
         waiting: Vec::new(),
         lasting: Vec::new(),
     };
+
     let max = rules.max.max(0);
     let (desired, free_slots) = (rules.desired.clamp(0, max), (max - counts.living()).max(0));
     let mut chooser = Chooser { rules, statuses, now, desired, free_slots, undrained: 0, choice };
+
     chooser.remove_requested();
     if rules.launch {
         chooser.remove_unusable();
     }
+
     let target = desired + if rules.launch { chooser.surge() } else { 0 };
     let need = target - chooser.counted();
     if need > 0 {
@@ -84,12 +87,14 @@ pub(super) fn choose(rules: &Rules, statuses: &[BridgeStatus<'_>], counts: Count
     } else if need < 0 && rules.launch {
         chooser.shrink(-need);
     }
+
     if rules.launch {
         chooser.replace();
     }
     if desired > 0 && chooser.choice.ready == 0 {
         chooser.keep_one_active();
     }
+
     chooser.resolve_port_conflicts();
     chooser.choice
 }
@@ -112,6 +117,7 @@ impl<'a> Chooser<'a> {
             (BridgeDecision::Drain(_) | BridgeDecision::Delete, State::Active) => self.choice.ready -= 1,
             _ => {}
         }
+
         self.choice.decisions[index] = decision;
     }
 
@@ -171,6 +177,7 @@ impl<'a> Chooser<'a> {
                 need -= 1;
             }
         }
+
         // The number of missing bridges, not counting the extra ones allowed for replacements. If no pod can be
         // created, an outdated bridge is better than none.
         let mut shortfall = need - (target - self.desired);
@@ -181,6 +188,7 @@ impl<'a> Chooser<'a> {
                 (need, shortfall) = (need - 1, shortfall - 1);
             }
         }
+
         if need <= 0 {
             return;
         }
@@ -192,9 +200,11 @@ impl<'a> Chooser<'a> {
             self.choice.waiting.push(format!("requires {what}"));
             return;
         }
+
         self.choice.wait = true;
         let backing_off = total(self.statuses.iter().filter(|status| create::in_backoff(status, self.now)));
         self.choice.create = (need.min(self.free_slots) - backing_off).max(0);
+
         if need > self.free_slots && shortfall > 0 {
             let leaving = total(self.statuses.iter().filter(|status| status.living() && !status.counted()));
             self.choice.waiting.push(format!(
@@ -227,18 +237,22 @@ impl<'a> Chooser<'a> {
                 Reverse(status.bridge.created),
             )
         });
+
         for (index, status) in victims {
             if excess == 0 {
                 return;
             }
+
             // Keep the last active bridge while it may have participants.
             let last = status.state == State::Active && self.choice.ready <= 1;
             if last && (self.desired > 0 || status.people() != Some(0)) {
                 continue;
             }
+
             self.set_decision(index, self.removal(status, reason::SCALE_DOWN));
             excess -= 1;
         }
+
         if excess > 0 {
             self.choice.waiting.push(format!(
                 "cannot scale down by {excess}: the pods are protected, or the last active one may have participants"
@@ -254,6 +268,7 @@ impl<'a> Chooser<'a> {
         if to_replace.is_empty() {
             return;
         }
+
         to_replace.sort_by_key(|(_, status)| {
             let protected = status.bridge.memory.protected_until.is_some_and(|until| until > self.now);
             (
@@ -264,11 +279,13 @@ impl<'a> Chooser<'a> {
                 Reverse(status.bridge.created),
             )
         });
+
         // An empty bridge can free its resources immediately. For a bridge with participants, wait until the scheduling
         // timeout in case a node is added for its replacement.
         let (full, blocked) = (self.blocked(Duration::ZERO), self.blocked(SCHEDULING_TIMEOUT));
         let frees_capacity =
             full && self.unschedulable_bridges().all(|status| status.bridge.obstacle != Obstacle::Nodes);
+
         let mut in_place = self.in_place();
         let (mut outdated_left, mut cordoned_left) = (0, 0);
         for (index, status) in to_replace {
@@ -286,6 +303,7 @@ impl<'a> Chooser<'a> {
                 // at a time.
                 (frees_capacity && empty && !in_place).then_some(reason::IN_PLACE)
             };
+
             if let Some(why) = why {
                 in_place |= why == reason::IN_PLACE;
                 self.set_decision(index, BridgeDecision::Drain(why));
@@ -295,6 +313,7 @@ impl<'a> Chooser<'a> {
                 outdated_left += i32::from(full);
             }
         }
+
         self.report_blocked(outdated_left, cordoned_left, frees_capacity);
     }
 
@@ -321,6 +340,7 @@ impl<'a> Chooser<'a> {
             })
             .filter(|(_, status)| status.people().map_or(!expected_ready, |participants| participants > 0))
             .max_by_key(|(_, status)| (status.people(), status.fits(), Reverse(status.bridge.created)));
+
         match in_use {
             Some((index, _)) if self.undrained == 0 => self.set_decision(index, BridgeDecision::Undrain),
             _ => self.choice.hold = expected_ready,
@@ -334,6 +354,7 @@ impl<'a> Chooser<'a> {
         } else {
             format!("the maximum of {} pods is reached", self.rules.max)
         };
+
         if cordoned > 0 {
             self.choice.lasting.push(Note::warning(
                 NODE_DRAIN_BLOCKED,
@@ -385,6 +406,7 @@ impl<'a> Chooser<'a> {
         let may_retry =
             self.rules.launch && status.state == State::Starting && status.bridge.obstacle == Obstacle::Port;
         let (ports, port) = self.rules.ports.zip(status.bridge.port).filter(|_| may_retry)?;
+
         let is_unscheduled = |other: &&BridgeStatus<'_>| match other.bridge.pod {
             PodPhase::Unschedulable(_) => true,
             PodPhase::Pending => other.bridge.node.is_none(),
@@ -393,6 +415,7 @@ impl<'a> Chooser<'a> {
         let (waiting, placed): (Vec<&BridgeStatus<'_>>, Vec<&BridgeStatus<'_>>) =
             self.statuses.iter().filter(|other| other.living()).partition(is_unscheduled);
         let placed: Vec<i32> = placed.into_iter().filter_map(|other| Some(other.bridge.port?.number)).collect();
+
         // Only the pod with the highest port tries further ports. If all pods did so, they would keep conflicting with
         // each other.
         let ahead = waiting.into_iter().filter_map(|other| Some((other.bridge.port?, &other.bridge.name)));

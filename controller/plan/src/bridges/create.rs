@@ -51,6 +51,7 @@ pub(super) fn create_pods(
 ) -> Vec<Action> {
     let taken: BTreeSet<&str> =
         statuses.iter().map(|status| status.bridge.name.as_str()).filter(|name| !deleted.contains(name)).collect();
+
     let attempt = statuses
         .iter()
         .filter(|status| elapsed(status.bridge.created, now) < STARTUP_FAILURE_WINDOW)
@@ -61,11 +62,13 @@ pub(super) fn create_pods(
         .max()
         .unwrap_or(0)
         .min(MAX_ATTEMPTS);
+
     let mut ports: Vec<i32> = statuses
         .iter()
         .filter(|status| status.living())
         .filter_map(|status| Some(status.bridge.port?.number))
         .collect();
+
     // Ordinals stay below the maximum number of pods, so a controller with a stale view cannot exceed that maximum: the
     // name that it chooses would already be in use.
     (0..rules.max)

@@ -49,6 +49,7 @@ pub(super) fn step(
     let bridge = status.bridge;
     let drain_state = clamp_to_now(bridge, now);
     let mut lifecycle = Lifecycle { rules, choice, status, now, drain_state, commands: Vec::new(), note: None };
+
     match status.state {
         State::Ended => lifecycle.ended(),
         State::Lost => lifecycle.lost(),
@@ -65,6 +66,7 @@ pub(super) fn step(
             _ => lifecycle.keep_active(),
         },
     }
+
     lifecycle.finish()
 }
 
@@ -94,6 +96,7 @@ impl Lifecycle<'_> {
                 memory: self.drain_state,
             });
         }
+
         actions.extend(self.commands);
         actions.extend(self.note.map(|note| Action::Note { about: Some(bridge.name.clone()), note }));
         actions
@@ -108,6 +111,7 @@ impl Lifecycle<'_> {
         if self.status.bridge.deleting || (self.choice.wait && super::create::in_backoff(self.status, self.now)) {
             return;
         }
+
         let name = self.name();
         let note = if self.status.bridge.pod == PodPhase::Failed {
             Note::warning("BridgeFailed", format!("{name} failed and is deleted"))
@@ -153,6 +157,7 @@ impl Lifecycle<'_> {
         self.drain_state.reason = Some(why.to_owned());
         self.drain_state.quiet_since = None;
         self.commands.push(Action::Drain { name: self.name() });
+
         let text = if why == reason::IN_PLACE {
             format!("{} is empty and stops before its replacement starts: no capacity for both", self.name())
         } else {
@@ -168,6 +173,7 @@ impl Lifecycle<'_> {
         let number = port.number;
         let text =
             format!("{name} is recreated with port {number}, because port {taken} is in use on every suitable node");
+
         self.delete(0, Some(Note::normal("PortTaken", text)));
         self.commands.push(Action::Create {
             name,
@@ -189,10 +195,12 @@ impl Lifecycle<'_> {
         if self.status.nobody() {
             return self.delete(DELETE_GRACE_SECS, None);
         }
+
         let bridge = self.status.bridge;
         if self.drain_state.reason.as_deref() == Some(reason::ASKED) && !bridge.asked {
             self.drain_state.reason = Some(reason::SCALE_DOWN.to_owned());
         }
+
         let started = self.drain_state.drain_since.unwrap_or(self.now);
         let drained = self.track_quiet_period(started);
         let deadline_passed = elapsed(started, self.now) >= self.rules.deadline_of(self.status.bridge);
@@ -200,12 +208,14 @@ impl Lifecycle<'_> {
             if deadline_passed && !drained && self.moves_at_deadline() {
                 self.move_participants();
             }
+
             self.drain_state.shutdown_since = Some(self.now);
             self.commands.push(Action::Shutdown { name: self.name() });
             let text = if drained { "is empty and shuts down" } else { "reached its drain deadline and shuts down" };
             self.note = Some(Note::normal("BridgeDrained", format!("{} {text}", self.name())));
             return;
         }
+
         let reports_drain = self.status.fresh.is_some_and(|report| report.drain == Some(true));
         if !reports_drain {
             self.commands.push(Action::Drain { name: self.name() });
@@ -225,6 +235,7 @@ impl Lifecycle<'_> {
             self.drain_state.quiet_since = None;
             return false;
         };
+
         let quiet = *self.drain_state.quiet_since.get_or_insert(self.now);
         self.is_replaced_in_place() || elapsed(quiet, at.min(self.now)) >= QUIET_PERIOD
     }
@@ -251,13 +262,16 @@ impl Lifecycle<'_> {
         if self.status.nobody() {
             return self.delete(DELETE_GRACE_SECS, None);
         }
+
         let shutdown_requested = self.drain_state.shutdown_since.is_some();
         let stopped = *self.drain_state.shutdown_since.get_or_insert(self.now);
         let started = *self.drain_state.drain_since.get_or_insert(self.now);
         self.drain_state.reason.get_or_insert_with(|| reason::STOPPED.to_owned());
+
         let fresh = self.status.fresh;
         let reports_shutdown =
             fresh.is_some_and(|report| report.graceful_shutdown == Some(true) || report.shutting_down == Some(true));
+
         // A bridge in graceful shutdown accepts no new conferences, so once empty it stays empty, even if it stops
         // reporting. The exception is a restarted process, which has lost the shutdown request.
         let reported_after_request = fresh.is_some_and(|report| report.at.is_some_and(|at| at >= stopped));
@@ -265,6 +279,7 @@ impl Lifecycle<'_> {
             self.status.bridge.started.map(|started| started + SignedDuration::from_secs(MAX_CLOCK_SKEW_SECS));
         self.drain_state.quiet_since =
             self.drain_state.quiet_since.filter(|quiet| restarted_at.is_none_or(|restarted_at| restarted_at <= *quiet));
+
         match fresh.and_then(|report| report.endpoints) {
             Some(0) if reports_shutdown && reported_after_request => {
                 self.drain_state.quiet_since =
@@ -274,8 +289,10 @@ impl Lifecycle<'_> {
             None => {}
             Some(_) => self.drain_state.quiet_since = None,
         }
+
         let quiet = self.drain_state.quiet_since.filter(|quiet| *quiet >= stopped);
         let empty = quiet.is_some();
+
         // The bridge is empty and accepts no participants. Its process exits within a minute, but with some images the
         // container keeps running and may start a new bridge that is not draining.
         let last = fresh.filter(|report| reports_shutdown && report.endpoints == Some(0)).and_then(|report| report.at);
@@ -286,6 +303,7 @@ impl Lifecycle<'_> {
             let text = format!("{} is empty and is deleted", self.name());
             return self.delete(DELETE_GRACE_SECS, Some(Note::normal("BridgeEnded", text)));
         }
+
         let deadline_passed = elapsed(started, self.now) >= self.rules.deadline_of(self.status.bridge);
         if elapsed(stopped, self.now) >= self.rules.stop_deadline && (empty || deadline_passed) {
             let note = if empty {
@@ -300,6 +318,7 @@ impl Lifecycle<'_> {
             };
             return self.delete(DELETE_GRACE_SECS, Some(note));
         }
+
         if shutdown_requested && !reports_shutdown {
             self.commands.push(Action::Shutdown { name: self.name() });
         }
@@ -315,6 +334,7 @@ impl Lifecycle<'_> {
             (None, Some(participants)) => format!("{} at its last report", count(participants, "participant")),
             (None, None) => "an unknown number of participants".to_owned(),
         };
+
         let text = format!(
             "{} is deleted after {} of draining, with {remaining}",
             self.name(),

@@ -18,6 +18,7 @@ pub(super) fn waiting(
     now: Timestamp,
 ) -> Vec<String> {
     let mut messages = choice.waiting.clone();
+
     let unschedulable = statuses.iter().filter_map(|status| match status.bridge.pod {
         PodPhase::Unschedulable(then) => Some(elapsed(then, now)),
         _ => None,
@@ -33,6 +34,7 @@ pub(super) fn waiting(
         let why = port.map(|port| format!(": port {port} is in use")).unwrap_or_default();
         messages.push(format!("{} unschedulable for {}{why}", count(number, "pod"), format_duration(longest)));
     }
+
     messages.extend(choice.lasting.iter().map(|note| note.text.clone()));
     let crashing = names(statuses, |status| matches!(status.bridge.pod, PodPhase::Crashing(_)));
     messages.extend(crashing.map(|names| format!("{names} in a crash loop")));
@@ -40,15 +42,18 @@ pub(super) fn waiting(
     messages.extend(stuck.map(|names| format!("{names} not ready for too long")));
     let lost = names(statuses, |status| status.state == State::Lost);
     messages.extend(lost.map(|names| format!("the node of {names} is gone")));
+
     if messages.is_empty() && choice.ready == 0 && rules.desired > 0 {
         messages.push("no pod is ready yet".to_owned());
     }
+
     let unresponsive = names(statuses, |status| {
         status.state == State::Active && status.fresh.is_none() && elapsed(status.bridge.created, now) > MAX_REPORT_AGE
     });
     messages.extend(unresponsive.map(|names| format!("{names} is ready but not reporting")));
     let unhealthy = names(statuses, |status| status.fresh.is_some_and(|report| report.healthy == Some(false)));
     messages.extend(unhealthy.map(|names| format!("{names} reported an unhealthy status")));
+
     messages.extend(describe_draining(rules, statuses, now));
     messages
 }
@@ -64,6 +69,7 @@ fn describe_draining(rules: &Rules, statuses: &[BridgeStatus<'_>], now: Timestam
         .filter_map(|status| Some((status.bridge.memory.drain_since?, rules.deadline_of(status.bridge))))
         .map(|(then, deadline)| deadline.saturating_sub(elapsed(then, now)))
         .max();
+
     let number = u64::try_from(leaving.len()).ok().filter(|number| *number > 0)?;
     let mut text = format!("{number} draining or stopping with {}", count(known, "participant"));
     if unknown > 0 {
@@ -80,6 +86,7 @@ fn names(statuses: &[BridgeStatus<'_>], predicate: impl Fn(&BridgeStatus<'_>) ->
         statuses.iter().filter(|status| predicate(status)).map(|status| status.bridge.name.as_str()).collect();
     let more = names.len().saturating_sub(MAX_NAMES);
     let named = names.iter().take(MAX_NAMES).copied().collect::<Vec<_>>().join(", ");
+
     match (names.is_empty(), more) {
         (true, _) => None,
         (false, 0) => Some(named),

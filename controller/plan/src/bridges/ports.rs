@@ -61,6 +61,7 @@ impl Ports {
     pub(super) fn alternative(self, taken: Port, placed: &[i32], leads: bool, waited: Duration) -> Option<Port> {
         let used = self.used(placed);
         let is_used = |port: &i32| used.contains_key(port);
+
         if used.len() >= self.most {
             return (!is_used(&taken.number)).then(|| self.next(placed));
         }
@@ -72,6 +73,7 @@ impl Ports {
             // pod since then.
             return Some(self.next(placed));
         }
+
         // A lower port was in use when it was tried, but it may be free by now, so try it again after the timeout.
         let retry_lower =
             || (self.first..taken.number).find(|port| !is_used(port)).filter(|_| waited >= SCHEDULING_TIMEOUT);

@@ -160,6 +160,7 @@ pub(super) fn classify(bridge: &Bridge, now: Timestamp) -> BridgeStatus<'_> {
     });
     let reports_shutdown =
         fresh.is_some_and(|report| report.graceful_shutdown == Some(true) || report.shutting_down == Some(true));
+
     let state = if matches!(bridge.pod, PodPhase::Succeeded | PodPhase::Failed) {
         State::Ended
     } else if bridge.lost.is_some() && fresh.is_none() {

@@ -24,6 +24,7 @@ pub(super) fn forget(input: &Input<'_>, state: &mut GroupState, observed: &mut O
         snapshot.machines.iter().filter_map(|machine| removal(input, &snapshot, machine)).collect();
     events.extend(room_for_probe(input, &snapshot));
     let has_list = input.provider.list && !snapshot.has_wrong_list();
+
     let mut expired_launches = Vec::new();
     for (name, launch) in &state.launches {
         let last_call = match observed.launches.get(name) {
@@ -43,6 +44,7 @@ pub(super) fn forget(input: &Input<'_>, state: &mut GroupState, observed: &mut O
             expired_launches.push((name.clone(), launch.started));
         }
     }
+
     for event in &events {
         let (Event::Removed { id } | Event::Lost { id }) = event else { continue };
         observed.sidecars.remove(id);
@@ -54,6 +56,7 @@ pub(super) fn forget(input: &Input<'_>, state: &mut GroupState, observed: &mut O
             state.count_failed_start(record.created, input.image, input.now);
         }
     }
+
     for (name, started) in expired_launches {
         state.launches.remove(&name);
         // Without a list, the launch may have created a machine that never reported. A few failures must not block a
@@ -78,14 +81,17 @@ fn removal(input: &Input<'_>, snapshot: &Snapshot<'_>, machine: &Machine<'_>) ->
     let Machine { id, record, .. } = *machine;
     let removed = || Event::Removed { id: id.to_owned() };
     let lost = || Event::Lost { id: id.to_owned() };
+
     if machine.follows_list(input.provider) {
         if record.deleted.is_some() {
             return machine.listed.is_none().then(removed);
         }
+
         let is_gone = snapshot.has_deleted_itself(machine) || (!machine.reporting && snapshot.is_absent(machine));
         if !is_gone || snapshot.has_wrong_list() {
             return None;
         }
+
         // The list has been wrong about this machine, so it must first show that it finds others like it.
         let is_proof = |other: &Machine<'_>| other.listed.is_some() && other.record.created >= record.created;
         return match record.unlisted {
@@ -100,12 +106,14 @@ fn removal(input: &Input<'_>, snapshot: &Snapshot<'_>, machine: &Machine<'_>) ->
             }
         };
     }
+
     if record.deleted.is_some() {
         return Some(removed());
     }
     if machine.reporting {
         return None;
     }
+
     if machine.is_deletable(input.provider) {
         // A delete script may fail because the machine has deleted itself.
         let is_blocked = snapshot.observed.deletion_is_failing(id);
@@ -115,12 +123,14 @@ fn removal(input: &Input<'_>, snapshot: &Snapshot<'_>, machine: &Machine<'_>) ->
     if machine.is_confirmed() {
         return Some(removed());
     }
+
     if record.is_starting() {
         // The record counts towards the maximum until a later machine shows that launches work. Otherwise a broken
         // image would cause launches without end, and nothing would delete the machines.
         let is_superseded = || snapshot.machines.iter().any(|one| one.reporting && one.record.created > record.created);
         return (record.failed_to_start() && is_superseded()).then(lost);
     }
+
     if machine.silence < input.timeouts.silence {
         return None;
     }
@@ -138,6 +148,7 @@ fn room_for_probe(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Option<Event> {
         !snapshot.state.launches.is_empty() || snapshot.machines.iter().any(|one| one.phase() == Phase::Starting);
     let is_candidate = |one: &&Machine<'_>| one.phase() == Phase::Silent && one.silence >= OUTAGE_TIMEOUT;
     let machine = snapshot.machines.iter().find(is_candidate)?;
+
     (!input.provider.list && is_full && !is_probing && snapshot.is_outage())
         .then(|| Event::Lost { id: machine.id.to_owned() })
 }
@@ -149,6 +160,7 @@ pub(super) fn wants_list(input: &Input<'_>, state: &GroupState, observed: &Obser
         let is_unlisted = machine.listed.is_none() && machine.follows_list(input.provider);
         is_unlisted || fell_silent || machine.record.deleted.is_some()
     };
+
     input.provider.list
         && (observed.list().is_none()
             || !state.launches.is_empty()

@@ -41,6 +41,7 @@ pub(super) fn add(input: &Input<'_>, state: &mut GroupState, observed: &Observed
     if let Some(list) = observed.list() {
         apply_list(state, list, input.now, &mut events);
     }
+
     // A sidecar can report before its launch call returns, or before the first list shows its machine.
     let is_complete = Observed::running(&observed.launches) == 0 && (!input.provider.list || observed.list().is_some());
     if input.provider.adopts && is_complete {
@@ -57,6 +58,7 @@ pub(super) fn add(input: &Input<'_>, state: &mut GroupState, observed: &Observed
     state.failed_starts.take_if(|failed| failed.image != input.image);
     apply_reports(input, state, observed, &mut events);
     note_doubts(input, state, observed);
+
     // Machines without a record show that the stored state is outdated, and so is its desired count.
     state.keep_existing |= !observed.decided && events.iter().any(|event| matches!(event, Event::Adopted { .. }));
     events
@@ -70,11 +72,13 @@ fn apply_reports(input: &Input<'_>, state: &mut GroupState, observed: &Observed,
             continue;
         }
         record.possibly_reported = None;
+
         // A sidecar can report before its instance has started, so only statistics show that the image works. Some
         // sidecars never send any.
         let has_started = sidecar.report.is_some() || elapsed(record.created, input.now) >= input.timeouts.startup;
         let works = has_started && sidecar.is_stable(input.timeouts);
         state.failed_starts.take_if(|failed| works && record.origin != Origin::Listed && record.created >= failed.last);
+
         if sidecar.stopping_since.is_some() {
             if let Some(shutdown) = &mut record.shutdown {
                 shutdown.acknowledged.get_or_insert(input.now);
@@ -82,6 +86,7 @@ fn apply_reports(input: &Input<'_>, state: &mut GroupState, observed: &Observed,
         } else if record.deleted.is_none() && record.shutdown.take_if(|one| one.reason.is_silence()).is_some() {
             events.push(Event::Recovered { id: id.clone() });
         }
+
         // A sidecar caches its statistics, so the first report after a true confirmation can still show use.
         let is_stopping = sidecar.stopping_since.is_some();
         record.confirmed.take_if(|at| {
@@ -98,6 +103,7 @@ fn note_doubts(input: &Input<'_>, state: &mut GroupState, observed: &Observed) {
     let shared = snapshot.machines.iter().filter(|one| one.reporting).filter_map(|one| one.sidecar?.shared_since());
     let newest = snapshot.unmatched_sidecars().map(|(_, since, _)| since).chain(shared).max();
     let is_any_used = snapshot.unmatched_sidecars().any(|(.., in_use)| in_use);
+
     let doubts = |machine: &Machine<'_>| {
         let has_reported = machine.sidecar.map(|one| one.last_seen) >= observed.list().map(|list| list.requested);
         let is_dropped = machine.follows_list(input.provider) && has_reported && snapshot.is_absent(machine);
@@ -116,6 +122,7 @@ fn note_doubts(input: &Input<'_>, state: &mut GroupState, observed: &Observed) {
         };
         (is_dropped, may_report && !machine.reporting && machine.record.origin != Origin::Reported)
     };
+
     let doubts: Vec<_> = snapshot.machines.iter().map(doubts).collect();
     for (record, (is_dropped, may_report)) in state.machines.values_mut().zip(doubts) {
         if is_dropped {
@@ -141,6 +148,7 @@ fn apply_calls(state: &mut GroupState, observed: &Observed, events: &mut Vec<Eve
             _ => {}
         }
     }
+
     for (id, call) in &observed.deletions {
         if let (Call::Finished(Outcome::Done(_), at), Some(record)) = (call, state.machines.get_mut(id)) {
             record.deleted = Some(*at);
@@ -153,11 +161,13 @@ fn apply_calls(state: &mut GroupState, observed: &Observed, events: &mut Vec<Eve
 fn complete_launch(state: &mut GroupState, name: &str, id: &str, origin: Origin, at: Timestamp) -> Option<Event> {
     let launch = state.launches.remove(name)?;
     let record = state.machines.entry(id.to_owned()).or_insert_with(|| Record::new(name, origin, at));
+
     (record.name, record.origin) = (name.to_owned(), origin);
     (record.created, record.requested, record.protected_until) = (at, Some(launch.started), launch.protected_until);
     record.configuration = launch.configuration;
     record.replace = launch.replace;
     record.unlisted = (origin == Origin::Launched).then_some(Unlisted::Never);
+
     Some(Event::Launched { id: id.to_owned() })
 }
 
@@ -176,6 +186,7 @@ fn apply_list(state: &mut GroupState, list: &List, now: Timestamp, events: &mut 
                 state.machines.insert(id.clone(), record);
             }
         }
+
         match state.machines.get_mut(id) {
             Some(record) if record.origin == Origin::Reported => {
                 (record.name, record.origin) = (listed.name.clone(), Origin::Listed);
@@ -195,6 +206,7 @@ fn adopt(input: &Input<'_>, state: &mut GroupState, id: &str, sidecar: &Sidecar)
     if state.machines.contains_key(state.machine_id(id, name)) || state.machines.len() >= MAX_SIDECARS {
         return None;
     }
+
     let named_launch = state.launches.keys().find(|launch| *launch == id || Some(launch.as_str()) == name);
     if input.provider.list {
         if named_launch.is_some() {
@@ -207,6 +219,7 @@ fn adopt(input: &Input<'_>, state: &mut GroupState, id: &str, sidecar: &Sidecar)
         if let Some(launch) = named_launch.or(earlier.map(|(name, _)| name)).cloned() {
             return complete_launch(state, &launch, id, Origin::Reported, input.now);
         }
+
         // A delete script needs the ID that the launch script printed, so that ID is never replaced.
         let is_candidate = |record: &Record| {
             !input.provider.delete
@@ -220,6 +233,7 @@ fn adopt(input: &Input<'_>, state: &mut GroupState, id: &str, sidecar: &Sidecar)
             return Some(Event::Adopted { id: id.to_owned() });
         }
     }
+
     state.machines.insert(id.to_owned(), Record::new(name.unwrap_or(id), Origin::Reported, input.now));
     Some(Event::Adopted { id: id.to_owned() })
 }

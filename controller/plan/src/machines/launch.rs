@@ -92,21 +92,25 @@ pub(super) fn allowed(input: &Input<'_>, snapshot: &Snapshot<'_>, missing: usize
     if missing == 0 {
         return (0, None);
     }
+
     let (state, observed) = (snapshot.state, snapshot.observed);
     let group_max = usize::try_from(max).unwrap_or(0);
     let mut limits = Vec::new();
     if !snapshot.has_current_list(input.provider) {
         limits.push((0, Limit::NoList));
     }
+
     // A sidecar without a record is a further machine, unless it runs on one that does not report.
     let unrecorded = snapshot.unmatched_sidecars().filter(|(id, ..)| !state.machines.contains_key(*id)).count();
     let existing = state.size().max(unrecorded + snapshot.machines.iter().filter(|one| one.reporting).count());
     limits.push((group_max.saturating_sub(existing), Limit::Maximum(max)));
     limits.push((input.free_machines, Limit::MaxMachines));
+
     let untracked = snapshot.untracked();
     if input.max_untracked.is_some_and(|limit| untracked >= limit.min(group_max + 1)) {
         limits.push((0, Limit::Untracked(untracked)));
     }
+
     if let Some(failed) = state.failed_starts.as_ref().filter(|failed| failed.count >= MAX_FAILED_STARTS) {
         let delay = backoff(START_BACKOFF, failed.count - MAX_FAILED_STARTS);
         let is_probe = |machine: &Machine<'_>| {
@@ -120,6 +124,7 @@ pub(super) fn allowed(input: &Input<'_>, snapshot: &Snapshot<'_>, missing: usize
         let is_due = !is_probing && elapsed(failed.last, input.now) >= delay;
         limits.push((usize::from(is_due), Limit::FailedStarts(delay)));
     }
+
     if let (rounds @ 1.., last) = observed.failed_calls
         && (!observed.lacks_capacity || rounds.is_multiple_of(MAX_DOMAINS))
     {
@@ -127,6 +132,7 @@ pub(super) fn allowed(input: &Input<'_>, snapshot: &Snapshot<'_>, missing: usize
         limits.extend((elapsed(last, input.now) < delay).then_some((0, Limit::FailedCalls(delay))));
     }
     limits.push((input.free_requests, Limit::Throttled));
+
     let tightest = limits.into_iter().filter(|(number, _)| *number < missing).min_by_key(|(number, _)| *number);
     let number = tightest.as_ref().map_or(missing, |(number, _)| *number);
     let free_calls = MAX_CONCURRENT_LAUNCHES.saturating_sub(Observed::running(&observed.launches));
@@ -138,6 +144,7 @@ pub(super) fn repeats(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Vec<String>
     if !input.provider.repeat_launch || !snapshot.has_current_list(input.provider) {
         return Vec::new();
     }
+
     let due = snapshot.state.launches.iter().filter(|(name, launch)| {
         let is_unknown = match snapshot.observed.launches.get(*name) {
             Some(Call::Finished(Outcome::Uncertain, at)) => elapsed(*at, input.now) >= REPEAT_DELAY,

@@ -218,6 +218,7 @@ impl Observed {
     pub(super) fn detect_pause(&mut self, timeouts: &Timeouts, now: Timestamp) -> bool {
         let previous = std::mem::replace(&mut self.planned, now);
         let paused = now.duration_since(previous).unsigned_abs() > timeouts.pause;
+
         if paused {
             (self.since, self.waiting_since, self.healthy_since) = (now, now, now);
             self.discard_lists();
@@ -243,12 +244,14 @@ impl Observed {
     pub fn launch_finished(&mut self, name: &str, outcome: Outcome, now: Timestamp) {
         let Some(call) = self.launches.get_mut(name) else { return };
         let Call::Running { repeated, round } = *call else { return };
+
         self.failed_calls = match outcome {
             Outcome::Done(_) => (0, now),
             _ => (self.failed_calls.0.max(round.saturating_add(1)), now),
         };
         self.lacks_capacity = outcome == Outcome::NoCapacity;
         let outcome = if self.lacks_capacity { Outcome::Refused } else { outcome };
+
         // The refusal of a repeated call does not prove that the first call failed.
         *call = Call::Finished(if repeated && outcome == Outcome::Refused { Outcome::Uncertain } else { outcome }, now);
     }
@@ -287,6 +290,7 @@ impl Observed {
             let is_unmatched = || state.machine_id(id, sidecar.name.as_deref()) == id;
             state.machines.contains_key(id) || (elapsed(sidecar.last_seen, now) < timeouts.silence && is_unmatched())
         });
+
         // If the clock was set back, these periods start again instead of lasting until the clock has caught up.
         let calls = self.launches.values_mut().chain(self.deletions.values_mut()).filter_map(|call| match call {
             Call::Finished(_, at) => Some(at),

@@ -107,6 +107,7 @@ pub(super) fn finished(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Finished {
         if !is_due || (needs_silent && machine.is_unreachable()) {
             continue;
         }
+
         if machine.is_deletable(input.provider) {
             finished.undeletable.extend(snapshot.observed.deletion_is_failing(&id).then(|| id.clone()));
 

@@ -38,6 +38,7 @@ pub(super) struct Scaled {
 pub(super) fn record_samples(input: &Input<'_>, state: &GroupState, observed: &mut Observed) {
     let mut samples = std::mem::take(&mut observed.samples);
     let snapshot = Snapshot::new(state, observed, input.timeouts, input.now);
+
     for machine in snapshot.machines.iter().filter(|machine| !machine.is_leaving()) {
         let Some(report) = machine.report().filter(|_| machine.sidecar.is_some_and(Sidecar::serves_shards)) else {
             continue;
@@ -52,6 +53,7 @@ pub(super) fn record_samples(input: &Input<'_>, state: &GroupState, observed: &m
             samples.push(Sample { instance: machine.id.to_owned(), at, value });
         }
     }
+
     samples.retain(|id| snapshot.machine(id).is_some_and(|machine| !machine.is_leaving()));
     samples.prune(retention(input.model), input.now);
     observed.samples = samples;
@@ -65,6 +67,7 @@ pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(Str
     };
     let (failed, staying): (Vec<&Machine<'_>>, Vec<_>) =
         snapshot.machines.iter().filter(stays).partition(|one| one.has_failed());
+
     let reports = || staying.iter().filter(|machine| machine.works()).filter_map(|machine| machine.report());
     let [idle, busy] =
         [Busy::Idle, Busy::Busy].map(|state| to_i32(reports().filter(|one| one.busy == Some(state)).count()));
@@ -101,6 +104,7 @@ pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(Str
     if outdated_max.is_some() {
         decision.why = format!("found more machines than maxDesired ({max}); those in use stay until it is changed");
     }
+
     let surplus = surplus(input, snapshot, &staying, decision.desired, outdated_max.is_some())
         .into_iter()
         .map(|one| (one.id.to_owned(), Reason::ScaleDown));
@@ -108,6 +112,7 @@ pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(Str
     let replaced =
         replaced(snapshot, failed, working, &decision).into_iter().map(|one| (one.id.to_owned(), Reason::Unhealthy));
     let retire = surplus.chain(replaced).collect();
+
     let (sum, number) =
         reports().filter_map(|one| one.stress).fold((0.0, 0.0), |(sum, number), stress| (sum + stress, number + 1.0));
     Scaled {
@@ -160,11 +165,13 @@ fn surplus<'a>(
         let is_probe = machine.record.is_starting() && desired > 0 && snapshot.is_outage();
         !machine.record.is_protected(input.now) && !is_needed && !is_probe
     };
+
     // After silence or a single failure, a machine is neither relied on nor selected.
     let is_known = |machine: &&Machine<'_>| {
         let has_failed_once = machine.sidecar.is_some_and(|one| one.failing_since == Some(one.last_seen));
         machine.phase() != Phase::Silent && !has_failed_once
     };
+
     let mut present: Vec<_> = staying.iter().copied().filter(is_known).collect();
     let additional = replace::additional(input, &present, is_removable).filter(|_| desired > 0);
     present.retain(|machine| Some(machine.id) != additional);
@@ -180,10 +187,12 @@ fn surplus<'a>(
         let stress = report.and_then(|report| report.stress).map(f64::to_bits);
         (!machine.reporting, by_state, report.and_then(users), stress, Reverse(machine.record.created))
     });
+
     let (working, others): (Vec<&Machine<'_>>, Vec<_>) = present.into_iter().partition(|machine| machine.works());
     let spare_others = (working.len().min(desired) + others.len()).saturating_sub(desired);
     let spare_working = working.len().saturating_sub(desired);
     let others = others.into_iter().filter(is_removable).take(spare_others);
+
     // A sidecar that matches no listed machine may run on one, so it makes none of them surplus.
     let mut spare_listed = desired..working.iter().filter(|one| one.follows_list(input.provider)).count();
     let is_spare = |machine: &&Machine<'_>| !machine.follows_list(input.provider) || spare_listed.next().is_some();
@@ -201,6 +210,7 @@ fn replaced<'a>(
     let takes_room = |one: &&Machine<'_>| one.record.shutdown.is_some_and(|one| one.reason != Reason::Unhealthy);
     let room = decision.options.max - to_i32(snapshot.machines.iter().filter(takes_room).count());
     let kept = usize::try_from(decision.desired.min(room - 1) - working).unwrap_or(0);
+
     failed.sort_by_key(|machine| (!machine.last_showed_use(), machine.record.created));
     failed.split_off(kept.min(failed.len()))
 }

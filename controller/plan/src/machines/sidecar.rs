@@ -94,10 +94,12 @@ impl Sidecar {
             (self.stopping_since, self.failing_since) = (None, None);
         }
         self.last_seen = now;
+
         let silent = self.senders.extract_if(.., |sender| elapsed(sender.last_seen, now) > timeouts.report());
         self.silent.extend(silent.filter(Sender::is_recording));
         self.silent.retain(|sender| sender.identity != *identity && elapsed(sender.last_seen, now) < timeouts.drain);
         self.silent.truncate(MAX_SENDERS);
+
         self.latest = self.senders.iter().position(|sender| sender.identity == *identity).unwrap_or(self.senders.len());
         if let Some(sender) = self.senders.get_mut(self.latest) {
             sender.last_seen = now;
@@ -119,12 +121,14 @@ impl Sidecar {
         if shows(|one| users(one) > Some(0)) {
             self.used = Some(now);
         }
+
         if let Some(sender) = self.senders.get_mut(self.latest) {
             sender.confirmed &= is_stopping;
             (sender.stopping, sender.is_readable) = (is_stopping, report.is_some());
             sender.failures = if works { 0 } else { sender.failures.saturating_add(1) };
             sender.statistics = report.map(|report| Report { at: Some(now), ..report }).or(sender.statistics.take());
         }
+
         let senders = || self.senders.iter();
         let is_failing = senders().all(|one| one.failures > 0) || senders().any(|one| one.failures > 1);
         self.failing_since = is_failing.then(|| self.failing_since.unwrap_or(now));
@@ -169,6 +173,7 @@ impl Sidecar {
     pub(super) fn record_confirmation(&mut self, identity: &Identity, timeouts: &Timeouts, now: Timestamp) -> bool {
         // An operator's confirmation, for a machine that was deleted by hand, names no particular sidecar.
         let is_general = !self.is_reporting(timeouts, now) && self.senders.iter().all(|one| one.identity != *identity);
+
         self.senders.iter_mut().for_each(|sender| sender.confirmed |= is_general || sender.identity == *identity);
         self.silent.retain(|sender| !is_general && sender.identity != *identity);
         !self.awaits_confirmations()

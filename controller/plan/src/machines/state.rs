@@ -270,6 +270,7 @@ impl GroupState {
         if self.machines.contains_key(instance_id) {
             return instance_id;
         }
+
         let mut named = self.machines.iter().filter(|(_, record)| {
             record.origin != Origin::Reported && (record.name == instance_id || Some(record.name.as_str()) == name)
         });
@@ -320,6 +321,7 @@ impl GroupState {
         // The end of a grace period is rounded up to a whole second.
         let latest_end = now.checked_add(grace + Duration::from_secs(1)).unwrap_or(Timestamp::MAX);
         self.scaling.grace_until = self.scaling.grace_until.map(|until| until.min(latest_end));
+
         let records = self.machines.values_mut().flat_map(
             |Record { created, shutdown, deleted, requested, confirmed, possibly_reported, .. }| {
                 let shutdown =
@@ -340,6 +342,7 @@ impl GroupState {
         let Some(record) = self.machines.get_mut(id) else { return };
         let new = Shutdown { reason, requested: now, acknowledged: None, empty_since: None };
         record.shutdown.get_or_insert(new).reason = reason;
+
         if reason.is_failed_start() && !record.replace {
             let launched = record.created;
             self.count_failed_start(launched, image, now);

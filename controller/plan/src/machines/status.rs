@@ -337,6 +337,7 @@ impl<'a> Snapshot<'a> {
         let (reporting, silent): (Vec<&Machine<'_>>, Vec<_>) =
             self.machines.iter().filter(in_service).partition(|one| one.reporting);
         let Some(silence) = silent.iter().map(|machine| machine.silence).min() else { return false };
+
         let is_newer = |one: &&Machine<'_>| one.record.requested.is_some_and(|at| elapsed(at, self.now) < silence);
         // A full group cannot run that test. It waits for ever only if several machines are silent and none reports.
         let is_alone = silent.len() == 1 && self.machines.iter().all(|one| one.phase() != Phase::Starting);
