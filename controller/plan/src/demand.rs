@@ -87,20 +87,24 @@ impl Autoscaling {
             decision.why = format!("scaled up recently: no scale-down until {until}");
         }
 
-        let (stress, options) = (demand / f64::from(serving_shards), decision.options);
-        if self.rule.autoscale && options.up_quantity > 0 && stress >= BURST_FACTOR * options.up_threshold {
+        let stress = demand / f64::from(serving_shards);
+        let options = decision.options;
+        let may_scale_up = self.rule.autoscale && options.up_quantity > 0;
+        if may_scale_up && stress >= BURST_FACTOR * options.up_threshold {
             let available = number(Shard::is_available_spare).min(options.max - count);
             let more = (1..available)
                 .find(|more| demand / f64::from(serving_shards + more) < options.up_threshold)
                 .unwrap_or(available);
-            if more > 0 && count + more > decision.desired && number(Shard::active) >= count {
+            let raises_count = more > 0 && count + more > decision.desired;
+            if raises_count && number(Shard::active) >= count {
                 let model = GroupModel { word: Some((count + more, String::new())), ..self.rule.clone() };
                 decision = scaling::decide(&ScalingInput { model: &model, ..input });
                 decision.why = format!("load burst with stress {stress:.3}");
             }
         }
 
-        let (desired, why) = (decision.desired, &decision.why);
+        let desired = decision.desired;
+        let why = &decision.why;
         let note = decision.change.as_ref().map(|change| {
             let reason = if desired > change.from { "ScaledUp" } else { "ScaledDown" };
             Note::normal(reason, format!("{why}: from {} to {desired}", change.from))
@@ -109,11 +113,13 @@ impl Autoscaling {
         let mut stored = GroupStatus::default();
         scaling::write_state(&decision.memory, &mut stored);
         let GroupStatus { grace_until, period, period_options, base, edge, .. } = stored;
+
+        let is_at_limit = decision.change.is_none() && desired == options.max && stress >= options.up_threshold;
         let status = AutoscalingStatus {
             stress: (number(reports_load) > 0).then(|| format!("{stress:.2}")),
             grown_at: (note.is_some() && desired > count).then_some(now).or(scaled_up_at).map(|time| time.to_string()),
             reason: self.reason(&decision).to_owned(),
-            why: Some(if decision.change.is_none() && desired == options.max && stress >= options.up_threshold {
+            why: Some(if is_at_limit {
                 format!("load requires more than the maximum of {desired}")
             } else {
                 why.clone()
@@ -143,14 +149,16 @@ impl Autoscaling {
     }
 
     fn reason(&self, decision: &Decision) -> &'static str {
-        let (usual, now) = (self.rule.options, decision.options);
+        let usual = self.rule.options;
+        let current = decision.options;
+        let is_scheduled_min = decision.desired == current.min && current.min != usual.min;
+        let is_scheduled_max = decision.desired == current.max && current.max != usual.max;
+
         match decision.desired {
-            desired if desired == now.min && now.min != usual.min || desired == now.max && now.max != usual.max => {
-                "schedule"
-            }
+            _ if is_scheduled_min || is_scheduled_max => "schedule",
             _ if decision.memory.base.is_some() || decision.memory.edge.is_some() => "schedule",
-            desired if desired == now.min => "minimum",
-            desired if desired == now.max => "maximum",
+            desired if desired == current.min => "minimum",
+            desired if desired == current.max => "maximum",
             _ => "load",
         }
     }

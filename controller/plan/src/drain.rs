@@ -181,7 +181,8 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
     });
     let deadline_at = deadline_at(started, input.deadline);
 
-    let (mut quiet_since, mut closed) = (None, false);
+    let mut quiet_since = None;
+    let mut closed = false;
     let progress = if !input.announced && input.told.is_none() {
         // The shard was never announced to a proxy, so it never had participants.
         Progress::Drained
@@ -244,9 +245,8 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
 #[must_use]
 pub fn evacuation(overdue: &Outcome, input: &DrainInput<'_>) -> Option<(u64, Outcome)> {
     let tunnels = proxy_views(input).map(|shard| shard.tunnels).max().filter(|tunnels| *tunnels > 0)?;
-    if !matches!(overdue.progress, Progress::Overdue(_))
-        || elapsed(overdue.deadline_at?, input.now) >= EVACUATION_TIMEOUT
-    {
+    let is_overdue = matches!(overdue.progress, Progress::Overdue(_));
+    if !is_overdue || elapsed(overdue.deadline_at?, input.now) >= EVACUATION_TIMEOUT {
         return None;
     }
 
@@ -260,7 +260,9 @@ pub fn evacuation(overdue: &Outcome, input: &DrainInput<'_>) -> Option<(u64, Out
         )],
         ..*overdue
     };
-    Some(((2 * tunnels / EVACUATION_TIMEOUT.as_secs()).max(MIN_EVACUATION_RATE), outcome))
+
+    let rate = (2 * tunnels / EVACUATION_TIMEOUT.as_secs()).max(MIN_EVACUATION_RATE);
+    Some((rate, outcome))
 }
 
 /// Returns the outcome for a paused shard, whose drain is suspended. The deadline is kept, but the quiet period
@@ -330,7 +332,8 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
         });
     };
 
-    let (mut waiting, mut interrupted) = (Vec::new(), Vec::new());
+    let mut waiting = Vec::new();
+    let mut interrupted = Vec::new();
     match &reports.conferences {
         Ok(0) => {}
         Ok(number) => {
@@ -345,8 +348,10 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
         }
     }
 
-    let (mut unresponsive, mut unaware) = (Vec::new(), Vec::new());
-    let (mut rooms, mut tunnels) = (0, 0);
+    let mut unresponsive = Vec::new();
+    let mut unaware = Vec::new();
+    let mut rooms = 0;
+    let mut tunnels = 0;
     for proxy in &reports.proxies {
         match &proxy.answer {
             Err(why) if proxy.ready => unresponsive.push(format!("{} ({why})", proxy.pod)),
@@ -367,8 +372,9 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
         let noun = if unresponsive.len() == 1 { "proxy" } else { "proxies" };
         interrupted.push(format!("{} {noun} that did not respond", unresponsive.len()));
     }
-    if reports.proxies_expected && !reports.proxies.iter().any(|proxy| proxy.answer.is_ok()) && unresponsive.is_empty()
-    {
+
+    let lacks_confirmation = reports.proxies_expected && !reports.proxies.iter().any(|proxy| proxy.answer.is_ok());
+    if lacks_confirmation && unresponsive.is_empty() {
         waiting.push("a proxy to confirm that it no longer routes to the shard".to_owned());
         interrupted.push("no confirmation from any proxy".to_owned());
     }

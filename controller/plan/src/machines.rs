@@ -192,7 +192,8 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
 
     // After a dry run, the first real start must still keep the machines that it finds.
     state.keep_existing &= input.dry_run && state.scaling.heard == scaled.decision.memory.heard;
-    (state.scaling, state.outdated_max) = (scaled.decision.memory, scaled.outdated_max);
+    state.scaling = scaled.decision.memory;
+    state.outdated_max = scaled.outdated_max;
 
     if !input.model.launch {
         plan.summary.limit = (scaled.count != scaled.target).then_some(Limit::Disabled);

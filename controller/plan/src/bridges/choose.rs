@@ -72,7 +72,8 @@ pub(super) fn choose(rules: &Rules, statuses: &[BridgeStatus<'_>], counts: Count
     };
 
     let max = rules.max.max(0);
-    let (desired, free_slots) = (rules.desired.clamp(0, max), (max - counts.living()).max(0));
+    let desired = rules.desired.clamp(0, max);
+    let free_slots = (max - counts.living()).max(0);
     let mut chooser = Chooser { rules, statuses, now, desired, free_slots, undrained: 0, choice };
 
     chooser.remove_requested();
@@ -182,10 +183,12 @@ impl<'a> Chooser<'a> {
         // created, an outdated bridge is better than none.
         let mut shortfall = need - (target - self.desired);
         for (index, status) in draining.iter().filter(|(_, status)| !status.fits() && !status.bridge.cordoned) {
-            if shortfall > 0 && self.free_slots == 0 && status.bridge.memory.reason.as_deref() != Some(reason::IN_PLACE)
-            {
+            let needs_outdated = shortfall > 0 && self.free_slots == 0;
+            let is_replaced_in_place = status.bridge.memory.reason.as_deref() == Some(reason::IN_PLACE);
+            if needs_outdated && !is_replaced_in_place {
                 self.set_decision(*index, BridgeDecision::Undrain);
-                (need, shortfall) = (need - 1, shortfall - 1);
+                need -= 1;
+                shortfall -= 1;
             }
         }
 
@@ -282,12 +285,14 @@ impl<'a> Chooser<'a> {
 
         // An empty bridge can free its resources immediately. For a bridge with participants, wait until the scheduling
         // timeout in case a node is added for its replacement.
-        let (full, blocked) = (self.blocked(Duration::ZERO), self.blocked(SCHEDULING_TIMEOUT));
+        let full = self.blocked(Duration::ZERO);
+        let blocked = self.blocked(SCHEDULING_TIMEOUT);
         let frees_capacity =
             full && self.unschedulable_bridges().all(|status| status.bridge.obstacle != Obstacle::Nodes);
 
         let mut in_place = self.in_place();
-        let (mut outdated_left, mut cordoned_left) = (0, 0);
+        let mut outdated_left = 0;
+        let mut cordoned_left = 0;
         for (index, status) in to_replace {
             let spare = self.choice.ready > self.desired.max(1);
             let empty = status.people() == Some(0);
@@ -431,11 +436,10 @@ impl<'a> Chooser<'a> {
         let failing = self.statuses.iter().any(|status| create::in_backoff(status, self.now));
         // Pods that this reconcile deletes free up capacity for the next reconcile.
         let capacity_freed = self.choice.decisions.contains(&BridgeDecision::Delete);
-        self.choice.create == 0
-            && self.expected_ready(timeout) == 0
-            && !failing
-            && !capacity_freed
-            && (self.free_slots == 0 || unschedulable)
+
+        let none_expected = self.choice.create == 0 && self.expected_ready(timeout) == 0;
+        let lacks_capacity = self.free_slots == 0 || unschedulable;
+        none_expected && !failing && !capacity_freed && lacks_capacity
     }
 }
 

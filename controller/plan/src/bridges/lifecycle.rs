@@ -108,7 +108,8 @@ impl Lifecycle<'_> {
     }
 
     fn ended(&mut self) {
-        if self.status.bridge.deleting || (self.choice.wait && super::create::in_backoff(self.status, self.now)) {
+        let is_kept_for_backoff = self.choice.wait && super::create::in_backoff(self.status, self.now);
+        if self.status.bridge.deleting || is_kept_for_backoff {
             return;
         }
 
@@ -168,7 +169,8 @@ impl Lifecycle<'_> {
 
     /// Recreates an unscheduled pod. It has no participants, and deleting it frees its name immediately.
     fn recreate(&mut self, port: Port) {
-        let (name, bridge) = (self.name(), self.status.bridge);
+        let name = self.name();
+        let bridge = self.status.bridge;
         let taken = bridge.port.map_or(port.number, |taken| taken.number);
         let number = port.number;
         let text =
@@ -298,8 +300,10 @@ impl Lifecycle<'_> {
         let last = fresh.filter(|report| reports_shutdown && report.endpoints == Some(0)).and_then(|report| report.at);
         // The bridge sets `shutting_down` itself when it is empty and accepts no participants.
         let confirmed = self.is_replaced_in_place() && fresh.is_some_and(|report| report.shutting_down == Some(true));
-        if quiet.zip(last).is_some_and(|(quiet, last)| confirmed || elapsed(quiet, last.min(self.now)) >= QUIET_PERIOD)
-        {
+        let has_stayed_empty = quiet
+            .zip(last)
+            .is_some_and(|(quiet, last)| confirmed || elapsed(quiet, last.min(self.now)) >= QUIET_PERIOD);
+        if has_stayed_empty {
             let text = format!("{} is empty and is deleted", self.name());
             return self.delete(DELETE_GRACE_SECS, Some(Note::normal("BridgeEnded", text)));
         }
@@ -322,7 +326,8 @@ impl Lifecycle<'_> {
         if shutdown_requested && !reports_shutdown {
             self.commands.push(Action::Shutdown { name: self.name() });
         }
-        if deadline_passed && self.moves_at_deadline() || self.rules.move_endpoints == MoveEndpoints::AtOnce {
+        let is_move_due = deadline_passed && self.moves_at_deadline();
+        if is_move_due || self.rules.move_endpoints == MoveEndpoints::AtOnce {
             self.move_participants();
         }
     }

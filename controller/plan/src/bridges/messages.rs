@@ -24,7 +24,7 @@ pub(super) fn waiting(
         _ => None,
     });
     let (number, longest) =
-        unschedulable.fold((0, Duration::ZERO), |(number, most), time| (number + 1, time.max(most)));
+        unschedulable.fold((0, Duration::ZERO), |(number, longest), time| (number + 1, time.max(longest)));
     if number > 0 {
         let port = statuses.iter().find_map(|status| {
             let port_conflict =

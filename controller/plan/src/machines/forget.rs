@@ -134,7 +134,8 @@ fn removal(input: &Input<'_>, snapshot: &Snapshot<'_>, machine: &Machine<'_>) ->
     if machine.silence < input.timeouts.silence {
         return None;
     }
-    if machine.reports_shutdown() || (machine.received_command() && !machine.last_showed_use()) {
+    let was_ending = machine.reports_shutdown() || (machine.received_command() && !machine.last_showed_use());
+    if was_ending {
         return Some(removed());
     }
     snapshot.trusts_silence().then(lost)
@@ -149,8 +150,8 @@ fn room_for_probe(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Option<Event> {
     let is_candidate = |one: &&Machine<'_>| one.phase() == Phase::Silent && one.silence >= OUTAGE_TIMEOUT;
     let machine = snapshot.machines.iter().find(is_candidate)?;
 
-    (!input.provider.list && is_full && !is_probing && snapshot.is_outage())
-        .then(|| Event::Lost { id: machine.id.to_owned() })
+    let needs_room = !input.provider.list && is_full && !is_probing && snapshot.is_outage();
+    needs_room.then(|| Event::Lost { id: machine.id.to_owned() })
 }
 
 /// Returns whether the next list is expected to differ from the latest one, or to confirm that a machine is gone.

@@ -128,7 +128,8 @@ fn note_doubts(input: &Input<'_>, state: &mut GroupState, observed: &Observed) {
         if is_dropped {
             record.unlisted.get_or_insert(Unlisted::Dropped);
         }
-        if may_report && record.possibly_reported.is_none_or(|at| elapsed(at, input.now) >= input.timeouts.silence) {
+        let is_refresh_due = record.possibly_reported.is_none_or(|at| elapsed(at, input.now) >= input.timeouts.silence);
+        if may_report && is_refresh_due {
             record.possibly_reported = Some(input.now);
         }
     }
@@ -162,8 +163,11 @@ fn complete_launch(state: &mut GroupState, name: &str, id: &str, origin: Origin,
     let launch = state.launches.remove(name)?;
     let record = state.machines.entry(id.to_owned()).or_insert_with(|| Record::new(name, origin, at));
 
-    (record.name, record.origin) = (name.to_owned(), origin);
-    (record.created, record.requested, record.protected_until) = (at, Some(launch.started), launch.protected_until);
+    record.name = name.to_owned();
+    record.origin = origin;
+    record.created = at;
+    record.requested = Some(launch.started);
+    record.protected_until = launch.protected_until;
     record.configuration = launch.configuration;
     record.replace = launch.replace;
     record.unlisted = (origin == Origin::Launched).then_some(Unlisted::Never);
@@ -189,7 +193,8 @@ fn apply_list(state: &mut GroupState, list: &List, now: Timestamp, events: &mut 
 
         match state.machines.get_mut(id) {
             Some(record) if record.origin == Origin::Reported => {
-                (record.name, record.origin) = (listed.name.clone(), Origin::Listed);
+                record.name = listed.name.clone();
+                record.origin = Origin::Listed;
             }
             Some(record) => record.unlisted = None,
             None => {

@@ -93,7 +93,8 @@ pub(super) fn allowed(input: &Input<'_>, snapshot: &Snapshot<'_>, missing: usize
         return (0, None);
     }
 
-    let (state, observed) = (snapshot.state, snapshot.observed);
+    let state = snapshot.state;
+    let observed = snapshot.observed;
     let group_max = usize::try_from(max).unwrap_or(0);
     let mut limits = Vec::new();
     if !snapshot.has_current_list(input.provider) {
@@ -116,9 +117,8 @@ pub(super) fn allowed(input: &Input<'_>, snapshot: &Snapshot<'_>, missing: usize
         let is_probe = |machine: &Machine<'_>| {
             let record = machine.record;
             let is_new = record.origin != Origin::Listed && record.created >= failed.last;
-            ((is_new && record.shutdown.is_none()) || record.is_starting())
-                && machine.age < input.timeouts.startup
-                && !record.failed_to_start()
+            let may_be_probe = (is_new && record.shutdown.is_none()) || record.is_starting();
+            may_be_probe && machine.age < input.timeouts.startup && !record.failed_to_start()
         };
         let is_probing = !state.launches.is_empty() || snapshot.machines.iter().any(is_probe);
         let is_due = !is_probing && elapsed(failed.last, input.now) >= delay;

@@ -162,7 +162,8 @@ impl Observed {
 
     /// Discards the lists, because the group has moved to another part of the cloud.
     pub fn discard_lists(&mut self) {
-        (self.lists, self.list_failed) = ([None, None], false);
+        self.lists = [None, None];
+        self.list_failed = false;
     }
 
     /// Records a request from a sidecar. `id` is the result of [`GroupState::machine_id`] for `identity`. Returns
@@ -213,15 +214,18 @@ impl Observed {
         }
     }
 
-    /// Restarts all timeouts if the process was suspended or its clock has jumped. Silence means nothing while nobody
-    /// listens.
+    /// Restarts all timeouts if the process was suspended or its clock has jumped. The process received no reports in
+    /// that time, so a sidecar's silence proves nothing.
     pub(super) fn detect_pause(&mut self, timeouts: &Timeouts, now: Timestamp) -> bool {
         let previous = std::mem::replace(&mut self.planned, now);
         let paused = now.duration_since(previous).unsigned_abs() > timeouts.pause;
 
         if paused {
-            (self.since, self.waiting_since, self.healthy_since) = (now, now, now);
+            self.since = now;
+            self.waiting_since = now;
+            self.healthy_since = now;
             self.discard_lists();
+
             // Setting the clock back must not make old reports appear recent.
             for time in self.sidecars.values_mut().flat_map(Sidecar::times) {
                 *time = time.checked_sub(elapsed(now, previous)).unwrap_or(*time);

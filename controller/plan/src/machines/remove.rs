@@ -31,13 +31,15 @@ pub(super) fn unusable(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Vec<(Strin
         let record = machine.record;
         let had_time_to_start = record.reported || machine.age >= input.timeouts.startup;
         let is_silent = !record.is_starting() && machine.silence >= input.timeouts.silence;
-        if record.is_starting() && !record.failed_to_start() && had_time_to_start && snapshot.trusts_silence() {
+        let is_start_overdue = record.is_starting() && !record.failed_to_start() && had_time_to_start;
+        let has_reported_stopping =
+            machine.sidecar.is_some_and(|one| one.has_lasted(one.stopping_since, input.timeouts.report()));
+
+        if is_start_overdue && snapshot.trusts_silence() {
             Some(Reason::NeverReported)
         } else if record.shutdown.is_some() {
             None
-        } else if machine.has_ended()
-            || machine.sidecar.is_some_and(|one| one.has_lasted(one.stopping_since, input.timeouts.report()))
-        {
+        } else if machine.has_ended() || has_reported_stopping {
             Some(Reason::External)
         } else if machine.report().is_some_and(|report| report.busy == Some(Busy::Expired)) {
             Some(Reason::Expired)
@@ -82,7 +84,8 @@ pub(super) fn finished(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Finished {
 
     for machine in snapshot.machines.iter().filter(|machine| !machine.has_power(Power::Terminating)) {
         let Some(deadline) = snapshot.deadline(machine, is_recorder) else { continue };
-        let (id, is_overdue) = (machine.id.to_owned(), input.now >= deadline);
+        let id = machine.id.to_owned();
+        let is_overdue = input.now >= deadline;
         if machine.is_unreachable() {
             finished.undeletable.push(id.clone());
             finished.unreachable.push(id.clone());
@@ -108,6 +111,8 @@ pub(super) fn finished(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Finished {
             continue;
         }
 
+        let may_exist =
+            machine.listed.is_some() || machine.record.unlisted.is_some() || !machine.follows_list(input.provider);
         if machine.is_deletable(input.provider) {
             finished.undeletable.extend(snapshot.observed.deletion_is_failing(&id).then(|| id.clone()));
 
@@ -118,8 +123,7 @@ pub(super) fn finished(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Finished {
 
             finished.confirmed.extend(machine.has_confirmed_end().then(|| id.clone()));
             finished.delete.extend(is_call_due(machine, snapshot.observed, input.now).then_some(id));
-        } else if machine.listed.is_some() || machine.record.unlisted.is_some() || !machine.follows_list(input.provider)
-        {
+        } else if may_exist {
             finished.undeletable.push(id);
         }
     }

@@ -83,7 +83,8 @@ pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(Str
     // The decision waits while the count differs from the desired one, so it must not see the additional machine.
     let to_replace = staying.iter().filter(|machine| replace::is_due(input, machine)).count();
     let regular = count - i32::from(to_replace > 0 && Some(count) > memory.desired);
-    let (model, samples) = (input.model, &snapshot.observed.samples.list());
+    let model = input.model;
+    let samples = &snapshot.observed.samples.list();
     let scaling = ScalingInput { model, memory: &memory, count: regular, busy, samples, now: input.now };
     let mut decision = decide_with_guard(&scaling);
 
@@ -100,7 +101,8 @@ pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(Str
         decision.why = format!("{}; {} to replace", decision.why, crate::count(to_replace as u64, "machine"));
     }
 
-    let outdated_max = (count > max && (keeps_existing || snapshot.state.outdated_max == Some(max))).then_some(max);
+    let is_max_outdated = count > max && (keeps_existing || snapshot.state.outdated_max == Some(max));
+    let outdated_max = is_max_outdated.then_some(max);
     if outdated_max.is_some() {
         decision.why = format!("found more machines than maxDesired ({max}); those in use stay until it is changed");
     }

@@ -59,7 +59,7 @@ pub struct Sidecar {
     pub last_seen: Timestamp,
     /// The latest statistics of the busiest instance, or `None` if no sidecar sends or can read any.
     pub report: Option<Report>,
-    /// The same, including statistics that a sidecar can no longer read.
+    /// Like `report`, but including statistics that a sidecar can no longer read.
     pub last_statistics: Option<Report>,
     /// Time of the latest report of participants, calls or a recording.
     pub(super) used: Option<Timestamp>,
@@ -91,7 +91,8 @@ impl Sidecar {
             // After an interruption, the other sidecars need time to report again.
             self.used = if self.was_in_use(timeouts) { Some(now) } else { self.used };
             self.senders.iter_mut().for_each(|sender| sender.last_seen = now);
-            (self.stopping_since, self.failing_since) = (None, None);
+            self.stopping_since = None;
+            self.failing_since = None;
         }
         self.last_seen = now;
 
@@ -124,7 +125,8 @@ impl Sidecar {
 
         if let Some(sender) = self.senders.get_mut(self.latest) {
             sender.confirmed &= is_stopping;
-            (sender.stopping, sender.is_readable) = (is_stopping, report.is_some());
+            sender.stopping = is_stopping;
+            sender.is_readable = report.is_some();
             sender.failures = if works { 0 } else { sender.failures.saturating_add(1) };
             sender.statistics = report.map(|report| Report { at: Some(now), ..report }).or(sender.statistics.take());
         }

@@ -202,7 +202,7 @@ impl Reason {
         Self::Unhealthy,
     ];
 
-    /// Returns whether the reason is only that nothing was heard, so that a report cancels the shutdown.
+    /// Returns whether the reason is only a lack of reports, so that a report cancels the shutdown.
     pub(super) fn is_silence(self) -> bool {
         matches!(self, Self::NeverReported | Self::Silent | Self::PoweredOff)
     }

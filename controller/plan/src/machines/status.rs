@@ -339,7 +339,8 @@ impl<'a> Snapshot<'a> {
         let Some(silence) = silent.iter().map(|machine| machine.silence).min() else { return false };
 
         let is_newer = |one: &&Machine<'_>| one.record.requested.is_some_and(|at| elapsed(at, self.now) < silence);
-        // A full group cannot run that test. It waits for ever only if several machines are silent and none reports.
+        // A full group cannot launch a machine to test whether sidecars can report. It waits indefinitely only if
+        // several machines are silent and none reports.
         let is_alone = silent.len() == 1 && self.machines.iter().all(|one| one.phase() != Phase::Starting);
         let has_waited = (is_alone || !reporting.is_empty()) && silence >= self.timeouts.drain;
         reporting.len() < silent.len() && !reporting.iter().any(is_newer) && !has_waited
