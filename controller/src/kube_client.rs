@@ -20,11 +20,13 @@ const READ_TIMEOUT: Duration = Duration::from_secs(310);
 pub(crate) fn new(mut config: Config) -> kube::Result<Client> {
     config.read_timeout.get_or_insert(READ_TIMEOUT);
     config.reset_reader_on_write = true;
+
     let authority = config.cluster_url.authority().map_or("", |authority| authority.as_str());
     // The URL may contain a user name and a password.
     let address = authority.rsplit('@').next().unwrap_or_default().to_owned();
     let explain =
         move |error: BoxError| BoxError::from(format!("request to {address} failed: {}", error_chain(&*error)));
+
     Ok(ClientBuilder::try_from(config)?.with_layer(&MapErrLayer::new(explain)).build())
 }
 

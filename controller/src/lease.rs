@@ -164,6 +164,7 @@ impl Leadership {
     pub async fn write<T>(&self, limit: Duration, write: impl Future<Output = T>) -> Result<T, Refused> {
         let until = self.check()?;
         let end = until.min(Instant::now() + limit);
+
         let mut pending = PendingWrite(Some(&self.unanswered));
         let response = tokio::time::timeout_at(end, write).await.map_err(|_| Refused::Unanswered)?;
         pending.0 = None;

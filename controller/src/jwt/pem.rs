@@ -28,6 +28,7 @@ impl PublicKey {
             let (label, block) = block.split_once("-----").ok_or(Error::Key)?;
             let (body, after) = block.split_once("-----END ").ok_or(Error::Key)?;
             rest = after;
+
             let body: String = body.chars().filter(|c| !c.is_ascii_whitespace()).collect();
             let der = STANDARD.decode(body).map_err(|_| Error::Key)?;
             let key = match label {
@@ -35,11 +36,13 @@ impl PublicKey {
                 "RSA PUBLIC KEY" => der,
                 _ => return Err(Error::Key),
             };
+
             if keys.len() == MAX_KEYS {
                 return Err(Error::Key);
             }
             keys.push(Self(key));
         }
+
         if keys.is_empty() { Err(Error::Key) } else { Ok(keys) }
     }
 
@@ -55,6 +58,7 @@ fn rsa_key_from_spki(der: &[u8]) -> Option<&[u8]> {
     let (algorithm, rest) = read_element(info, SEQUENCE)?;
     let (object, _) = read_element(algorithm, OBJECT)?;
     let (bits, _) = read_element(rest, BIT_STRING)?;
+
     // The first byte of a BIT STRING is the number of unused bits in its last byte.
     (object == RSA && bits.first() == Some(&0)).then(|| &bits[1..])
 }
@@ -73,5 +77,6 @@ fn read_element(der: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
         let (digits, rest) = rest.split_at(count);
         (digits.iter().fold(0, |length, digit| length << 8 | usize::from(*digit)), rest)
     };
+
     (first == tag && rest.len() >= length).then(|| rest.split_at(length))
 }

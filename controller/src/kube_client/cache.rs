@@ -62,6 +62,7 @@ impl WatchCache {
         if selector.contains(['(', ' ']) || selector.contains("!=") || selector.contains("==") {
             return None;
         }
+
         let contents: Vec<_> = {
             let (kinds, namespace) = (self.0.lock(), api.namespace()?);
             let objects = kinds
@@ -72,6 +73,7 @@ impl WatchCache {
             let entries = objects.take_while(|(key, _)| key.0 == namespace).map(|(_, entry)| entry);
             entries.filter(|entry| matches(&entry.meta, selector)).map(|entry| entry.content.clone()).collect()
         };
+
         contents.into_iter().map(|content| serde_json::from_str(&content?).ok()).collect()
     }
 
@@ -110,12 +112,15 @@ impl WatchCache {
             (key(&meta), Entry { meta, content: content(object).map(Arc::from) })
         };
         let (mut events, mut listed) = (pin!(watcher(api.clone(), config.page_size(PAGE_SIZE))), Objects::new());
+
         loop {
             let event = events.try_next().await;
+
             // Readers wait for this lock, so they cannot react to a change before it is stored.
             let mut kinds = self.0.lock();
             let kind = kinds.entry(plural(api).to_owned()).or_default();
             kind.is_current &= matches!(event, Ok(Some(Event::Apply(_) | Event::Delete(_))));
+
             match event? {
                 None => return Ok(()),
                 Some(Event::Init) => listed.clear(),
@@ -123,6 +128,7 @@ impl WatchCache {
                 Some(Event::InitDone) => {
                     let mut before = std::mem::replace(&mut kind.objects, std::mem::take(&mut listed));
                     kind.is_current = true;
+
                     for (key, entry) in &kind.objects {
                         if before.remove(key).is_none_or(|old| old.meta != entry.meta) {
                             changed(&entry.meta);

@@ -36,6 +36,7 @@ pub(crate) async fn run<F: Future>(
         output = PASS.scope(pass.clone(), Box::pin(reconcile())) => return output,
         () = pass.needs_fresh_reads.notified() => {}
     }
+
     let _permit = fresh_passes.acquire().await;
     Box::pin(reconcile()).await
 }

@@ -57,6 +57,7 @@ where
 {
     let (store, writer) = reflector::store();
     let events = restarting(api, config.page_size(PAGE_SIZE)).backoff(RetryDelay).modify(trim).reflect(writer);
+
     let update = events.for_each(|event| {
         if let Err(error) = event {
             tracing::warn!(
@@ -68,6 +69,7 @@ where
         }
         ready(())
     });
+
     (store, update)
 }
 

@@ -85,12 +85,14 @@ impl<A: LeaseApi> Elector<A> {
                 },
             }
         }
+
         // Another candidate can take over as soon as the lease is released, so give abandoned writes time to arrive
         // first.
         let unanswered = *self.unanswered.lock();
         if let Some(at) = unanswered {
             sleep_until(at + self.timing.margin()).await;
         }
+
         event = Event::Release;
         loop {
             let step = self.decide(event);
@@ -105,11 +107,13 @@ impl<A: LeaseApi> Elector<A> {
         let now: Duration = self.origin.elapsed();
         let leaving = matches!(event, Event::Release);
         let step = self.machine.handle(now, (self.wall_clock)(), event);
+
         let state = match self.machine.leads_until() {
             Some(until) => State::Leading { until: self.origin + until },
             None => State::Following { holder: self.machine.holder().map(str::to_owned) },
         };
         let was = self.state.send_replace(state.clone());
+
         match (&was, &state) {
             (State::Following { .. }, State::Leading { .. }) => tracing::info!("acquired leadership"),
             (State::Leading { .. }, State::Following { .. }) if leaving => {
@@ -129,6 +133,7 @@ impl<A: LeaseApi> Elector<A> {
             }
             _ => {}
         }
+
         step
     }
 
@@ -148,6 +153,7 @@ impl<A: LeaseApi> Elector<A> {
             Step::Write { record, version } => {
                 let result = timeout(self.timing.request, self.api.write(record, version)).await;
                 let result = result.unwrap_or_else(|_| Err((WriteFailure::Unknown, "request timed out".to_owned())));
+
                 // A conflict only means that another candidate won the race, so it is not logged.
                 let error = result.as_ref().err().filter(|(failure, _)| *failure == WriteFailure::Unknown);
                 self.writes.record("write", error.map(|(_, why)| why));
@@ -177,6 +183,7 @@ impl FailureLog {
             }
             return;
         };
+
         self.failures += 1;
         // A single failure is harmless, and common on a busy machine.
         if self.failures > 1 && self.last_logged.as_ref() != Some(error) {

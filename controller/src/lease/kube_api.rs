@@ -79,6 +79,7 @@ impl LeaseApi for KubeLease {
                 ..ObjectMeta::default()
             },
         };
+
         let lease = Lease { metadata, spec: Some(spec(record)) };
         let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
         let result = if creates {
@@ -86,6 +87,7 @@ impl LeaseApi for KubeLease {
         } else {
             self.api.replace(&self.name, &params, &lease).await
         };
+
         match result {
             Ok(lease) => self.found(lease).map(|found| found.version).map_err(|why| (WriteFailure::Unknown, why)),
             // "Not found" means that the Lease was deleted after it was read.

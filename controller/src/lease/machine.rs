@@ -159,12 +159,14 @@ impl Machine {
         if self.until.is_some_and(|until| until <= now) {
             self.until = None;
         }
+
         match event {
             Event::Release => {
                 // Stop leading before releasing the lease. An earlier request may still be in flight, so read first.
                 self.until = None;
                 self.known = Known::Stale;
                 self.releasing = Some(MAX_RELEASE_ATTEMPTS);
+
                 // During the waiting period after the `Lease` was created, a previous holder may still be leading.
                 // Releasing the lease would let another candidate start too early.
                 if self.probation == Probation::None { Step::Read } else { Step::Done }
@@ -179,6 +181,7 @@ impl Machine {
                 if let Some(step) = self.release_failed() {
                     return step;
                 }
+
                 // A leader retries sooner, because its deadline is approaching.
                 Step::Sleep(if self.until.is_some() { self.timing.retry / 4 } else { self.timing.retry })
             }
@@ -193,6 +196,7 @@ impl Machine {
                 if let Some(step) = self.release_failed() {
                     return step;
                 }
+
                 self.failures += 1;
                 // Back off, so that repeated conflicts or rejected writes do not cause a busy loop.
                 if self.failures > 1 { Step::Sleep(self.timing.retry / 4) } else { Step::Read }
@@ -211,12 +215,14 @@ impl Machine {
     fn confirm(&mut self, now: Duration) {
         let Some((record, sent)) = self.pending.take() else { return };
         let until = sent + self.timing.renew_deadline();
+
         if self.probation == Probation::Pending {
             self.probation = Probation::Until(now + Timing::takeover(self.timing.duration));
         }
         if matches!(self.probation, Probation::Until(end) if end <= now) {
             self.probation = Probation::None;
         }
+
         if record.holder == self.me && self.releasing.is_none() && self.probation == Probation::None && now < until {
             self.until = Some(until);
         }
@@ -228,11 +234,13 @@ impl Machine {
             self.known = Known::Absent;
             return;
         };
+
         self.known = Known::At(version);
         if record.holder != self.me {
             self.until = None;
             self.probation = Probation::None;
         }
+
         if self.pending.as_ref().is_some_and(|(pending, _)| *pending == record) {
             self.confirm(now);
         } else if self.observed.as_ref().is_none_or(|(seen, _)| *seen != record) {
@@ -246,10 +254,12 @@ impl Machine {
             Known::Absent => None,
             Known::At(version) => Some(version.clone()),
         };
+
         let ours = self.observed.as_ref().is_some_and(|(record, _)| record.holder == self.me);
         if self.releasing.is_some() {
             return if ours && version.is_some() { self.release(now, wall, version) } else { Step::Done };
         }
+
         // A lease that is ours or has no holder can be written immediately. Another candidate's lease must expire
         // first.
         let free_at = match &self.observed {
@@ -260,6 +270,7 @@ impl Machine {
         if free_at <= now {
             return self.acquire_or_renew(now, wall, version);
         }
+
         // Read again before the lease expires, because the holder will probably have renewed it.
         if free_at - now > self.timing.retry {
             self.known = Known::Stale;
@@ -277,6 +288,7 @@ impl Machine {
         if version.is_none() && self.until.is_none() {
             self.probation = Probation::Pending;
         }
+
         let stamp = self.next_stamp(wall);
         let old = self.observed.as_ref().map(|(record, _)| record);
         let (acquired, transitions) = match old {
@@ -284,6 +296,7 @@ impl Machine {
             Some(old) => (Some(stamp), old.transitions.saturating_add(1)),
             None => (Some(stamp), 0),
         };
+
         let record = Record {
             holder: self.me.clone(),
             acquired,
@@ -291,6 +304,7 @@ impl Machine {
             transitions,
             duration: self.timing.duration,
         };
+
         self.pending = Some((record.clone(), now));
         Step::Write { record, version }
     }
@@ -305,6 +319,7 @@ impl Machine {
             transitions,
             duration: Duration::from_secs(1),
         };
+
         self.pending = Some((record.clone(), now));
         Step::Write { record, version }
     }

@@ -143,6 +143,7 @@ pub(super) fn parse_url(url: &str) -> Result<Uri, &'static str> {
     let url: Uri = url.trim().parse().map_err(|_| "not a valid URL")?;
     let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
     let loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+
     if url.authority().is_some_and(|authority| authority.as_str().contains('@')) || url.query().is_some() {
         Err("the URL must not contain a user name or a query")
     } else if url.scheme_str() == Some("https") || (url.scheme_str() == Some("http") && loopback) {
@@ -175,13 +176,16 @@ impl Api {
                 Err(error @ Error::RateLimited { .. }) => (error, false),
                 Err(error) => (error, true),
             };
+
             if let Error::Uncertain(message) = &error {
                 uncertain = Some(message.clone());
             }
+
             if transient && attempt < MAX_ATTEMPTS && (uncertain.is_none() || request.is_repeatable()) {
                 tokio::time::sleep(RETRY_DELAY * 2_u32.pow(attempt - 1)).await;
                 continue;
             }
+
             return Err(match (error, uncertain) {
                 (Error::Uncertain(message), _) if request.method == Method::GET => Error::NotDone(message),
                 (error @ Error::Uncertain(_), _) | (error, None) => error,
@@ -207,6 +211,7 @@ impl Api {
         if let Some(retry_after) = pause.filter(|pause| !pause.is_zero()) {
             return Err(Error::RateLimited { retry_after });
         }
+
         let not_done = |message: String| Error::NotDone(self.context(request, &message));
         let uncertain = |message: String| Error::Uncertain(self.context(request, &message));
         let client = self.client.get_or_try_init(|| async { self.create_client() }).await.map_err(not_done)?;
@@ -225,6 +230,7 @@ impl Api {
         };
         let timed_out = |_| Err(uncertain(format!("no response within {} s", REQUEST_TIMEOUT.as_secs())));
         let response = tokio::time::timeout(REQUEST_TIMEOUT, exchange).await.unwrap_or_else(timed_out)?;
+
         match self.update_throttle(&response) {
             Some(retry_after) if response.status == StatusCode::TOO_MANY_REQUESTS => {
                 Err(Error::RateLimited { retry_after })
@@ -240,6 +246,7 @@ impl Api {
         config.connect_timeout = Some(CONNECT_TIMEOUT);
         // kube would repeat any request after a 503 or 504 response, including a launch.
         config.default_retry = false;
+
         kube::Client::try_from(config).map_err(|error| error_chain(&error))
     }
 
@@ -250,6 +257,7 @@ impl Api {
             .header(header::HOST, self.host())
             .header(header::ACCEPT, "application/json")
             .header(header::USER_AGENT, concat!("roompin-controller/", env!("CARGO_PKG_VERSION")));
+
         if let Some(body) = &request.body {
             builder =
                 builder.header(header::CONTENT_TYPE, "application/json").header(header::CONTENT_LENGTH, body.len());
@@ -257,6 +265,7 @@ impl Api {
         if let Some((name, key)) = &request.idempotency_key {
             builder = builder.header(*name, key);
         }
+
         let mut outgoing = builder.body(request.body.clone().unwrap_or_default()).map_err(|error| error.to_string())?;
         self.credentials.authorize(&mut outgoing, Timestamp::now())?;
         Ok(outgoing)
@@ -274,6 +283,7 @@ impl Api {
             throttle.count = 0;
             response.status.is_server_error().then(requested)??
         };
+
         throttle.until = throttle.until.max(Some(Instant::now() + delay));
         Some(delay)
     }
@@ -292,6 +302,7 @@ fn requested_delay(status: StatusCode, headers: &HeaderMap, now: Timestamp) -> O
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).map(str::trim);
     let date = |name| DateTimeParser::new().parse_timestamp(text(name)?).ok().map(Timestamp::as_second);
     let number = |name| text(name)?.parse::<i64>().ok();
+
     let now = date("date").unwrap_or(now.as_second());
     let reset = number("ratelimit-reset").filter(|_| status == StatusCode::TOO_MANY_REQUESTS);
     let seconds = number("retry-after").or_else(|| Some(date("retry-after").or(reset)?.saturating_sub(now)))?;

@@ -92,13 +92,16 @@ fn parse_group_list(output: &[u8], group: &str) -> Result<Vec<Machine>, String> 
         display_name: Option<String>,
         cloud_status: String,
     }
+
     if output.trim_ascii().is_empty() {
         return Ok(Vec::new());
     }
+
     let entries: Vec<Entry> = serde_json::from_slice(output).map_err(|error| format!("invalid list: {error}"))?;
     if !entries.iter().all(|entry| is_valid_id(&entry.instance_id)) {
         return Err(format!("instanceId: expected 1 to {MAX_ID_LENGTH} printable characters"));
     }
+
     let machine = |Entry { instance_id: id, display_name, cloud_status }| {
         let power = match cloud_status.to_uppercase().as_str() {
             "TERMINATED" | "SHUTDOWN" => return None,
@@ -110,6 +113,7 @@ fn parse_group_list(output: &[u8], group: &str) -> Result<Vec<Machine>, String> 
         let name = display_name.unwrap_or_else(|| id.clone());
         Some(Machine { id, name, group: Some(group.to_owned()), ours: false, power })
     };
+
     Ok(entries.into_iter().filter_map(machine).collect())
 }
 
@@ -117,10 +121,12 @@ fn parse_group_list(output: &[u8], group: &str) -> Result<Vec<Machine>, String> 
 fn parse_list(output: &[u8], owner: &str) -> Result<Vec<Machine>, String> {
     let mut machines = BTreeMap::new();
     let mut values = serde_json::Deserializer::from_slice(output).into_iter::<Value>().peekable();
+
     // A script that ignores a failed command prints nothing, which must not be treated as an empty list.
     if values.peek().is_none() {
         return Err("there is no output; print [] if there are no machines".to_owned());
     }
+
     let mut number = 0;
     for value in values {
         let entries = match value.map_err(|error| format!("invalid JSON: {error}"))? {
@@ -133,6 +139,7 @@ fn parse_list(output: &[u8], owner: &str) -> Result<Vec<Machine>, String> {
             machines.extend(machine.map(|machine| (machine.id.clone(), machine)));
         }
     }
+
     Ok(machines.into_values().collect())
 }
 
@@ -143,12 +150,14 @@ fn parse_machine(entry: &Value, owner: &str) -> Result<Option<Machine>, String> 
         Value::Number(number) if number.is_u64() => Ok(Some(number.to_string())),
         _ => Err(format!("{field}: expected a string")),
     };
+
     let id = text("id")?.filter(|id| is_valid_id(id));
     let id = id.ok_or_else(|| format!("id: expected 1 to {MAX_ID_LENGTH} printable characters"))?;
     let name = text("name")?.ok_or("name: expected the name that the launch script received")?;
     if entry.get("group").is_none() {
         return Err("group: expected the group's name, or null".to_owned());
     }
+
     let (group, ours) = (text("group")?, text("owner")?.is_some_and(|name| name == owner));
     let power = match text("state")?.map(|state| state.to_lowercase()).as_deref() {
         Some("starting") => Power::Starting,
@@ -158,6 +167,7 @@ fn parse_machine(entry: &Value, owner: &str) -> Result<Option<Machine>, String> 
         Some("terminated") => return Ok(None),
         Some(_) => return Err("state: expected starting, running, stopped, terminating or terminated".to_owned()),
     };
+
     Ok((ours || group.is_some()).then_some(Machine { id, name, group, ours, power }))
 }
 
@@ -174,6 +184,7 @@ impl Custom {
         command.args(group.map(|group| format!("--groupName {group}"))).env("ROOMPIN_REGIONS", regions.join("\n"));
         let output =
             self.run(script, command, MAX_LIST_SIZE).await.map_err(|error| Error::NotDone(error.to_string()))?;
+
         let machines = match (output.into_complete().map(common::text::utf8), group) {
             (Some(output), Some(group)) => parse_group_list(&output, group),
             (Some(output), None) => parse_list(&output, &self.owner),
@@ -195,9 +206,11 @@ impl Custom {
             Failure::Wait(error) => Error::Uncertain(format!("cannot wait for {script}: {error}")),
             Failure::Timeout => Error::Uncertain(format!("{script} was killed after {:?}", self.timeout)),
         })?;
+
         if output.status.success() {
             return Ok(output.stdout);
         }
+
         let reason = output.stderr.last_line().map(|line| format!(": {}", excerpt(&line, &self.secrets)));
         let message = format!("{script} failed ({}){}", output.status, reason.unwrap_or_default());
         Err(if output.status.code() == Some(EXIT_NOT_DONE) {
@@ -224,6 +237,7 @@ impl Cloud for Custom {
         let script = &self.scripts.launch;
         let mut command = command(script, &launch.target, format!("--name {}", launch.name));
         command.envs([("ROOMPIN_MACHINE_NAME", &launch.name), ("ROOMPIN_LAUNCH_TOKEN", &launch.token)]);
+
         let output = self.run(script, command, MAX_OUTPUT_SIZE).await?;
         output.last_line().filter(|id| is_valid_id(id)).ok_or_else(|| {
             Error::Uncertain(format!(
@@ -238,6 +252,7 @@ impl Cloud for Custom {
         if !self.scripts.lists_one_group {
             return self.run_list(script, None, regions).await;
         }
+
         let mut machines = Vec::new();
         for group in groups {
             machines.extend(self.run_list(script, Some(group), regions).await?);
@@ -250,6 +265,7 @@ impl Cloud for Custom {
         if !is_valid_id(id) {
             return Err(Error::NotDone(format!("{:?} is not the ID of a machine", excerpt(id, &[]))));
         }
+
         let mut command = command(script, target, format!("--id {id}"));
         command.env("ROOMPIN_MACHINE_ID", id);
         self.run(script, command, MAX_OUTPUT_SIZE).await.map(drop)

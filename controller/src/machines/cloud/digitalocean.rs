@@ -85,11 +85,13 @@ fn parse_templates(text: &str) -> Result<Templates, String> {
     let Value::Object(types) = serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))? else {
         return Err("expected an object with one entry for each instance type".to_owned());
     };
+
     let mut templates = Templates::new();
     for (name, fields) in types {
         let Value::Object(fields) = fields else { return Err(format!("{name}: expected an object")) };
         let field = |field: &str| fields.get(field).unwrap_or(&Value::Null);
         let tags_valid = field("tags").as_array().is_some_and(|tags| tags.iter().all(Value::is_string));
+
         let problem = match field("size").as_str() {
             None | Some("") => "size: expected the slug of a droplet size",
             Some(size) if size.starts_with("gpu-") => "size: GPU droplets are not supported",
@@ -104,6 +106,7 @@ fn parse_templates(text: &str) -> Result<Templates, String> {
         };
         return Err(format!("{name}.{problem}"));
     }
+
     Ok(templates)
 }
 
@@ -116,12 +119,14 @@ fn group_of_tag(tag: &str) -> Option<&str> {
 impl DigitalOcean {
     pub(super) fn new(url: &str, token: &str, config: &Path, owner: &str) -> Result<Self, String> {
         let url = api::parse_url(url).map_err(|error| format!("--digitalocean-url: {error}"))?;
+
         if token.is_empty() {
             return Err("digitalocean requires DIGITALOCEAN_API_TOKEN or --digitalocean-token-file".to_owned());
         }
         let token = api::sensitive(&format!("Bearer {token}"))
             .filter(|_| token.bytes().all(|byte| byte.is_ascii_graphic()))
             .ok_or("the DigitalOcean token must be one word of printable ASCII characters")?;
+
         check_tag("--name", owner)?;
         let templates = input::read(config).map_err(|error| error.to_string()).and_then(|text| parse_templates(&text));
         Ok(Self {
@@ -136,17 +141,20 @@ impl DigitalOcean {
     /// file takes precedence over the group's.
     fn droplet_fields(&self, target: &Target) -> Result<Map<String, Value>, String> {
         check_tag("name", &target.group)?;
+
         let kind = &target.instance_type;
         let any_case = || self.templates.iter().find(|(name, _)| name.eq_ignore_ascii_case(kind)).map(|entry| entry.1);
         let template = self.templates.get(kind).or_else(any_case);
         let mut fields =
             template.ok_or_else(|| format!("type: the DigitalOcean configuration file has no entry {kind:?}"))?.clone();
+
         if !fields.contains_key("region") {
             if target.region.is_empty() {
                 return Err("region: DigitalOcean requires a region, such as fra1".to_owned());
             }
             fields.insert("region".to_owned(), target.region.to_lowercase().into());
         }
+
         let mut tags = fields.get("tags").and_then(Value::as_array).cloned().unwrap_or_default();
         tags.extend([format!("{GROUP_TAG_PREFIX}{}", target.group).into(), self.owner_tag.clone().into()]);
         fields.insert("tags".to_owned(), tags.into());
@@ -157,25 +165,30 @@ impl DigitalOcean {
     /// by offset, so a deletion moves another droplet to a page that has already been read.
     async fn read_pages(&self) -> Result<Option<BTreeMap<u64, Droplet>>, Error> {
         let (mut droplets, mut previous_total) = (BTreeMap::new(), None);
+
         for number in 1..=MAX_PAGES {
             let request = Request::get(format!("/v2/droplets?per_page={PAGE_SIZE}&page={number}"));
             let page: Page = (self.api.send(&request, Outcome::of).await?.json())
                 .map_err(|error| Error::NotDone(self.api.context(&request, &error)))?;
+
             let total = page.meta["total"].as_u64();
             if total < previous_total {
                 return Ok(None);
             }
             previous_total = total;
+
             droplets.extend(page.droplets.into_iter().map(|droplet| (droplet.id, droplet)));
             if page.links["pages"]["next"].as_str().is_none_or(str::is_empty) {
                 return Ok(Some(droplets));
             }
         }
+
         Err(Error::NotDone(format!("the list of droplets has more than {MAX_PAGES} pages")))
     }
 
     fn machine(&self, droplet: Droplet, groups: &[String]) -> Option<Machine> {
         let tags = droplet.tags.unwrap_or_default();
+
         // The configuration file can add further group tags. The droplet's name then identifies the actual group.
         let tagged = (tags.iter().filter_map(|tag| group_of_tag(tag)))
             .map(|tag| (groups.iter().find(|group| group.eq_ignore_ascii_case(tag)), tag))
@@ -184,6 +197,7 @@ impl DigitalOcean {
                 (named, known.is_some(), tag.len())
             })
             .map(|(known, tag)| known.map_or(tag, String::as_str).to_owned());
+
         let ours = tags.iter().any(|tag| tag.eq_ignore_ascii_case(&self.owner_tag));
         let group = match tagged {
             Some(group) => {
@@ -192,11 +206,13 @@ impl DigitalOcean {
             }
             None => self.untagged.lock().get(&droplet.id).cloned(),
         };
+
         let power = match droplet.status.as_str() {
             "new" => Power::Starting,
             "off" | "archive" => Power::Stopped,
             _ => Power::Running,
         };
+
         (ours || group.is_some()).then(|| Machine {
             id: droplet.id.to_string(),
             name: droplet.name,
@@ -232,9 +248,11 @@ impl Cloud for DigitalOcean {
     async fn launch(&self, launch: &Launch) -> Result<String, Error> {
         let mut fields = self.droplet_fields(&launch.target).map_err(Error::NotDone)?;
         fields.insert("name".to_owned(), launch.name.clone().into());
+
         let request = Request::post("/v2/droplets".to_owned(), &fields.into());
         let created: Created = (self.api.send(&request, Outcome::of).await?.json())
             .map_err(|error| Error::Uncertain(self.api.context(&request, &error)))?;
+
         let mut untagged = self.untagged.lock();
         if untagged.len() >= MAX_UNTAGGED {
             untagged.pop_first();
@@ -260,6 +278,7 @@ impl Cloud for DigitalOcean {
     async fn delete(&self, _target: &Target, id: &str) -> Result<(), Error> {
         // Without a numeric ID, the request could become a deletion by tag.
         let id: u64 = id.parse().map_err(|_| Error::NotDone(format!("{id:?} is not the ID of a droplet")))?;
+
         let interpret = |response: &Response| match response.status {
             StatusCode::NOT_FOUND => Outcome::Success,
             _ => Outcome::of(response),

@@ -29,6 +29,7 @@ pub(super) fn read(path: &Path) -> io::Result<String> {
     if bytes.len() as u64 > MAX_FILE_SIZE {
         return Err(io::Error::other(format!("the file is larger than {} MiB", MAX_FILE_SIZE >> 20)));
     }
+
     Ok(String::from_utf8(common::text::utf8(bytes))
         .unwrap_or_else(|error| common::text::windows_1252(error.as_bytes())))
 }
@@ -40,12 +41,14 @@ pub(super) fn program(text: &str) -> Result<PathBuf, String> {
         let executable = metadata.is_file() && metadata.permissions().mode() & 0o111 != 0;
         if executable { Ok(()) } else { Err(io::Error::other("not an executable file")) }
     };
+
     if !text.contains('/') {
         return std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default())
             .map(|directory| directory.join(text))
             .find(|path| check(path).is_ok())
             .ok_or_else(|| format!("{text} is not in PATH; for a file in the working directory, use ./{text}"));
     }
+
     let path = path(text);
     check(&path).map_err(|error| format!("cannot run {text}: {error}"))?;
     Ok(path)
@@ -66,6 +69,7 @@ pub(super) fn check_text(field: &str, text: &str) -> Result<(), String> {
 pub(super) fn excerpt(text: &str, secrets: &[String]) -> String {
     let secrets = secrets.iter().filter(|secret| !secret.is_empty());
     let text = secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "[redacted]"));
+
     let mut characters = text.trim().chars().map(|c| if c.is_control() { ' ' } else { c });
     let mut excerpt: String = characters.by_ref().take(MAX_EXCERPT_LENGTH).collect();
     if characters.next().is_some() {

@@ -104,12 +104,14 @@ async fn read_pages<T: DeserializeOwned>(api: &Api, path: &str) -> Result<Vec<T>
     for _ in 0..MAX_PAGES {
         let response = api.send(&request, interpret).await?;
         items.extend(response.json::<Vec<T>>().map_err(|error| Error::NotDone(api.context(&request, &error)))?);
+
         // A page can be short or empty without being the last one.
         match response.headers.get("opc-next-page").filter(|page| !page.is_empty()) {
             Some(page) => request = Request::get(format!("{path}&page={}", percent_encode(page.as_bytes(), RESERVED))),
             None => return Ok(items),
         }
     }
+
     Err(Error::NotDone(api.context(&request, &format!("the list has more than {MAX_PAGES} pages"))))
 }
 
@@ -118,6 +120,7 @@ impl Region {
         let load = || async {
             let path = format!("/{API_VERSION}/availabilityDomains?compartmentId={compartment}");
             let domains = api::with_list_timeout(read_pages::<Domain>(&self.identity, &path)).await?;
+
             let mut names: Vec<_> = domains.into_iter().map(|domain| domain.name).collect();
             names.sort();
             if names.is_empty() {
@@ -126,6 +129,7 @@ impl Region {
                 Ok(names)
             }
         };
+
         let names = self.domains.get_or_try_init(load).await?;
         Ok(&names[usize::try_from(sequence).unwrap_or_default() % names.len()])
     }
@@ -136,6 +140,7 @@ impl Oracle {
         input::check_text("--name", owner)?;
         let signer = Arc::new(config::load(config, profile)?);
         let oracle = Self { urls, signer, owner: owner.to_owned(), regions: Mutex::default() };
+
         // Any region reveals an invalid address.
         oracle.create_region("us-phoenix-1")?;
         Ok(oracle)
@@ -147,6 +152,7 @@ impl Oracle {
             let url = api::parse_url(&url.replace("{region}", region)).map_err(|error| format!("{flag}: {error}"));
             url.map(|url| Api::new(url, self.signer.clone()))
         };
+
         Ok(Region {
             compute: api("--oracle-compute-url", &self.urls.compute)?,
             identity: api("--oracle-identity-url", &self.urls.identity)?,
@@ -160,6 +166,7 @@ impl Oracle {
         if let Some(region) = regions.get(&name) {
             return Ok(region.clone());
         }
+
         let region = Arc::new(self.create_region(&name).map_err(Error::NotDone)?);
         regions.insert(name, region.clone());
         Ok(region)
@@ -173,6 +180,7 @@ impl Oracle {
             "STOPPING" | "STOPPED" => Power::Stopped,
             _ => Power::Running,
         };
+
         let tags = instance.freeform_tags.unwrap_or_default();
         let tag = |name: &str| tags.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value);
         let (group, ours) = (tag(GROUP_TAG).cloned(), tag(OWNER_TAG) == Some(&self.owner));
@@ -203,8 +211,10 @@ impl Cloud for Oracle {
     async fn launch(&self, launch: &Launch) -> Result<String, Error> {
         let target = &launch.target;
         self.check(target, &[]).map_err(Error::NotDone)?;
+
         let region = self.region(&target.region)?;
         let domain = region.domain(&target.compartment_id, launch.sequence).await?;
+
         let body = json!({
             "instanceType": "compute",
             "launchDetails": {
@@ -215,6 +225,7 @@ impl Cloud for Oracle {
                 "freeformTags": {GROUP_TAG: target.group, OWNER_TAG: self.owner},
             },
         });
+
         let path = format!("/{API_VERSION}/instanceConfigurations/{}/actions/launch", target.instance_configuration_id);
         let request = Request::post(path, &body).with_idempotency_key("opc-retry-token", &launch.token);
         let launched: Launched = (region.compute.send(&request, interpret).await?.json())
@@ -226,11 +237,13 @@ impl Cloud for Oracle {
         let compartment = &scope.compartment_id;
         check_ocid("compartmentId", compartment).map_err(Error::NotDone)?;
         let region = self.region(&scope.region)?;
+
         // In this order, new instances do not shift the pages that remain to be read.
         let path = format!(
             "/{API_VERSION}/instances?compartmentId={compartment}&limit={PAGE_SIZE}&sortBy=TIMECREATED&sortOrder=ASC"
         );
         let instances = api::with_list_timeout(read_pages::<Instance>(&region.compute, &path)).await?;
+
         let by_id: BTreeMap<_, _> = instances.into_iter().map(|instance| (instance.id.clone(), instance)).collect();
         Ok(by_id.into_values().filter_map(|instance| self.machine(instance)).collect())
     }

@@ -114,6 +114,7 @@ pub(super) async fn run(mut command: Command, timeout: Duration, limit: usize) -
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
     let mut child = command.spawn().map_err(Failure::Start)?;
     let mut group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)));
+
     let (mut stdout_pipe, mut stderr_pipe) = (child.stdout.take(), child.stderr.take());
     let (mut stdout, mut stderr) = (Tail::new(limit), Tail::new(MAX_STDERR_SIZE));
 
@@ -121,6 +122,7 @@ pub(super) async fn run(mut command: Command, timeout: Duration, limit: usize) -
         if let Ok(status) = tokio::time::timeout(timeout, child.wait()).await {
             return status.map_err(Failure::Wait);
         }
+
         group.signal(Signal::TERM);
         let _ = tokio::time::timeout(TERMINATION_TIMEOUT, child.wait()).await;
         Err(Failure::Timeout)
@@ -129,11 +131,13 @@ pub(super) async fn run(mut command: Command, timeout: Duration, limit: usize) -
         tokio::join!(stdout.read(stdout_pipe.as_mut()), stderr.read(stderr_pipe.as_mut()));
         std::future::pending().await
     };
+
     let status = tokio::select! {
         biased;
         status = exit => status,
         status = read => status,
     }?;
+
     group.release();
     stdout.read_buffered(stdout_pipe.as_ref());
     stderr.read_buffered(stderr_pipe.as_ref());

@@ -33,10 +33,12 @@ fn parse_profile<'a>(text: &'a str, name: &str) -> Result<Profile<'a>, String> {
         if line.is_empty() || line.starts_with(['#', ';']) {
             continue;
         }
+
         if let Some(section) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
             current = Some(profiles.entry(section.trim()).or_default());
             continue;
         }
+
         let (key, value) =
             line.split_once(['=', ':']).ok_or_else(|| format!("line {number}: expected [PROFILE] or NAME=VALUE"))?;
         let profile = current.as_mut().ok_or_else(|| format!("line {number}: expected [{DEFAULT_PROFILE}] first"))?;
@@ -44,10 +46,12 @@ fn parse_profile<'a>(text: &'a str, name: &str) -> Result<Profile<'a>, String> {
             return Err(format!("line {number}: the profile already has this entry in line {first}"));
         }
     }
+
     let Some(selected) = profiles.get(name) else {
         let names: Vec<_> = profiles.keys().collect();
         return Err(format!("there is no profile {name:?}; the file has the profiles {names:?}"));
     };
+
     let mut profile = profiles.get(DEFAULT_PROFILE).cloned().unwrap_or_default();
     // A profile with its own user does not inherit another profile's kind of authentication.
     if selected.contains_key("user") {
@@ -61,6 +65,7 @@ fn signer(profile: &Profile<'_>, name: &str, directory: &Path) -> Result<Signer,
     if let Some((key, (_, line))) = UNSUPPORTED_ENTRIES.iter().find_map(|key| profile.get_key_value(*key)) {
         return Err(format!("line {line}: {key} is not supported; use a profile with an API key"));
     }
+
     let entry = |key: &str| {
         let entry = profile.get(key).copied().filter(|(value, _)| !value.is_empty());
         entry.ok_or_else(|| format!("the profile {name:?} has no {key}"))

@@ -16,13 +16,16 @@ pub(super) fn parse(text: &str, passphrase: Option<&str>) -> Result<RsaKeyPair, 
     let (label, rest) =
         blocks.find(|(label, _)| label.ends_with("PRIVATE KEY")).ok_or("the file has no private key in PEM format")?;
     let (body, _) = rest.split_once("-----END ").ok_or("the END line is missing; the file may be truncated")?;
+
     let parse = match label {
         "PRIVATE KEY" | "ENCRYPTED PRIVATE KEY" => RsaKeyPair::from_pkcs8,
         "RSA PRIVATE KEY" => RsaKeyPair::from_der,
         _ => return Err("expected an RSA key in PKCS#1 or PKCS#8 format".to_owned()),
     };
+
     let data: String = body.lines().filter(|line| !line.contains(':')).flat_map(str::split_whitespace).collect();
     let mut der = STANDARD.decode(data).map_err(|_| "the text between BEGIN and END is not valid base64")?;
+
     let legacy_cipher = body.lines().find_map(|line| line.trim().strip_prefix("DEK-Info:"));
     if label == "ENCRYPTED PRIVATE KEY" || legacy_cipher.is_some() {
         let passphrase = passphrase.ok_or("the key is encrypted, but the profile has no pass_phrase")?;
@@ -32,6 +35,7 @@ pub(super) fn parse(text: &str, passphrase: Option<&str>) -> Result<RsaKeyPair, 
         };
         der = decrypted.ok_or("pass_phrase is wrong, or the key is not encrypted with AES")?;
     }
+
     parse(&der).map_err(|error| format!("expected an RSA key of 2048, 3072 or 4096 bits ({error})"))
 }
 
@@ -45,10 +49,12 @@ fn decrypt_pkcs1(data: &[u8], cipher: &str, passphrase: &str) -> Option<Vec<u8>>
         let decryptor = D::new_from_slices(key.get(..D::key_size())?, iv).ok()?;
         decryptor.decrypt_padded_mut::<Pkcs7>(&mut data.to_vec()).ok().map(<[u8]>::to_vec)
     }
+
     let (name, iv) = cipher.split_once(',')?;
     let iv = u128::from_str_radix(iv, 16).ok()?.to_be_bytes();
     let block = |previous: &[u8]| Md5::digest([previous, passphrase.as_bytes(), &iv[..8]].concat());
     let key = [block(&[]), block(&block(&[]))].concat();
+
     match name {
         "AES-128-CBC" => decrypt::<Decryptor<Aes128>>(&key, &iv, data),
         "AES-192-CBC" => decrypt::<Decryptor<Aes192>>(&key, &iv, data),

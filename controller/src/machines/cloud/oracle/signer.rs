@@ -38,20 +38,24 @@ impl Signer {
     fn sign(&self, request: &mut Request<Vec<u8>>, now: Timestamp) -> Option<()> {
         let date = DateTimePrinter::new().timestamp_to_rfc9110_string(&now).ok()?;
         request.headers_mut().insert(DATE, HeaderValue::try_from(date).ok()?);
+
         let mut names = HEADERS.to_vec();
         if request.method() == Method::POST {
             let body_digest = STANDARD.encode(digest(&SHA256, request.body()));
             request.headers_mut().insert(BODY_DIGEST, HeaderValue::try_from(body_digest).ok()?);
             names.extend(BODY_HEADERS);
         }
+
         let target = format!("{} {}", request.method().as_str().to_lowercase(), request.uri().path_and_query()?);
         let line = |name: &&str| {
             let value = if *name == REQUEST_TARGET { &target } else { request.headers().get(*name)?.to_str().ok()? };
             Some(format!("{name}: {value}"))
         };
         let text = names.iter().map(line).collect::<Option<Vec<_>>>()?.join("\n");
+
         let mut signature = vec![0; self.key.public().modulus_len()];
         self.key.sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), text.as_bytes(), &mut signature).ok()?;
+
         let authorization = format!(
             r#"Signature algorithm="rsa-sha256",headers="{}",keyId="{}",signature="{}",version="1""#,
             names.join(" "),
