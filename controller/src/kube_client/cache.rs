@@ -59,12 +59,14 @@ fn matches(meta: &ObjectMeta, selector: &str) -> bool {
 impl WatchCache {
     /// Returns the objects that match a label selector, or `None` if the cache cannot tell.
     pub(super) fn list<K: Resource + DeserializeOwned>(&self, api: &Api<K>, selector: &str) -> Option<Vec<K>> {
-        if selector.contains(['(', ' ']) || selector.contains("!=") || selector.contains("==") {
+        let is_unsupported = selector.contains(['(', ' ']) || selector.contains("!=") || selector.contains("==");
+        if is_unsupported {
             return None;
         }
 
         let contents: Vec<_> = {
-            let (kinds, namespace) = (self.0.lock(), api.namespace()?);
+            let kinds = self.0.lock();
+            let namespace = api.namespace()?;
             let objects = kinds
                 .get(plural(api))
                 .filter(|kind| kind.is_current)?
@@ -88,9 +90,9 @@ impl WatchCache {
     pub(super) fn complete<K: Resource + Serialize>(&self, api: &Api<K>, object: &K) {
         let mut kinds = self.0.lock();
         let entry = kinds.get_mut(plural(api)).and_then(|kind| kind.objects.get_mut(&key(object.meta())));
-        if let Some(entry) =
-            entry.filter(|one| one.content.is_none() && one.meta.resource_version == object.resource_version())
-        {
+        let incomplete =
+            entry.filter(|one| one.content.is_none() && one.meta.resource_version == object.resource_version());
+        if let Some(entry) = incomplete {
             entry.content = serde_json::to_string(object).ok().map(Arc::from);
         }
     }
@@ -111,7 +113,8 @@ impl WatchCache {
             let meta = ObjectMeta { annotations: None, managed_fields: None, ..object.meta().clone() };
             (key(&meta), Entry { meta, content: content(object).map(Arc::from) })
         };
-        let (mut events, mut listed) = (pin!(watcher(api.clone(), config.page_size(PAGE_SIZE))), Objects::new());
+        let mut events = pin!(watcher(api.clone(), config.page_size(PAGE_SIZE)));
+        let mut listed = Objects::new();
 
         loop {
             let event = events.try_next().await;

@@ -51,21 +51,21 @@ impl<A: LeaseApi> Elector<A> {
         let machine = Machine::new(me, timing);
         let leadership = Leadership::new(receiver);
         let unanswered = leadership.unanswered.clone();
-        let (wall_clock, origin) = (Box::new(wall_clock), Instant::now());
-        (
-            Self {
-                api,
-                machine,
-                timing,
-                wall_clock,
-                state,
-                unanswered,
-                origin,
-                reads: FailureLog::default(),
-                writes: FailureLog::default(),
-            },
-            leadership,
-        )
+        let wall_clock = Box::new(wall_clock);
+        let origin = Instant::now();
+
+        let elector = Self {
+            api,
+            machine,
+            timing,
+            wall_clock,
+            state,
+            unanswered,
+            origin,
+            reads: FailureLog::default(),
+            writes: FailureLog::default(),
+        };
+        (elector, leadership)
     }
 
     /// Takes part in the election until `shutdown` completes, then releases the lease. All tasks that write to the

@@ -223,7 +223,8 @@ impl Machine {
             self.probation = Probation::None;
         }
 
-        if record.holder == self.me && self.releasing.is_none() && self.probation == Probation::None && now < until {
+        let may_lead = record.holder == self.me && self.releasing.is_none() && self.probation == Probation::None;
+        if may_lead && now < until {
             self.until = Some(until);
         }
         self.observed = Some((record, now));

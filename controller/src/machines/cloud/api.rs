@@ -144,9 +144,12 @@ pub(super) fn parse_url(url: &str) -> Result<Uri, &'static str> {
     let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
     let loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
 
-    if url.authority().is_some_and(|authority| authority.as_str().contains('@')) || url.query().is_some() {
+    let has_user = url.authority().is_some_and(|authority| authority.as_str().contains('@'));
+    let is_secure = url.scheme_str() == Some("https") || (url.scheme_str() == Some("http") && loopback);
+
+    if has_user || url.query().is_some() {
         Err("the URL must not contain a user name or a query")
-    } else if url.scheme_str() == Some("https") || (url.scheme_str() == Some("http") && loopback) {
+    } else if is_secure {
         Ok(url)
     } else {
         Err("the URL must start with https://, or with http:// for a loopback address")
@@ -181,7 +184,8 @@ impl Api {
                 uncertain = Some(message.clone());
             }
 
-            if transient && attempt < MAX_ATTEMPTS && (uncertain.is_none() || request.is_repeatable()) {
+            let is_safe_to_repeat = uncertain.is_none() || request.is_repeatable();
+            if transient && attempt < MAX_ATTEMPTS && is_safe_to_repeat {
                 tokio::time::sleep(RETRY_DELAY * 2_u32.pow(attempt - 1)).await;
                 continue;
             }
@@ -239,7 +243,7 @@ impl Api {
         }
     }
 
-    /// The Kubernetes client works with any HTTPS server, which avoids a second TLS stack.
+    /// Creates the HTTP client. The Kubernetes client works with any HTTPS server, which avoids a second TLS stack.
     fn create_client(&self) -> Result<kube::Client, String> {
         let origin = format!("{}://{}", self.base.scheme_str().unwrap_or("https"), self.host());
         let mut config = kube::Config::new(origin.parse::<Uri>().map_err(|error| error.to_string())?);

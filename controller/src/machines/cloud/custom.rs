@@ -158,7 +158,8 @@ fn parse_machine(entry: &Value, owner: &str) -> Result<Option<Machine>, String> 
         return Err("group: expected the group's name, or null".to_owned());
     }
 
-    let (group, ours) = (text("group")?, text("owner")?.is_some_and(|name| name == owner));
+    let group = text("group")?;
+    let ours = text("owner")?.is_some_and(|name| name == owner);
     let power = match text("state")?.map(|state| state.to_lowercase()).as_deref() {
         Some("starting") => Power::Starting,
         Some("running") | None => Power::Running,

@@ -164,7 +164,8 @@ impl DigitalOcean {
     /// Returns all droplets of the account, or `None` if droplets were deleted between two pages. Pages are selected
     /// by offset, so a deletion moves another droplet to a page that has already been read.
     async fn read_pages(&self) -> Result<Option<BTreeMap<u64, Droplet>>, Error> {
-        let (mut droplets, mut previous_total) = (BTreeMap::new(), None);
+        let mut droplets = BTreeMap::new();
+        let mut previous_total = None;
 
         for number in 1..=MAX_PAGES {
             let request = Request::get(format!("/v2/droplets?per_page={PAGE_SIZE}&page={number}"));

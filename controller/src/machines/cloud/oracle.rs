@@ -183,7 +183,8 @@ impl Oracle {
 
         let tags = instance.freeform_tags.unwrap_or_default();
         let tag = |name: &str| tags.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value);
-        let (group, ours) = (tag(GROUP_TAG).cloned(), tag(OWNER_TAG) == Some(&self.owner));
+        let group = tag(GROUP_TAG).cloned();
+        let ours = tag(OWNER_TAG) == Some(&self.owner);
         let name = instance.display_name.unwrap_or_default();
         (ours || group.is_some()).then_some(Machine { id: instance.id, name, group, ours, power })
     }

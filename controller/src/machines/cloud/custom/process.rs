@@ -43,7 +43,9 @@ impl Tail {
 
     /// Reads until the end of the stream. No data is lost if the future is cancelled.
     async fn read(&mut self, pipe: Option<&mut (impl AsyncRead + Unpin)>) {
-        let (Some(pipe), mut buffer) = (pipe, vec![0; READ_SIZE]) else { return };
+        let Some(pipe) = pipe else { return };
+
+        let mut buffer = vec![0; READ_SIZE];
         while let Ok(length @ 1..) = pipe.read(&mut buffer).await {
             self.push(&buffer[..length]);
         }
@@ -51,7 +53,9 @@ impl Tail {
 
     /// Reads the data that is already in a non-blocking pipe.
     fn read_buffered(&mut self, pipe: Option<&impl AsFd>) {
-        let (Some(pipe), mut buffer) = (pipe, vec![0; READ_SIZE]) else { return };
+        let Some(pipe) = pipe else { return };
+
+        let mut buffer = vec![0; READ_SIZE];
         for _ in 0..MAX_PIPE_SIZE / READ_SIZE {
             let Ok(length @ 1..) = rustix::io::read(pipe, &mut buffer[..]) else { break };
             self.push(&buffer[..length]);
@@ -115,8 +119,10 @@ pub(super) async fn run(mut command: Command, timeout: Duration, limit: usize) -
     let mut child = command.spawn().map_err(Failure::Start)?;
     let mut group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)));
 
-    let (mut stdout_pipe, mut stderr_pipe) = (child.stdout.take(), child.stderr.take());
-    let (mut stdout, mut stderr) = (Tail::new(limit), Tail::new(MAX_STDERR_SIZE));
+    let mut stdout_pipe = child.stdout.take();
+    let mut stderr_pipe = child.stderr.take();
+    let mut stdout = Tail::new(limit);
+    let mut stderr = Tail::new(MAX_STDERR_SIZE);
 
     let exit = async {
         if let Ok(status) = tokio::time::timeout(timeout, child.wait()).await {
