@@ -63,21 +63,25 @@ pub(crate) async fn run(groups: Arc<Groups>, shutdown: impl Future<Output = ()>)
         calls: JoinSet::new(),
         list_calls: JoinSet::new(),
     };
+
     let mut shutdown = pin!(shutdown);
     let mut next_full_round = Instant::now();
     loop {
         control.collect_results();
+
         let mut names: Vec<_> = groups.take_due().into_iter().collect();
         let is_full_round = Instant::now() >= next_full_round;
         if is_full_round {
             names = groups.names();
             control.maintain_directory().await;
         }
+
         control.start_lists();
         control.plan(&names, true).await;
         if is_full_round {
             next_full_round = Instant::now() + groups.settings.interval;
         }
+
         sleep(MIN_ROUND_INTERVAL).await;
         tokio::select! {
             biased;
@@ -88,6 +92,7 @@ pub(crate) async fn run(groups: Arc<Groups>, shutdown: impl Future<Output = ()>)
             () = sleep_until(next_full_round) => {}
         }
     }
+
     let wait = async {
         while let Some(call) = control.calls.join_next().await {
             control.finish_call(call);
@@ -96,6 +101,7 @@ pub(crate) async fn run(groups: Arc<Groups>, shutdown: impl Future<Output = ()>)
     if timeout(SHUTDOWN_TIMEOUT, wait).await.is_err() {
         tracing::warn!(calls = control.calls.len(), "cancelling calls to the clouds; the next start resolves them");
     }
+
     control.calls.shutdown().await;
     control.plan(&Vec::from_iter(groups.take_due()), false).await;
 }
@@ -137,6 +143,7 @@ impl Control {
         if names.is_empty() {
             return;
         }
+
         let groups = self.groups.clone();
         let mut existing = groups.existing();
         for name in names {
@@ -147,6 +154,7 @@ impl Control {
                 };
                 Ok::<_, Error>(step::plan(&groups, stored, group, allowance))
             });
+
             match step.await {
                 Ok(step) => {
                     existing = (existing + step.size_after).saturating_sub(step.size_before);
@@ -169,6 +177,7 @@ impl Control {
                 Finished { group: launch.target.group, cloud, subject: Subject::Launch(launch.name), result }
             });
         }
+
         for id in deletions {
             self.pacing.consume(&cloud);
             let (cloud, provider, target) = (cloud.clone(), provider.clone(), target.clone());
@@ -181,6 +190,7 @@ impl Control {
 
     fn finish_call(&mut self, call: Result<Finished, JoinError>) {
         let Some(Finished { group, cloud, subject, result }) = join(call) else { return };
+
         let (call, machine) = match &subject {
             Subject::Launch(name) => ("launch", name),
             Subject::Deletion(id) => ("delete", id),
@@ -189,12 +199,14 @@ impl Control {
         if let Err(error) = &result {
             tracing::warn!(group, machine, %error, "failed to {call} machine");
         }
+
         let outcome = match result {
             Ok(id) => Outcome::Done(id),
             Err(cloud::Error::Uncertain(_)) => Outcome::Uncertain,
             Err(cloud::Error::NoCapacity(_)) => Outcome::NoCapacity,
             Err(_) => Outcome::Refused,
         };
+
         let Some(shared) = self.groups.get(&group) else { return };
         let (observed, now) = (&mut shared.lock().observed, self.groups.now());
         match subject {

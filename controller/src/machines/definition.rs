@@ -90,6 +90,7 @@ impl Definition {
     pub(crate) fn parse(body: &Value, defaults: &GroupDefaults) -> Result<Self, Refusal> {
         let invalid = |field: &str, why: String| Refusal::invalid(Problem::body(field, why, body.get(field)));
         let text = |field: &str| body.get(field).and_then(Value::as_str).unwrap_or_default();
+
         let name = text("name");
         if name.is_empty() || name.len() > MAX_NAME_LEN || name.contains(char::is_control) || name.trim() != name {
             return Err(invalid(
@@ -97,18 +98,22 @@ impl Definition {
                 format!("must have 1 to {MAX_NAME_LEN} bytes, no control characters, and no spaces at either end"),
             ));
         }
+
         let Some((_, kind)) = TYPES.into_iter().find(|(known, _)| known.eq_ignore_ascii_case(text("type"))) else {
             let known = TYPES.map(|(name, _)| name).join(", ");
             return Err(invalid("type", format!("Invalid type of instance; use one of {known}")));
         };
+
         let spec = GroupSpec { kind, ..GroupSpec::default() };
         // No valid count is negative, so the body's count always appears as an override.
         let blank = Self { name: name.to_owned(), type_name: text("type").to_owned(), initial_count: -1, spec };
+
         // jitsi-autoscaler returns a group with the options of its active period, which must not become permanent.
         let mut body = body.clone();
         if let Some(base) = body.get("scheduledScalingBaseOptions").filter(|base| base.is_object()).cloned() {
             body["scalingOptions"] = base;
         }
+
         let mut new = blank.replaced(&body, None, defaults, Timestamp::UNIX_EPOCH)?;
         new.initial_count = new.spec.desired.take().map_or(0, |desired| desired.count);
         Ok(new)
@@ -130,6 +135,7 @@ impl Definition {
                     fields.insert(flag.to_owned(), json!(false));
                 }
             }
+
             // One second is the shortest duration that a group can store.
             for duration in ["gracePeriodTTLSec", "protectedTTLSec"] {
                 if fields.get(duration) == Some(&json!(0)) {
@@ -137,6 +143,7 @@ impl Definition {
                 }
             }
         }
+
         let spec = edit::whole(&self.scaling_group(status, defaults), &self.spec, &body, now)?;
         let type_name = body["type"].as_str().unwrap_or(&self.type_name).to_owned();
         Self { type_name, ..self.clone() }.with_spec(spec, defaults)
@@ -146,6 +153,7 @@ impl Definition {
     pub(crate) fn with_spec(&self, spec: GroupSpec, defaults: &GroupDefaults) -> Result<Self, Refusal> {
         edit::check_kept_size(&spec)?;
         let new = Self { spec, ..self.clone() };
+
         let mut problems = new.resolve(defaults).1.errors;
         if new.cloud().is_empty() {
             problems.push(Problem::body("cloud", "is required; use custom, digitalocean or oracle", None));
@@ -155,6 +163,7 @@ impl Definition {
                 problems.push(Problem::body(field, "must not contain control characters", None));
             }
         }
+
         if problems.is_empty() { Ok(new) } else { Err(Refusal::Invalid(problems)) }
     }
 
@@ -246,6 +255,7 @@ impl Definition {
         if let Some(schedule) = &mut model.schedule {
             schedule.timezone.get_or_insert_with(|| self.time_zone(defaults).to_owned());
         }
+
         let mut findings = Findings::default();
         for problem in problems.finish().err().map(|invalid| invalid.0).unwrap_or_default() {
             let field = problem.path.rsplit('.').next().unwrap_or_default();
@@ -254,6 +264,7 @@ impl Definition {
             let list = if field == "scaleDownThreshold" { &mut findings.warnings } else { &mut findings.errors };
             list.push(Problem::body(format!("{section}.{field}"), problem.advice, None));
         }
+
         (model, findings)
     }
 }

@@ -135,6 +135,7 @@ impl Group {
             why: Some(summary.why.clone()).filter(|why| !why.is_empty()),
             ..GroupStatus::default()
         };
+
         write_state(&self.stored.state.scaling, &mut status);
         status
     }

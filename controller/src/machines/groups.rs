@@ -108,6 +108,7 @@ impl Groups {
                 "state file is damaged; its group is not managed until the file is repaired or removed"
             );
         }
+
         let is_empty = contents.groups.is_empty() && contents.damaged.is_empty();
         let groups = Self {
             settings,
@@ -126,6 +127,7 @@ impl Groups {
             started: clock(),
             clock,
         };
+
         match groups.read_groups_file() {
             Ok(definitions) if is_empty && !definitions.is_empty() => {
                 contents.groups = definitions.into_iter().map(|one| StoredGroup::new(one, true)).collect();
@@ -137,6 +139,7 @@ impl Groups {
             Err(error) if is_empty => return Err(error),
             Err(error) => tracing::error!(%error, "groups file is invalid; using the stored groups"),
         }
+
         for stored in contents.groups {
             stored.definition.log_warnings(&groups.settings.defaults);
             groups.insert(stored, groups.started);
@@ -177,6 +180,7 @@ impl Groups {
     /// Reads and validates the groups file. Returns no groups if none is configured. Blocks.
     pub(crate) fn read_groups_file(&self) -> Result<Vec<Definition>, Error> {
         let Some(path) = &self.settings.groups_file else { return Ok(Vec::new()) };
+
         let read = || {
             let definitions = definition::parse_file(&store::read(path)?, &self.settings.defaults)?;
             for definition in &definitions {
@@ -186,6 +190,7 @@ impl Groups {
             }
             Ok(definitions)
         };
+
         let result = read().map_err(|error: String| format!("{}: {error}", path.display()));
         *self.groups_file_error.lock() = result.as_ref().err().cloned();
         result.map_err(Error::Invalid)
@@ -216,6 +221,7 @@ impl Groups {
     pub(crate) async fn create(self: &Arc<Self>, definition: Definition, keep_existing: bool) -> Result<(), Error> {
         let permit = self.lock().await;
         let name = definition.name.clone();
+
         if let Some(error) = self.damaged.lock().get(&store::file_name(&name)) {
             return Err(Error::Conflict(format!("the group's state file is damaged: {error}")));
         }
@@ -226,9 +232,11 @@ impl Groups {
             return Err(Error::Conflict(format!("at most {MAX_GROUPS} groups are supported")));
         }
         self.check(&definition, &self.names_in(definition.cloud())).map_err(Error::Invalid)?;
+
         let stored = StoredGroup::new(definition, keep_existing);
         self.write(permit, move |groups| {
             groups.store.save(&stored)?;
+
             let mut unknown = groups.unknown_groups.lock();
             let has_sidecars = unknown.len() >= MAX_GROUPS || unknown.remove(&name);
             groups.insert(stored, if has_sidecars { groups.now() } else { groups.started });
@@ -247,6 +255,7 @@ impl Groups {
     ) -> Result<T, E> {
         let permit = self.lock().await;
         let shared = self.get(name).ok_or(Error::NotFound)?;
+
         let (value, stored, previous, is_changed) = {
             let mut group = shared.lock();
             let mut stored = group.stored.clone();
@@ -257,10 +266,12 @@ impl Groups {
             if !is_changed && !self.is_unwritable() {
                 return Ok(value);
             }
+
             let previous = &group.stored.definition;
             let previous = (stored.definition != *previous).then(|| previous.clone());
             (value, stored, previous, is_changed)
         };
+
         if !is_changed {
             let _ = self.write(permit, move |groups| groups.store.save(&stored)).await;
             return Ok(value);
@@ -274,14 +285,17 @@ impl Groups {
             if placement(definition) != placement(&previous) {
                 self.check(definition, &self.names_in(definition.cloud())).map_err(Error::Invalid)?;
             }
+
             moved = self.location(definition) != self.location(&previous);
             if moved && stored.state.size() > 0 {
                 let why = "cloud, region and compartmentId cannot change while the group has machines";
                 return Err(Error::Conflict(why.to_owned()).into());
             }
         }
+
         self.write(permit, move |groups| {
             groups.store.save(&stored)?;
+
             let name = stored.definition.name.clone();
             let mut group = shared.lock();
             group.stored = stored;
@@ -305,6 +319,7 @@ impl Groups {
                 return Err(Error::Conflict("the group has machines".to_owned()));
             }
         }
+
         let name = name.to_owned();
         self.write(permit, move |groups| {
             groups.store.remove(&name)?;

@@ -90,23 +90,28 @@ impl Lists {
                 None => health.entry(group.stored.definition.cloud().to_owned()).or_default().0 = true,
             }
         }
+
         for location in used.keys() {
             self.locations.entry(location.clone()).or_default().last_used = Instant::now();
         }
         self.locations.retain(|_, state| !state.orphans.is_empty() || state.last_used.elapsed() < UNUSED_LOCATION_TTL);
+
         let mut requests = Vec::new();
         for (location, state) in &mut self.locations {
             let (failing, orphans) = health.entry(location.cloud.clone()).or_default();
             *failing |= state.failed && used.contains_key(location);
             *orphans += state.orphans.len();
+
             let Some(provider) = groups.clouds.get(&location.cloud).ok().filter(|one| one.capabilities().list) else {
                 continue;
             };
+
             let mut interval = groups.settings.list_interval;
             if used.get(location).is_some_and(|expects_change| *expects_change || state.failed) {
                 let factor = u32::try_from(state.size.div_ceil(MACHINES_PER_INTERVAL)).unwrap_or(u32::MAX);
                 interval = interval.min(FAST_INTERVAL * factor.max(1));
             }
+
             let is_due = state.finished.is_none_or(|finished| finished.elapsed() >= interval);
             if is_due && !state.running && !pacing.is_paused(&location.cloud) {
                 state.running = true;
@@ -119,6 +124,7 @@ impl Lists {
                 });
             }
         }
+
         groups.metrics.set_clouds(health);
         requests
     }
@@ -128,6 +134,7 @@ impl Lists {
         let Some(stored) = self.stored.as_mut().filter(|stored| !stored.iter().eq(self.locations.keys())) else {
             return;
         };
+
         let current: Vec<_> = self.locations.keys().cloned().collect();
         let content = current.clone();
         match groups.write(groups.lock().await, move |groups| groups.store.save_locations(&content)).await {
@@ -146,6 +153,7 @@ impl Lists {
         let Location { cloud, scope } = &request.location;
         let state = self.locations.entry(request.location.clone()).or_default();
         (state.running, state.finished, state.failed) = (false, Some(Instant::now()), result.is_err());
+
         let mut by_group = BTreeMap::<Option<String>, BTreeMap<String, Listed>>::new();
         match result {
             Ok(machines) => {
@@ -161,11 +169,13 @@ impl Lists {
                 "failed to list machines; nothing is launched or deleted there"
             ),
         }
+
         for shared in groups.all() {
             let mut group = shared.lock();
             if groups.location(&group.stored.definition).as_ref() != Some(&request.location) {
                 continue;
             }
+
             let name = group.stored.definition.name.clone();
             let machines = by_group.remove(&Some(name.clone())).unwrap_or_default();
             // The provider may not have recognised the tag of a group that was created after the request.
@@ -174,9 +184,11 @@ impl Lists {
                 groups.plan_soon(&name);
             }
         }
+
         if state.failed {
             return;
         }
+
         let unclaimed = by_group.into_values().flatten();
         let orphans: BTreeSet<_> =
             unclaimed.filter(|(_, one)| one.ours && one.power != Power::Terminating).map(|(id, _)| id).collect();
@@ -190,6 +202,7 @@ impl Lists {
                 "found orphans: machines of this installation that belong to none of its groups"
             );
         }
+
         state.orphans = orphans;
     }
 }

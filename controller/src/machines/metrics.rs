@@ -154,6 +154,7 @@ impl MachineMetrics {
         let help = "Always 1. The version label contains the program's version.";
         let build = float_gauges(&registry, "roompin_machines_build_info", help, &["version"]);
         build.with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1.0);
+
         let help = "Machines selected for shutdown, by reason.";
         let retired = counters(&registry, "roompin_machines_retired_total", help, &["reason"]);
         for reason in reasons {
@@ -249,6 +250,7 @@ impl MachineMetrics {
         let clouds = self.clouds.lock();
         let replaced = self.groups.iter().map(|(family, _)| family);
         replaced.chain([&self.phases, &self.list_failing, &self.orphans]).for_each(GaugeVec::reset);
+
         for (cloud, (failing, orphans)) in clouds.iter() {
             self.list_failing.with_label_values(&[cloud]).set((*failing).into());
             self.orphans.with_label_values(&[cloud]).set(float(*orphans));
@@ -256,6 +258,7 @@ impl MachineMetrics {
         for (gauge, value) in &self.process {
             gauge.set(value(sample));
         }
+
         for one in &sample.groups {
             let name = one.group.name.as_str();
             for (family, value) in self.groups.iter().filter_map(|(family, value)| Some((family, value(one)?))) {
@@ -271,8 +274,10 @@ impl MachineMetrics {
         if let Some(scaling) = &self.scaling {
             scaling.update(&groups);
         }
+
         let mut families = self.registry.gather();
         drop(clouds);
+
         // Encoding into memory fails only for a family without samples.
         families.retain(|family| !family.get_metric().is_empty());
         let mut text = Vec::new();

@@ -30,6 +30,7 @@ impl Pacing {
         if self.is_paused(cloud) {
             return 0;
         }
+
         let backlog = self.full_at.get(cloud).map(|full_at| *full_at - Instant::now()).unwrap_or_default();
         let used = backlog.as_millis().div_ceil(interval(cloud).as_millis());
         usize::try_from(u128::from(MAX_BURST).saturating_sub(used)).unwrap_or(0)

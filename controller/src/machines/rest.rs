@@ -87,6 +87,7 @@ impl MachineBackend {
             stored.definition = definition;
             Ok::<_, Refusal>(changed)
         });
+
         if let Some(definition) = update.await? {
             tracing::info!(group = name, "changed a group");
             definition.log_warnings(&self.groups.settings.defaults);
@@ -108,12 +109,14 @@ impl MachineBackend {
             if !current.type_name.eq_ignore_ascii_case(&configured.type_name) && group.stored.state.size() > 0 {
                 return Err(Error::Conflict("type cannot change while the group has machines".to_owned()).into());
             }
+
             let mut new = Definition { initial_count: current.initial_count, ..configured.clone() };
             // The control loop may not have acted on these requests yet.
             new.spec.desired.clone_from(&current.spec.desired);
             new.spec.protect_launches_until.clone_from(&current.spec.protect_launches_until);
             Ok(new)
         });
+
         match reset.await {
             Err(Refusal::NotFound(_)) => self.create(configured.clone(), true).await,
             Err(refusal) => Err(refusal),
@@ -133,9 +136,11 @@ impl MachineBackend {
         if self.groups.settings.groups_file.is_none() {
             return Err(Refusal::Wrong("there is no groups file; set --groups".to_owned()));
         }
+
         let groups = self.groups.clone();
         let read = tokio::task::spawn_blocking(move || groups.read_groups_file());
         let definitions = read.await.map_err(|error| Refusal::Failed(error.to_string()))??;
+
         let mut problems = Vec::new();
         for definition in &definitions {
             match self.reset_group(definition).await {
@@ -146,6 +151,7 @@ impl MachineBackend {
                 result => result?,
             }
         }
+
         if problems.is_empty() { Ok(()) } else { Err(Refusal::Invalid(problems)) }
     }
 
@@ -154,6 +160,7 @@ impl MachineBackend {
         if settings.dry_run {
             return Err(Refusal::Disabled("no commands are sent to sidecars in a dry run".to_owned()));
         }
+
         let update = self.groups.update(name, |stored, group| {
             let mut notified = Vec::new();
             for machine in &group.snapshot(&settings.timeouts, now).machines {
@@ -167,6 +174,7 @@ impl MachineBackend {
                     });
                 }
             }
+
             if !notified.is_empty() {
                 let instances = notified.iter().map(|instance| instance.id.clone()).collect();
                 stored.record(Entry::ReconfigureAsked { instances }, now);
@@ -250,6 +258,7 @@ impl Backend for MachineBackend {
                 let status = group.status(&settings.timeouts, now);
                 group.stored.definition.replaced(body, Some(status), &settings.defaults, now)
             });
+
             match replace.await {
                 Err(Refusal::NotFound(_)) => self.create(Definition::parse(body, &settings.defaults)?, false).await,
                 result => result,

@@ -139,6 +139,7 @@ impl CloudArgs {
             };
             clouds.insert(name, cloud);
         }
+
         if clouds.0.is_empty() {
             return Err("no cloud is configured: set --launch-script, --digitalocean-config or --oracle-config".into());
         }
@@ -149,6 +150,7 @@ impl CloudArgs {
         if let Some(names) = non_empty(self.cloud_providers.as_ref()).or(non_empty(self.cloud_provider.as_ref())) {
             return names.split(',').map(|name| name.trim().to_lowercase()).filter(|name| !name.is_empty()).collect();
         }
+
         [(CUSTOM, &self.launch_script), (DIGITALOCEAN, &self.digitalocean_config), (ORACLE, &self.oracle_config)]
             .into_iter()
             .filter(|(_, file)| non_empty(file.as_ref()).is_some())
@@ -166,12 +168,14 @@ impl CloudArgs {
             list: optional("--list-script (ROOMPIN_LIST_SCRIPT)", self.list_script.as_ref())?,
             delete: optional("--delete-script (ROOMPIN_DELETE_SCRIPT)", self.delete_script.as_ref())?,
         };
+
         let flag = "--group-list-script (CUSTOM_CONFIGURATION_LIST_SCRIPT_FILE_PATH)";
         if scripts.list.is_none() && scripts.delete.is_none() {
             (scripts.list, scripts.lists_one_group) = (optional(flag, self.group_list_script.as_ref())?, true);
         } else if non_empty(self.group_list_script.as_ref()).is_some() {
             tracing::warn!("{flag} has no effect together with --list-script or --delete-script");
         }
+
         Ok(Custom::new(scripts, self.script_timeout(), owner))
     }
 
@@ -189,6 +193,7 @@ impl CloudArgs {
                 .map_err(|error| format!("--digitalocean-token-file (ROOMPIN_DIGITALOCEAN_TOKEN_FILE): {error}"))?,
             None => self.digitalocean_token.as_ref().map(|token| token.0.clone()).unwrap_or_default(),
         };
+
         DigitalOcean::new(&self.digitalocean_url, token.trim(), &input::path(config), owner)
     }
 

@@ -66,6 +66,7 @@ pub(super) fn plan(groups: &Groups, stored: &mut StoredGroup, group: &mut Group,
             return step;
         }
     };
+
     let mut model = stored.definition.model(&settings.defaults);
     model.scheduler &= settings.scheduled_scaling;
     let target = target(&stored.definition, &settings.defaults);
@@ -83,6 +84,7 @@ pub(super) fn plan(groups: &Groups, stored: &mut StoredGroup, group: &mut Group,
         dry_run: settings.dry_run,
         now,
     };
+
     let plan = machines::plan(&input, &mut stored.state, &mut group.observed);
     group.details.retain(|id, _| group.observed.sidecar(id).is_some());
     stored.launch_requests.retain(|request| stored.state.launches.contains_key(&request.name));
@@ -102,9 +104,11 @@ pub(super) fn plan(groups: &Groups, stored: &mut StoredGroup, group: &mut Group,
         stored.launch_requests.push(launch.clone());
         launches.push(launch);
     }
+
     for entry in audit_entries(&plan, stored.state.scaling.desired.unwrap_or_default()) {
         stored.record(entry, now);
     }
+
     Step {
         size_before: group.stored.state.size(),
         size_after: stored.state.size(),
@@ -134,6 +138,7 @@ fn audit_entries(plan: &Plan, desired: i32) -> Vec<Entry> {
             Event::Adopted { .. } | Event::LaunchExpired { .. } | Event::Recovered { .. } | Event::Paused => {}
         }
     }
+
     let count = plan.summary.count;
     // The launched machines are part of the count already.
     let before_launch = (count - i32::try_from(launched.len()).unwrap_or(count)).max(0);
@@ -143,6 +148,7 @@ fn audit_entries(plan: &Plan, desired: i32) -> Vec<Entry> {
         Entry::Retired { instances: retired, count, desired },
     ];
     entries.retain(|entry| !entry.instances().is_empty());
+
     plan.change.iter().map(|change| Entry::scaled(change, count, &plan.summary.why)).chain(entries).collect()
 }
 
@@ -152,6 +158,7 @@ impl Step {
         let shared = groups.get(name)?;
         let mut group = shared.lock();
         let Plan { events, change, summary, repeat, cut, .. } = self.plan;
+
         if let Some(change) = change {
             tracing::info!(
                 group = name,
@@ -161,6 +168,7 @@ impl Step {
                 "changed desired count"
             );
         }
+
         let mut counts = ScalingCounts { edges: self.period_changed.into(), ..ScalingCounts::default() };
         for event in &events {
             log(name, event);
@@ -175,6 +183,7 @@ impl Step {
             }
         }
         groups.metrics.count_scaling(name, group.stored.definition.kind(), counts);
+
         match &summary.limit {
             limit if *limit == group.summary.limit => {}
             None => {}
@@ -187,14 +196,17 @@ impl Step {
             tracing::warn!(group = name, "fewer than half of the sidecars report; silent machines are kept");
         }
         log_new_problems(name, &group.summary, &summary);
+
         group.observed.plan_stored(&summary);
         group.summary = summary;
+
         let calls = self.calls?;
         for launch in &calls.launches {
             let repeated = repeat.contains(&launch.name);
             tracing::info!(group = name, machine = launch.name, repeated, "launching machine");
             group.observed.launch_started(&launch.name, repeated);
         }
+
         for id in &cut {
             let last = group.observed.sidecar(id).and_then(|sidecar| sidecar.last_statistics.as_ref());
             let participants = last.and_then(|last| last.endpoints);
@@ -209,10 +221,12 @@ impl Step {
                 .metrics
                 .count_cut(group.stored.definition.kind().is_recorder() && last.is_none_or(|last| !last.is_idle()));
         }
+
         for id in &calls.deletions {
             tracing::info!(group = name, id, "deleting machine");
             group.observed.deletion_started(id);
         }
+
         Some(calls)
     }
 }

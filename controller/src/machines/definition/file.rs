@@ -17,11 +17,13 @@ pub(crate) fn parse_file(bytes: &[u8], defaults: &GroupDefaults) -> Result<Vec<D
     let text =
         String::from_utf8(text::utf8(bytes.to_vec())).unwrap_or_else(|error| text::windows_1252(error.as_bytes()));
     let document: Value = serde_json::from_str(&text).map_err(|error| format!("invalid JSON: {error}"))?;
+
     let list = ["groupEntries", "instanceGroups"].into_iter().find_map(|key| Some((key, document[key].as_array()?)));
     let (key, entries) = list.ok_or(r#"the list of groups is missing; write {"groupEntries": [...]}"#)?;
     if entries.len() > MAX_GROUPS {
         return Err(format!("{key} has {} groups, but at most {MAX_GROUPS} are supported", entries.len()));
     }
+
     let (mut groups, mut problems) = (Vec::<Definition>::new(), Vec::new());
     for (index, entry) in entries.iter().enumerate() {
         match Definition::parse(&with_count_in_bounds(entry), defaults) {
@@ -33,9 +35,11 @@ pub(crate) fn parse_file(bytes: &[u8], defaults: &GroupDefaults) -> Result<Vec<D
             Err(other) => problems.push((index, Problem::body("", other.to_string(), None))),
         }
     }
+
     if problems.is_empty() {
         return Ok(groups);
     }
+
     let describe = |(index, problem): &(usize, Problem)| {
         let line = line_of(&text, &format!("{key}[{index}].{}", problem.path));
         let name = entries[*index]["name"].as_str().filter(|name| name.len() <= MAX_NAME_LEN);
@@ -43,6 +47,7 @@ pub(crate) fn parse_file(bytes: &[u8], defaults: &GroupDefaults) -> Result<Vec<D
         let field = if problem.path.is_empty() { String::new() } else { format!("{}: ", problem.path) };
         format!("line {line}: {group}: {field}{}", problem.msg)
     };
+
     let mut errors: Vec<_> = problems.iter().take(MAX_ERRORS).map(describe).collect();
     errors.extend((problems.len() > MAX_ERRORS).then(|| format!("and {} more", problems.len() - MAX_ERRORS)));
     Err(errors.join("; "))
@@ -74,6 +79,7 @@ fn line_of(text: &str, path: &str) -> usize {
         let Some(child) = child else { break };
         value = child.get();
     }
+
     // `value` is a slice of `text`.
     let offset = value.as_ptr().addr() - text.as_ptr().addr();
     text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1

@@ -22,6 +22,7 @@ pub(super) fn all(group: &Group, settings: &Settings, now: Timestamp) -> Vec<Ins
         protected: launch.protected_until.is_some_and(|until| until > now),
         ..InstanceState::default()
     });
+
     group
         .snapshot(&settings.timeouts, now)
         .machines
@@ -37,6 +38,7 @@ pub(super) fn one(group: &Group, machine: &Machine<'_>, settings: &Settings, now
     let sidecar = details.map(|details| &details.state);
     let sidecar = sidecar.filter(|sidecar| machine.reporting || sidecar.shutdown_status);
     let only_polls = sidecar.is_some_and(|sidecar| sidecar.instance_id.is_none());
+
     InstanceState {
         id: machine.id.to_owned(),
         name: record.name.clone(),

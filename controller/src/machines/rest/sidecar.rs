@@ -36,6 +36,7 @@ pub(super) async fn receive(groups: &Arc<Groups>, message: &SidecarMessage) -> S
         note_wrong_group(groups, details);
         return unknown;
     };
+
     let (name, id, is_new, is_matched) = {
         let group = shared.lock();
         let state = &group.stored.state;
@@ -46,6 +47,7 @@ pub(super) async fn receive(groups: &Arc<Groups>, message: &SidecarMessage) -> S
     if !is_matched && groups.all().iter().any(|other| has_machine(&other.lock(), details)) {
         note_wrong_group(groups, details);
     }
+
     let report = match message {
         SidecarMessage::Shutdown(_) if is_new => return unknown,
         SidecarMessage::Shutdown(_) => {
@@ -57,13 +59,16 @@ pub(super) async fn receive(groups: &Arc<Groups>, message: &SidecarMessage) -> S
         SidecarMessage::Poll(_) => None,
         SidecarMessage::Report(report) => Some(&**report),
     };
+
     if is_new && is_full(groups) {
         return unknown;
     }
     let command = record(&mut shared.lock(), &id, details, report, &groups.settings, groups.now());
     let Some(command) = command else { return unknown };
+
     let outcome = if report.is_some() { SidecarOutcome::Written } else { SidecarOutcome::Same };
     let mut reply = SidecarReply { command, outcome, reconfigured: false };
+
     let requested = &reply.command.reconfigure;
     if let Some(report) = report.filter(|report| !requested.is_empty() && report.reconfigured_since(requested)) {
         match complete_reconfiguration(groups, &name, &id, report).await {
@@ -72,6 +77,7 @@ pub(super) async fn receive(groups: &Arc<Groups>, message: &SidecarMessage) -> S
         }
         reply.command.reconfigure.clear();
     }
+
     reply
 }
 
@@ -141,6 +147,7 @@ fn record(
     if !group.observed.record_poll(id, &identity, &settings.timeouts, now) {
         return None;
     }
+
     // Media routers use the name and the address, so another sender cannot replace them while the first one reports.
     let is_oldest = group.observed.sidecar(id).is_some_and(|sidecar| sidecar.is_oldest(&identity));
     let known = group.details.entry(id.to_owned()).or_default();
@@ -155,6 +162,7 @@ fn record(
             field.clone_from(reported);
         }
     }
+
     if let Some(report) = report {
         known.state = SidecarState { name: known.state.name.clone(), ..report.said(&known.state) };
         group.observed.record_report(id, report.stats.clone(), known.state.shutdown_status, now);
@@ -162,6 +170,7 @@ fn record(
             group.observed.record_membership(id, membership, now);
         }
     }
+
     let snapshot = group.snapshot(&settings.timeouts, now);
     let machine = snapshot.machine(id)?;
     let is_recorder = group.stored.definition.kind().is_recorder();
