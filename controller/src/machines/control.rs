@@ -171,7 +171,8 @@ impl Control {
     fn start_calls(&mut self, Calls { cloud, provider, target, launches, deletions }: Calls) {
         for launch in launches {
             self.pacing.consume(&cloud);
-            let (cloud, provider) = (cloud.clone(), provider.clone());
+            let cloud = cloud.clone();
+            let provider = provider.clone();
             self.calls.spawn(async move {
                 let result = provider.launch(&launch).await;
                 Finished { group: launch.target.group, cloud, subject: Subject::Launch(launch.name), result }
@@ -180,7 +181,9 @@ impl Control {
 
         for id in deletions {
             self.pacing.consume(&cloud);
-            let (cloud, provider, target) = (cloud.clone(), provider.clone(), target.clone());
+            let cloud = cloud.clone();
+            let provider = provider.clone();
+            let target = target.clone();
             self.calls.spawn(async move {
                 let result = provider.delete(&target, &id).await.map(|()| id.clone());
                 Finished { group: target.group, cloud, subject: Subject::Deletion(id), result }
@@ -208,7 +211,8 @@ impl Control {
         };
 
         let Some(shared) = self.groups.get(&group) else { return };
-        let (observed, now) = (&mut shared.lock().observed, self.groups.now());
+        let observed = &mut shared.lock().observed;
+        let now = self.groups.now();
         match subject {
             Subject::Launch(name) => observed.launch_finished(&name, outcome, now),
             Subject::Deletion(id) => observed.deletion_finished(&id, outcome, now),

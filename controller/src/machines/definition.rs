@@ -92,7 +92,9 @@ impl Definition {
         let text = |field: &str| body.get(field).and_then(Value::as_str).unwrap_or_default();
 
         let name = text("name");
-        if name.is_empty() || name.len() > MAX_NAME_LEN || name.contains(char::is_control) || name.trim() != name {
+        let is_invalid_name =
+            name.is_empty() || name.len() > MAX_NAME_LEN || name.contains(char::is_control) || name.trim() != name;
+        if is_invalid_name {
             return Err(invalid(
                 "name",
                 format!("must have 1 to {MAX_NAME_LEN} bytes, no control characters, and no spaces at either end"),

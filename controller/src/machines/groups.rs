@@ -207,7 +207,9 @@ impl Groups {
 
     /// Notes a message that could not be attributed to a machine. Returns whether a warning is due.
     pub(crate) fn note_unattributed_message(&self) -> bool {
-        let (mut times, now) = (self.unattributed.lock(), self.now());
+        let mut times = self.unattributed.lock();
+        let now = self.now();
+
         let warned = times.map(|(_, at)| at).filter(|at| now.duration_since(*at).unsigned_abs() < WARNING_INTERVAL);
         *times = Some((now, warned.unwrap_or(now)));
         warned.is_none()

@@ -113,7 +113,8 @@ impl Lists {
             }
 
             let is_due = state.finished.is_none_or(|finished| finished.elapsed() >= interval);
-            if is_due && !state.running && !pacing.is_paused(&location.cloud) {
+            let may_start = !state.running && !pacing.is_paused(&location.cloud);
+            if is_due && may_start {
                 state.running = true;
                 requests.push(ListRequest {
                     location: location.clone(),
@@ -152,7 +153,9 @@ impl Lists {
     ) {
         let Location { cloud, scope } = &request.location;
         let state = self.locations.entry(request.location.clone()).or_default();
-        (state.running, state.finished, state.failed) = (false, Some(Instant::now()), result.is_err());
+        state.running = false;
+        state.finished = Some(Instant::now());
+        state.failed = result.is_err();
 
         let mut by_group = BTreeMap::<Option<String>, BTreeMap<String, Listed>>::new();
         match result {

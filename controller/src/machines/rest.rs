@@ -156,7 +156,8 @@ impl MachineBackend {
     }
 
     async fn request_reconfiguration(&self, name: &str) -> Result<Vec<InstanceState>, Refusal> {
-        let (settings, now) = (&self.groups.settings, self.now());
+        let settings = &self.groups.settings;
+        let now = self.now();
         if settings.dry_run {
             return Err(Refusal::Disabled("no commands are sent to sidecars in a dry run".to_owned()));
         }
@@ -253,7 +254,9 @@ impl Backend for MachineBackend {
 
     fn put<'a>(&'a self, name: &'a str, body: &'a Value) -> Pending<'a, ()> {
         Box::pin(async move {
-            let (settings, now) = (&self.groups.settings, self.now());
+            let settings = &self.groups.settings;
+            let now = self.now();
+
             let replace = self.redefine(name, |group| {
                 let status = group.status(&settings.timeouts, now);
                 group.stored.definition.replaced(body, Some(status), &settings.defaults, now)

@@ -171,7 +171,8 @@ impl CloudArgs {
 
         let flag = "--group-list-script (CUSTOM_CONFIGURATION_LIST_SCRIPT_FILE_PATH)";
         if scripts.list.is_none() && scripts.delete.is_none() {
-            (scripts.list, scripts.lists_one_group) = (optional(flag, self.group_list_script.as_ref())?, true);
+            scripts.list = optional(flag, self.group_list_script.as_ref())?;
+            scripts.lists_one_group = true;
         } else if non_empty(self.group_list_script.as_ref()).is_some() {
             tracing::warn!("{flag} has no effect together with --list-script or --delete-script");
         }
@@ -179,7 +180,7 @@ impl CloudArgs {
         Ok(Custom::new(scripts, self.script_timeout(), owner))
     }
 
-    /// In jitsi-autoscaler, 0 disables the timeout.
+    /// Returns the timeout of scripts. In jitsi-autoscaler, 0 disables the timeout, so here it selects the maximum.
     fn script_timeout(&self) -> Duration {
         Duration::from_millis(if self.script_timeout_ms == 0 { MAX_SCRIPT_TIMEOUT_MS } else { self.script_timeout_ms })
     }

@@ -53,7 +53,9 @@ pub(super) struct Step {
 
 /// Plans a group and records the result in `stored`.
 pub(super) fn plan(groups: &Groups, stored: &mut StoredGroup, group: &mut Group, allowance: Allowance) -> Step {
-    let (settings, now) = (&groups.settings, groups.now());
+    let settings = &groups.settings;
+    let now = groups.now();
+
     let cloud = stored.definition.cloud().to_owned();
     let provider = match groups.clouds.get(&cloud) {
         Ok(provider) => provider.clone(),
@@ -129,7 +131,9 @@ fn protected_until(model: &GroupModel, now: Timestamp) -> Option<Timestamp> {
 }
 
 fn audit_entries(plan: &Plan, desired: i32) -> Vec<Entry> {
-    let (mut launched, mut retired, mut ended) = (Vec::new(), Vec::new(), Vec::new());
+    let mut launched = Vec::new();
+    let mut retired = Vec::new();
+    let mut ended = Vec::new();
     for event in &plan.events {
         match event {
             Event::Launched { id } => launched.push(id.clone()),
@@ -217,9 +221,8 @@ impl Step {
                 participants,
                 "the drain deadline has passed; deleting a machine that may be in use"
             );
-            groups
-                .metrics
-                .count_cut(group.stored.definition.kind().is_recorder() && last.is_none_or(|last| !last.is_idle()));
+            let may_record = group.stored.definition.kind().is_recorder() && last.is_none_or(|last| !last.is_idle());
+            groups.metrics.count_cut(may_record);
         }
 
         for id in &calls.deletions {

@@ -24,7 +24,8 @@ pub(crate) fn parse_file(bytes: &[u8], defaults: &GroupDefaults) -> Result<Vec<D
         return Err(format!("{key} has {} groups, but at most {MAX_GROUPS} are supported", entries.len()));
     }
 
-    let (mut groups, mut problems) = (Vec::<Definition>::new(), Vec::new());
+    let mut groups = Vec::<Definition>::new();
+    let mut problems = Vec::new();
     for (index, entry) in entries.iter().enumerate() {
         match Definition::parse(&with_count_in_bounds(entry), defaults) {
             Ok(group) if groups.iter().any(|other| other.name == group.name) => {

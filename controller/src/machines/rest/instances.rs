@@ -33,7 +33,8 @@ pub(super) fn all(group: &Group, settings: &Settings, now: Timestamp) -> Vec<Ins
 }
 
 pub(super) fn one(group: &Group, machine: &Machine<'_>, settings: &Settings, now: Timestamp) -> InstanceState {
-    let (record, details) = (machine.record, group.details.get(machine.id));
+    let record = machine.record;
+    let details = group.details.get(machine.id);
     let timed_out = record.shutdown.is_some_and(|shutdown| shutdown.reason == Reason::NeverReported);
     let sidecar = details.map(|details| &details.state);
     let sidecar = sidecar.filter(|sidecar| machine.reporting || sidecar.shutdown_status);

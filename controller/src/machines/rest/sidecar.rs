@@ -51,7 +51,8 @@ pub(super) async fn receive(groups: &Arc<Groups>, message: &SidecarMessage) -> S
     let report = match message {
         SidecarMessage::Shutdown(_) if is_new => return unknown,
         SidecarMessage::Shutdown(_) => {
-            let (identity, timeouts) = (identity(details), &groups.settings.timeouts);
+            let identity = identity(details);
+            let timeouts = &groups.settings.timeouts;
             let is_last = shared.lock().observed.record_confirmation(&id, &identity, timeouts, groups.now());
             let outcome = if is_last { confirm(groups, &name, &id).await } else { SidecarOutcome::Same };
             return SidecarReply::without_commands(outcome);
