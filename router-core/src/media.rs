@@ -145,6 +145,7 @@ impl<S: Clone> Flows<S> {
             }
             return Ok(socket.clone());
         }
+
         let Packet::Request { to, from, .. } = packet else { return Err(Dropped::NoFlow) };
         let bridges = self.bridges.load();
         let (name, address) = bridge::of_ufrag(&bridges, to).ok_or(Dropped::UnknownBridge)?;
@@ -154,6 +155,7 @@ impl<S: Clone> Flows<S> {
         if self.clients.get(&client).is_some_and(|flows| flows.len() >= MAX_FLOWS_PER_CLIENT) {
             return Err(Dropped::SourceFull);
         }
+
         let (port, socket) = self.allocator().admit(client, to, *address, connect)?;
         let mut flow = Flow::new(to, name.clone(), *address, port, bytes.len(), now);
         let passes = flow.pass_to_bridge(packet, bytes.len(), now);
@@ -176,10 +178,12 @@ impl<S: Clone> Flows<S> {
         let bridges = self.bridges();
         let mut all: BTreeMap<_, _> = bridges.keys().map(|name| (name.clone(), Census::default())).collect();
         let crowded = self.allocator().is_crowded();
+
         self.clients.retain(|client, flows| {
             flows.retain_mut(|(flow, _)| {
                 let stats = all.entry(flow.bridge.clone()).or_default();
                 flow.drain_traffic(&mut stats.traffic);
+
                 let gone = bridges.get(&flow.bridge) != Some(&flow.address);
                 let end = if gone { Some(End::BridgeGone) } else { flow.end(now, crowded) };
                 match end {
@@ -201,12 +205,14 @@ impl<S: Clone> Flows<S> {
             });
             !flows.is_empty()
         });
+
         let mut allocator = self.allocator();
         allocator.expire_quarantines(now);
         for (name, stats) in &mut all {
             stats.resting =
                 bridges.get(name).and_then(|address| allocator.quarantined.get(address)).map_or(0, BTreeMap::len);
         }
+
         all
     }
 

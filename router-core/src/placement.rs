@@ -75,6 +75,7 @@ fn with_bounds(group: &[(u8, &Shard)], load: impl Fn(ShardId) -> u32) -> Vec<Can
     let weights: u128 = group.iter().map(|(_, shard)| u128::from(shard.weight)).sum();
     let loads: Vec<_> = group.iter().map(|(_, shard)| load(shard.id)).collect();
     let rooms: u128 = loads.iter().copied().map(u128::from).sum();
+
     let with_load = |((_, shard), rooms_here): (&(u8, &Shard), u32)| candidate(shard, rooms_here, rooms, weights);
     group.iter().zip(loads).map(with_load).collect()
 }
@@ -103,6 +104,7 @@ pub fn place(
     let loads: Vec<_> = group.iter().map(|shard| load(shard.id)).collect();
     let weights: u128 = group.iter().map(|shard| u128::from(shard.weight)).sum();
     let rooms: u128 = loads.iter().copied().map(u128::from).sum();
+
     let (mut best, mut best_score) = (None, f64::INFINITY);
     for (shard, rooms_here) in group.into_iter().zip(loads) {
         // Of equal scores, the first in name order wins, as in `ranked`.
@@ -112,6 +114,7 @@ pub fn place(
             (best, best_score) = (Some(shard.id), score);
         }
     }
+
     best
 }
 
@@ -120,9 +123,11 @@ pub(crate) fn pick_random(nonce: u64, shards: &ShardSet, preference: Option<&Pre
     if preference.is_none() {
         return shards.pick_by_weight(mix(nonce));
     }
+
     let group = most_preferred(shards, &[], preference);
     let weights: u64 = group.iter().map(|s| u64::from(s.weight)).sum();
     let mut point = mix(nonce).checked_rem(weights)?;
+
     let hit = group.into_iter().find(|s| {
         let width = u64::from(s.weight);
         let inside = point < width;

@@ -49,6 +49,7 @@ impl Preference {
         if self.shard.as_ref() == Some(&shard.name) {
             return 0;
         }
+
         let runs = |release: &Option<Label>| release.is_some() && *release == shard.labels.release;
         let release = if runs(&self.release) {
             0
@@ -57,6 +58,7 @@ impl Preference {
         } else {
             2
         };
+
         let other_region = self.region.is_none() || self.region != shard.labels.region;
         1 + 2 * release + u8::from(other_region)
     }
@@ -83,6 +85,7 @@ impl fmt::Display for Preference {
             let before = std::mem::replace(&mut separator, "; ");
             write!(f, "{before}{kind} {name}")
         };
+
         if let Some(shard) = &self.shard {
             part(f, "shard", shard.as_str())?;
         }

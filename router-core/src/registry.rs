@@ -123,6 +123,7 @@ impl Registry {
     pub fn set_settings(&mut self, settings: RegistrySettings) -> Vec<ShardEvent> {
         self.settings = settings;
         self.entries.values_mut().for_each(|entry| entry.set_settings(settings));
+
         let mut events = Vec::new();
         self.publish(&mut events);
         events
@@ -135,6 +136,7 @@ impl Registry {
         for name in names.into_iter().filter(|name| seen.insert(*name)) {
             self.insert_placeholder(name, until);
         }
+
         // A placeholder cannot receive requests, so it produces no event.
         self.publish(&mut Vec::new());
     }
@@ -190,6 +192,7 @@ impl Registry {
         } else {
             self.lists.insert(Arc::clone(source), shards.clone());
         }
+
         let before = self.refused.remove(source).unwrap_or_default();
         let mut refused = BTreeMap::new();
         let mut listed = BTreeSet::new();
@@ -198,6 +201,7 @@ impl Registry {
             if spec.addresses.is_empty() {
                 continue;
             }
+
             let why = if listed.contains(&name) {
                 format!("{source} lists it twice")
             } else {
@@ -207,17 +211,21 @@ impl Registry {
                     Err(why) => why,
                 }
             };
+
             if !before.contains_key(&name) && !refused.contains_key(&name) {
                 events.push(ShardEvent::Refused { shard: name.clone(), why });
             }
             refused.entry(name).or_insert(spec);
         }
+
         if !refused.is_empty() {
             self.refused.insert(Arc::clone(source), refused);
         }
+
         let missing = self.entries.values_mut();
         for entry in missing.filter(|e| e.is_from(source) && !listed.contains(e.name())) {
             entry.mark_unlisted(hold_down, now);
+
             let successor =
                 self.refused.iter_mut().find_map(|(other, refused)| Some((other, refused.remove(entry.name())?)));
             if let Some((other, spec)) = successor {
@@ -231,12 +239,15 @@ impl Registry {
         if let Some(entry) = self.entries.get_mut(&spec.name) {
             return entry.mark_listed(source, spec, now);
         }
+
         let id = self.names.acquire(&spec.name).ok_or_else(|| {
             format!("the limit of {MAX_SHARD_NAMES} shards is reached, counting removed ones with pins")
         })?;
+
         let name = spec.name.clone();
         let mut entry = ShardRecord::placeholder(id, name.clone(), Timestamp(0), self.settings);
         entry.mark_listed(source, spec, now)?;
+
         self.removed.remove(&name);
         self.entries.insert(name, entry);
         Ok(())
@@ -287,6 +298,7 @@ impl Registry {
             changed |= self.orders.merge(order);
             self.orders.trim(|name| self.entries.contains_key(name));
         }
+
         let mut events = Vec::new();
         if changed || self.next_refresh <= now {
             self.refresh(now, &mut events);
@@ -305,15 +317,18 @@ impl Registry {
         self.remove_expired(now);
         self.retry_refused(now);
         self.update_alternatives();
+
         for (name, entry) in &mut self.entries {
             entry.track_failure(self.votes.get(name).copied(), now);
         }
         self.update_visibility(now);
+
         let outage = self.is_outage();
         self.publish(events);
         if outage {
             self.start_recovery_period(now);
         }
+
         let deadlines = self.entries.values().flat_map(|entry| entry.deadlines(now));
         self.next_refresh = deadlines.filter(|deadline| *deadline > now).min().unwrap_or(Timestamp(u64::MAX));
     }
@@ -328,6 +343,7 @@ impl Registry {
         // A change outside `refresh`, such as a new placeholder, may have added a deadline.
         self.next_refresh = Timestamp(0);
         self.update_alternatives();
+
         let shards: Vec<_> = self.entries.iter().map(|(name, entry)| self.effective_shard(name, entry)).collect();
         let same_names = Arc::ptr_eq(self.view.names(), self.names.all());
         if !same_names {
@@ -336,6 +352,7 @@ impl Registry {
         if same_names && shards.iter().eq(self.view.iter()) {
             return;
         }
+
         let new = ShardSet::new(shards, Arc::clone(self.names.all()));
         for old in self.view.iter().filter(|s| new.by_name(s.name.as_str()).is_none()) {
             events.push(ShardEvent::Gone(old.name.clone()));
@@ -344,6 +361,7 @@ impl Registry {
             let old = self.view.by_name(shard.name.as_str());
             entry::push_change_events(old, shard, events);
         }
+
         self.view = Arc::new(new);
     }
 }

@@ -278,6 +278,7 @@ impl Router {
             if slot.is_inactive(now, self.ttl()) {
                 return Route::Unknown;
             }
+
             let shard = slot.shard();
             match self.availability(key, self.set.load().get(shard), now) {
                 Availability::Usable => {
@@ -387,6 +388,7 @@ impl Router {
         if Arc::ptr_eq(&old, &new) {
             return;
         }
+
         if !Arc::ptr_eq(old.names(), new.names()) {
             let changed = (0..).map(ShardId).zip(new.names().iter()).filter(|(id, name)| old.name(*id) != Some(name));
             changed.for_each(|(id, name)| self.table.set_name_hash(id, placement::seed(name)));

@@ -38,6 +38,7 @@ impl ShardName {
         if name.is_empty() || name.len() > Self::MAX_LEN {
             return Err(ShardNameError::Length(name.len()));
         }
+
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
         match name.chars().find(|&c| !is_allowed(c)) {
             Some(c) => Err(ShardNameError::Character(c)),

@@ -140,6 +140,7 @@ impl ShardSet {
         for (position, shard) in (0u16..).zip(&shards) {
             positions[usize::from(shard.id.0)] = Some(position);
         }
+
         let accepting = shards.iter().filter(|shard| shard.takes_rooms()).scan(0, |weights, shard| {
             *weights += u64::from(shard.weight);
             Some((shard.id, *weights))
@@ -182,6 +183,7 @@ impl ShardSet {
             hosts.dedup();
             hosts
         });
+
         let from_first = &hosts[hosts.partition_point(|(host, _)| *host < ip)..];
         from_first.iter().take_while(move |(host, _)| *host == ip).map(|(_, position)| &self.shards[*position])
     }
@@ -193,6 +195,7 @@ impl ShardSet {
         if let Ok(address) = id.parse::<IpAddr>() {
             return self.on_host(address).next();
         }
+
         let is_boundary = |byte: Option<&u8>| byte.is_none_or(|byte| !byte.is_ascii_alphanumeric());
         let contains_name = |name: &str| {
             let (id, name) = (id.as_bytes(), name.as_bytes());
@@ -201,6 +204,7 @@ impl ShardSet {
                 is_boundary(at.checked_sub(1).and_then(|at| id.get(at))) && is_boundary(id.get(at + name.len()))
             })
         };
+
         // The longest name wins: `a-b-jvb` belongs to `a-b` rather than `b`.
         self.iter().filter(|shard| contains_name(shard.name.as_str())).max_by_key(|shard| shard.name.as_str().len())
     }

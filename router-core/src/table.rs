@@ -166,6 +166,7 @@ impl Table {
                 if !slot.is_ended() {
                     self.decrement_rooms(slot.shard());
                 }
+
                 self.release();
                 let fingerprint = self.fingerprint(key, slot);
                 self.references.remove(slot.shard());

@@ -81,12 +81,14 @@ impl FlowAllocator {
         if self.pending >= self.max_pending() {
             return Err(Dropped::AskingFull);
         }
+
         for port in ports_for(client, ufrag) {
             if self.ports.contains(&port)
                 || self.quarantined.get(&bridge).is_some_and(|ports| ports.contains_key(&port))
             {
                 continue;
             }
+
             match connect(port, bridge) {
                 Ok(socket) => {
                     self.register(client, port, true);
@@ -96,6 +98,7 @@ impl FlowAllocator {
                 Err(_) => break,
             }
         }
+
         Err(Dropped::NoPort)
     }
 
@@ -133,6 +136,7 @@ impl FlowAllocator {
         if flow.is_pending() {
             self.remove_pending(client, flow);
         }
+
         // Quarantine only ports that the bridge has responded to. Otherwise a flood of forged ufrags would use up a
         // bridge's ports within a minute.
         if flow.heard {

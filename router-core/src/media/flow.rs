@@ -162,17 +162,21 @@ impl Flow {
         if self.is_pending() {
             self.credit = self.credit.saturating_add(AMPLIFICATION * len);
         }
+
         self.held = self.held.filter(|&(since, time)| now.since(since) < time);
         if self.missed_since.take().is_some_and(|since| now.since(since) >= ABSENCE_TIMEOUT) {
             self.held = Some((now, MAX_HOLD_TIME));
         }
+
         if matches!(packet, Packet::Response { id, success: true } if self.checks.contains(&id)) {
             self.answered.get_or_insert(now);
             self.held = self.held.and(Some((now, MEDIA_START_DELAY)));
         }
+
         if !self.may_forward(packet, now) || (packet == Packet::Media && self.held.is_some()) {
             return Err(Dropped::Early);
         }
+
         self.traffic[0].add(1, len as u64);
         Ok(())
     }
@@ -183,11 +187,13 @@ impl Flow {
         if self.waits_for_client || !self.may_forward(packet, now) {
             return Err(Dropped::Early);
         }
+
         if self.is_pending() {
             let reserved = if matches!(packet, Packet::Request { .. }) { self.check_credit.min(len) } else { 0 };
             self.credit = self.credit.checked_sub(len - reserved).ok_or(Dropped::Amplification)?;
             self.check_credit -= reserved;
         }
+
         if let Packet::Request { id, .. } = packet
             && !self.checks.contains(&id)
         {
@@ -195,6 +201,7 @@ impl Flow {
             self.checks.push_front(id);
             self.missed_since.get_or_insert(now);
         }
+
         self.traffic[1].add(1, len as u64);
         Ok(())
     }

@@ -45,6 +45,7 @@ impl<S: Clone> Flows<S> {
         for (bridge, ports) in saved.resting {
             ports.into_iter().for_each(|(port, since)| self.allocator().quarantine(bridge, port, since.min(now)));
         }
+
         let mut restored = 0;
         for (client, mut flow) in saved.flows {
             flow.resume(now);
@@ -58,6 +59,7 @@ impl<S: Clone> Flows<S> {
                 self.allocator().quarantine(flow.address, flow.port, now);
             }
         }
+
         restored
     }
 

@@ -42,6 +42,7 @@ fn stun(bytes: &[u8]) -> Option<Packet<'_>> {
     if attributes.len() != length {
         return None;
     }
+
     match kind {
         BINDING_REQUEST => loop {
             let (kind, length, rest) = type_and_length(attributes)?;

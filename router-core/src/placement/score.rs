@@ -40,11 +40,13 @@ pub(crate) fn mix(n: u64) -> u64 {
 fn minus_ln(hash: u64) -> f64 {
     /// Number of hash bits used.
     const BITS: u32 = 52;
+
     // Use an odd numerator over 2^53, so that `u` is neither 0 nor 1.
     let odd = ((hash >> (64 - BITS)) << 1) | 1;
     let exponent = odd.ilog2();
     let bits = (odd << (BITS - exponent.min(BITS))) & ((1 << BITS) - 1) | (1023 << BITS);
     let m = f64::from_bits(bits);
+
     let t = (m - 1.0) / (m + 1.0);
     let square = t * t;
     // |t| ≤ 1/3: the 18th term is below 2^-60.

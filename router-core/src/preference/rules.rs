@@ -53,12 +53,14 @@ impl Rules {
         if self.release_parameter.is_none() && self.tenants.is_empty() {
             return Releases::default();
         }
+
         let requested_release = |request: &Request<'_>| {
             let value = room::value(request.query?, self.release_parameter.as_ref()?)?;
             Label::new(str::from_utf8(value).ok()?).ok()
         };
         let from_page =
             || request.page().filter(|_| matches!(target, Target::File(_))).as_ref().and_then(requested_release);
+
         let tenant = match target {
             _ if self.tenants.is_empty() => None,
             Target::Room(name) | Target::Page(name) | Target::File(name) => self.tenants.get(name.tenant()),
@@ -66,6 +68,7 @@ impl Rules {
                 room::first_segment(request.path).and_then(|tenant| self.tenants.get(&tenant))
             }
         };
+
         Releases { asked: requested_release(request).or_else(from_page), tenant: tenant.cloned() }
     }
 
@@ -97,6 +100,7 @@ impl Rules {
             let matching = halves.filter(|(_, end)| end.eq_ignore_ascii_case(shard.as_str()));
             matching.and_then(|(start, _)| start.strip_suffix(separator)).is_some_and(|own| !own.is_empty())
         };
+
         let named = shards.iter().map(|shard| &shard.name).filter(is_named);
         named.max_by_key(|name| name.as_str().len()).cloned()
     }

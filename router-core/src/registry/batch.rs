@@ -16,6 +16,7 @@ impl Registry {
         for input in inputs {
             batch.apply(input);
         }
+
         if batch.changed {
             batch.refresh();
         }
@@ -36,6 +37,7 @@ struct Batch<'a> {
 impl Batch<'_> {
     fn apply(&mut self, input: ShardInput) {
         let (registry, now, events) = (&mut *self.registry, self.now, &mut self.events);
+
         match input {
             ShardInput::Probed { shard, probe, result } => {
                 return self.update_shard(&shard, |entry, is_last| entry.record_check(probe, result, is_last));
@@ -62,6 +64,7 @@ impl Batch<'_> {
             // A refused shard may be waiting for an identifier, which becomes free when its last pin expires.
             ShardInput::Tick => {}
         }
+
         (self.changed, self.accepting) = (true, None);
     }
 
@@ -70,13 +73,16 @@ impl Batch<'_> {
         let accepting = self.accepting.unwrap_or_else(|| self.refresh());
         let Some(entry) = self.registry.entries.get_mut(name) else { return };
         let (order, votes) = (self.registry.orders.get(name), self.registry.votes.get(name).copied());
+
         let before = entry.view(order, votes);
         let others = accepting.saturating_sub(before.takes_rooms().into());
         update(entry, others == 0);
         entry.track_failure(votes, self.now);
+
         let after = entry.view(order, votes);
         self.changed |= before != after;
         self.accepting = Some(others + usize::from(after.takes_rooms()));
+
         // The start and the end of an outage affect the other shards, so later inputs must see the result.
         if others == 0 && before.takes_rooms() != after.takes_rooms() {
             self.refresh();

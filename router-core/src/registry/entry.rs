@@ -107,9 +107,11 @@ impl ShardRecord {
         if self.absence.is_none() && !self.is_from(source) {
             return Err(format!("both {source} and {} list it", self.source));
         }
+
         if self.addresses.is_empty() {
             self.visibility = Visibility::PendingSince(now);
         }
+
         self.source = Arc::clone(source);
         self.absence = None;
         self.weight = spec.weight.min(MAX_WEIGHT);
@@ -118,6 +120,7 @@ impl ShardRecord {
         if *self.addresses != *spec.addresses {
             self.addresses = spec.addresses.into();
         }
+
         if spec.agent_port.is_none() {
             // If the shard no longer has an agent, discard the agent's last report, because nothing could ever cancel
             // it.
@@ -153,6 +156,7 @@ impl ShardRecord {
         }
         // Ignore a late result of a check that a reload has disabled.
         let Some(probe) = &mut self.probes[kind as usize] else { return };
+
         let verdict = match result {
             Err(failure)
                 if kind == ProbeKind::Http
@@ -180,10 +184,12 @@ impl ShardRecord {
             // The check uses a different path, so its earlier results do not apply.
             self.probes[ProbeKind::Http as usize] = None;
         }
+
         self.settings = settings;
         for (probe, counts) in self.probes.iter_mut().zip(settings.counts) {
             *probe = Probe::with_counts(probe.take(), counts);
         }
+
         if settings.counts[ProbeKind::Agent as usize].is_none() {
             self.agent = None;
         }
@@ -197,11 +203,13 @@ impl ShardRecord {
         let Some(health) = self.probes[ProbeKind::Agent as usize].as_mut().filter(|_| self.agent_port.is_some()) else {
             return;
         };
+
         match reply.health {
             Some(AgentHealth::Up) => _ = health.record(Ok(())),
             Some(AgentHealth::Down { reason }) => _ = health.record(Err(reason.unwrap_or_else(|| "down".into()))),
             None => {}
         }
+
         let report = self.agent.get_or_insert_default();
         report.weight = reply.weight.or(report.weight);
         report.admin = reply.admin.or(report.admin);

@@ -88,6 +88,7 @@ impl Names {
             self.ids.remove(&previous);
             id
         };
+
         self.ids.insert(name.clone(), id);
         Some(id)
     }

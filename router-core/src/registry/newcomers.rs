@@ -40,6 +40,7 @@ impl Registry {
         if self.entries.values().all(|entry| entry.visibility == Visibility::AllReplicas) {
             return;
         }
+
         let others_serve = self.entries.iter().any(|(name, entry)| self.effective_shard(name, entry).takes_rooms());
         for (name, entry) in &mut self.entries {
             let voters = self.votes.get(name).map_or(0, |votes| votes.voters);

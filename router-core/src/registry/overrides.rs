@@ -61,6 +61,7 @@ impl Overrides {
             Change::State(state) => (state, weight),
             Change::Weight(weight) => (state, weight),
         };
+
         let at = Timestamp(now.0.max(after));
         self.0.insert(shard.clone(), ShardOverride { shard, state, weight, at, by });
     }
@@ -73,6 +74,7 @@ impl Overrides {
         let rank = |shard_override: &ShardOverride| {
             (shard_override.at, shard_override.by, shard_override.state, shard_override.weight)
         };
+
         let wins = self.0.get(&shard_override.shard).is_none_or(|known| rank(known) < rank(&shard_override));
         if wins {
             self.0.insert(shard_override.shard.clone(), shard_override);

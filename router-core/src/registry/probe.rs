@@ -51,6 +51,7 @@ impl Probe {
         if result.is_ok() {
             self.ignored_failures = 0;
         }
+
         let verdict = self.check.record(result.is_ok());
         if let Err(error) = result {
             self.error = truncate_reason(&error);

@@ -12,6 +12,7 @@ impl Registry {
     pub(super) fn apply_votes(&mut self, votes: Vec<(ShardName, Votes)>, now: Timestamp) {
         let counted = votes.into_iter().filter(|(_, votes)| votes.voters > 0);
         self.votes = counted.take(MAX_SHARD_NAMES).collect();
+
         // If a removed shard no longer has a majority of down votes, other replicas can still reach it. Add a
         // placeholder, so that its rooms wait for it instead of moving.
         let votes = &self.votes;
@@ -33,11 +34,13 @@ impl Registry {
         let present = present.filter_map(move |(name, entry)| {
             Some((entry.id(), name.clone(), entry.local_vote(self.tunnels.is_referenced(entry.id()), now)?))
         });
+
         let gone = self.removed.iter().filter_map(move |name| {
             let id = self.names.id(name)?;
             let disputed = self.votes.get(name).is_some_and(|votes| votes.some_say_up());
             (disputed || matters(id)).then(|| (id, name.clone(), true))
         });
+
         present.chain(gone)
     }
 }

@@ -33,6 +33,7 @@ pub(super) fn name(raw: &[u8], plus: Plus) -> String {
     {
         return text.to_ascii_lowercase();
     }
+
     let decoded = decode(raw, plus);
     let folded = fold(decoded.clone().into_owned());
     // NFKC turns the full-width `％41` into `%41`, which must be decoded too.
@@ -80,6 +81,7 @@ fn text(raw: &[u8]) -> Cow<'_, str> {
     if let Ok(text) = std::str::from_utf8(raw) {
         return Cow::Borrowed(text);
     }
+
     let mut text = String::with_capacity(raw.len() * 2);
     for chunk in raw.utf8_chunks() {
         text.push_str(chunk.valid());
@@ -98,6 +100,7 @@ fn fold(mut text: String) -> String {
             text.make_ascii_lowercase();
             break;
         }
+
         let folded = nfkc(&text).to_lowercase();
         if folded == text {
             break;

@@ -173,11 +173,13 @@ fn classify_url(request: &Request<'_>, parameters: &[impl AsRef<str>]) -> Result
     // An empty room parameter is treated as missing.
     let Some(room) = request.query.and_then(name_in) else { return page(request.path) };
     check_length(room)?;
+
     let tenant = match last_segment(before_endpoint(request.path)) {
         b"" => request.query.and_then(|query| value(query, TENANT_PARAMETER)).unwrap_or_default(),
         in_path => in_path,
     };
     check_length(tenant)?;
+
     Ok(Target::Room(RoomName { tenant: normal::tenant(tenant), room: normal::name(room, Plus::Space) }))
 }
 
@@ -239,10 +241,12 @@ fn page(path: &[u8]) -> Result<Target, NameTooLong> {
     if let Some(id) = bridge(path) {
         return Ok(Target::Bridge(id));
     }
+
     // `/tenant/` is the tenant's welcome page.
     if path.last().is_none_or(|&b| b == b'/') || path == HEALTH_PATH {
         return Ok(Target::Roomless);
     }
+
     let (prefix, room) = split_last(path);
     // An Etherpad page names its pad in the path. Etherpad's other requests use a query parameter.
     let is_pad = prefix.ends_with(b"/etherpad/p/");
@@ -252,9 +256,11 @@ fn page(path: &[u8]) -> Result<Target, NameTooLong> {
     if is_file && !is_pad {
         return Ok(Target::Roomless);
     }
+
     let tenant = if is_pad { b"" } else { last_segment(prefix) };
     check_length(room)?;
     check_length(tenant)?;
+
     let room = normal::name(&stripped(room), Plus::Literal);
     if room.is_empty() {
         return Ok(Target::Roomless);

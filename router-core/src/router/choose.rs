@@ -39,6 +39,7 @@ impl Router {
             let live = if slot.is_ended() { None } else { record(slot, &set, now, self.ttl()) };
             (slot.epoch(), slot.shard(), live)
         });
+
         let epoch = match &existing {
             None => 1,
             Some((epoch, shard, live)) => {
@@ -50,6 +51,7 @@ impl Router {
                 epoch.saturating_add(1)
             }
         };
+
         let shard = self.place(key, &set, &[], preference).and_then(|id| set.name(id)).ok_or(Refusal::NoShard)?;
         let full = || self.table.len() >= self.max_pins.load(Relaxed);
         if existing.is_none() && full() && !self.reclaim(now) && full() {

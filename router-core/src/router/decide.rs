@@ -80,17 +80,20 @@ impl Router {
         // Load the shards under the lock, so that a later decision about a room never uses an older snapshot.
         let set = self.set.load();
         let choose = || self.place(key, &set, avoid, preference).ok_or(Refusal::NoShard);
+
         let Some(slot) = entry.slot() else {
             let shard = choose()?;
             self.put(&mut entry, shard, now).map_err(|Full| Refusal::TableFull)?;
             return Ok(Decision { shard, outcome: Outcome::Made });
         };
+
         let current = slot.shard();
         if slot.is_inactive(now, self.ttl()) {
             let shard = choose()?;
             self.put(&mut entry, shard, now).map_err(|Full| Refusal::TableFull)?;
             return Ok(Decision { shard, outcome: Outcome::Made });
         }
+
         let movable = by_creator && avoid.contains(&current) && slot.is_unshared();
         match self.availability(key, set.get(current), now) {
             Availability::Awaited => {
@@ -144,6 +147,7 @@ impl Router {
         if now.0 < due || self.next_sweep.compare_exchange(due, not_before, Relaxed, Relaxed).is_err() {
             return false;
         }
+
         let swept = self.table.sweep(now, self.ttl(), Ended::All);
         // The compare-exchange fails if `allow_sweep` has reset the time in the meantime, so that reset is not
         // overwritten.

@@ -32,6 +32,7 @@ impl Router {
         let Some(shard) = self.resolve_shard(&pin, now) else {
             return Merged::Full;
         };
+
         let try_merge = || self.merge_locked(&mut self.table.lock_slot(key), &pin, shard, now);
         match try_merge() {
             Merged::Full if self.reclaim(now) => try_merge(),
@@ -60,10 +61,12 @@ impl Router {
         let mut entry = self.table.lock_slot(key);
         let before = entry.slot().filter(|slot| !slot.is_inactive(now, self.ttl())).map(Slot::shard);
         let merged = self.merge_locked(&mut entry, pin, shard, now);
+
         if entry.slot().is_none_or(Slot::is_ended) {
             // The slot can still be vacant only if the table is full, in which case `put` returns an error.
             self.put(&mut entry, shard, now).map_err(|Full| Refusal::TableFull)?;
         }
+
         let slot = entry.slot().ok_or(Refusal::TableFull)?;
         slot.touch(now);
         let outcome = match before {
@@ -71,6 +74,7 @@ impl Router {
             Some(at) if at == slot.shard() => Outcome::Found,
             Some(from) => Outcome::Moved { from },
         };
+
         let set = self.set.load();
         let pin = set.name(slot.shard()).map_or_else(|| pin.clone(), |name| slot.pin(name));
         Ok(Inserted { decision: Decision { shard: slot.shard(), outcome }, pin, merged })
@@ -82,10 +86,12 @@ impl Router {
         let unexpired = entry.slot().filter(|slot| !slot.is_expired(now, self.ttl()));
         let existing =
             unexpired.and_then(|slot| Some((slot.pin(set.name(slot.shard())?), slot.shard(), slot.tunnels())));
+
         let put = |entry: &mut LockedSlot<'_>| entry.put(Slot::from_pin(pin, shard), self.max_pins.load(Relaxed));
         let Some((ours, at, tunnels)) = existing else {
             return if put(entry).is_ok() { Merged::Taken } else { Merged::Full };
         };
+
         let conflicting = at != shard && !ours.ended && !pin.ended;
         let same_use = Pin { last_seen: pin.last_seen, ..ours.clone() };
         match same_use.rank(pin) {
@@ -109,6 +115,7 @@ impl Router {
         if let Some(shard) = self.set.load().by_name(pin.shard.as_str()) {
             return Some(shard.id);
         }
+
         let mut registry = self.registry();
         let id = if pin.ended {
             registry.assign_id(&pin.shard)

@@ -58,6 +58,7 @@ impl Pages {
                 None => _ = self.pages.remove(&due),
             }
         }
+
         if !self.pages.contains_key(&key) {
             if expiry.len() >= MAX_PAGES {
                 return false;
@@ -78,6 +79,7 @@ impl Router {
         let page = self.pages.get(key, now).and_then(|page| set.get(page.shard));
         let release = releases.with_page(page.and_then(|shard| shard.labels.release.clone()));
         let preference = self.rules.load().preference(release.as_ref(), Some(name), &set);
+
         let Some(page) = page.filter(|shard| shard.takes_rooms() && runs_requested_release(shard, releases)) else {
             return preference;
         };

@@ -72,6 +72,7 @@ impl Router {
         }
         // Mark the pin as shared, so that `decide_again` cannot undo the operator's choice.
         entry.slot().inspect(|slot| slot.touch(now));
+
         Ok(match live {
             None => Outcome::Made,
             Some(at) if at == shard => Outcome::Found,
@@ -89,6 +90,7 @@ impl Router {
         let Some(slot) = entry.slot() else {
             return false;
         };
+
         let (was_live, has_tunnels) = (!slot.is_inactive(now, self.ttl()), slot.tunnels() > 0);
         if has_tunnels {
             entry.end(now, false);
@@ -106,8 +108,10 @@ impl Router {
     pub fn end(&self, key: RoomKey, now: Timestamp) -> Option<Pin> {
         let mut entry = self.table.lock_slot(key);
         entry.slot().filter(|slot| !slot.is_inactive(now, self.ttl()))?;
+
         entry.end(now, true);
         self.allow_sweep();
+
         let slot = entry.slot()?;
         Some(slot.pin(self.set.load().name(slot.shard())?))
     }
@@ -131,6 +135,7 @@ impl Router {
         let (guard, ttl) = (self.table.group(group), self.ttl());
         // Load the shards under the lock. A shard is published before any pin refers to it, so none can be missing.
         let set = self.set.load();
+
         let live = guard.iter().filter(|(_, slot)| !slot.is_inactive(now, ttl));
         live.filter_map(|(key, slot)| Some((key, view(slot, &set)?))).for_each(|(key, view)| f(key, view));
     }

@@ -22,6 +22,7 @@ impl Router {
     pub fn pins_of_leaves(&self, group: u8, leaves: &[u8], now: Timestamp) -> Vec<(RoomKey, Pin)> {
         let mut wanted = [false; LEAVES];
         leaves.iter().for_each(|&leaf| wanted[usize::from(leaf)] = true);
+
         let mut pins = self.pins_where(group, |leaf| wanted[usize::from(leaf)], now);
         pins.sort_unstable_by_key(|(key, _)| *key);
         pins
@@ -31,6 +32,7 @@ impl Router {
         let guard = self.table.group(group);
         // Load the shards under the lock. A shard is published before any slot refers to it, so none can be missing.
         let (set, ttl) = (self.set.load(), self.ttl());
+
         let wanted = guard.iter().filter(|(key, _)| leaf(key.leaf()));
         wanted.filter_map(|(key, slot)| Some((key, record(slot, &set, now, ttl)?))).collect()
     }
@@ -42,18 +44,21 @@ impl Router {
     #[must_use]
     pub fn next_chunk(&self, cursor: Cursor, max_len: usize, now: Timestamp) -> (Vec<(RoomKey, Pin)>, Option<Cursor>) {
         let (max_len, from, ttl) = (max_len.max(1), RoomKey(cursor.0), self.ttl());
+
         let mut pins = Vec::new();
         for group in from.group()..=u8::MAX {
             let guard = self.table.group(group);
             let set = self.set.load();
             let unexpired = guard.iter().filter(|(key, slot)| *key >= from && !slot.is_expired(now, ttl));
             let mut keys: Vec<_> = unexpired.map(|(key, _)| key).collect();
+
             let remaining = max_len - pins.len();
             let mut next = None;
             if keys.len() > remaining {
                 next = Some(Cursor(keys.select_nth_unstable(remaining).1.0));
                 keys.truncate(remaining);
             }
+
             let listed = keys.into_iter().filter_map(|key| {
                 let slot = guard.get(key)?;
                 Some((key, record(slot, &set, now, ttl)?))
@@ -63,6 +68,7 @@ impl Router {
                 return (pins, next);
             }
         }
+
         (pins, None)
     }
 
@@ -115,6 +121,7 @@ pub(super) fn record(slot: &Slot, set: &ShardSet, now: Timestamp, ttl: u64) -> O
     if slot.is_expired(now, ttl) {
         return None;
     }
+
     let mut pin = slot.pin(set.name(slot.shard())?);
     if slot.tunnels() > 0 && !pin.ended {
         pin.last_seen = pin.last_seen.max(now);

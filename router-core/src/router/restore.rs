@@ -20,6 +20,7 @@ impl Router {
             if chunk.is_empty() {
                 break;
             }
+
             self.publish_placeholders(&chunk, now);
             for (key, pin) in chunk {
                 if self.is_inactive(&pin, now) {
@@ -35,6 +36,7 @@ impl Router {
                 }
             }
         }
+
         self.allow_sweep();
         result
     }
@@ -52,6 +54,7 @@ impl Router {
         let set = self.shards();
         let alive = pins.iter().map(|(_, pin)| pin).filter(|pin| !self.is_inactive(pin, now));
         let mut unknown = alive.map(|pin| &pin.shard).filter(|name| set.by_name(name.as_str()).is_none()).peekable();
+
         if unknown.peek().is_some() {
             let mut registry = self.registry();
             registry.add_placeholders(unknown, now + self.restored_hold);

@@ -33,6 +33,7 @@ impl<'a> LockedSlot<'a> {
         let table = self.table;
         let new = table.fingerprint(self.key, &slot);
         let (shard, is_live) = (slot.shard(), !slot.is_ended());
+
         let Some(existing) = self.group.get_mut(self.key) else {
             if !table.reserve(max) {
                 return Err(Full);
@@ -41,6 +42,7 @@ impl<'a> LockedSlot<'a> {
                 table.release();
                 return Err(Full);
             }
+
             self.group.toggle(self.key, new);
             table.references.add(shard);
             if is_live {
@@ -48,12 +50,14 @@ impl<'a> LockedSlot<'a> {
             }
             return Ok(());
         };
+
         let old = table.fingerprint(self.key, existing);
         if !existing.is_ended() {
             table.decrement_rooms(existing.shard());
         }
         table.references.add(shard);
         table.references.remove(existing.shard());
+
         existing.replace(slot);
         self.group.toggle(self.key, old ^ new);
         if is_live {
@@ -67,10 +71,12 @@ impl<'a> LockedSlot<'a> {
         let Some(existing) = self.group.get_mut(self.key) else {
             return;
         };
+
         let old = self.table.fingerprint(self.key, existing);
         if !existing.is_ended() {
             self.table.decrement_rooms(existing.shard());
         }
+
         existing.end(now, kept);
         let new = self.table.fingerprint(self.key, existing);
         self.group.toggle(self.key, old ^ new);
@@ -81,11 +87,13 @@ impl<'a> LockedSlot<'a> {
         let Some(existing) = self.group.get(self.key) else {
             return;
         };
+
         let old = self.table.fingerprint(self.key, existing);
         if !existing.is_ended() {
             self.table.decrement_rooms(existing.shard());
         }
         self.table.references.remove(existing.shard());
+
         self.group.remove(self.key);
         self.group.toggle(self.key, old);
         self.table.release();

@@ -90,6 +90,7 @@ impl Index {
     pub(super) fn remove(&mut self, key: RoomKey, position: usize, key_of: impl Fn(usize) -> RoomKey) {
         let Some(mut gap) = self.find_bucket(key, position) else { return };
         self.len -= 1;
+
         let mut at = gap;
         loop {
             at = self.next(at);
@@ -97,12 +98,14 @@ impl Index {
             let Some(home) = (bucket != FREE).then(|| self.home(key_of(self::position(bucket)))).flatten() else {
                 break;
             };
+
             // Shift the entry back into the gap, unless its home bucket comes after the gap.
             if self.distance(home, at) >= self.distance(gap, at) {
                 self.buckets[gap] = bucket;
                 gap = at;
             }
         }
+
         self.buckets[gap] = FREE;
     }
 

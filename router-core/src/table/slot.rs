@@ -156,6 +156,7 @@ impl Slot {
         if old & (SHARED | USED) != SHARED | USED {
             old = self.seen_flags.fetch_or(SHARED | USED, Relaxed);
         }
+
         let new = packed(now, (old & FLAG_MASK) | SHARED | USED);
         if new > old {
             self.seen_flags.fetch_max(new, Relaxed);

@@ -50,10 +50,12 @@ impl Slots {
     #[must_use]
     pub(super) fn add(&mut self, key: RoomKey, slot: Slot) -> bool {
         debug_assert!(self.find(key).is_none(), "key is already present");
+
         let (blocks, at) = (&self.blocks, self.len);
         if !self.index.add(key, at, |at| blocks[at / BLOCK_LEN][at % BLOCK_LEN].0) {
             return false;
         }
+
         match self.blocks.last_mut() {
             Some(last) if last.len() < BLOCK_LEN => last.push((key, slot)),
             last => {
@@ -64,6 +66,7 @@ impl Slots {
                 self.blocks.push(block);
             }
         }
+
         self.len += 1;
         true
     }
@@ -95,11 +98,13 @@ impl Slots {
     fn remove_at(&mut self, at: usize) -> Option<Entry> {
         let last = self.len - 1;
         let (key, last_key) = (self.entry(at).0, self.entry(last).0);
+
         let blocks = &self.blocks;
         self.index.remove(key, at, |at| blocks[at / BLOCK_LEN][at % BLOCK_LEN].0);
         if at != last {
             self.index.update_position(last_key, last, at);
         }
+
         let mut removed = self.blocks.last_mut()?.pop()?;
         if self.blocks.last().is_some_and(Vec::is_empty) {
             self.blocks.pop();
@@ -108,6 +113,7 @@ impl Slots {
             std::mem::swap(&mut self.blocks[at / BLOCK_LEN][at % BLOCK_LEN], &mut removed);
         }
         self.len = last;
+
         let blocks = &self.blocks;
         self.index.shrink(last, |at| blocks[at / BLOCK_LEN][at % BLOCK_LEN].0);
         Some(removed)

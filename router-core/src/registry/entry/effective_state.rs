@@ -87,10 +87,12 @@ impl ShardRecord {
             add(Down, "referenced by pins, but not discovered yet".into());
             return verdicts;
         }
+
         add(self.discovery, format!("{} lists it as {}", self.source, self.discovery.as_str()));
         if let Some(state) = operator {
             add(state, format!("set to {} by an operator", state.as_str()));
         }
+
         if let Some(report) = &self.agent {
             match report.admin {
                 Some(AgentAdmin::Drain) => add(Draining, "its agent reports drain".into()),
@@ -98,12 +100,14 @@ impl ShardRecord {
                 Some(AgentAdmin::Ready) | None => {}
             }
         }
+
         match &self.fitness {
             Some(Fitness::Exposed(why)) => add(Down, why.clone()),
             Some(Fitness::Unverified) => add(Draining, "its login has not been verified yet".into()),
             Some(Fitness::Unfit(why) | Fitness::Broken(why)) if self.has_alternative => add(Draining, why.clone()),
             _ => {}
         }
+
         if matches!(self.visibility, Visibility::PendingSince(_)) {
             add(Draining, "it is new, and not all replicas have discovered it yet".into());
         }
@@ -114,6 +118,7 @@ impl ShardRecord {
             // As in HAProxy, a weight of 0 is shown as DRAIN.
             add(Draining, "its weight is 0".into());
         }
+
         verdicts
     }
 
@@ -124,11 +129,13 @@ impl ShardRecord {
         let weight = self.effective_weight(ordered_weight);
         let mut verdicts = self.verdicts(operator, weight);
         let set_down = verdicts.iter().any(|v| v.0 == ShardState::Down);
+
         if !self.addresses.is_empty() {
             let agent = self.agent.as_ref().and_then(|agent| agent.down.as_ref());
             let failures = [agent.map(|reason| format!("its agent reports down: {reason}")), self.failure(votes)];
             verdicts.extend(failures.into_iter().flatten().map(|why| (ShardState::Down, why)));
         }
+
         let state = verdicts.iter().map(|v| v.0).max().unwrap_or_default();
         let strictest = verdicts.into_iter().filter(|v| v.0 == state).map(|v| v.1);
         let why = match state {
@@ -145,6 +152,7 @@ impl ShardRecord {
             },
             _ => strictest.collect::<Vec<_>>().join("; "),
         };
+
         let awaited_until = match (&self.absence, votes) {
             _ if operator == Some(ShardState::Down) => Timestamp(0),
             (Some(_), Some(votes)) if self.addresses.is_empty() && votes.say_down() => Timestamp(0),
@@ -200,6 +208,7 @@ pub(in crate::registry) fn push_change_events(old: Option<&Shard>, new: &Shard, 
     if new.addresses.is_empty() {
         return;
     }
+
     let Some(old) = old.filter(|old| !old.addresses.is_empty()) else {
         events.push(ShardEvent::Added(shard()));
         if new.state != ShardState::Ready {
@@ -208,6 +217,7 @@ pub(in crate::registry) fn push_change_events(old: Option<&Shard>, new: &Shard, 
         }
         return;
     };
+
     if old.addresses != new.addresses {
         events.push(ShardEvent::Readdressed(shard()));
     }
