@@ -184,8 +184,8 @@ impl<S: Clone> Flows<S> {
                 let stats = all.entry(flow.bridge.clone()).or_default();
                 flow.drain_traffic(&mut stats.traffic);
 
-                let gone = bridges.get(&flow.bridge) != Some(&flow.address);
-                let end = if gone { Some(End::BridgeGone) } else { flow.end(now, crowded) };
+                let is_bridge_gone = bridges.get(&flow.bridge) != Some(&flow.address);
+                let end = if is_bridge_gone { Some(End::BridgeGone) } else { flow.end(now, crowded) };
                 match end {
                     Some(end) => {
                         stats.ended.push(end);

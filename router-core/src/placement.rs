@@ -105,13 +105,15 @@ pub fn place(
     let weights: u128 = group.iter().map(|shard| u128::from(shard.weight)).sum();
     let rooms: u128 = loads.iter().copied().map(u128::from).sum();
 
-    let (mut best, mut best_score) = (None, f64::INFINITY);
+    let mut best = None;
+    let mut best_score = f64::INFINITY;
     for (shard, rooms_here) in group.into_iter().zip(loads) {
         // Of equal scores, the first in name order wins, as in `ranked`.
         if let Some(score) = score::score_below(best_score, key, shard.seed, shard.weight)
             && candidate(shard, rooms_here, rooms, weights).fits()
         {
-            (best, best_score) = (Some(shard.id), score);
+            best = Some(shard.id);
+            best_score = score;
         }
     }
 
@@ -139,7 +141,8 @@ pub(crate) fn pick_random(nonce: u64, shards: &ShardSet, preference: Option<&Pre
 
 /// Returns the eligible shards that are closest to the preference, sorted by name.
 fn most_preferred<'a>(shards: &'a ShardSet, avoid: &[ShardId], preference: Option<&Preference>) -> Vec<&'a Shard> {
-    let (mut group, mut min_distance) = (Vec::with_capacity(shards.accepting_len()), u8::MAX);
+    let mut group = Vec::with_capacity(shards.accepting_len());
+    let mut min_distance = u8::MAX;
     for shard in shards.iter().filter(|s| s.takes_rooms() && !avoid.contains(&s.id)) {
         let distance = preference.map_or(0, |preference| preference.distance(shard));
         if distance < min_distance {

@@ -212,7 +212,8 @@ impl Registry {
                 }
             };
 
-            if !before.contains_key(&name) && !refused.contains_key(&name) {
+            let is_reported = before.contains_key(&name) || refused.contains_key(&name);
+            if !is_reported {
                 events.push(ShardEvent::Refused { shard: name.clone(), why });
             }
             refused.entry(name).or_insert(spec);

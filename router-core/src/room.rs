@@ -149,7 +149,8 @@ impl KeyHasher {
     /// Returns a room's key: the first 128 bits of the keyed BLAKE3 hash of the tenant, a NUL byte and the room name.
     #[must_use]
     pub fn key(&self, name: &RoomName) -> RoomKey {
-        self.hash(if self.uses_tenant { name.tenant.as_bytes() } else { b"" }, name.room.as_bytes())
+        let tenant: &[u8] = if self.uses_tenant { name.tenant.as_bytes() } else { b"" };
+        self.hash(tenant, name.room.as_bytes())
     }
 
     fn hash(&self, tenant: &[u8], room: &[u8]) -> RoomKey {

@@ -384,7 +384,8 @@ impl Router {
 
     /// Publishes the registry's view to requests. The registry must be locked, so that views are published in order.
     fn publish(&self, registry: &Registry) {
-        let (old, new) = (self.set.load(), registry.view());
+        let old = self.set.load();
+        let new = registry.view();
         if Arc::ptr_eq(&old, &new) {
             return;
         }

@@ -123,7 +123,13 @@ impl ShardSpec {
     /// Creates the specification of a ready shard with weight 1 and no agent or labels.
     #[must_use]
     pub fn new(name: ShardName, address: SocketAddr) -> Self {
-        let (state, labels) = (ShardState::Ready, Labels::default());
-        Self { name, addresses: vec![address], weight: 1, state, agent_port: None, labels }
+        Self {
+            name,
+            addresses: vec![address],
+            weight: 1,
+            state: ShardState::Ready,
+            agent_port: None,
+            labels: Labels::default(),
+        }
     }
 }

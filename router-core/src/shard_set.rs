@@ -198,7 +198,8 @@ impl ShardSet {
 
         let is_boundary = |byte: Option<&u8>| byte.is_none_or(|byte| !byte.is_ascii_alphanumeric());
         let contains_name = |name: &str| {
-            let (id, name) = (id.as_bytes(), name.as_bytes());
+            let id = id.as_bytes();
+            let name = name.as_bytes();
             let mut matches = id.windows(name.len()).enumerate().filter(|(_, part)| part.eq_ignore_ascii_case(name));
             matches.any(|(at, _)| {
                 is_boundary(at.checked_sub(1).and_then(|at| id.get(at))) && is_boundary(id.get(at + name.len()))

@@ -49,8 +49,14 @@ pub(super) struct FlowAllocator {
 
 impl FlowAllocator {
     pub(super) fn new(bounds: Bounds) -> Self {
-        let (ports, quarantined, pending_by_source) = Default::default();
-        Self { bounds, ports, quarantined, pending: 0, pending_by_source, changes: 0 }
+        Self {
+            bounds,
+            ports: BTreeSet::new(),
+            quarantined: BTreeMap::new(),
+            pending: 0,
+            pending_by_source: BTreeMap::new(),
+            changes: 0,
+        }
     }
 
     fn max_pending(&self) -> usize {
@@ -83,9 +89,9 @@ impl FlowAllocator {
         }
 
         for port in ports_for(client, ufrag) {
-            if self.ports.contains(&port)
-                || self.quarantined.get(&bridge).is_some_and(|ports| ports.contains_key(&port))
-            {
+            let is_unavailable = self.ports.contains(&port)
+                || self.quarantined.get(&bridge).is_some_and(|ports| ports.contains_key(&port));
+            if is_unavailable {
                 continue;
             }
 

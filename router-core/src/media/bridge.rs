@@ -41,7 +41,8 @@ impl TryFrom<String> for BridgeName {
 
     fn try_from(name: String) -> Result<Self, Self::Error> {
         let key = name.replace(['-', '_', '.'], "");
-        if name.len() <= 63 && key.len() >= 2 && key.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+        let is_valid = name.len() <= 63 && key.len() >= 2 && key.bytes().all(|byte| byte.is_ascii_alphanumeric());
+        if is_valid {
             Ok(Self { name: name.into(), key: key.into() })
         } else {
             Err("must be up to 63 letters, digits, '-', '_' or '.', with at least two letters or digits")
@@ -84,7 +85,8 @@ impl Borrow<str> for BridgeName {
 
 /// Returns the bridge that generated this ufrag.
 pub(super) fn of_ufrag<'a>(bridges: &'a Bridges, ufrag: &str) -> Option<(&'a BridgeName, &'a SocketAddr)> {
-    bridges.get_key_value(ufrag.split_once('+').filter(|_| ufrag.len() > BROWSER_UFRAG_LEN)?.0)
+    let (prefix, _) = ufrag.split_once('+').filter(|_| ufrag.len() > BROWSER_UFRAG_LEN)?;
+    bridges.get_key_value(prefix)
 }
 
 #[cfg(test)]

@@ -126,9 +126,8 @@ impl Flow {
         request_len: usize,
         now: Timestamp,
     ) -> Self {
-        let (ufrag, checks, traffic) = (ufrag.to_owned(), VecDeque::new(), Default::default());
         Self {
-            ufrag,
+            ufrag: ufrag.to_owned(),
             bridge,
             address,
             port,
@@ -139,12 +138,12 @@ impl Flow {
             accepted: false,
             source_released: false,
             waits_for_client: false,
-            checks,
+            checks: VecDeque::new(),
             missed_since: None,
             held: None,
             credit: 0,
             check_credit: CHECK_AMPLIFICATION * request_len,
-            traffic,
+            traffic: Default::default(),
         }
     }
 
@@ -168,12 +167,14 @@ impl Flow {
             self.held = Some((now, MAX_HOLD_TIME));
         }
 
-        if matches!(packet, Packet::Response { id, success: true } if self.checks.contains(&id)) {
+        let answers_check = matches!(packet, Packet::Response { id, success: true } if self.checks.contains(&id));
+        if answers_check {
             self.answered.get_or_insert(now);
             self.held = self.held.and(Some((now, MEDIA_START_DELAY)));
         }
 
-        if !self.may_forward(packet, now) || (packet == Packet::Media && self.held.is_some()) {
+        let is_held = packet == Packet::Media && self.held.is_some();
+        if !self.may_forward(packet, now) || is_held {
             return Err(Dropped::Early);
         }
 

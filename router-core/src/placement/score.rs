@@ -15,7 +15,8 @@ pub(super) fn score_below(limit: f64, key: RoomKey, seed: u64, weight: u32) -> O
 }
 
 fn hash(key: RoomKey, seed: u64) -> u64 {
-    let (high, low) = (low_u64(key.0 >> 64), low_u64(key.0));
+    let high = low_u64(key.0 >> 64);
+    let low = low_u64(key.0);
     mix(mix(low ^ seed).wrapping_add(high))
 }
 

@@ -36,7 +36,9 @@ struct Batch<'a> {
 
 impl Batch<'_> {
     fn apply(&mut self, input: ShardInput) {
-        let (registry, now, events) = (&mut *self.registry, self.now, &mut self.events);
+        let registry = &mut *self.registry;
+        let now = self.now;
+        let events = &mut self.events;
 
         match input {
             ShardInput::Probed { shard, probe, result } => {
@@ -65,14 +67,16 @@ impl Batch<'_> {
             ShardInput::Tick => {}
         }
 
-        (self.changed, self.accepting) = (true, None);
+        self.changed = true;
+        self.accepting = None;
     }
 
     /// Applies an input that concerns one shard. `update` also receives whether no other shard accepts rooms.
     fn update_shard(&mut self, name: &ShardName, update: impl FnOnce(&mut ShardRecord, bool)) {
         let accepting = self.accepting.unwrap_or_else(|| self.refresh());
         let Some(entry) = self.registry.entries.get_mut(name) else { return };
-        let (order, votes) = (self.registry.orders.get(name), self.registry.votes.get(name).copied());
+        let order = self.registry.orders.get(name);
+        let votes = self.registry.votes.get(name).copied();
 
         let before = entry.view(order, votes);
         let others = accepting.saturating_sub(before.takes_rooms().into());

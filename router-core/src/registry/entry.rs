@@ -157,14 +157,9 @@ impl ShardRecord {
         // Ignore a late result of a check that a reload has disabled.
         let Some(probe) = &mut self.probes[kind as usize] else { return };
 
+        let is_optional = kind == ProbeKind::Http && self.settings.http_may_lack;
         let verdict = match result {
-            Err(failure)
-                if kind == ProbeKind::Http
-                    && self.settings.http_may_lack
-                    && !probe.optional_failure_counts(&failure) =>
-            {
-                None
-            }
+            Err(failure) if is_optional && !probe.optional_failure_counts(&failure) => None,
             Err(failure) if is_last && probe.ignores_timeout(&failure) => None,
             result => probe.record(result.map_err(|failure| failure.why)),
         };

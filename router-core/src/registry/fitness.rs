@@ -17,7 +17,8 @@ impl Registry {
         events
     }
 
-    /// Tells each shard whether rooms have a better place to go. If all shards fail alike, the check may be at fault.
+    /// Records in each entry whether any shard can start meetings. If all shards fail the meeting check, the check
+    /// itself may be at fault.
     pub(super) fn update_alternatives(&mut self) {
         for entry in self.entries.values_mut().filter(|entry| entry.is_discovered()) {
             entry.fitness.get_or_insert_with(|| self.initial_fitness.clone());

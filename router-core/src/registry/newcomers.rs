@@ -44,8 +44,9 @@ impl Registry {
         let others_serve = self.entries.iter().any(|(name, entry)| self.effective_shard(name, entry).takes_rooms());
         for (name, entry) in &mut self.entries {
             let voters = self.votes.get(name).map_or(0, |votes| votes.voters);
+            let is_known_to_all = self.replicas < 2 || self.replicas <= voters;
             entry.visibility = match entry.visibility {
-                _ if self.replicas < 2 || self.replicas <= voters || !others_serve => Visibility::AllReplicas,
+                _ if is_known_to_all || !others_serve => Visibility::AllReplicas,
                 Visibility::PendingSince(found) if now.since(found) >= DISCOVERY_TIMEOUT => Visibility::SomeReplicas,
                 known => known,
             };

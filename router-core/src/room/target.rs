@@ -217,7 +217,8 @@ pub(crate) fn first_segment(path: &[u8]) -> Option<String> {
 fn before_endpoint(path: &[u8]) -> &[u8] {
     let mut start = 0;
     for segment in path.split(|&b| b == b'/') {
-        if LONG_ENDPOINTS.contains(&segment) || (DIRECTORIES.contains(&segment) && path.ends_with(b".html")) {
+        let is_static_directory = || DIRECTORIES.contains(&segment) && path.ends_with(b".html");
+        if LONG_ENDPOINTS.contains(&segment) || is_static_directory() {
             return &path[..start];
         }
         start += segment.len() + 1;

@@ -58,7 +58,8 @@ impl Calls {
 
     pub(super) fn add_tunnel(&mut self, key: RoomKey, shard: ShardId, stays_open: bool) {
         let tunnels = self.tunnels.entry((key, shard)).or_default();
-        *if stays_open { &mut tunnels.open } else { &mut tunnels.closing } += 1;
+        let count = if stays_open { &mut tunnels.open } else { &mut tunnels.closing };
+        *count += 1;
         self.by_shard.add(shard);
     }
 
@@ -67,14 +68,15 @@ impl Calls {
         let candidates = self.tunnels.range_mut(all_shards(key));
         let Some((&(_, shard), tunnels)) = candidates.max_by_key(|((_, at), _)| *at == shard) else { return };
 
-        *if tunnels.closing > 0 { &mut tunnels.closing } else { &mut tunnels.open } -= 1;
+        let count = if tunnels.closing > 0 { &mut tunnels.closing } else { &mut tunnels.open };
+        *count -= 1;
         if tunnels.open + tunnels.closing == 0 {
             self.tunnels.remove(&(key, shard));
         }
         self.by_shard.remove(shard);
     }
 
-    /// Asks the cluster to compare the parts of a room. Returns `false` if there is no cluster.
+    /// Reports to the cluster that a room has tunnels to several shards. Returns `false` if there is no cluster.
     pub(super) fn report_displaced(&mut self, key: RoomKey) -> bool {
         self.displaced.as_mut().map(|rooms| rooms.insert(key)).is_some()
     }

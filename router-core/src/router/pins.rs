@@ -91,7 +91,8 @@ impl Router {
             return false;
         };
 
-        let (was_live, has_tunnels) = (!slot.is_inactive(now, self.ttl()), slot.tunnels() > 0);
+        let was_live = !slot.is_inactive(now, self.ttl());
+        let has_tunnels = slot.tunnels() > 0;
         if has_tunnels {
             entry.end(now, false);
         } else {
@@ -132,7 +133,8 @@ impl Router {
 
     /// Like [`Router::for_each_pin`], but for one group, so that the caller can yield between groups.
     pub fn for_each_pin_of(&self, group: u8, now: Timestamp, mut f: impl FnMut(RoomKey, PinView)) {
-        let (guard, ttl) = (self.table.group(group), self.ttl());
+        let guard = self.table.group(group);
+        let ttl = self.ttl();
         // Load the shards under the lock. A shard is published before any pin refers to it, so none can be missing.
         let set = self.set.load();
 

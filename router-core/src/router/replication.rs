@@ -31,7 +31,8 @@ impl Router {
     fn pins_where(&self, group: u8, leaf: impl Fn(u8) -> bool, now: Timestamp) -> Vec<(RoomKey, Pin)> {
         let guard = self.table.group(group);
         // Load the shards under the lock. A shard is published before any slot refers to it, so none can be missing.
-        let (set, ttl) = (self.set.load(), self.ttl());
+        let set = self.set.load();
+        let ttl = self.ttl();
 
         let wanted = guard.iter().filter(|(key, _)| leaf(key.leaf()));
         wanted.filter_map(|(key, slot)| Some((key, record(slot, &set, now, ttl)?))).collect()
@@ -43,7 +44,9 @@ impl Router {
     /// A pin that exists throughout the listing is returned exactly once, even if the table changes in between.
     #[must_use]
     pub fn next_chunk(&self, cursor: Cursor, max_len: usize, now: Timestamp) -> (Vec<(RoomKey, Pin)>, Option<Cursor>) {
-        let (max_len, from, ttl) = (max_len.max(1), RoomKey(cursor.0), self.ttl());
+        let max_len = max_len.max(1);
+        let from = RoomKey(cursor.0);
+        let ttl = self.ttl();
 
         let mut pins = Vec::new();
         for group in from.group()..=u8::MAX {

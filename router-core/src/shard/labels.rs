@@ -26,7 +26,8 @@ impl Label {
     /// Fails if the text is empty or too long, or has a character outside `A–Z a–z 0–9 . _ -`.
     pub fn new(text: &str) -> Result<Self, LabelError> {
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-        if text.is_empty() || text.len() > Self::MAX_LEN || !text.chars().all(is_allowed) {
+        let has_valid_length = !text.is_empty() && text.len() <= Self::MAX_LEN;
+        if !has_valid_length || !text.chars().all(is_allowed) {
             return Err(LabelError);
         }
         Ok(Self(text.into()))

@@ -32,7 +32,8 @@ impl<'a> LockedSlot<'a> {
     pub(crate) fn put(&mut self, slot: Slot, max: usize) -> Result<(), Full> {
         let table = self.table;
         let new = table.fingerprint(self.key, &slot);
-        let (shard, is_live) = (slot.shard(), !slot.is_ended());
+        let shard = slot.shard();
+        let is_live = !slot.is_ended();
 
         let Some(existing) = self.group.get_mut(self.key) else {
             if !table.reserve(max) {

@@ -70,7 +70,8 @@ impl Index {
     /// position, for resizing.
     pub(super) fn add(&mut self, key: RoomKey, position: usize, key_of: impl Fn(usize) -> RoomKey) -> bool {
         if u32::try_from(position).is_ok_and(|position| position < POSITION_MASK) {
-            if (self.len + 1) * 4 > self.buckets.len() * 3 {
+            let is_crowded = (self.len + 1) * 4 > self.buckets.len() * 3;
+            if is_crowded {
                 self.resize((self.buckets.len() + self.buckets.len() / 2).max(MIN_BUCKETS), key_of);
             }
             self.insert(key, position);

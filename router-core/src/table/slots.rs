@@ -51,7 +51,8 @@ impl Slots {
     pub(super) fn add(&mut self, key: RoomKey, slot: Slot) -> bool {
         debug_assert!(self.find(key).is_none(), "key is already present");
 
-        let (blocks, at) = (&self.blocks, self.len);
+        let blocks = &self.blocks;
+        let at = self.len;
         if !self.index.add(key, at, |at| blocks[at / BLOCK_LEN][at % BLOCK_LEN].0) {
             return false;
         }
@@ -97,7 +98,8 @@ impl Slots {
     /// Removes the entry at a position, and moves the last entry into the gap.
     fn remove_at(&mut self, at: usize) -> Option<Entry> {
         let last = self.len - 1;
-        let (key, last_key) = (self.entry(at).0, self.entry(last).0);
+        let key = self.entry(at).0;
+        let last_key = self.entry(last).0;
 
         let blocks = &self.blocks;
         self.index.remove(key, at, |at| blocks[at / BLOCK_LEN][at % BLOCK_LEN].0);

@@ -15,7 +15,9 @@ impl ShardRecord {
     /// Returns the weight in hundredths, capped at HAProxy's maximum.
     fn effective_weight(&self, override_weight: Option<u16>) -> u32 {
         let weight = override_weight.map_or(self.weight, |weight| weight.min(MAX_WEIGHT));
-        let (weight, max_weight) = (u32::from(weight), u32::from(MAX_WEIGHT) * 100);
+        let weight = u32::from(weight);
+        let max_weight = u32::from(MAX_WEIGHT) * 100;
+
         match self.agent.as_ref().and_then(|report| report.weight) {
             None => weight * 100,
             Some(AgentWeight::Percent(percent)) => (weight * u32::from(percent)).min(max_weight),
@@ -111,7 +113,8 @@ impl ShardRecord {
         if matches!(self.visibility, Visibility::PendingSince(_)) {
             add(Draining, "it is new, and not all replicas have discovered it yet".into());
         }
-        if self.has_listed_alternative && self.absence.as_ref().is_some_and(|absence| absence.is_overdue) {
+        let is_overdue = self.absence.as_ref().is_some_and(|absence| absence.is_overdue);
+        if self.has_listed_alternative && is_overdue {
             add(Draining, "discovery no longer lists it, and it is kept until its calls end".into());
         }
         if weight == 0 {
@@ -124,8 +127,8 @@ impl ShardRecord {
 
     /// Builds the shard's snapshot. The strictest state wins, and `why` lists all reasons for that state.
     pub(in crate::registry) fn view(&self, shard_override: Option<&ShardOverride>, votes: Option<Votes>) -> Shard {
-        let (operator, ordered_weight) =
-            shard_override.map_or((None, None), |shard_override| (shard_override.state, shard_override.weight));
+        let operator = shard_override.and_then(|shard_override| shard_override.state);
+        let ordered_weight = shard_override.and_then(|shard_override| shard_override.weight);
         let weight = self.effective_weight(ordered_weight);
         let mut verdicts = self.verdicts(operator, weight);
         let set_down = verdicts.iter().any(|v| v.0 == ShardState::Down);
@@ -212,8 +215,8 @@ pub(in crate::registry) fn push_change_events(old: Option<&Shard>, new: &Shard, 
     let Some(old) = old.filter(|old| !old.addresses.is_empty()) else {
         events.push(ShardEvent::Added(shard()));
         if new.state != ShardState::Ready {
-            let (from, to, why) = (ShardState::Ready, new.state, new.why.clone());
-            events.push(ShardEvent::Changed { shard: shard(), from, to, why });
+            let why = new.why.clone();
+            events.push(ShardEvent::Changed { shard: shard(), from: ShardState::Ready, to: new.state, why });
         }
         return;
     };
@@ -225,7 +228,6 @@ pub(in crate::registry) fn push_change_events(old: Option<&Shard>, new: &Shard, 
         events.push(ShardEvent::Reweighted { shard: shard(), from: old.weight, to: new.weight });
     }
     if old.state != new.state {
-        let (from, to, why) = (old.state, new.state, new.why.clone());
-        events.push(ShardEvent::Changed { shard: shard(), from, to, why });
+        events.push(ShardEvent::Changed { shard: shard(), from: old.state, to: new.state, why: new.why.clone() });
     }
 }
