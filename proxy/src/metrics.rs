@@ -155,6 +155,7 @@ impl Metrics {
             .with_label_values(&[env!("CARGO_PKG_VERSION")])
             .set(1);
         reg::collector(to, process::ProcessCollector::new());
+
         let refusals = reg::counters(
             to,
             "roompin_front_refusals_total",
@@ -174,6 +175,7 @@ impl Metrics {
         );
         // The process has started, so the configuration was valid.
         last_reload.set(1);
+
         let probe_seconds = reg::histograms(
             to,
             "roompin_probe_duration_seconds",
@@ -181,6 +183,7 @@ impl Metrics {
             &["probe"],
             &PROBE_BUCKETS,
         );
+
         Self {
             connections_open: reg::gauge(to, "roompin_connections_open", "Open client connections, including tunnels."),
             connections: reg::counter(to, "roompin_connections_total", "Client connections accepted."),
@@ -297,17 +300,20 @@ impl Metrics {
     pub fn sync_shards(&self, set: &ShardSet) {
         let _guard = self.syncing.lock();
         let mut known: Vec<Option<Arc<ShardEntry>>> = self.shards.load().as_ref().clone();
+
         for shard in set.iter() {
             let index = usize::from(shard.id.0);
             if known.len() <= index {
                 known.resize_with(index + 1, || None);
             }
+
             // The identifier of a removed shard has been reused while tunnels to that shard were still open.
             if let Some(previous) = known[index].take_if(|known| known.name != shard.name)
                 && set.by_name(previous.name.as_str()).is_none()
             {
                 self.families.unregister(&previous.name);
             }
+
             let entry = known[index].get_or_insert_with(|| {
                 Arc::new(ShardEntry {
                     name: shard.name.clone(),
@@ -316,6 +322,7 @@ impl Metrics {
             });
             entry.metrics.set_state(shard.state, shard.weight, shard.present);
         }
+
         let ids = 0_u16..;
         for (id, slot) in ids.map(ShardId).zip(&mut known) {
             if let Some(entry) = slot.as_ref().filter(|_| set.get(id).is_none()) {
@@ -326,6 +333,7 @@ impl Metrics {
                 }
             }
         }
+
         self.shards.store(Arc::new(known));
     }
 
@@ -395,9 +403,11 @@ impl Metrics {
     pub fn sample(&self, router: &Router) {
         self.log_dropped.inc_by(log::dropped().saturating_sub(self.log_dropped.get()));
         self.task_panics.inc_by(TASKS.panics().saturating_sub(self.task_panics.get()));
+
         self.sync_shards(&router.shards());
         self.table_entries.set(as_gauge(router.len()));
         self.table_limit.set(as_gauge(router.limits().1));
+
         for (id, known) in (0_u16..).map(ShardId).zip(self.shards.load().iter()) {
             if let Some(known) = known {
                 known.metrics.pins.set(router.rooms_on(id).into());
@@ -410,14 +420,17 @@ impl Metrics {
     pub fn encode(&self) -> Vec<u8> {
         self.runtimes.sample();
         let families = self.registry.gather();
+
         let mut text = Vec::with_capacity(32 * 1024);
         TextEncoder::new()
             .encode(&families, &mut text)
             .expect("invariant: writing to a Vec does not fail and gathered families are consistent");
+
         if let Some(names) = self.haproxy_names.load().as_deref() {
             let now = Clock::wall().since(Timestamp(0));
             haproxy::append(&mut text, &families, names, now.as_secs_f64());
         }
+
         text
     }
 }

@@ -80,6 +80,7 @@ impl Readiness {
             if let Some(why) = &reasons.media {
                 return Err(format!("media: {why}"));
             }
+
             if reasons.waiting_for.is_empty() {
                 return match &reasons.refused {
                     Some(why) => Err(format!("joining: {why}")),
@@ -88,6 +89,7 @@ impl Readiness {
                     None => Ok(()),
                 };
             }
+
             let sources: Vec<_> = reasons.waiting_for.iter().map(String::as_str).collect();
             Err(format!("starting: waiting for {}", sources.join(", ")))
         })

@@ -139,6 +139,7 @@ impl Stanza {
         let wrapped = format!("<stream xmlns:stream='http://etherx.jabber.org/streams'>{text}</stream>");
         let document = roxmltree::Document::parse(&wrapped).ok()?;
         let elements = || document.descendants().filter(roxmltree::Node::is_element);
+
         Some(Self {
             id: document.root_element().first_element_child()?.attribute("id").map(String::from),
             elements: elements().map(|element| element.tag_name().name().into()).collect(),
@@ -215,6 +216,7 @@ impl Xmpp {
             let bound = self.request("type='set'", "<bind xmlns='urn:ietf:params:xml:ns:xmpp-bind'/>").await?;
             self.is_logged_in = !bound.ok_or_else(silence)?.has("error");
         }
+
         Ok(self.is_logged_in)
     }
 
@@ -245,6 +247,7 @@ impl Xmpp {
                     return Ok(stanza);
                 }
             }
+
             Err(stream_failure("the shard closes it"))
         })
         .await

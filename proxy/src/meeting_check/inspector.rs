@@ -113,6 +113,7 @@ impl Inspector {
             Some(session) => session.closed().await,
             None => std::future::pending().await,
         }
+
         self.end_session();
     }
 
@@ -177,6 +178,7 @@ impl Inspector {
             (_, 200) if has_directive => Some(Fault::NoIncludes),
             _ => self.seen.site.missing_comma.map(Fault::MissingComma),
         };
+
         Ok(())
     }
 
@@ -271,6 +273,7 @@ impl Inspector {
                 self.seen.jicofo_has_login = Some(!is_denied);
             }
         }
+
         Ok(Some(true))
     }
 

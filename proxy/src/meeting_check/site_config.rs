@@ -108,6 +108,7 @@ impl<'a> Parser<'a> {
                 }
                 _ => {}
             }
+
             previous = token;
         }
     }

@@ -39,6 +39,7 @@ impl BudgetMetrics {
             "Connections, requests and transfers that did not fit into a budget or into their source's share of it.",
             &["budget"],
         );
+
         Self {
             utilisation: reg::float_gauges(
                 to,

@@ -31,6 +31,7 @@ pub(super) fn append(text: &mut Vec<u8>, families: &[MetricFamily], names: &Hapr
     exporter.backend(&names.backend);
     exporter.servers(&names.backend);
     exporter.table(&names.backend);
+
     text.extend_from_slice(exporter.out.as_bytes());
 }
 
@@ -58,6 +59,7 @@ impl Exporter<'_> {
         let cluster = source.sum("roompin_members", &[]);
         let ready = source.sum("roompin_ready", &[]);
         let version = concat!("{version=\"roompin-", env!("CARGO_PKG_VERSION"), "\"}");
+
         let lines = [
             ("process_build_info", "Always 1; the label gives the version.", version.to_owned(), 1.0),
             ("process_nbthread", "Number of worker threads.", none(), source.sum("roompin_runtime_workers", &[])),
@@ -82,6 +84,7 @@ impl Exporter<'_> {
             ("process_connected_peers", "Other replicas with a link.", none(), source.sum("roompin_mesh_links", &[])),
             ("process_stopping", "1 while the proxy is not ready.", none(), f64::from(u8::from(ready < 1.0))),
         ];
+
         for (name, help, labels, value) in lines {
             self.family(name, help, &[(labels, value)]);
         }
@@ -102,6 +105,7 @@ impl Exporter<'_> {
         let [open, accepted] =
             ["roompin_connections_open", "roompin_connections_total"].map(|name| self.source.sum(name, &[]));
         let status = |state: &str, value| (format!("{{proxy=\"{proxy}\",state=\"{state}\"}}"), value);
+
         self.family("frontend_status", "Frontend status; always UP.", &[status("DOWN", 0.0), status("UP", 1.0)]);
         self.family("frontend_current_sessions", "Open client connections.", &[(labels.clone(), open)]);
         self.family("frontend_sessions_total", "Connections accepted.", &[(labels.clone(), accepted)]);
@@ -115,9 +119,11 @@ impl Exporter<'_> {
         // Count only ready shards, because HAProxy does not count draining or down servers as active.
         let active = shards.iter().filter(|shard| self.source.in_state(shard, "ready")).count();
         let up = active > 0;
+
         let status =
             |state: &str, value: bool| (format!("{{proxy=\"{proxy}\",state=\"{state}\"}}"), f64::from(u8::from(value)));
         self.family("backend_status", "Whether any shard takes new rooms.", &[status("DOWN", !up), status("UP", up)]);
+
         #[allow(clippy::cast_precision_loss, reason = "the number of shards is small")]
         let lines = [
             ("backend_active_servers", "Shards that take new rooms.", active as f64),
@@ -132,6 +138,7 @@ impl Exporter<'_> {
                 self.source.sum("roompin_pins_moved_away_total", &[]),
             ),
         ];
+
         for (name, help, value) in lines {
             self.family(name, help, &[(proxy_label.clone(), value)]);
         }
@@ -150,9 +157,11 @@ impl Exporter<'_> {
             })
             .collect()
         };
+
         let source = &self.source;
         let shard_value = |name: &'static str| move |shard: &str| source.sum(name, &[("shard", shard)]);
         let flag = |on: bool| f64::from(u8::from(on));
+
         let families = [
             (
                 "server_status",
@@ -212,6 +221,7 @@ impl Exporter<'_> {
                 per_label("code", &CODES, &|shard, code| source.responses(code, &[("shard", shard)])),
             ),
         ];
+
         for (name, help, series) in families {
             self.family(name, help, &series);
         }

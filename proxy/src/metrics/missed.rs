@@ -33,6 +33,7 @@ impl MissedPreferences {
             Missed::Release(_) => PreferenceKind::Release,
             Missed::Region(_) => PreferenceKind::Region,
         });
+
         if let Some(times) = self.throttle.due(Instant::now()) {
             let shard = shard.map_or("?", ShardName::as_str);
             tracing::warn!(

@@ -53,12 +53,14 @@ impl ProcessCollector {
         let kib = |key| field(&status, key).map_or(0.0, |kib| kib as f64 * 1024.0);
         self.resident.set(kib("VmRSS:"));
         self.virtual_size.set(kib("VmSize:"));
+
         #[allow(clippy::cast_precision_loss, reason = "metrics are floats")]
         {
             self.threads.set(field(&status, "Threads:").unwrap_or(0) as f64);
             self.max_fds.set(field(&read("limits"), "Max open files").unwrap_or(0) as f64);
             self.open_fds.set(open_fds() as f64);
         }
+
         let stat = read("stat");
         if let Some(used) = cpu_seconds(&stat) {
             self.cpu.inc_by((used - self.cpu.get()).max(0.0));

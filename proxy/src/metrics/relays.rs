@@ -116,6 +116,7 @@ impl RelayMetrics {
     pub(crate) fn configure(&self, config: &Config) {
         let servers = config.tls.iter().flat_map(|tls| tls.relays.servers());
         let servers: Vec<_> = servers.map(|(name, address)| (self.server(name), address.to_string())).collect();
+
         let mut configured = self.configured.lock();
         for (counters, address) in &servers {
             // The last error applies only to the previous address.

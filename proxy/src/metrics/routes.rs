@@ -25,6 +25,7 @@ impl RouteMetrics {
                 list_reloads.with_label_values(&[list, result.as_str()]);
             }
         }
+
         let requests = reg::counters(
             to,
             "roompin_route_requests_total",

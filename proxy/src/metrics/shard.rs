@@ -133,6 +133,7 @@ impl ShardMetrics {
         }
         self.weight.set(weight.into());
         self.present.set(present.into());
+
         let mut status = self.lock();
         if status.state != Some(state) {
             (status.state, status.since_ms) = (Some(state), Clock::wall().0);
@@ -293,6 +294,7 @@ impl ShardFamilies {
         let shard = shard.as_str();
         let probe =
             |kind: ProbeKind| Counters::new(|result| self.probes.with_label_values(&[shard, kind.as_str(), result]));
+
         ShardMetrics {
             requests: Counters::new(|outcome| self.requests.with_label_values(&[shard, outcome])),
             tunnels: Counters::new(|outcome| self.tunnels.with_label_values(&[shard, outcome])),
@@ -327,11 +329,13 @@ impl ShardFamilies {
         }
         remove(&self.connect_seconds, &[shard]);
         remove(&self.response_seconds, &[shard]);
+
         remove_each::<RequestOutcome>(&self.requests, shard);
         remove_each::<TunnelOutcome>(&self.tunnels, shard);
         remove_each::<JoinOutcome>(&self.joins, shard);
         remove_each::<CloseReason>(&self.tunnels_closed, shard);
         remove_each::<Direction>(&self.tunnel_bytes, shard);
+
         for state in STATES {
             remove(&self.state, &[shard, state.as_str()]);
         }

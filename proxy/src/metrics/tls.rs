@@ -28,6 +28,7 @@ impl TlsMetrics {
             "Certificate reloads after a file change, by result; after an error the old certificate stays in use.",
             &["result"],
         );
+
         Self {
             handshakes: Counters::new(|result| handshakes.with_label_values(&[result])),
             reloads: Counters::new(|result| reloads.with_label_values(&[result])),

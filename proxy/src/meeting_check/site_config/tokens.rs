@@ -43,6 +43,7 @@ pub(super) fn split(source: &str) -> Vec<(Token<'_>, usize)> {
         tokens.extend(token.map(|token| (token, source.len() - rest.len())));
         rest = rest.get(length..).unwrap_or_default().trim_start();
     }
+
     tokens
 }
 
@@ -60,5 +61,6 @@ fn closing(text: &str, delimiter: char) -> usize {
             _ => {}
         }
     }
+
     text.len()
 }

@@ -31,6 +31,7 @@ impl<'a> Gathered<'a> {
                 }
             }
         }
+
         Self { families, by_shard }
     }
 
@@ -47,6 +48,7 @@ impl<'a> Gathered<'a> {
         let matching = |(metric, value): (&Metric, f64)| {
             labels.iter().all(|(label, expected)| label_of(metric, label) == Some(*expected)).then_some(value)
         };
+
         match labels.iter().find(|(label, _)| SHARD_LABELS.contains(label)) {
             Some((_, shard)) => self.of_shard(name, shard).filter_map(matching).sum(),
             None => self.all(name).filter_map(matching).sum(),
