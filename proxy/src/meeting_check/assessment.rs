@@ -17,7 +17,8 @@ use crate::{
 /// Time for which rooms stay on a failing shard. It covers a restart of Jicofo or a bridge, and ends before the pages
 /// of a failed meeting reload.
 const MOVE_DELAY: Duration = Duration::from_secs(20);
-/// Number of assessments for which Jicofo or the bridges keep failing without news, as while nginx or Prosody restarts.
+/// Number of assessments for which a fault of Jicofo or the bridges is kept while it cannot be observed, as while nginx
+/// or Prosody restarts.
 const MAX_STALE_ASSESSMENTS: u32 = 40;
 
 /// A shard's login method and guest access.
@@ -110,7 +111,7 @@ pub(crate) struct Assessment {
 }
 
 impl Assessment {
-    /// Faults that `previous` knew of do not end merely because they cannot be seen.
+    /// Assesses a shard. A fault in `previous` is kept for a while if it can no longer be observed.
     pub(super) fn new(
         jitsi: &Jitsi,
         seen: Arc<Observation>,
@@ -146,7 +147,7 @@ impl Assessment {
         let stale_assessments = recent.filter(|_| !unseen.is_empty()).map_or(0, |it| it.stale_assessments + 1);
         faults.extend(unseen);
 
-        // The module's report stands in for a test that is impossible.
+        // The module's report is used if the login cannot be tested.
         let reported = health.and_then(Access::reported).filter(|_| seen.connection_fault.is_some());
         let reported = reported.map(|it| seen.access.filter(|tested| tested.login == it.login).unwrap_or(it));
         let current = seen.access.filter(|_| !seen.is_access_stale).or(reported);
@@ -161,7 +162,7 @@ impl Assessment {
         };
 
         let relies_on_jicofo = has_guests && health.is_some_and(|health| !health.has("waits_for_host"));
-        let is_doubtful = current.is_none() || relies_on_jicofo && seen.jicofo_denies_login;
+        let is_doubtful = current.is_none() || (relies_on_jicofo && seen.jicofo_denies_login);
 
         Self {
             stale_assessments,

@@ -77,7 +77,8 @@ impl Inspector {
         let age = self.seen.inspected.map_or(Duration::MAX, |inspected| started - inspected);
         let is_requested = requested > self.seen.inspected && age >= MIN_INTERVAL;
         let is_doubted = failed_joins != self.failed_joins && age >= SHORT_INTERVAL;
-        if !is_requested && !is_doubted && self.due.is_some_and(|due| started < due) {
+        let is_due = self.due.is_none_or(|due| started >= due);
+        if !is_requested && !is_doubted && !is_due {
             return;
         }
 
@@ -182,7 +183,7 @@ impl Inspector {
         Ok(())
     }
 
-    /// Finds out who can enter by trying to, because sites with and without tokens offer the same login.
+    /// Tests who can enter by logging in, because sites with and without tokens offer the same login mechanism.
     async fn test_login(&mut self, target: Target<'_>) -> Result<Access, Failure> {
         let site = Arc::clone(&self.seen.site);
         let path = site.websocket_path();
@@ -196,7 +197,7 @@ impl Inspector {
         let has_guests = match Xmpp::open(target, path, &guest_domain).await {
             Ok(mut guest) => guest.log_in().await?,
             Err(Failure::Fault(Fault::UnknownDomain(_) | Fault::NoMechanism(_))) if !is_required => false,
-            // A shard that admits everybody must be known as such, whatever else is wrong with it.
+            // An open shard must be reported as open, even if it has other faults.
             Err(failure) if is_open => {
                 self.seen.access = Some(Self::test_token(target, path, domain).await?);
                 return Err(failure);
@@ -244,7 +245,7 @@ impl Inspector {
         let focus = self.seen.site.focus(target.jitsi);
         let sent = Instant::now();
         let Some(response) = session.ping(&focus).await? else {
-            // Jicofo is to blame only if Prosody responds at once.
+            // The timeout counts against Jicofo only if Prosody responds at once.
             let asked = Instant::now();
             session.ping(&session.domain.clone()).await?.ok_or_else(silence)?;
             self.login_denials = Some(0);

@@ -230,7 +230,7 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// No setting has a longer path than this keeps.
+/// Appends `name` to `path`. Both are cut to 40 characters, which no setting's path exceeds.
 fn child(path: &str, name: &str) -> String {
     format!("{path:.40}.{name:.40}")
 }

@@ -54,7 +54,8 @@ impl Exporter<'_> {
     }
 
     fn process(&mut self, now: f64) {
-        let (source, none) = (&self.source, String::new);
+        let source = &self.source;
+        let none = String::new;
         let start = source.sum("process_start_time_seconds", &[]);
         let cluster = source.sum("roompin_members", &[]);
         let ready = source.sum("roompin_ready", &[]);

@@ -136,7 +136,8 @@ impl ShardMetrics {
 
         let mut status = self.lock();
         if status.state != Some(state) {
-            (status.state, status.since_ms) = (Some(state), Clock::wall().0);
+            status.state = Some(state);
+            status.since_ms = Clock::wall().0;
         }
     }
 

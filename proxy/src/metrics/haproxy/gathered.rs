@@ -112,9 +112,11 @@ impl<'a> Gathered<'a> {
 
     /// Returns the mean connect time since startup, in seconds.
     pub(super) fn connect_time(&self, shard: &str) -> f64 {
-        let of = self.of_shard("roompin_connect_seconds", shard).next().map(|(metric, _)| metric.get_histogram());
+        let histogram =
+            self.of_shard("roompin_connect_seconds", shard).next().map(|(metric, _)| metric.get_histogram());
+        let histogram = histogram.filter(|histogram| histogram.get_sample_count() > 0);
         #[allow(clippy::cast_precision_loss, reason = "metrics are floats")]
-        of.filter(|of| of.get_sample_count() > 0).map_or(0.0, |of| of.get_sample_sum() / of.get_sample_count() as f64)
+        histogram.map_or(0.0, |histogram| histogram.get_sample_sum() / histogram.get_sample_count() as f64)
     }
 }
 
