@@ -106,6 +106,7 @@ impl Server {
         let mut connections = JoinSet::new();
         let mut drain = pin!(drain);
         let mut next_accept_log = Instant::now();
+
         loop {
             let has_free_slot = connections.len() < server.limits.max_connections;
             let accepted = tokio::select! {
@@ -114,6 +115,7 @@ impl Server {
                 Some(_) = connections.join_next() => continue,
                 accepted = net::accept(&listener), if has_free_slot => accepted,
             };
+
             match accepted {
                 Ok((stream, peer)) => {
                     connections.spawn(Arc::clone(&server).serve_connection(stream, peer, draining.clone()));
@@ -127,6 +129,7 @@ impl Server {
                 }
             }
         }
+
         drop(listener);
         draining_tx.send_replace(true);
         tokio::select! {
@@ -146,6 +149,7 @@ impl Server {
     ) {
         // A failure only affects latency.
         let _ = stream.set_nodelay(true);
+
         let request_seen = AtomicBool::new(false);
         let service = service_fn(|request: Request<Incoming>| {
             request_seen.store(true, Relaxed);
@@ -156,6 +160,7 @@ impl Server {
             request.extensions_mut().insert(ConnectInfo(peer));
             Either::Right(self.router.call(request))
         });
+
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(self.limits.head_timeout)
@@ -164,6 +169,7 @@ impl Server {
             .keep_alive(self.limits.keep_alive)
             .serve_connection(TokioIo::new(stream), service);
         let mut connection = pin!(connection);
+
         let close_due = async {
             // An error means that the server has stopped.
             let _ = draining.wait_for(|&draining| draining).await;
@@ -171,20 +177,24 @@ impl Server {
                 sleep(FIRST_REQUEST_TIMEOUT).await;
             }
         };
+
         let serving = async {
             tokio::select! {
                 biased;
                 result = connection.as_mut() => return result,
                 () = close_due => {}
             }
+
             // hyper would wait for the rest of an incomplete first request head until the head timeout.
             if !request_seen.load(Relaxed) {
                 return Ok(());
             }
+
             // Closes the connection immediately if no request is in flight.
             connection.as_mut().graceful_shutdown();
             connection.await
         };
+
         tokio::select! {
             result = serving => {
                 if let Err(error) = result {

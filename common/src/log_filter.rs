@@ -23,6 +23,7 @@ pub fn parse(text: &str) -> Result<String, String> {
         let matches = |aliases: &[&str]| aliases.iter().any(|known| known.eq_ignore_ascii_case(word));
         LEVELS.iter().find(|(_, aliases)| matches(aliases)).map(|(level, _)| *level)
     };
+
     let directive = |directive: &str| {
         let directive = directive.trim();
         if let Some((module, word)) = directive.rsplit_once('=')
@@ -30,6 +31,7 @@ pub fn parse(text: &str) -> Result<String, String> {
         {
             return Ok(format!("{module}={level}"));
         }
+
         let is_module = directive.contains(['=', '[', ':', '_']) || MODULES.contains(&directive);
         match level(directive) {
             Some(level) => Ok(level.to_owned()),
@@ -41,6 +43,7 @@ pub fn parse(text: &str) -> Result<String, String> {
             }
         }
     };
+
     Ok(text.split(',').map(directive).collect::<Result<Vec<_>, _>>()?.join(","))
 }
 

@@ -26,6 +26,7 @@ fn register(registry: &Registry, collector: impl Collector + 'static) {
             tracing::trace!(metric = family.name(), ?kind, labels, help = family.help(), "registered metric");
         }
     }
+
     registry.register(Box::new(collector)).expect(INVARIANT);
 }
 

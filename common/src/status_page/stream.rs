@@ -83,6 +83,7 @@ impl Viewers {
         let permit = Arc::clone(&self.permits).try_acquire_owned().ok()?;
         let ended = Arc::clone(&self.ended);
         let viewer = Viewer { join, ended, subscription: None, deadline: Instant::now() + STREAM_TTL, _permit: permit };
+
         let headers = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store")];
         Some((headers, Body::from_stream(viewer.events())).into_response())
     }
@@ -103,6 +104,7 @@ impl<J: FnMut() -> (String, Receiver<Arc<str>>) + Send> Viewer<J> {
         if self.ended.load(Relaxed) {
             return None;
         }
+
         if let Some(subscription) = &mut self.subscription {
             match timeout_at(self.deadline, subscription.recv()).await {
                 Ok(Ok(message)) => return Some(message).filter(|message| !message.is_empty()),
@@ -110,6 +112,7 @@ impl<J: FnMut() -> (String, Receiver<Arc<str>>) + Send> Viewer<J> {
                 Ok(Err(RecvError::Closed)) | Err(_) => return None,
             }
         }
+
         let (snapshot, subscription) = (self.join)();
         self.subscription = Some(subscription);
         Some(snapshot.into())
