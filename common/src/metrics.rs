@@ -22,7 +22,8 @@ fn add<C: Collector + Clone + 'static>(registry: &Registry, metric: prometheus::
 fn register(registry: &Registry, collector: impl Collector + 'static) {
     if tracing::enabled!(tracing::Level::TRACE) {
         for (description, family) in collector.desc().into_iter().zip(collector.collect()) {
-            let (kind, labels) = (family.get_field_type(), description.variable_labels.join(" "));
+            let kind = family.get_field_type();
+            let labels = description.variable_labels.join(" ");
             tracing::trace!(metric = family.name(), ?kind, labels, help = family.help(), "registered metric");
         }
     }
