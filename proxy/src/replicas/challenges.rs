@@ -57,11 +57,13 @@ impl Challenges {
         while !cluster.is_none_or(has_joined) {
             sleep(POLL_INTERVAL).await;
         }
+
         loop {
             let offer = Offer { challenges: self, mesh: cluster.and_then(ClusterHandle::mesh) };
             if offer.start(challenge) && offer.is_accepted().await {
                 return offer;
             }
+
             drop(offer);
             sleep(Duration::from_millis(rand::random_range(100..600))).await;
         }
@@ -88,6 +90,7 @@ impl Challenges {
             }
             _ => {}
         }
+
         false
     }
 }

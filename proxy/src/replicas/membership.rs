@@ -56,6 +56,7 @@ impl Membership {
             self.config.keys = mesh.keys();
             (self.config.peers, self.config.servers) = mesh.peers();
         }
+
         self.handle.leave().await;
         self.handle.quit().await;
         self.handle.detach();

@@ -153,14 +153,18 @@ impl Mesh {
             last_warning: Mutex::new(None),
             stop: watch::Sender::new(false),
         });
+
         let targets = Arc::new(Targets::new(Arc::clone(&shared)));
         let peers = watch::Sender::new(PeerList { peers: config.peers, servers: config.servers });
+
         let (listener, mesh) = (Arc::new(listener), Arc::clone(&shared));
         let start = move || accept::run(Arc::clone(&listener), Arc::clone(&mesh));
         let accept = shared.spawn(TASKS.restarting("mesh listener", start));
+
         let (mesh, dialled, list) = (Arc::clone(&shared), Arc::clone(&targets), peers.subscribe());
         let start = move || peers::run(Arc::clone(&mesh), Arc::clone(&dialled), list.clone());
         shared.spawn(TASKS.restarting("mesh peer discovery", start));
+
         MeshHandle { shared, targets, peers, accept: Mutex::new(Some(accept)) }
     }
 }
@@ -256,9 +260,11 @@ impl MeshHandle {
             accept.abort();
             let _ = accept.await;
         }
+
         let mut changes = self.shared.table.changes();
         self.shared.table.leave();
         self.targets.stop();
+
         let closed = async {
             while !self.shared.table.is_empty() {
                 if changes.changed().await.is_err() {
@@ -329,6 +335,7 @@ impl Shared {
         if !self.should_warn() {
             return;
         }
+
         let (replica, address) = (other.node.id, other.node.address);
         match reason {
             Outcome::RoomKey => tracing::warn!(

@@ -55,6 +55,7 @@ impl ReplicaMetrics {
         for outcome in CLAIM_OUTCOMES {
             claims.with_label_values(&[claim_outcome(outcome)]);
         }
+
         Self {
             claims,
             unconfirmed: counter(
@@ -147,6 +148,7 @@ impl ReplicaMetrics {
     fn update_links(&self, members: &[Member]) {
         let mut exported = self.exported.lock();
         let mut gone = std::mem::take(&mut *exported);
+
         for (member, link) in members.iter().filter_map(|member| Some((member, member.link?))) {
             let address = member.node.address.to_string();
             for (lane, bytes) in [("urgent", link.waiting.urgent), ("bulk", link.waiting.bulk)] {
@@ -156,6 +158,7 @@ impl ReplicaMetrics {
             gone.remove(&address);
             exported.insert(address);
         }
+
         for address in gone {
             // An error only means that the series does not exist.
             for lane in ["urgent", "bulk"] {
@@ -172,6 +175,7 @@ impl ReplicaMetrics {
             self.members.with_label_values(&[state.as_str()]).set(as_gauge(count));
         }
         self.update_links(members);
+
         self.mesh_links.set(i64::try_from(mesh.links()).unwrap_or(i64::MAX));
         raise(&self.mesh_errors, mesh.protocol_errors());
         for (lane, lane_name) in [(Lane::Urgent, "urgent"), (Lane::Bulk, "bulk")] {
@@ -180,6 +184,7 @@ impl ReplicaMetrics {
             }
             raise(&self.mesh_dropped.with_label_values(&[lane_name]), mesh.dropped(lane));
         }
+
         for (side, side_name) in [(Side::Accepted, "accepted"), (Side::Dialled, "dialled")] {
             for outcome in Outcome::ALL {
                 let counter = self.mesh_handshakes.with_label_values(&[side_name, outcome.as_str()]);

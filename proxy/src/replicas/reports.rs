@@ -147,6 +147,7 @@ impl Reports {
             MeshEvent::Down(replica) => drop(self.0.lock().peers.remove(replica)),
             _ => {}
         }
+
         false
     }
 

@@ -91,6 +91,7 @@ pub(crate) fn start(handle: &ClusterHandle, mesh: Mesh, me: Node, parts: Cluster
     let mesh = Arc::new(mesh.start(me, events));
     let settings = ClusterSettings { claim_timeout: parts.claim_timeout, seed: rand::random() };
     let cluster = Cluster::new(me, Arc::clone(&parts.router), settings, parts.clock.now());
+
     let (inbox, commands) = mpsc::channel(MAX_QUEUED_COMMANDS);
     let (view, view_rx) = watch::channel(Arc::default());
     let task = Task {
@@ -108,6 +109,7 @@ pub(crate) fn start(handle: &ClusterHandle, mesh: Mesh, me: Node, parts: Cluster
         members_changed: false,
         oversized: LogThrottle::default(),
     };
+
     let linked = Arc::clone(&task.linked);
     let reports = Arc::clone(&task.reports);
     tokio::spawn(TASKS.essential("membership", task.run(commands, mesh_events)));
@@ -120,6 +122,7 @@ impl Task {
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut turn = 0;
         let mut confirmed_failures = self.parts.failure_reports.confirmed();
+
         loop {
             tokio::select! {
                 event = mesh_events.recv() => match event {
@@ -208,6 +211,7 @@ impl Task {
         for output in self.cluster.handle(input, self.parts.clock.now()) {
             self.apply_output(output);
         }
+
         self.linked.store(self.cluster.reaches_expected(), Ordering::Relaxed);
         if std::mem::take(&mut self.members_changed) {
             self.publish_view();
@@ -259,6 +263,7 @@ impl Task {
         self.parts.replica_metrics.count(event);
         self.members_changed |=
             matches!(event, ClusterEvent::MemberUp(_) | ClusterEvent::MemberDown(_) | ClusterEvent::MemberState(..));
+
         match event {
             ClusterEvent::Decided { decision, missed } => {
                 self.parts.metrics.decided(*decision);
@@ -289,6 +294,7 @@ impl Task {
                     None => format!("replica {id}"),
                 };
                 self.record_event(severity, format!("{who} is {}", state.as_str()));
+
                 tracing::info!(replica = %id, state = state.as_str(), "replica changed state");
                 if *id == self.me.id && *state == ReplicaState::Ready {
                     self.parts.readiness.set_joining(false);
@@ -332,6 +338,7 @@ impl Task {
             (shard.name.clone(), u32::try_from(tunnels).unwrap_or(u32::MAX))
         };
         self.handle(Input::Tunnels(shards.iter().map(open).collect()));
+
         self.check_refusals();
         self.check_isolation();
         self.send_report();
@@ -346,12 +353,14 @@ impl Task {
             let (urgent, bulk) = info.waiting;
             Some(Link { version: info.version, waiting: LaneBytes { urgent, bulk }, lag: info.lag })
         };
+
         let member = |(node, state): (Node, ReplicaState)| Member {
             node,
             state,
             own: node.id == self.me.id,
             link: link(node.id),
         };
+
         let members: Vec<_> = self.cluster.live().map(member).collect();
         let tunnels = self.cluster.tunnels_by_shard();
         self.parts.replica_metrics.update(&members, &self.mesh.counters());

@@ -83,6 +83,7 @@ impl Table {
             Message::Reply { id, accepted } => self.replies.extend((id == self.id).then_some((from, accepted))),
             Message::Withdraw => drop(self.accepted.remove(&from)),
         }
+
         None
     }
 

@@ -38,6 +38,7 @@ pub(super) async fn run(listener: Arc<TcpListener>, shared: Arc<Shared>) {
     let permits = Arc::new(Semaphore::new(shared.limits.half_open + MAX_CLOSING));
     let log_throttle = LogThrottle::default();
     let mut serial = 0;
+
     loop {
         let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         match common::net::accept(&listener).await {
@@ -71,10 +72,12 @@ impl HalfOpen {
         let serial = slot.serial;
         let mut open = self.lock();
         let oldest = if open.len() >= shared.limits.half_open { open.pop_first() } else { None };
+
         // Spawn under the lock, so that a task that finishes immediately finds its entry to remove.
         let task = shared.spawn(handle_connection(Arc::clone(shared), stream, from, slot));
         open.insert(serial, task.abort_handle());
         drop(open);
+
         if let Some((_, oldest)) = oldest {
             oldest.abort();
             shared.counters.count(Side::Accepted, Outcome::Evicted);
@@ -108,6 +111,7 @@ async fn handle_connection(shared: Arc<Shared>, mut stream: TcpStream, from: Soc
         }
         Err(outcome) => outcome,
     };
+
     shared.counters.count(Side::Accepted, outcome);
     if matches!(outcome, Outcome::NotMesh | Outcome::WrongKey | Outcome::Replayed | Outcome::Malformed)
         && shared.should_warn()
@@ -128,6 +132,7 @@ async fn run_handshake(shared: &Shared, stream: &mut TcpStream, slot: HalfOpenSl
     let peer = handshake::accept(stream, &shared.keys.load_full(), &shared.recent, &me).await?;
     // The peer is authenticated, so it no longer counts against the limit on unauthenticated connections.
     drop(slot);
+
     let handshake::Authenticated { mut session, hello } = peer;
     let verdict = match me.negotiate(&hello) {
         Ok(version) => {
@@ -151,6 +156,7 @@ async fn run_handshake(shared: &Shared, stream: &mut TcpStream, slot: HalfOpenSl
             Verdict::Rejected(reason)
         }
     };
+
     let sealed = handshake::sealed_verdict(&mut session, verdict);
     stream.write_all(&sealed).await.map_err(|_| Outcome::Closed)?;
     Err(verdict.outcome())

@@ -39,6 +39,7 @@ pub(super) async fn find(
     if !listen.ip().is_unspecified() {
         return Ok(listen);
     }
+
     let family_matches = |ip: &IpAddr| listen.is_ipv6() || ip.is_ipv4();
     for peer in peers {
         let addresses = match peer {
@@ -54,12 +55,14 @@ pub(super) async fn find(
             }
         }
     }
+
     for ip in DEFAULT_ROUTE_TARGETS.iter().filter(|ip| family_matches(ip)) {
         // Other hosts cannot reach a loopback address.
         if let Some(local) = source_address_for(*ip).await.filter(|local| !local.is_loopback()) {
             return Ok(SocketAddr::new(local, listen.port()));
         }
     }
+
     Err(AdvertiseError)
 }
 

@@ -77,6 +77,7 @@ impl Targets {
             }
             keep
         });
+
         for address in addresses {
             if !map.contains_key(address) {
                 self.add(&mut map, *address, None);
@@ -91,6 +92,7 @@ impl Targets {
         let Some((target, _)) = map.get(&address) else {
             return self.add(&mut map, address, Some(now));
         };
+
         let before = target.requested_at.lock().replace(now);
         if before.is_none_or(|before| now - before > COALESCE_WINDOW) {
             target.wake.notify_one();
@@ -107,6 +109,7 @@ impl Targets {
         if address == self.shared.me.address || map.len() >= MAX_TARGETS {
             return;
         }
+
         let target = Arc::new(Target {
             address,
             listed: AtomicBool::new(requested_at.is_none()),
@@ -114,6 +117,7 @@ impl Targets {
             outcome: Mutex::default(),
             wake: Notify::new(),
         });
+
         let (targets, dialled) = (Arc::clone(self), Arc::clone(&target));
         let start = move || Dialler::new(Arc::clone(&targets), Arc::clone(&dialled)).run();
         let task = self.shared.spawn(TASKS.restarting(&format!("mesh dialer {address}"), start));
@@ -199,6 +203,7 @@ impl Dialler {
             if self.targets.retire(&self.target) {
                 return;
             }
+
             if linked.is_some() {
                 self.unreachable_since = None;
             }
@@ -206,6 +211,7 @@ impl Dialler {
                 self.backoff.reset();
                 immediately = true;
             }
+
             if !std::mem::take(&mut immediately) {
                 let delay = self.backoff.next(rand::random());
                 tokio::select! {
@@ -217,11 +223,13 @@ impl Dialler {
                     continue;
                 }
             }
+
             let lost = self.lost;
             let outcome = self.attempt().await;
             self.shared.counters.count(Side::Dialled, outcome);
             self.target.record_outcome(outcome);
             self.log(outcome);
+
             match outcome {
                 // The address belongs to this process itself, which cannot change while the process runs, so never dial
                 // it again.
@@ -242,6 +250,7 @@ impl Dialler {
             if !self.shared.table.is_linked(self.target.address, self.last_peer) {
                 return since.map(|since: Instant| since.elapsed());
             }
+
             since.get_or_insert_with(|| {
                 self.target.record_outcome(Outcome::Linked);
                 Instant::now()
@@ -266,6 +275,7 @@ impl Dialler {
         if link::configure_socket(&stream).is_err() {
             return Outcome::Unreachable;
         }
+
         let result = tokio::time::timeout(shared.limits.handshake, self.run_handshake(&mut stream)).await;
         match result.unwrap_or(Err(Outcome::Timeout)) {
             Ok(result) => {
@@ -286,10 +296,12 @@ impl Dialler {
         let key = keys.previous.as_ref().filter(|_| self.previous).unwrap_or(&keys.current);
         let check_key = matches!(self.last, Some(Outcome::Closed | Outcome::WrongKey));
         let handshake::Authenticated { mut session, hello } = handshake::dial(stream, key, check_key).await?;
+
         let id = hello.node.id;
         self.last_peer = Some(id);
         let mut me = self.shared.hello();
         me.lost = self.lost.filter(|(lost, _)| *lost == id).map_or(0, |(_, tag)| tag);
+
         let version = match me.negotiate(&hello) {
             Ok(version) => version,
             Err(Outcome::Itself) => return Err(Outcome::Itself),
@@ -300,6 +312,7 @@ impl Dialler {
                 return Err(reason);
             }
         };
+
         let claim = self.shared.table.claim(id)?;
         match handshake::send_hello(stream, &mut session, &me).await? {
             Verdict::Accepted => {
@@ -325,6 +338,7 @@ impl Dialler {
         if outcome != Outcome::Unreachable {
             self.unreachable_since = None;
         }
+
         match outcome {
             Outcome::Unreachable => {
                 let (since, logged) = self.unreachable_since.get_or_insert((Instant::now(), false));

@@ -52,6 +52,7 @@ pub(super) fn split(mut message: Bytes) -> impl Iterator<Item = Result<(Lane, By
         if message.is_empty() {
             return None;
         }
+
         let frame = next(&mut message);
         if frame.is_err() {
             message.clear();
@@ -64,6 +65,7 @@ fn next(message: &mut Bytes) -> Result<(Lane, Bytes), FrameError> {
     if message.len() < HEADER_LEN {
         return Err(FrameError::Short);
     }
+
     let header = message.get_u32();
     let [_, high, middle, low] = (header >> 8).to_be_bytes();
     let length = usize::from(high) << 16 | usize::from(middle) << 8 | usize::from(low);
@@ -72,12 +74,14 @@ fn next(message: &mut Bytes) -> Result<(Lane, Bytes), FrameError> {
         BULK => Lane::Bulk,
         kind => return Err(FrameError::Kind(kind)),
     };
+
     if length > max_body_len(lane) {
         return Err(FrameError::Long(length));
     }
     if length > message.len() {
         return Err(FrameError::Short);
     }
+
     Ok((lane, message.split_to(length)))
 }
 

@@ -55,14 +55,17 @@ pub(super) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
     if preface != PREFACE {
         return Err(Outcome::Version);
     }
+
     let mut first = [0; FIRST_MESSAGE_LEN];
     stream.read_exact(&mut first).await.map_err(|_| Outcome::Closed)?;
     let checked = noise::check(keys, &first).ok_or(Outcome::WrongKey)?;
     if !recent.is_new(&first) {
         return Err(Outcome::Replayed);
     }
+
     let (second, mut session) = checked.respond(&me.encode()).map_err(|_| Outcome::WrongKey)?;
     write(stream, &second).await?;
+
     let third = read(stream, MAX_HELLO + TAG_LEN).await?;
     let hello = session.opener.open(&third).map_err(|_| Outcome::WrongKey)?;
     let hello = Hello::decode(&hello).ok_or(Outcome::Malformed)?;
@@ -82,6 +85,7 @@ pub(super) async fn dial<S: AsyncRead + AsyncWrite + Unpin>(
     let (initiated, first) = noise::initiate(key).map_err(|_| Outcome::WrongKey)?;
     let opening = [PREFACE.as_slice(), &first].concat();
     let (begin, rest) = opening.split_at(if check_key { MAGIC_LEN } else { 0 });
+
     if check_key {
         stream.write_all(begin).await.map_err(|_| Outcome::Closed)?;
         if tokio::time::timeout(EARLY_CLOSE_TIMEOUT, stream.read_u8()).await.is_ok() {
@@ -89,6 +93,7 @@ pub(super) async fn dial<S: AsyncRead + AsyncWrite + Unpin>(
         }
     }
     stream.write_all(rest).await.map_err(|_| Outcome::Closed)?;
+
     let second = read(stream, MAX_HELLO + SECOND_MESSAGE_OVERHEAD).await;
     let second = second.map_err(|why| if check_key && why == Outcome::Closed { Outcome::WrongKey } else { why })?;
     let (hello, session) = initiated.finish(&second).map_err(|_| Outcome::WrongKey)?;
@@ -105,6 +110,7 @@ pub(super) async fn send_hello<S: AsyncRead + AsyncWrite + Unpin>(
     let mut third = Vec::new();
     session.sealer.seal(&me.encode(), &mut third).map_err(|_| Outcome::Malformed)?;
     stream.write_all(&third).await.map_err(|_| Outcome::Closed)?;
+
     let verdict = read(stream, MAX_VERDICT + TAG_LEN).await?;
     let verdict = session.opener.open(&verdict).map_err(|_| Outcome::WrongKey)?;
     Verdict::decode(&verdict).ok_or(Outcome::Malformed)
@@ -123,6 +129,7 @@ async fn read<S: AsyncRead + Unpin>(stream: &mut S, max_len: usize) -> Result<Ve
     if length > max_len {
         return Err(Outcome::Malformed);
     }
+
     let mut message = vec![0; length];
     stream.read_exact(&mut message).await.map_err(|_| Outcome::Closed)?;
     Ok(message)

@@ -34,6 +34,7 @@ impl Hello {
         out.put_u16(*self.versions.start());
         out.put_u16(*self.versions.end());
         out.put_u64(self.node.id.0);
+
         match self.node.address.ip() {
             IpAddr::V4(ip) => {
                 out.put_u8(4);
@@ -44,6 +45,7 @@ impl Hello {
                 out.put_slice(&ip.octets());
             }
         }
+
         out.put_u16(self.node.address.port());
         out.put_u64(self.node.started.0);
         out.put_u64(self.room_key);
@@ -56,15 +58,18 @@ impl Hello {
         let oldest = bytes.try_get_u16().ok()?;
         let newest = bytes.try_get_u16().ok()?;
         let id = ReplicaId(bytes.try_get_u64().ok()?);
+
         let ip: IpAddr = match bytes.try_get_u8().ok()? {
             4 => Ipv4Addr::from_bits(bytes.try_get_u32().ok()?).into(),
             6 => Ipv6Addr::from_bits(bytes.try_get_u128().ok()?).into(),
             _ => return None,
         };
         let address = SocketAddr::new(ip, bytes.try_get_u16().ok()?);
+
         let started = Timestamp(bytes.try_get_u64().ok()?);
         let room_key = bytes.try_get_u64().ok()?;
         let lost = bytes.try_get_u64().ok()?;
+
         let node = Node { id, address, started };
         (oldest <= newest).then_some(Self { versions: oldest..=newest, node, room_key, lost })
     }
@@ -82,6 +87,7 @@ impl Hello {
         if advertised(self) == advertised(other) {
             return Err(Outcome::SameAddress);
         }
+
         let newest = *self.versions.end().min(other.versions.end());
         let oldest = *self.versions.start().max(other.versions.start());
         if oldest <= newest { Ok(newest) } else { Err(Outcome::Version) }

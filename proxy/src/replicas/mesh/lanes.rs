@@ -123,6 +123,7 @@ impl Lanes {
         if *self.phase.borrow() != Phase::Open {
             return Sent::NoLink;
         }
+
         let cost = body.len() + OVERHEAD;
         let mut queues = self.queues();
         match lane {
@@ -145,6 +146,7 @@ impl Lanes {
             }
         }
         drop(queues);
+
         self.wake.notify_one();
         Sent::Queued
     }
@@ -154,6 +156,7 @@ impl Lanes {
         out.clear();
         let closing = *self.phase.borrow() != Phase::Open;
         let mut queues = self.queues();
+
         let mut count = 0;
         while let Some((_, body)) =
             queues.urgent.pop_front_if(|(_, body)| out.len() + HEADER_LEN + body.len() <= BATCH_BYTES)
@@ -168,12 +171,14 @@ impl Lanes {
             }
             return Filled::Frames(Lane::Urgent, count);
         }
+
         if closing {
             return Filled::Finished;
         }
         let Some(body) = queues.bulk.pop_front() else {
             return Filled::Nothing;
         };
+
         queues.bulk_bytes -= body.len() + OVERHEAD;
         frame::put(out, Lane::Bulk, &body);
         Filled::Frames(Lane::Bulk, 1)

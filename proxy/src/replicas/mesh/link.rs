@@ -47,6 +47,7 @@ pub(super) fn configure_socket(stream: &TcpStream) -> io::Result<()> {
     let socket = SockRef::from(stream);
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_DELAY).with_interval(KEEPALIVE_INTERVAL);
     socket.set_tcp_keepalive(&keepalive)?;
+
     #[cfg(target_os = "linux")]
     {
         socket.set_tcp_user_timeout(Some(TCP_USER_TIMEOUT))?;
@@ -101,6 +102,7 @@ impl Link {
     pub(super) async fn run(self, stream: TcpStream, session: Session, registration: LinkRegistration, first: Vec<u8>) {
         let LinkRegistration { node, tag, lanes, replaced: before, ended } = registration;
         let (read, mut write) = stream.into_split();
+
         let opened = tokio::select! {
             opened = write.write_all(&first) => opened.map_err(LinkEnd::from),
             () = lanes.reached(Phase::Dead) => Err(LinkEnd::Killed),
@@ -108,10 +110,12 @@ impl Link {
         if opened.is_err() {
             self.table.remove(node.id, tag);
         }
+
         if let Some(before) = before {
             // Wait for the replaced link to finish. It signals this by dropping the sender.
             let _ = before.await;
         }
+
         let end = match opened {
             Ok(()) if self.events.send(MeshEvent::Up(node)).await.is_err() => LinkEnd::ReceiverDropped,
             Ok(()) => {
@@ -124,6 +128,7 @@ impl Link {
                 return;
             }
         };
+
         self.table.remove(node.id, tag);
         match &end {
             LinkEnd::Seal(_) | LinkEnd::Frame(_) => {
@@ -132,6 +137,7 @@ impl Link {
             }
             _ => tracing::info!(replica = %node.id, address = %node.address, why = %end, "link ended"),
         }
+
         // This fails only if the event receiver is gone.
         let _ = self.events.send(MeshEvent::Down(node.id)).await;
         drop(ended);
@@ -160,6 +166,7 @@ impl Link {
         let mut read = BufReader::with_capacity(READ_BUFFER, read);
         let mut sealed = Vec::new();
         let space = Arc::new(Semaphore::new(MAX_UNCONSUMED_BYTES));
+
         loop {
             let length = match read.read_u16().await {
                 Ok(length) => length,
@@ -169,10 +176,12 @@ impl Link {
             sealed.resize(usize::from(length), 0);
             read.read_exact(&mut sealed).await?;
             self.counters.wire(Direction::In, 2 + sealed.len());
+
             // The permit is released when the message's last frame is dropped. The semaphore is never closed.
             let space =
                 Arc::clone(&space).acquire_many_owned(length.into()).await.map_err(|_| LinkEnd::ReceiverDropped)?;
             let message = DecryptedMessage { plain: opener.open(&sealed)?, _permit: space };
+
             for frame in frame::split(Bytes::from_owner(message)) {
                 let (lane, bytes) = frame?;
                 self.counters.frame(lane, Direction::In, 1, bytes.len());
@@ -191,6 +200,7 @@ impl Link {
                 Filled::Frames(lane, count) => {
                     sealer.seal(&plain, &mut sealed)?;
                     write.write_all(&sealed).await?;
+
                     let headers = usize::try_from(count).unwrap_or(0) * frame::HEADER_LEN;
                     self.counters.frame(lane, Direction::Out, count, plain.len() - headers);
                     self.counters.wire(Direction::Out, sealed.len());

@@ -167,6 +167,7 @@ impl ReplayCache {
         if !seen.set.insert(*first) {
             return false;
         }
+
         seen.order.push_back(*first);
         if seen.order.len() > REPLAY_CACHE_SIZE
             && let Some(oldest) = seen.order.pop_front()

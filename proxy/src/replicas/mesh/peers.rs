@@ -33,6 +33,7 @@ pub(super) async fn run(shared: Arc<Shared>, targets: Arc<Targets>, mut peers: w
     let mut reported: Option<BTreeSet<SocketAddr>> = None;
     let max_delay = shared.limits.refresh_alone;
     let mut backoff = Backoff::new(INITIAL_RETRY_DELAY.min(max_delay), max_delay);
+
     loop {
         let started = Instant::now();
         let PeerList { peers: list, servers: now } = peers.borrow_and_update().clone();
@@ -40,15 +41,18 @@ pub(super) async fn run(shared: Arc<Shared>, targets: Arc<Targets>, mut peers: w
             resolver.hosts = Hosts::new(now.clone());
             servers = now;
         }
+
         // Dial IP addresses from the configuration and cached DNS results without waiting for a lookup.
         targets.list(&resolver.addresses(&list));
         resolver.resolve(&list).await;
         let mut addresses = resolver.addresses(&list);
         let complete = resolver.is_complete(&list);
+
         // Retry early if a name has no addresses, because the records of its replicas, including this one, may be about
         // to appear.
         let early = !complete || (addresses.is_empty() && !list.is_empty() && shared.table.is_empty());
         let early = early.then(|| backoff.next(rand::random()));
+
         addresses.remove(&shared.me.address);
         targets.list(&addresses);
         // The set of expected replicas is unknown until every name has had a DNS response.
@@ -59,6 +63,7 @@ pub(super) async fn run(shared: Arc<Shared>, targets: Arc<Targets>, mut peers: w
             }
             reported = Some(addresses);
         }
+
         let mut changes = shared.table.changes();
         loop {
             let usual = if shared.table.is_empty() { shared.limits.refresh_alone } else { shared.limits.refresh };
@@ -93,11 +98,13 @@ impl PeerResolver {
             })
             .collect();
         self.known.retain(|name, _| names.contains(name.as_str()));
+
         let results = join_all(names.iter().map(|name| {
             let before = self.known.get(*name).map_or(&[][..], Vec::as_slice);
             self.hosts.addresses(name, before)
         }))
         .await;
+
         for (name, result) in names.into_iter().zip(results) {
             match result {
                 Ok(addresses) => {
@@ -135,6 +142,7 @@ impl PeerResolver {
                 }
             }
         }
+
         found
     }
 }

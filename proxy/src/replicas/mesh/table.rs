@@ -133,6 +133,7 @@ impl Table {
         if inner.leaving {
             return Admission::Rejected(Outcome::Leaving);
         }
+
         match inner.links.get(&id) {
             Some(link) if link.tag != other.lost => return Admission::Duplicate(link.tag),
             Some(_) => {}
@@ -140,6 +141,7 @@ impl Table {
             None if inner.links.len() >= MAX_LINKS => return Admission::Rejected(Outcome::Full),
             None => {}
         }
+
         Admission::Link(self.put(&mut inner, other.node, tag, version, Side::Accepted))
     }
 
@@ -151,6 +153,7 @@ impl Table {
             replaced.lanes.kill();
             replaced.ended
         });
+
         self.counters.set_links(inner.links.len());
         self.notify_changed();
         LinkRegistration { node, tag, lanes, replaced, ended }
@@ -221,6 +224,7 @@ impl DialClaim {
         if !inner.links.contains_key(&node.id) && inner.links.len() >= MAX_LINKS {
             return Err(Outcome::Full);
         }
+
         // Release the claim under the same lock, so that an acceptor always sees either the claim or the link.
         inner.claims.remove(&self.id);
         Ok(self.table.put(&mut inner, node, tag, version, Side::Dialled))
