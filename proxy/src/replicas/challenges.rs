@@ -69,7 +69,7 @@ impl Challenges {
         }
     }
 
-    /// Processes an event. Returns true if it is a message of this module, which concerns nobody else.
+    /// Processes an event. Returns true if it is a message of this module, which needs no further handling.
     pub(super) fn handle(&self, event: &MeshEvent, mesh: &MeshHandle) -> bool {
         match event {
             MeshEvent::Up(node) => {

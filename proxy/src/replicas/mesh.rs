@@ -157,11 +157,14 @@ impl Mesh {
         let targets = Arc::new(Targets::new(Arc::clone(&shared)));
         let peers = watch::Sender::new(PeerList { peers: config.peers, servers: config.servers });
 
-        let (listener, mesh) = (Arc::new(listener), Arc::clone(&shared));
+        let listener = Arc::new(listener);
+        let mesh = Arc::clone(&shared);
         let start = move || accept::run(Arc::clone(&listener), Arc::clone(&mesh));
         let accept = shared.spawn(TASKS.restarting("mesh listener", start));
 
-        let (mesh, dialled, list) = (Arc::clone(&shared), Arc::clone(&targets), peers.subscribe());
+        let mesh = Arc::clone(&shared);
+        let dialled = Arc::clone(&targets);
+        let list = peers.subscribe();
         let start = move || peers::run(Arc::clone(&mesh), Arc::clone(&dialled), list.clone());
         shared.spawn(TASKS.restarting("mesh peer discovery", start));
 
@@ -336,7 +339,8 @@ impl Shared {
             return;
         }
 
-        let (replica, address) = (other.node.id, other.node.address);
+        let replica = other.node.id;
+        let address = other.node.address;
         match reason {
             Outcome::RoomKey => tracing::warn!(
                 %replica, %address,

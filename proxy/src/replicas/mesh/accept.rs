@@ -113,9 +113,8 @@ async fn handle_connection(shared: Arc<Shared>, mut stream: TcpStream, from: Soc
     };
 
     shared.counters.count(Side::Accepted, outcome);
-    if matches!(outcome, Outcome::NotMesh | Outcome::WrongKey | Outcome::Replayed | Outcome::Malformed)
-        && shared.should_warn()
-    {
+    let is_invalid = matches!(outcome, Outcome::NotMesh | Outcome::WrongKey | Outcome::Replayed | Outcome::Malformed);
+    if is_invalid && shared.should_warn() {
         tracing::warn!(%from, why = outcome.as_str(), "refused a connection to the mesh (similar warnings are suppressed)");
     }
 }

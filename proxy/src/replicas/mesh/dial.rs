@@ -118,7 +118,8 @@ impl Targets {
             wake: Notify::new(),
         });
 
-        let (targets, dialled) = (Arc::clone(self), Arc::clone(&target));
+        let targets = Arc::clone(self);
+        let dialled = Arc::clone(&target);
         let start = move || Dialler::new(Arc::clone(&targets), Arc::clone(&dialled)).run();
         let task = self.shared.spawn(TASKS.restarting(&format!("mesh dialer {address}"), start));
         map.insert(address, (target, task.abort_handle()));
@@ -332,7 +333,8 @@ impl Dialler {
 
     /// Logs a failure when it first occurs, rather than on every attempt.
     fn log(&mut self, outcome: Outcome) {
-        let (address, why) = (self.target.address, outcome.as_str());
+        let address = self.target.address;
+        let why = outcome.as_str();
         let changed = self.last != Some(outcome);
         self.last = Some(outcome);
         if outcome != Outcome::Unreachable {

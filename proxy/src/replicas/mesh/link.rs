@@ -194,7 +194,9 @@ impl Link {
 
     /// Sends queued frames. Each write holds as many urgent frames as fit in one message, or one bulk frame.
     async fn transmit(&self, mut write: OwnedWriteHalf, mut sealer: Sealer, lanes: &Lanes) -> Result<LinkEnd, LinkEnd> {
-        let (mut plain, mut sealed) = (Vec::new(), Vec::new());
+        let mut plain = Vec::new();
+        let mut sealed = Vec::new();
+
         loop {
             match lanes.fill(&mut plain) {
                 Filled::Frames(lane, count) => {

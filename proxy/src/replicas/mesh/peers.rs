@@ -36,10 +36,10 @@ pub(super) async fn run(shared: Arc<Shared>, targets: Arc<Targets>, mut peers: w
 
     loop {
         let started = Instant::now();
-        let PeerList { peers: list, servers: now } = peers.borrow_and_update().clone();
-        if servers != now {
-            resolver.hosts = Hosts::new(now.clone());
-            servers = now;
+        let PeerList { peers: list, servers: configured } = peers.borrow_and_update().clone();
+        if servers != configured {
+            resolver.hosts = Hosts::new(configured.clone());
+            servers = configured;
         }
 
         // Dial IP addresses from the configuration and cached DNS results without waiting for a lookup.
@@ -50,8 +50,8 @@ pub(super) async fn run(shared: Arc<Shared>, targets: Arc<Targets>, mut peers: w
 
         // Retry early if a name has no addresses, because the records of its replicas, including this one, may be about
         // to appear.
-        let early = !complete || (addresses.is_empty() && !list.is_empty() && shared.table.is_empty());
-        let early = early.then(|| backoff.next(rand::random()));
+        let retries_early = !complete || (addresses.is_empty() && !list.is_empty() && shared.table.is_empty());
+        let early_delay = retries_early.then(|| backoff.next(rand::random()));
 
         addresses.remove(&shared.me.address);
         targets.list(&addresses);
@@ -66,9 +66,9 @@ pub(super) async fn run(shared: Arc<Shared>, targets: Arc<Targets>, mut peers: w
 
         let mut changes = shared.table.changes();
         loop {
-            let usual = if shared.table.is_empty() { shared.limits.refresh_alone } else { shared.limits.refresh };
+            let interval = if shared.table.is_empty() { shared.limits.refresh_alone } else { shared.limits.refresh };
             tokio::select! {
-                () = tokio::time::sleep_until(started + early.unwrap_or(usual)) => break,
+                () = tokio::time::sleep_until(started + early_delay.unwrap_or(interval)) => break,
                 changed = peers.changed() => match changed {
                     Ok(()) => break,
                     Err(_) => return,
