@@ -113,6 +113,7 @@ impl Metrics {
             &["version"],
         );
         build.with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1.0);
+
         let reconciles = counters(
             &registry,
             "roompin_controller_reconciles_total",
@@ -120,6 +121,7 @@ impl Metrics {
             &["kind", "result"],
         );
         let warnings = warning_counters(&registry);
+
         for kind in KINDS {
             for result in ["ok", "error"] {
                 reconciles.with_label_values(&[kind, result]);
@@ -128,6 +130,7 @@ impl Metrics {
         for reason in WARNINGS {
             warnings.with_label_values(&[reason]);
         }
+
         let recordings = counters(
             &registry,
             "roompin_controller_recordings_total",
@@ -137,6 +140,7 @@ impl Metrics {
         for (_, outcome) in RECORDING_OUTCOMES {
             recordings.with_label_values(&[outcome]);
         }
+
         Self {
             recordings,
             reconciles,
@@ -258,6 +262,7 @@ impl Metrics {
                 let number = all.values().filter(|sample| sample.phase == phase).count();
                 self.shards.with_label_values(&[phase.as_str()]).set(i64::try_from(number).unwrap_or(i64::MAX));
             }
+
             let since: Vec<_> = all.values().filter_map(|sample| sample.draining_since).collect();
             self.draining.set(i64::try_from(since.len()).unwrap_or(i64::MAX));
             #[allow(clippy::cast_precision_loss, reason = "Unix seconds fit in an f64")]
@@ -265,6 +270,7 @@ impl Metrics {
             show(&self.oldest_drain, since.into_iter().min());
             show(&self.next_deadline, all.values().filter_map(|sample| sample.drain_deadline).min());
         }
+
         let (groups, load) = match &*self.groups.lock() {
             Some(groups) if self.leader.get() == 1 => groups(),
             _ => Default::default(),
@@ -272,6 +278,7 @@ impl Metrics {
         self.load.update(&load);
         self.rest.update(&groups);
         self.moves.update(&groups);
+
         let mut text = Vec::new();
         // Encoding into memory fails only for a family without samples, so those families are filtered out.
         let families: Vec<_> =

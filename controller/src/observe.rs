@@ -66,8 +66,10 @@ pub struct Owner {
 pub async fn owner(client: &Client, shard: &JitsiShard) -> Result<OwnerState, Error> {
     let owner = shard.owner_references().iter().find(|owner| owner.kind == "Jitsi" && owner.controller == Some(true));
     let Some(owner) = owner else { return Ok(OwnerState::None) };
+
     let (namespace, resource) = (shard.namespace().unwrap_or_default(), ApiResource::erase::<Jitsi>(&()));
     let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), &namespace, &resource);
+
     Ok(match read("get the Jitsi", pass::get(&api, &owner.name)).await? {
         Some(jitsi) if jitsi.uid().as_deref() == Some(&owner.uid) && jitsi.metadata.deletion_timestamp.is_none() => {
             let proxy = &jitsi.data["spec"]["proxy"];
@@ -105,6 +107,7 @@ pub(crate) async fn data(
     {
         return Ok(None);
     }
+
     Ok(match kind {
         DependencyKind::Secret => {
             let api: Api<Secret> = Api::namespaced(client.clone(), namespace);
@@ -129,6 +132,7 @@ pub(crate) async fn data(
 pub async fn kinds(client: &Client) -> Result<Kinds, Error> {
     let groups = read("list the API groups", client.list_api_groups()).await?;
     let known = |name: &str| groups.groups.iter().any(|group| group.name == name);
+
     let mut kinds = Kinds::default();
     if known("monitoring.coreos.com") {
         let list = read("list monitoring kinds", client.list_api_group_resources("monitoring.coreos.com/v1")).await;
@@ -138,6 +142,7 @@ pub async fn kinds(client: &Client) -> Result<Kinds, Error> {
         let list = read("list gateway kinds", client.list_api_group_resources("gateway.networking.k8s.io/v1")).await;
         kinds.http_route = list.is_ok_and(|list| list.resources.iter().any(|kind| kind.kind == "HTTPRoute"));
     }
+
     Ok(kinds)
 }
 
@@ -149,6 +154,7 @@ pub fn component_health(live: &LiveObjects, shard: &str) -> ComponentHealth {
         found.and_then(|found| found.status?.ready_replicas).unwrap_or_default() > 0
     };
     let prosody: Option<StatefulSet> = live.typed("StatefulSet", &name(shard, Component::Prosody));
+
     ComponentHealth {
         web: deployment(Component::Web),
         prosody: prosody.and_then(|found| found.status?.ready_replicas).unwrap_or_default() > 0,
@@ -182,6 +188,7 @@ pub fn counts(live: &LiveObjects, shard: &str, component: Component) -> Option<C
             ready: found.status.and_then(|status| status.ready_replicas).unwrap_or_default(),
         });
     }
+
     if let Some(found) = live.typed::<StatefulSet>("StatefulSet", &name) {
         let desired = found.spec.and_then(|spec| spec.replicas).unwrap_or(1);
         return Some(Counts {
@@ -189,6 +196,7 @@ pub fn counts(live: &LiveObjects, shard: &str, component: Component) -> Option<C
             ready: found.status.and_then(|status| status.ready_replicas).unwrap_or_default(),
         });
     }
+
     let found = live.typed::<DaemonSet>("DaemonSet", &name)?;
     let status = found.status.unwrap_or_default();
     Some(Counts { desired: status.desired_number_scheduled, ready: status.number_ready })
@@ -207,6 +215,7 @@ pub(crate) fn replica_failure(live: &LiveObjects, owner: &str, component: &str) 
 pub(crate) fn daemon_set_failure(live: &LiveObjects, shard: &str) -> Option<String> {
     let name = name(shard, Component::Jvb);
     let status = live.typed::<DaemonSet>("DaemonSet", &name)?.status?;
+
     (status.desired_number_scheduled > 0 && status.current_number_scheduled == 0)
         .then(|| format!("the DaemonSet has created no pod; see `kubectl describe daemonset {name}`"))
 }
@@ -241,6 +250,7 @@ pub async fn proxies(
 ) -> Result<Vec<ProxyReport>, Error> {
     let selector = format!("{JITSI_LABEL}={},app.kubernetes.io/component=proxy", jitsi.name);
     let pods = pods(client, namespace, &selector).await?;
+
     let with_address = pods.iter().filter_map(|pod| Some((pod, PodView(pod).assigned_address()?.to_owned())));
     let proxies = join_all(with_address.map(|(pod, ip)| async move {
         ProxyReport { pod: pod.name_any(), ready: PodView(pod).is_ready(), answer: pod_client.shard(&ip, shard).await }

@@ -28,6 +28,7 @@ pub(crate) fn same(live: &Value, desired: &Value) -> bool {
     if let (Value::Object(live), Value::Object(desired)) = (live, desired) {
         return desired.iter().all(|(name, desired)| live.get(name).is_some_and(|live| same(live, desired)));
     }
+
     match (amount(live), amount(desired)) {
         // The tolerance is far below any difference that a user would write, and above floating-point rounding errors.
         (Some(live), Some(desired)) => (live - desired).abs() <= 1e-12 * live.abs().max(desired.abs()),
@@ -42,10 +43,12 @@ pub(crate) fn amount(value: &Value) -> Option<f64> {
         Value::Number(number) => return number.as_f64(),
         _ => return None,
     };
+
     // Try a plain number first, because the exponent in `1e3` is not a suffix.
     if let Ok(number) = text.parse::<f64>() {
         return number.is_finite().then_some(number);
     }
+
     let end = text.find(|letter: char| letter.is_ascii_alphabetic())?;
     let (number, suffix) = text.split_at(end);
     let unit = UNITS.iter().find(|(known, _)| *known == suffix)?.1;

@@ -55,6 +55,7 @@ impl Store {
     pub(super) fn open(root: &Path) -> Result<Self, String> {
         let failed = |error: io::Error| format!("cannot use the state directory {}: {error}", root.display());
         create_directory(&root.join("groups")).map_err(failed)?;
+
         let lock = OpenOptions::new().create(true).append(true).mode(0o600).open(root.join("lock")).map_err(failed)?;
         match lock.try_lock() {
             Ok(()) => {}
@@ -63,6 +64,7 @@ impl Store {
             }
             Err(TryLockError::Error(error)) => return Err(failed(error)),
         }
+
         create_directory(&root.join("tmp")).map_err(failed)?;
         sync_directory(root).map_err(failed)?;
         Ok(Self { root: root.to_owned(), _lock: lock })
@@ -72,6 +74,7 @@ impl Store {
     pub(super) fn load(&self) -> Result<Contents, String> {
         let directory = self.root.join("groups");
         let failed = |error: io::Error| format!("cannot read {}: {error}", directory.display());
+
         let mut contents = Contents::default();
         for entry in fs::read_dir(&directory).map_err(failed)? {
             let entry = entry.map_err(failed)?;
@@ -79,6 +82,7 @@ impl Store {
             if !name.ends_with(".json") || name.starts_with('.') {
                 continue;
             }
+
             match read_group(&entry.path(), &name) {
                 Ok(group) => contents.groups.push(group),
                 Err(error) => drop(contents.damaged.insert(name, format!("{}: {error}", entry.path().display()))),
@@ -96,6 +100,7 @@ impl Store {
     /// be empty, and the remaining groups would never be loaded.
     pub(super) fn import(&self, groups: &[StoredGroup]) -> Result<(), String> {
         let (staging, directory) = (self.root.join("tmp/groups"), self.root.join("groups"));
+
         let import = || {
             if staging.exists() {
                 fs::remove_dir_all(&staging)?;
@@ -105,6 +110,7 @@ impl Store {
                 write_file(&staging.join(file_name(&group.definition.name)), group)?;
             }
             sync_directory(&staging)?;
+
             // A rename replaces only an empty directory, so keep files such as backups under another name.
             if fs::read_dir(&directory)?.next().is_some() {
                 let unused = (1..).map(|number| self.root.join(format!("groups.{number}"))).find(|path| !path.exists());
@@ -113,6 +119,7 @@ impl Store {
             fs::rename(&staging, &directory)?;
             sync_directory(&self.root)
         };
+
         import().map_err(|error| format!("cannot write {}: {error}", directory.display()))
     }
 
@@ -131,6 +138,7 @@ impl Store {
         if !path.exists() {
             return Ok(Vec::new());
         }
+
         let locations = read(&path).and_then(|bytes| parse(&common::text::utf8(bytes)));
         locations.map_err(|error| format!("{}: {error}", path.display()))
     }
@@ -168,6 +176,7 @@ pub(super) fn file_name(group: &str) -> String {
             let _ = write!(stem, "%{byte:02X}");
         }
     }
+
     if stem.len() > MAX_STEM_LEN {
         stem.truncate(MAX_STEM_LEN);
         let _ = write!(stem, "~{}", &blake3::hash(group.as_bytes()).to_hex()[..32]);
@@ -190,6 +199,7 @@ fn read_group(path: &Path, name: &str) -> Result<StoredGroup, String> {
     struct Header {
         format: u32,
     }
+
     let bytes = common::text::utf8(read(path)?);
     // A later format may have other fields, and errors about those would be misleading.
     if let Ok(Header { format }) = serde_json::from_slice(&bytes)
@@ -197,6 +207,7 @@ fn read_group(path: &Path, name: &str) -> Result<StoredGroup, String> {
     {
         return Err(format!("format: this release reads format {FORMAT}, but the file has format {format}"));
     }
+
     let group: StoredGroup = parse(&bytes)?;
     let expected = file_name(&group.definition.name);
     if expected != name {
@@ -216,6 +227,7 @@ fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 fn write_file(path: &Path, content: &impl Serialize) -> io::Result<()> {
     let mut bytes = serde_json::to_vec_pretty(content)?;
     bytes.push(b'\n');
+
     let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
     file.write_all(&bytes)?;
     file.sync_all()

@@ -17,6 +17,7 @@ impl Groups {
     /// Renders all metrics in the Prometheus text format.
     pub(crate) fn metrics_text(&self) -> String {
         let (timeouts, now) = (&self.settings.timeouts, self.now());
+
         let sample = |shared: &super::groups::Shared| {
             let group = shared.lock();
             let (definition, state) = (&group.stored.definition, &group.stored.state);
@@ -52,6 +53,7 @@ impl Groups {
                 unmatched_sidecars: group.observed.list().map_or(0, |_| snapshot.unmatched_sidecars().count()),
             }
         };
+
         self.metrics.text(&MachinesSample {
             groups: self.all().iter().map(sample).collect(),
             existing: self.existing(),
@@ -65,11 +67,13 @@ impl Groups {
     /// Returns the bridges whose sidecars have reported.
     pub(crate) fn bridges(&self) -> Vec<Bridge> {
         let (mut bridges, now) = (Vec::new(), self.now());
+
         for shared in self.all() {
             let group = shared.lock();
             if group.stored.definition.kind() != GroupKind::Jvb {
                 continue;
             }
+
             for machine in group.snapshot(&self.settings.timeouts, now).machines {
                 let Some(details) = group.details.get(machine.id) else { continue };
                 let name = details.state.name.as_ref().or(details.hostname.as_ref());
@@ -82,6 +86,7 @@ impl Groups {
                 });
             }
         }
+
         bridges
     }
 }

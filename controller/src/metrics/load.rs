@@ -36,6 +36,7 @@ impl LoadMetrics {
             ("roompin_controller_shard_conferences", "Conferences on the shard, as reported by Jicofo."),
             ("roompin_controller_shard_calls", "Phone calls on the shard's Jigasi instances."),
         ];
+
         Self {
             shards: shards.map(|(name, help)| gauges(registry, name, help, &["namespace", "shard"])),
             visitors: gauges(
@@ -69,6 +70,7 @@ impl LoadMetrics {
     pub(super) fn update(&self, sample: &LoadSample) {
         self.shards.iter().chain([&self.visitors, &self.desired, &self.stalled]).for_each(IntGaugeVec::reset);
         self.stress.reset();
+
         sample.stalled.iter().for_each(|labels| self.stalled.with_label_values(labels).set(1));
         for (labels, figures) in &sample.shards {
             for (family, figure) in self.shards.iter().zip(figures) {
@@ -77,9 +79,11 @@ impl LoadMetrics {
                 }
             }
         }
+
         for (labels, visitors) in &sample.visitors {
             self.visitors.with_label_values(labels).set(*visitors);
         }
+
         for (labels @ [namespace, name], status) in &sample.jitsis {
             let autoscaling = status.autoscaling.as_ref();
             if let Some(desired) = status.desired_shards {

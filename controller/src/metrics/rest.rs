@@ -181,6 +181,7 @@ impl RestMetrics {
         let code = code.to_string();
         self.requests.with_label_values(&[route, &code]).inc();
         self.seconds.with_label_values(&[route]).observe(took.as_secs_f64());
+
         if let Some(names) = &self.autoscaler {
             names.in_flight.with_label_values(&[method]).dec();
             names.requests.with_label_values(&[method, code.as_str(), route]).inc();
@@ -225,6 +226,7 @@ impl RestMetrics {
                 }
             }
         }
+
         if let Some(names) = &self.autoscaler {
             names.update(samples);
         }
@@ -280,6 +282,7 @@ impl Autoscaler {
     fn update(&self, samples: &[GroupSample]) {
         #[allow(clippy::cast_precision_loss, reason = "the number of groups fits in an f64")]
         self.managed.set(samples.len() as f64);
+
         for (family, value) in &self.groups {
             family.reset();
             for one in samples {
@@ -288,6 +291,7 @@ impl Autoscaler {
                 }
             }
         }
+
         self.period.reset();
         for one in samples {
             for period in &one.periods {

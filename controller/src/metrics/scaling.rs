@@ -45,6 +45,7 @@ impl ScalingCounters {
                 (counters(registry, names[2], "Transitions between scheduled periods.", labels), |moved| moved.edges),
             ]
         };
+
         let ours = [
             "roompin_controller_group_launched_total",
             "roompin_controller_group_retired_total",
@@ -55,6 +56,7 @@ impl ScalingCounters {
             "autoscaling_instance_downscaled_total",
             "scheduled_scaling_transitions_total",
         ];
+
         Self {
             known: Mutex::default(),
             ours: columns(&["namespace", "shard", "kind"], ours),
@@ -85,6 +87,7 @@ impl ScalingCounters {
         if !samples.is_empty() {
             known.retain(|known, _| samples.iter().any(|one| key(one) == *known));
         }
+
         let update = |columns: &[Column], labels: fn(&GroupSample) -> Vec<&str>| {
             for (family, value) in columns {
                 family.reset();

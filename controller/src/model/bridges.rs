@@ -102,6 +102,7 @@ impl Default for BridgesModel {
             up_periods: 1,
             down_periods: 1,
         };
+
         let group = GroupModel {
             kind: GroupKind::Jvb,
             basis: Basis::Stress,
@@ -118,6 +119,7 @@ impl Default for BridgesModel {
             word: None,
             schedule: None,
         };
+
         Self {
             pod: PodModel::default(),
             strategy: Strategy::Static { replicas: 0 },

@@ -10,14 +10,17 @@ pub(crate) fn outside_status(service: &Service) -> OutsideStatus {
     let balancer = service.status.as_ref().and_then(|status| status.load_balancer.as_ref());
     let ingress = balancer.and_then(|balancer| balancer.ingress.clone()).unwrap_or_default();
     let kind = spec.type_.as_deref();
+
     let hosts = match kind {
         Some("LoadBalancer") => ingress.into_iter().filter_map(|one| one.hostname.or(one.ip)).collect(),
         Some("NodePort") => Vec::new(),
         _ => spec.cluster_ips.unwrap_or_default(),
     };
+
     let ports = spec.ports.unwrap_or_default().into_iter();
     let ports: Vec<_> =
         ports.filter_map(|port| if kind == Some("NodePort") { port.node_port } else { Some(port.port) }).collect();
+
     // The images split each entry at its first colon, so they cannot use an IPv6 address.
     let host = hosts.into_iter().filter(|host| !host.contains(':')).min();
     let xmpp_server = host.map(|host| ports.iter().map(|port| format!("{host}:{port}")).collect::<Vec<_>>().join(","));

@@ -54,6 +54,7 @@ pub(crate) fn holds_recording(pod: &Pod) -> bool {
 pub(crate) fn site_advice(pod: &Pod) -> Option<String> {
     let section = if PodView(pod).component() == Some("jibri") { "spec.jibri" } else { "spec.sipJibri" };
     let add_alias = format!("map it to the address of your ingress in {section}.podTemplate.spec.hostAliases");
+
     Some(match PodView(pod).parsed_annotation::<u8>(SITE_ERROR)? {
         6 => format!("recorders cannot resolve the public name; {add_alias}"),
         60 => "recorders do not trust the public name's certificate; get one from a public authority, or set \

@@ -48,6 +48,7 @@ impl Rollout {
                 self.add("its objects to be applied".to_owned(), false);
                 continue;
             };
+
             if object.pod_template().is_some() && !is_rolled_out(&kind, existing) {
                 let selector = existing.data["spec"]["selector"]["matchLabels"].as_object();
                 let own = pods.iter().filter(|pod| {
@@ -77,6 +78,7 @@ impl Rollout {
         };
         let (current, outdated): (Vec<_>, Vec<_>) =
             members().partition(|pod| pod.annotation(TEMPLATE_REVISION) == Some(revision));
+
         // These pods take no new work, and can stay for days.
         let is_out_of_service =
             |pod: &&PodView<'_>| holds_recording(pod.0) || pod.annotation(DRAIN_REQUESTED) == Some("true");
@@ -91,6 +93,7 @@ impl Rollout {
         } else {
             return;
         };
+
         self.add_pods(what, current.iter().map(|pod| pod.0), refusal, now);
     }
 
@@ -109,6 +112,7 @@ impl Rollout {
             is_blocked |= since.is_some_and(|since| elapsed(since, now) >= timeout);
             cause = cause.or(trouble);
         }
+
         self.add(
             match cause.or(failure) {
                 Some(cause) => format!("{what} ({cause})"),
@@ -132,6 +136,7 @@ pub(crate) fn is_rolled_out(kind: &str, workload: &DynamicObject) -> bool {
             ["replicas", "updatedReplicas", "readyReplicas"].map(status),
         ),
     };
+
     Some(status("observedGeneration")) >= workload.metadata.generation
         && updated >= desired.max(all)
         && ready >= desired
@@ -154,6 +159,7 @@ pub(crate) fn blocking_pods<'a>(live: &LiveObjects, pods: &'a [Pod]) -> Vec<&'a 
         let desired = owner.and_then(|set| set.data["status"]["updateRevision"].as_str());
         desired.is_some_and(|desired| pod.label("controller-revision-hash") != Some(desired))
     };
+
     let stopped = pods.iter().map(PodView).filter(|pod| !pod.is_deleting() && pod.main_started_at().is_none());
     stopped
         .filter(|pod| (pod.phase() == "Pending" || pod.is_main_crash_looping()) && is_outdated(*pod))

@@ -47,21 +47,25 @@ impl ShardPods {
     pub fn of(pods: &[Pod], silent_since: Option<Timestamp>, now: Timestamp) -> Self {
         let all = || pods.iter().map(PodView);
         let of = |component: &'static str| all().filter(move |pod| pod.component() == Some(component));
+
         let changed = ["prosody", "jicofo"].into_iter().map(|component| {
             // A pod that never started has been unready since its creation.
             let readiness_changed_at = of(component).map(|pod| readiness_changed_at(pod).unwrap_or(now)).max();
             readiness_changed_at.or(silent_since).unwrap_or(now)
         });
         let changed = changed.max().unwrap_or(now);
+
         let dead = of("jvb").filter(|pod| {
             !pod.is_ready() && pod.main_exited_at().is_some_and(|then| elapsed(then, now) < DEAD_BRIDGE_TTL)
         });
+
         let mut trouble = BTreeMap::new();
         for pod in all().filter(|pod| !pod.is_ready() && !pod.is_deleting()) {
             if let Some(why) = self::trouble(pod) {
                 trouble.entry(pod.component().unwrap_or_default().to_owned()).or_insert(why);
             }
         }
+
         Self {
             jicofo: of("jicofo").filter_map(PodView::assigned_address).map(str::to_owned).collect(),
             changed,
@@ -117,6 +121,7 @@ pub(super) fn trouble(pod: PodView<'_>) -> Option<String> {
         let why = pod.scheduler_message().split(". ").next().unwrap_or_default();
         return Some(truncate(&format!("no node fits: {why}")));
     }
+
     pod.all_containers().find_map(|one| {
         let waiting = one.state.as_ref()?.waiting.as_ref()?;
         let message = waiting.message.as_deref().unwrap_or_default();

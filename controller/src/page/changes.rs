@@ -34,6 +34,7 @@ impl EventLog {
         let shards = differences(&before.shards, &after.shards, |row| &row.key, shard);
         let groups = differences(&before.groups, &after.groups, |row| &row.key, group);
         let instances = differences(&before.instances, &after.instances, |row| &row.key, instance);
+
         for (weight, text) in leads.into_iter().chain(shards).chain(groups).chain(instances) {
             self.last += 1;
             if self.events.len() == MAX_EVENTS {
@@ -83,10 +84,12 @@ fn shard(before: Option<&ShardRow>, after: Option<&ShardRow>) -> Option<Descript
 
 fn group(before: Option<&GroupRow>, after: Option<&GroupRow>) -> Option<Description> {
     let (old, new) = (before?, after?);
+
     if old.desired != new.desired {
         let why = new.why.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
         return Some(("info", format!("{} desired count is {}, was {}{why}", new.key, new.desired, old.desired)));
     }
+
     let limited = new.limited.as_ref().filter(|_| old.limited != new.limited)?;
     Some(("warn", format!("{} is limited: {limited}", new.key)))
 }

@@ -65,10 +65,12 @@ impl Live {
     pub(super) async fn run(self) {
         let mut tick = interval(REFRESH_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             tick.tick().await;
             let now = Timestamp::now();
             let view = (self.build_view)(now);
+
             let mut latest = self.latest();
             let message = latest.update(view, now.as_millisecond());
             self.viewers.tell(message);
@@ -94,10 +96,12 @@ pub(super) fn cluster_view(source: &Source, now: Timestamp) -> PageView {
         lease::State::Following { holder: Some(holder) } => format!("{holder} is the leader"),
         lease::State::Following { holder: None } => "there is no leader".to_owned(),
     };
+
     let rest = match source.in_sync() {
         Ok(rest) => rest,
         Err(why) => return PageView { leads, waits: Some(why), ..PageView::default() },
     };
+
     let (shards, pods) = (rest.shards.state(), rest.pods.state());
     let parsed = shards.iter().filter_map(|guard| guard.0.as_ref().ok());
     PageView { leads, ..PageView::new(parsed, pods.iter().map(AsRef::as_ref), &rest.load(), now) }
@@ -110,6 +114,7 @@ impl Latest {
         if let Some(before) = self.view.as_ref().filter(|before| before.waits.is_none()) {
             self.event_log.record_changes(before, &view, at);
         }
+
         let events = self.event_log.after(self.last_sent_id);
         let last_sent_id = events.last().map_or(self.last_sent_id, |event| event.id);
         let mut message = if self.view.as_ref() == Some(&view) {
@@ -117,12 +122,14 @@ impl Latest {
         } else {
             json!({"at": at, "picture": view, "events": events})
         };
+
         let minute = at / 1000 / TREND_INTERVAL_SECS;
         if std::mem::replace(&mut self.sampled_minute, minute) != minute {
             self.load.sample(view.shards.iter().map(|row| (&row.key, [row.people, row.conferences, row.calls])));
             self.desired.sample(view.groups.iter().map(|row| (&row.key, row.desired)));
             message["trends"] = self.trends();
         }
+
         self.last_sent_id = last_sent_id;
         self.view = Some(view);
         message.to_string()

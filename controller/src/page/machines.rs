@@ -19,12 +19,14 @@ pub(super) fn view(name: &str, groups: &Groups, now: Timestamp) -> PageView {
     let settings = &groups.settings;
     let leads = format!("machines of {name}{}", if settings.dry_run { " (dry run)" } else { "" });
     let mut view = PageView { leads, ..PageView::default() };
+
     let mut problems = groups.damaged_files();
     problems.extend(groups.is_unwritable().then(|| "The state directory is not writable.".to_owned()));
     problems.extend(groups.metrics.has_failing_list().then(|| "A cloud's machines cannot be listed.".to_owned()));
     let orphans = groups.metrics.orphans() as u64;
     problems
         .extend((orphans > 0).then(|| format!("Found {} without a group; see the log.", count(orphans, "machine"))));
+
     for shared in groups.all() {
         let group = shared.lock();
         let mut status = group.status(&settings.timeouts, now);
@@ -34,10 +36,12 @@ pub(super) fn view(name: &str, groups: &Groups, now: Timestamp) -> PageView {
         let options =
             group.summary.options.unwrap_or_else(|| group.stored.definition.model(&settings.defaults).options);
         status.why = status.why.map(|why| format!("{} to {} machines; {why}", options.min, options.max));
+
         view.groups.push(GroupRow::named(group.stored.definition.name.clone(), status));
         view.instances.extend(rows(&group, groups, now));
         problems.extend(problems_of(&group));
     }
+
     let conferences = view.instances.iter().filter(|row| row.kind == "bridge").filter_map(|row| row.conferences).sum();
     view.machines =
         Some(MachineTotals { existing: groups.existing(), limit: settings.max_machines, conferences, problems });
@@ -79,6 +83,7 @@ fn remarks(machine: &Machine<'_>, snapshot: &Snapshot<'_>, is_recorder: bool, im
     } else if machine.reporting && is_unhealthy {
         remarks.push("unhealthy or without statistics".to_owned());
     }
+
     (!remarks.is_empty()).then(|| remarks.join("; "))
 }
 
@@ -86,10 +91,12 @@ fn rows(group: &Group, groups: &Groups, now: Timestamp) -> Vec<InstanceRow> {
     let image = group.stored.definition.instance_configuration_id(&groups.settings.defaults);
     let (group_name, kind) = (&group.stored.definition.name, group.stored.definition.kind());
     let blank = InstanceRow { kind: display_name(kind), shard: group_name.clone(), ..InstanceRow::default() };
+
     let launches = group.stored.state.launches.keys();
     let mut rows: Vec<_> = launches
         .map(|name| InstanceRow { key: format!("{group_name}/{name}"), state: "starting", ..blank.clone() })
         .collect();
+
     let mut names = BTreeSet::new();
     let snapshot = group.snapshot(&groups.settings.timeouts, now);
     for machine in &snapshot.machines {
@@ -117,6 +124,7 @@ fn rows(group: &Group, groups: &Groups, now: Timestamp) -> Vec<InstanceRow> {
             ..blank.clone()
         });
     }
+
     rows
 }
 

@@ -106,6 +106,7 @@ impl PageView {
         let mut view = Self::default();
         let calls: BTreeMap<_, _> = load.shards.iter().map(|(key, [.., calls])| (key.join("/"), *calls)).collect();
         view.groups.extend(load.jitsis.iter().filter_map(|(key, status)| GroupRow::of_shards(key.join("/"), status)));
+
         for shard in shards {
             let mut row = ShardRow::new(shard);
             row.calls = calls.get(&row.key).copied().flatten();
@@ -113,6 +114,7 @@ impl PageView {
             view.groups.extend(groups.iter().map(|group| GroupRow::new(&row.key, group)));
             view.shards.push(row);
         }
+
         view.instances.extend(pods.filter_map(|pod| InstanceRow::new(pod, now)));
         view.sort_and_truncate();
         view
@@ -149,6 +151,7 @@ impl GroupRow {
         let autoscaling = jitsi.autoscaling.clone().unwrap_or_default();
         let why = autoscaling.why.unwrap_or_else(|| "set by spec.shards".to_owned());
         let last = autoscaling.last_change.filter(|last| !last.contains(&why));
+
         Some(Self {
             key,
             kind: "shard",
@@ -191,6 +194,7 @@ impl InstanceRow {
         let instance = Instance(pod);
         let kind = instance.kind()?;
         let report = instance.report().unwrap_or_default();
+
         Some(Self {
             key: name(pod.namespace(), &pod.name_any()),
             kind: display_name(kind),
@@ -229,6 +233,7 @@ fn state(kind: GroupKind, instance: &Instance<'_>, report: &Report) -> &'static 
     if instance.leaves() {
         return "draining";
     }
+
     match (kind.is_recorder(), report.busy) {
         (true, Some(Busy::Busy)) => "recording",
         (true, Some(Busy::Expired)) => "done",
