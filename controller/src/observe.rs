@@ -67,7 +67,8 @@ pub async fn owner(client: &Client, shard: &JitsiShard) -> Result<OwnerState, Er
     let owner = shard.owner_references().iter().find(|owner| owner.kind == "Jitsi" && owner.controller == Some(true));
     let Some(owner) = owner else { return Ok(OwnerState::None) };
 
-    let (namespace, resource) = (shard.namespace().unwrap_or_default(), ApiResource::erase::<Jitsi>(&()));
+    let namespace = shard.namespace().unwrap_or_default();
+    let resource = ApiResource::erase::<Jitsi>(&());
     let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), &namespace, &resource);
 
     Ok(match read("get the Jitsi", pass::get(&api, &owner.name)).await? {
@@ -101,10 +102,10 @@ pub(crate) async fn data(
     kind: DependencyKind,
     name: &str,
 ) -> Result<Option<(ObjectMeta, BTreeMap<String, ByteString>)>, Error> {
-    // No object can have such a name, and it would change the meaning of the request's path.
-    if !name.starts_with(|c: char| c.is_ascii_alphanumeric())
-        || name.contains(|c: char| !c.is_ascii_alphanumeric() && !"-.".contains(c))
-    {
+    // No object can have an invalid name, and such a name would change the meaning of the request's path.
+    let is_invalid = !name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        || name.contains(|c: char| !c.is_ascii_alphanumeric() && !"-.".contains(c));
+    if is_invalid {
         return Ok(None);
     }
 
@@ -216,8 +217,8 @@ pub(crate) fn daemon_set_failure(live: &LiveObjects, shard: &str) -> Option<Stri
     let name = name(shard, Component::Jvb);
     let status = live.typed::<DaemonSet>("DaemonSet", &name)?.status?;
 
-    (status.desired_number_scheduled > 0 && status.current_number_scheduled == 0)
-        .then(|| format!("the DaemonSet has created no pod; see `kubectl describe daemonset {name}`"))
+    let has_no_pods = status.desired_number_scheduled > 0 && status.current_number_scheduled == 0;
+    has_no_pods.then(|| format!("the DaemonSet has created no pod; see `kubectl describe daemonset {name}`"))
 }
 
 /// Returns the shard state that the label on the web Service currently publishes to the proxies.

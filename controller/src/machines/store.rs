@@ -99,7 +99,8 @@ impl Store {
     /// Writes the first groups. After a crash either all or none of them exist; otherwise the directory would no longer
     /// be empty, and the remaining groups would never be loaded.
     pub(super) fn import(&self, groups: &[StoredGroup]) -> Result<(), String> {
-        let (staging, directory) = (self.root.join("tmp/groups"), self.root.join("groups"));
+        let staging = self.root.join("tmp/groups");
+        let directory = self.root.join("groups");
 
         let import = || {
             if staging.exists() {
@@ -170,7 +171,8 @@ impl Store {
 pub(super) fn file_name(group: &str) -> String {
     let mut stem = String::new();
     for (index, byte) in group.bytes().enumerate() {
-        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_') || (byte == b'.' && index > 0) {
+        let is_safe = byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_') || (byte == b'.' && index > 0);
+        if is_safe {
             stem.push(char::from(byte));
         } else {
             let _ = write!(stem, "%{byte:02X}");

@@ -16,11 +16,13 @@ impl Groups {
 
     /// Renders all metrics in the Prometheus text format.
     pub(crate) fn metrics_text(&self) -> String {
-        let (timeouts, now) = (&self.settings.timeouts, self.now());
+        let timeouts = &self.settings.timeouts;
+        let now = self.now();
 
         let sample = |shared: &super::groups::Shared| {
             let group = shared.lock();
-            let (definition, state) = (&group.stored.definition, &group.stored.state);
+            let definition = &group.stored.definition;
+            let state = &group.stored.state;
             let model = definition.model(&self.settings.defaults);
             let options = group.summary.options.unwrap_or(model.options);
             let snapshot = group.snapshot(timeouts, now);
@@ -66,7 +68,8 @@ impl Groups {
 
     /// Returns the bridges whose sidecars have reported.
     pub(crate) fn bridges(&self) -> Vec<Bridge> {
-        let (mut bridges, now) = (Vec::new(), self.now());
+        let mut bridges = Vec::new();
+        let now = self.now();
 
         for shared in self.all() {
             let group = shared.lock();

@@ -70,7 +70,9 @@ impl<'a> PodView<'a> {
         let phase = self.0.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or("Pending");
         let exit_code =
             self.main_container().and_then(|main| Some(main.state.as_ref()?.terminated.as_ref()?.exit_code));
-        match (phase, exit_code, self.0.spec.as_ref().and_then(|spec| spec.restart_policy.as_deref())) {
+        let restart_policy = self.0.spec.as_ref().and_then(|spec| spec.restart_policy.as_deref());
+
+        match (phase, exit_code, restart_policy) {
             ("Running", Some(0), Some("Never" | "OnFailure")) if self.containers().len() > 1 => "Succeeded",
             ("Running", Some(_), Some("Never")) if self.containers().len() > 1 => "Failed",
             _ => phase,

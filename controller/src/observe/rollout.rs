@@ -16,7 +16,8 @@ use crate::{
 
 /// Time for which a pod may fail to pull its image or to start before the rollout counts as blocked.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The same for a pod that waits for a node or reports no error. It equals a Deployment's progress deadline.
+/// Time for which a pod may wait for a node, or stay unready without an error, before the rollout counts as blocked. It
+/// equals a Deployment's progress deadline.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The steps that remain until the desired state is in effect.
@@ -43,7 +44,8 @@ impl Rollout {
     /// Adds a step for each object that has not been applied, and for each workload with outdated or unready pods.
     pub(crate) fn add_objects(&mut self, live: &LiveObjects, desired: &[&Object], pods: &[Pod], now: Timestamp) {
         for object in desired {
-            let (kind, name) = (object.kind(), object.name());
+            let kind = object.kind();
+            let name = object.name();
             let Some(existing) = live.get(&kind, name).filter(|_| live.is_applied(object)) else {
                 self.add("its objects to be applied".to_owned(), false);
                 continue;
@@ -84,11 +86,12 @@ impl Rollout {
             |pod: &&PodView<'_>| holds_recording(pod.0) || pod.annotation(DRAIN_REQUESTED) == Some("true");
         let outdated = outdated.iter().filter(|pod| !is_out_of_service(pod)).count() as u64;
         let is_untested = !current.is_empty() && !current.iter().any(|pod| pod.is_ready());
+        let has_too_few =
+            || members().filter(|pod| pod.is_ready()).count() < usize::try_from(minimum).unwrap_or_default();
+
         let what = if outdated > 0 {
             format!("{} to be replaced", count(outdated, &format!("outdated {} pod", kind.as_str())))
-        } else if is_untested
-            || members().filter(|pod| pod.is_ready()).count() < usize::try_from(minimum).unwrap_or_default()
-        {
+        } else if is_untested || has_too_few() {
             format!("the {} pods to be ready", kind.as_str())
         } else {
             return;
@@ -104,7 +107,8 @@ impl Rollout {
         failure: Option<String>,
         now: Timestamp,
     ) {
-        let (mut cause, mut is_blocked) = (None, failure.is_some());
+        let mut cause = None;
+        let mut is_blocked = failure.is_some();
         for pod in pods.map(PodView).filter(|pod| !pod.is_ready() && !pod.is_deleting() && !pod.has_terminated()) {
             let trouble = trouble(pod);
             let timeout = if trouble.is_some() && !pod.is_unschedulable() { FAILURE_TIMEOUT } else { PROGRESS_TIMEOUT };
@@ -113,13 +117,11 @@ impl Rollout {
             cause = cause.or(trouble);
         }
 
-        self.add(
-            match cause.or(failure) {
-                Some(cause) => format!("{what} ({cause})"),
-                None => what,
-            },
-            is_blocked,
-        );
+        let description = match cause.or(failure) {
+            Some(cause) => format!("{what} ({cause})"),
+            None => what,
+        };
+        self.add(description, is_blocked);
     }
 }
 

@@ -83,7 +83,8 @@ fn shard(before: Option<&ShardRow>, after: Option<&ShardRow>) -> Option<Descript
 }
 
 fn group(before: Option<&GroupRow>, after: Option<&GroupRow>) -> Option<Description> {
-    let (old, new) = (before?, after?);
+    let old = before?;
+    let new = after?;
 
     if old.desired != new.desired {
         let why = new.why.as_ref().map(|why| format!(": {why}")).unwrap_or_default();

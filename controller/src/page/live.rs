@@ -102,7 +102,8 @@ pub(super) fn cluster_view(source: &Source, now: Timestamp) -> PageView {
         Err(why) => return PageView { leads, waits: Some(why), ..PageView::default() },
     };
 
-    let (shards, pods) = (rest.shards.state(), rest.pods.state());
+    let shards = rest.shards.state();
+    let pods = rest.pods.state();
     let parsed = shards.iter().filter_map(|guard| guard.0.as_ref().ok());
     PageView { leads, ..PageView::new(parsed, pods.iter().map(AsRef::as_ref), &rest.load(), now) }
 }
@@ -140,7 +141,8 @@ impl Latest {
     }
 
     fn full_message(&self) -> String {
-        let (at, events) = (Timestamp::now().as_millisecond(), self.event_log.after(0));
+        let at = Timestamp::now().as_millisecond();
+        let events = self.event_log.after(0);
         json!({"full": true, "at": at, "picture": self.view, "events": events, "trends": self.trends()}).to_string()
     }
 }

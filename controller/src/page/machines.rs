@@ -89,7 +89,8 @@ fn remarks(machine: &Machine<'_>, snapshot: &Snapshot<'_>, is_recorder: bool, im
 
 fn rows(group: &Group, groups: &Groups, now: Timestamp) -> Vec<InstanceRow> {
     let image = group.stored.definition.instance_configuration_id(&groups.settings.defaults);
-    let (group_name, kind) = (&group.stored.definition.name, group.stored.definition.kind());
+    let group_name = &group.stored.definition.name;
+    let kind = group.stored.definition.kind();
     let blank = InstanceRow { kind: display_name(kind), shard: group_name.clone(), ..InstanceRow::default() };
 
     let launches = group.stored.state.launches.keys();
@@ -100,7 +101,8 @@ fn rows(group: &Group, groups: &Groups, now: Timestamp) -> Vec<InstanceRow> {
     let mut names = BTreeSet::new();
     let snapshot = group.snapshot(&groups.settings.timeouts, now);
     for machine in &snapshot.machines {
-        let (name, report) = (&machine.record.name, machine.report());
+        let name = &machine.record.name;
+        let report = machine.report();
         rows.push(InstanceRow {
             // Names of machines are not always unique.
             key: if names.insert(name) {
