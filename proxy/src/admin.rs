@@ -218,6 +218,7 @@ impl AdminState {
             let _permit = permit;
             work(&state)
         };
+
         let failed = |_| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal error; see the log for details");
         tokio::task::spawn_blocking(scan).await.map_err(failed)
     }
@@ -269,12 +270,14 @@ pub(crate) async fn serve(
 ) {
     let is_loopback = listener.local_addr().ok().is_none_or(|address| address.ip().to_canonical().is_loopback());
     let state = AdminState { is_loopback, ..state };
+
     let (page_state, live) = (state.clone(), state.live.clone());
     let page_updates = TASKS.restarting("status page", move || Live::run(page_state.clone()));
     let handed_over = async move {
         handed_over.await;
         live.close_streams();
     };
+
     tokio::select! {
         () = page_updates => {}
         () = server::serve(listener, routes(state), handed_over, shutdown) => {}
@@ -292,6 +295,7 @@ async fn scrape(State(state): State<AdminState>) -> Result<Response, ApiError> {
             state.routing.metrics.encode()
         })
         .await?;
+
     Ok(([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response())
 }
 

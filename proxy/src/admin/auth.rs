@@ -48,6 +48,7 @@ pub(super) async fn guard(State(state): State<AdminState>, request: Request, nex
             check_local(peer, request.headers())?;
         }
     }
+
     Ok(next.run(request).await)
 }
 
@@ -77,6 +78,7 @@ fn check_local(peer: Option<IpAddr>, headers: &HeaderMap) -> Result<(), ApiError
             "no token is configured, so /v1 is served on this machine only; set admin.token_file to change that",
         );
     }
+
     let host = local_host(headers, "set admin.token_file and send the token")?;
     let same_origin = match headers.get(header::ORIGIN).map(|origin| origin.to_str()) {
         None => true,
@@ -87,6 +89,7 @@ fn check_local(peer: Option<IpAddr>, headers: &HeaderMap) -> Result<(), ApiError
     if same_origin && matches!(fetch_site, None | Some(b"same-origin" | b"none")) {
         return Ok(());
     }
+
     refuse("refused: this request was sent by a page from another origin")
 }
 
@@ -104,6 +107,7 @@ fn local_host<'a>(headers: &'a HeaderMap, remedy: &str) -> Result<Option<&'a str
         }
         Some(_) => format!("the request must be for localhost, 127.0.0.1 or [::1]; {remedy} to use other names"),
     };
+
     Err(ApiError::new(StatusCode::FORBIDDEN, why))
 }
 

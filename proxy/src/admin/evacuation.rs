@@ -54,6 +54,7 @@ impl Evacuations {
         if self.states.lock().insert(shard.clone(), Ok(())) == Some(Ok(())) {
             return;
         }
+
         let (this, routing) = (Arc::clone(self), Arc::clone(routing));
         tokio::spawn(async move {
             let report = |severity, text: String| {
@@ -61,6 +62,7 @@ impl Evacuations {
                 routing.events.record(Category::Order, severity, Some(&shard), text);
             };
             report(Severity::Info, format!("evacuating {shard} at up to {rate} participants per second"));
+
             if let Err(why) = evacuate(&routing, &this.connector, &shard, rate).await {
                 this.states.lock().insert(shard.clone(), Err(why));
                 report(Severity::Warn, format!("the evacuation of {shard} has stopped: {why}"));
@@ -103,6 +105,7 @@ async fn evacuate(routing: &Routing, connector: &Connector, shard: &ShardName, r
     loop {
         tokio::time::sleep(SCAN_DELAY).await;
         let (replicas, participants) = replicas_and_tunnels(routing, shard);
+
         let mut rooms = Vec::new();
         for group in 0..=u8::MAX {
             routing.router.for_each_pin_of(group, routing.clock.now(), |key, view| {
@@ -110,6 +113,7 @@ async fn evacuate(routing: &Routing, connector: &Connector, shard: &ShardName, r
             });
             tokio::task::yield_now().await;
         }
+
         if rooms.is_empty() {
             match participants {
                 _ if replicas < replicas_at_start => return Err("a replica was lost, and may still hold calls"),
@@ -133,6 +137,7 @@ async fn evacuate(routing: &Routing, connector: &Connector, shard: &ShardName, r
             if source.operator.is_none() && source.discovery == ShardState::Ready {
                 return Err("the shard is no longer draining");
             }
+
             let view = routing.router.lookup(room, routing.clock.now());
             let Some(view) = view.filter(|view| view.pin.shard == *shard) else { continue };
             let size = f64::from(view.tunnels).max(mean_size);

@@ -88,6 +88,7 @@ impl Monitor {
         for (labels, count) in &self.series {
             state.routing.metrics.findings.with_label_values(labels).set(*count);
         }
+
         verdict
     }
 
@@ -212,6 +213,7 @@ pub(super) async fn show(
     let links = cluster.map_or(0, |cluster| cluster.view().members.iter().filter(|it| it.link.is_some()).count());
     let shards = state.routing.router.shards().iter().map(view).collect();
     let verdict = state.monitor.lock().evaluate(&state);
+
     Ok(Json(StatusView { verdict, ready: state.readiness.is_ready(), replicas: 1 + links, shards }))
 }
 

@@ -72,6 +72,7 @@ pub(in crate::admin) async fn show(
     let set = state.routing.router.shards();
     let shard = shard.map(|name| shards::find_name(&set, &name, StatusCode::NOT_FOUND)).transpose()?;
     let missing = |what: &str| ApiError::new(StatusCode::BAD_REQUEST, format!("this action requires {what}"));
+
     match order {
         Action::Drain | Action::Down | Action::Evacuate | Action::Ready | Action::Weight => {
             let name = shard.ok_or_else(|| missing("shard=NAME"))?;
@@ -97,10 +98,12 @@ pub(in crate::admin) async fn show(
             if order == Action::Move && to.is_none() {
                 return Err(missing("shard=NAME, the target shard"));
             }
+
             let view = state.routing.router.lookup(room.key, state.routing.clock.now());
             if view.is_none() && to.is_none() {
                 return Err(room.not_pinned());
             }
+
             let tunnels = view.as_ref().map_or(0, |view| view.tunnels);
             let participants = usize::try_from(tunnels).unwrap_or(usize::MAX);
             let at = view.as_ref().map(|view| &view.pin.shard);
@@ -137,6 +140,7 @@ fn describe_shard_override(
     let name = &shard.name;
     let rooms_move = pluralize(rooms as usize, "room moves", "rooms move");
     let no_shard_left = "No other shard accepts new rooms: until one does, new conferences are refused.";
+
     let mut text = Vec::new();
     match action {
         Action::Drain if rooms == 0 && people == 0 => {
@@ -171,6 +175,7 @@ fn describe_shard_override(
                 Some(state) => text.push(format!("The override for {name} ({}) is cleared.", state.as_str())),
                 None => text.push(format!("{name} has no override to clear; nothing changes.")),
             }
+
             let blocker = match (shard.health, shard.discovery) {
                 (ShardState::Down, _) => Some("its health checks are failing"),
                 (_, ShardState::Down) => Some("discovery reports it as down"),
@@ -186,6 +191,7 @@ fn describe_shard_override(
             }
         }
     }
+
     if action != Action::Ready && others == 0 {
         text.push(no_shard_left.into());
     }

@@ -83,15 +83,18 @@ pub(in crate::admin) async fn explain(
     let room = Room::resolve(&state, path_of(query.room.trim()))?.ok_or_else(|| {
         ApiError::new(StatusCode::BAD_REQUEST, "room must be a room name, such as tenant/room, or a room key")
     })?;
+
     let shards = state.routing.router.shards();
     let now = state.routing.clock.now();
     let found = state.routing.router.lookup(room.key, now);
     let router = &state.routing.router;
+
     let prefers = room.name.as_ref().and_then(|name| router.wish(room.key, name, &router.usual_releases(name), now));
     let candidates = router.candidates(room.key, prefers.as_ref());
     let pinned = found.as_ref().map(|view| &view.pin.shard);
     let preview = router.preview(room.key, now, || prefers.clone()).and_then(|id| shards.name(id)).cloned();
     let why = why(pinned, preview.as_ref(), &candidates, &shards);
+
     let members = state.routing.cluster.as_ref().map(|cluster| cluster.view().members.clone()).unwrap_or_default();
     Ok(Json(Explanation {
         key: room.key,
@@ -127,6 +130,7 @@ fn why(pinned: Option<&ShardName>, target: Option<&ShardName>, candidates: &[Can
             }
         }
     };
+
     match (pinned, target) {
         (None, None) => "not pinned, and no shard accepts new rooms".into(),
         (None, Some(to)) => format!("not pinned; {}", placed(to)),

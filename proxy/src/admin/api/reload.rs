@@ -34,8 +34,10 @@ pub(in crate::admin) async fn reload(State(state): State<AdminState>) -> Result<
         let message = "this process is shutting down or has been replaced by an upgrade, and did not reload";
         ApiError::new(StatusCode::SERVICE_UNAVAILABLE, message)
     };
+
     let (request, result) = oneshot::channel();
     state.reloads.as_ref().ok_or_else(unavailable)?.send(request).await.map_err(|_| unavailable())?;
+
     Ok(match result.await.map_err(|_| unavailable())? {
         Ok(warnings) if warnings.is_empty() => Json(json!({"applied": true})).into_response(),
         Ok(warnings) => Json(json!({"applied": true, "warnings": warnings})).into_response(),

@@ -94,6 +94,7 @@ pub(in crate::admin) async fn put(
     let room = Room::from_uri(&state, &uri)?;
     let shards = state.routing.router.shards();
     let shard = shards::find_name(&shards, &body.shard, StatusCode::UNPROCESSABLE_ENTITY)?;
+
     let now = state.routing.clock.now();
     let before = state.routing.router.lookup(room.key, now);
     let target = shards.by_name(shard.as_str()).filter(|target| !target.takes_rooms());
@@ -109,11 +110,13 @@ pub(in crate::admin) async fn put(
         );
         return Err(ApiError::new(StatusCode::CONFLICT, message));
     }
+
     let outcome = state.routing.pin(room.key, &shard).await?;
     let after = state.routing.router.shards();
     let id = after.by_name(shard.as_str()).map(|shard| shard.id);
     // Close tunnels only after the pin has changed, so that reconnecting clients find the new pin.
     let tunnels_closing = state.routing.tunnels.close_room(room.key, id);
+
     let (outcome, from) = match outcome {
         Outcome::Found => ("unchanged", None),
         Outcome::Made => {
@@ -125,12 +128,14 @@ pub(in crate::admin) async fn put(
             ("moved", after.name(from).cloned())
         }
     };
+
     tracing::info!(room = %room.key, %shard, outcome, tunnels_closing, "an operator pinned a room");
     let action = match &from {
         Some(from) => format!("moved room {} from {from} to {shard}", short_key(room.key)),
         None => format!("pinned room {} to {shard}", short_key(room.key)),
     };
     state.routing.events.record(Category::Order, Severity::Info, Some(&shard), format!("an operator {action}"));
+
     let view = state.routing.router.lookup(room.key, now).ok_or_else(|| room.not_pinned())?;
     Ok(Json(PutResponse { outcome, from, tunnels_closing, room: RoomView::new(room.key, view, &state) }))
 }
@@ -153,13 +158,16 @@ pub(in crate::admin) async fn delete(
     let room = Room::from_uri(&state, &uri)?;
     let now = state.routing.clock.now();
     let before = state.routing.router.lookup(room.key, now).ok_or_else(|| room.not_pinned())?;
+
     if !state.routing.unpin(room.key).await? {
         return Err(room.not_pinned());
     }
     let tunnels_closing = state.routing.tunnels.close_room(room.key, None);
+
     tracing::info!(room = %room.key, shard = %before.pin.shard, tunnels_closing, "an operator unpinned a room");
     let text = format!("an operator unpinned room {} from {}", short_key(room.key), before.pin.shard);
     state.routing.events.record(Category::Order, Severity::Info, Some(&before.pin.shard), text);
+
     Ok(Json(DeleteResponse { key: room.key, shard: before.pin.shard, tunnels_closing }))
 }
 
@@ -199,12 +207,14 @@ impl Room {
                 format!("a room name must not exceed {MAX_RAW_NAME} bytes"),
             ));
         }
+
         if let Some(key) = RoomKey::from_str(text)
             .ok()
             .filter(|&key| state.routing.router.lookup(key, state.routing.clock.now()).is_some())
         {
             return Ok(Some(Self { key, text: text.into(), name: None }));
         }
+
         let (tenant, room) = text.rsplit_once('/').unwrap_or(("", text));
         let name = RoomName::new(tenant, room);
         if name.room().is_empty() {

@@ -176,22 +176,26 @@ pub(in crate::admin) async fn order(
             return Err(ApiError::new(StatusCode::NOT_FOUND, message));
         }
     };
+
     let shard = find_name(&state.routing.router.shards(), &name, StatusCode::NOT_FOUND)?;
     let input = ShardInput::Operator { shard: shard.clone(), state: override_state };
     state.updates.publish(&state.routing.apply_override(input).await?);
     let after = state.routing.router.shards();
     let shard = after.by_name(shard.as_str()).ok_or_else(|| unknown_shard(&after, &name, StatusCode::NOT_FOUND))?;
+
     // Close tunnels only after the override is in effect, so that clients reconnect to another shard. Failed health
     // checks alone close no tunnels: a working tunnel may be the only service that an overloaded shard can still
     // provide.
     let tunnels_closing =
         if override_state == Some(ShardState::Down) { state.routing.tunnels.close_shard(shard.id) } else { 0 };
+
     tracing::info!(shard = %shard.name, order, tunnels_closing, "an operator changed a shard's state");
     let text = match tunnels_closing {
         0 => format!("an operator requested {order} for {}", shard.name),
         n => format!("an operator requested {order} for {}: closing {n} tunnels", shard.name),
     };
     state.routing.events.record(Category::Order, Severity::Info, Some(&shard.name), text);
+
     state.save_overrides().await;
     Ok(Json(ShardView::new(shard, &state)))
 }
@@ -214,11 +218,13 @@ pub(in crate::admin) async fn evacuate(
     let shard = shards.by_name(&name).ok_or_else(|| unknown_shard(&shards, &name, StatusCode::NOT_FOUND))?;
     evacuation::check_destination(&state.routing, &shard.name)
         .map_err(|why| ApiError::new(StatusCode::CONFLICT, format!("{name} cannot be evacuated: {why}")))?;
+
     // If discovery drains the shard, an override would outlive it and affect the next shard of that name.
     let Json(view) = match (shard.operator, shard.discovery) {
         (None, ShardState::Ready) => order(State(state.clone()), Path((name, "drain".into()))).await?,
         _ => Json(ShardView::new(shard, &state)),
     };
+
     state.evacuations.start(&state.routing, shard.name.clone(), rate);
     Ok(Json(ShardView { evacuating: true, evacuation_error: None, ..view }))
 }
@@ -241,6 +247,7 @@ pub(in crate::admin) async fn put_weight(
         let message = format!("weight must be 0 to {MAX_WEIGHT}, not {weight}");
         return Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, message));
     }
+
     set_weight(&state, &name, Some(weight)).await
 }
 
@@ -258,12 +265,14 @@ async fn set_weight(state: &AdminState, name: &str, weight: Option<u16>) -> Resu
     state.updates.publish(&state.routing.apply_override(input).await?);
     let after = state.routing.router.shards();
     let shard = after.by_name(shard.as_str()).ok_or_else(|| unknown_shard(&after, name, StatusCode::NOT_FOUND))?;
+
     tracing::info!(shard = %shard.name, weight, "an operator changed a shard's weight");
     let text = match weight {
         Some(weight) => format!("an operator set the weight of {} to {weight}", shard.name),
         None => format!("an operator restored the configured weight of {}", shard.name),
     };
     state.routing.events.record(Category::Order, Severity::Info, Some(&shard.name), text);
+
     state.save_overrides().await;
     Ok(Json(ShardView::new(shard, state)))
 }

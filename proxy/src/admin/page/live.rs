@@ -63,9 +63,11 @@ impl Live {
     pub(in crate::admin) async fn run(state: AdminState) {
         let mut tick = interval(Duration::from_secs(1));
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             tick.tick().await;
             state.routing.events.flush();
+
             let live = &state.live;
             let mut sent = live.sent();
             let update = sent.next_update(&state);
@@ -101,6 +103,7 @@ impl Sent {
         let view = PageView::new(state);
         let before = std::mem::replace(&mut self.at_ms, state.routing.clock.now().0);
         let seconds = Duration::from_millis(self.at_ms.saturating_sub(before)).as_secs_f64();
+
         let mut text = format!("{{\"at\":{}", self.at_ms);
         if self.ticks.is_multiple_of(SAMPLE_INTERVAL_SECS) {
             self.trends.sample(view.shards.iter().map(|shard| (&shard.name, shard.rooms)));
@@ -108,6 +111,7 @@ impl Sent {
             push_field(&mut text, "sample", &json_of(&self.trends.latest()));
         }
         self.ticks += 1;
+
         push_if_changed(&mut text, "verdict", &mut self.verdict, json_of(&view.verdict));
         push_if_changed(&mut text, "own", &mut self.own, json_of(&view.own));
         push_if_changed(&mut text, "members", &mut self.members, json_of(&view.members));
@@ -115,10 +119,12 @@ impl Sent {
         push_if_changed(&mut text, "relays", &mut self.relays, json_of(&view.relays));
         push_if_changed(&mut text, "certificates", &mut self.certificates, json_of(&view.certificates));
         push_if_changed(&mut text, "refused_reload", &mut self.refused_reload, json_of(&view.refused_reload));
+
         let shards = self.shards(state, view.shards, seconds);
         if !shards.is_empty() {
             push_field(&mut text, "shards", &json_array(shards.iter().map(String::as_str)));
         }
+
         let gone: Vec<_> = {
             let set = state.routing.router.shards();
             self.shards.extract_if(.., |name, _| set.by_name(name.as_str()).is_none()).map(|(name, _)| name).collect()
@@ -126,11 +132,13 @@ impl Sent {
         if !gone.is_empty() {
             push_field(&mut text, "gone", &json_of(&gone));
         }
+
         let events = state.routing.events.after(self.event);
         if let Some(last) = events.last() {
             self.event = last.id;
             push_field(&mut text, "events", &json_of(&events));
         }
+
         text.push('}');
         text
     }
@@ -145,17 +153,20 @@ impl Sent {
                     std::array::from_fn(|each| per_second(last.totals[each], row.counted[each], seconds));
                 (row.rate, row.errors, row.traffic) = (rate, errors, traffic.round());
             }
+
             let drained = row.state == ShardState::Draining && row.rooms == 0 && row.people == 0;
             if drained && last.is_some_and(|last| !last.drained) {
                 let text = format!("{} is drained: it has no rooms and no connections", row.name);
                 state.routing.events.record(Category::Shard, Severity::Good, Some(&row.name), text);
             }
+
             let text = json_of(&row);
             if last.is_none_or(|last| last.text != text) {
                 changed_rows.push(text.clone());
             }
             self.shards.insert(row.name, SentShard { text, totals: row.counted, drained });
         }
+
         changed_rows
     }
 
@@ -164,6 +175,7 @@ impl Sent {
         let mut events = state.routing.events.after(0);
         events.retain(|event| event.id <= self.event);
         let events = &events[events.len().saturating_sub(INITIAL_EVENTS)..];
+
         let mut text = format!("{{\"full\":true,\"at\":{},\"every_s\":{SAMPLE_INTERVAL_SECS}", self.at_ms);
         push_field(&mut text, "verdict", &self.verdict);
         push_field(&mut text, "own", &self.own);
@@ -175,6 +187,7 @@ impl Sent {
         push_field(&mut text, "shards", &json_array(self.shards.values().map(|shard| shard.text.as_str())));
         push_field(&mut text, "trends", &json_of(self.trends.all()));
         push_field(&mut text, "events", &json_of(&events));
+
         text.push('}');
         text
     }

@@ -17,6 +17,7 @@ pub(super) fn tables(view: &PageView) -> String {
         let _ =
             write!(html, "<div class=\"notice\">The last configuration reload was refused.<pre>{error}</pre></div>");
     }
+
     let _ = write!(
         html,
         "<p>Rooms: {} (limit {}). {}</p><section class=\"card\"><table><thead><tr><th>Shard</th><th>State</th>\
@@ -40,6 +41,7 @@ pub(super) fn tables(view: &PageView) -> String {
         );
     }
     html.push_str("</tbody></table></section>");
+
     if !view.members.is_empty() {
         html.push_str("<section class=\"card\"><table><thead><tr><th>Replica</th><th>State</th><th class=\"n\">Lag</th></tr></thead><tbody>");
         for member in &view.members {
@@ -53,6 +55,7 @@ pub(super) fn tables(view: &PageView) -> String {
         }
         html.push_str("</tbody></table></section>");
     }
+
     if let Some(media) = &view.media {
         html.push_str("<section class=\"card\"><table><thead><tr><th>Bridge</th><th class=\"n\">Open flows</th></tr></thead><tbody>");
         for bridge in &media.bridges {
@@ -65,6 +68,7 @@ pub(super) fn tables(view: &PageView) -> String {
         }
         html.push_str("</tbody></table></section>");
     }
+
     if !view.relays.is_empty() {
         html.push_str(
             "<section class=\"card\"><table><thead><tr><th>Relayed to</th><th class=\"n\">Open</th>\
@@ -84,6 +88,7 @@ pub(super) fn tables(view: &PageView) -> String {
         }
         html.push_str("</tbody></table></section>");
     }
+
     if !view.certificates.is_empty() {
         html.push_str(
             "<section class=\"card\"><table><thead><tr><th>Certificate</th><th>Expires</th></tr></thead><tbody>",
@@ -102,6 +107,7 @@ pub(super) fn tables(view: &PageView) -> String {
         }
         html.push_str("</tbody></table></section>");
     }
+
     html
 }
 

@@ -134,6 +134,7 @@ impl PageView {
                 counted: running_totals(&counters),
             }
         };
+
         Self {
             verdict: state.monitor.lock().evaluate(state),
             own: ProcessStatus {

@@ -131,10 +131,12 @@ pub(in crate::admin) async fn list(
     if query.search.as_ref().is_some_and(|text| text.len() > MAX_SEARCH_BYTES) {
         return Err(ApiError::new(StatusCode::BAD_REQUEST, format!("search must not exceed {MAX_SEARCH_BYTES} bytes")));
     }
+
     let shard = match query.shard {
         Some(name) => Some(shards::find_name(&state.routing.router.shards(), &name, StatusCode::BAD_REQUEST)?),
         None => None,
     };
+
     let list = state
         .scan(move |state| {
             let search = query.search.map(|text| Search::new(state, text.trim()));
@@ -167,6 +169,7 @@ impl Search {
         if let Ok(Some(room)) = Room::resolve(state, text) {
             keys.insert(room.key);
         }
+
         let digits = text.len();
         let hex = (1..=32).contains(&digits) && text.bytes().all(|b| b.is_ascii_hexdigit());
         let prefix = u128::from_str_radix(text, 16).ok().filter(|_| hex).map(|prefix| (prefix, 4 * digits));
@@ -191,11 +194,13 @@ fn page(
     let mut first = BinaryHeap::with_capacity(limit);
     let (mut total, mut more) = (0, false);
     let now = state.routing.clock.now();
+
     state.routing.router.for_each_pin(now, |key, view| {
         if !filter(key, &view) {
             return;
         }
         total += 1;
+
         let cursor = PageCursor { rank: sort.rank(&view), key };
         if after.is_some_and(|after| cursor <= after) {
             return;
@@ -204,6 +209,7 @@ fn page(
             first.push(cursor);
             return;
         }
+
         more = true;
         // In a large table, nearly all rooms sort after the last entry of the page, so they need only this comparison
         // and do not change the heap.
@@ -213,6 +219,7 @@ fn page(
             *last = cursor;
         }
     });
+
     let cursors = first.into_sorted_vec();
     let next = cursors.last().copied().filter(|_| more);
     // Look each room up again, and omit pins that were removed since the scan.
