@@ -271,7 +271,8 @@ pub(crate) async fn serve(
     let is_loopback = listener.local_addr().ok().is_none_or(|address| address.ip().to_canonical().is_loopback());
     let state = AdminState { is_loopback, ..state };
 
-    let (page_state, live) = (state.clone(), state.live.clone());
+    let page_state = state.clone();
+    let live = state.live.clone();
     let page_updates = TASKS.restarting("status page", move || Live::run(page_state.clone()));
     let handed_over = async move {
         handed_over.await;

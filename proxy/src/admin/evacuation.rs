@@ -55,7 +55,8 @@ impl Evacuations {
             return;
         }
 
-        let (this, routing) = (Arc::clone(self), Arc::clone(routing));
+        let this = Arc::clone(self);
+        let routing = Arc::clone(routing);
         tokio::spawn(async move {
             let report = |severity, text: String| {
                 tracing::info!(%shard, "{text}");

@@ -77,8 +77,8 @@ pub(in crate::admin) async fn show(
         Action::Drain | Action::Down | Action::Evacuate | Action::Ready | Action::Weight => {
             let name = shard.ok_or_else(|| missing("shard=NAME"))?;
             let shard = set.by_name(name.as_str()).ok_or_else(|| missing("shard=NAME"))?;
-            let (rooms, participants) =
-                (state.routing.router.rooms_on(shard.id), shards::participants_on(&state, shard));
+            let rooms = state.routing.router.rooms_on(shard.id);
+            let participants = shards::participants_on(&state, shard);
             let others = set.iter().filter(|other| other.id != shard.id && other.takes_rooms()).count();
 
             let effect = describe_move(&state, None, &name, None);

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use super::ApiError;
 use crate::admin::AdminState;
 
-/// A request to the main loop for a reload, in the form of the channel for its result, which has the warnings.
+/// A request to the main loop for a reload. It is the channel for the result, which on success lists the warnings.
 pub(crate) type ReloadRequest = oneshot::Sender<Result<Vec<String>, RefusedReload>>;
 
 /// A reload that changed nothing. A file is applied completely or not at all, because a partly applied configuration is

@@ -208,10 +208,10 @@ impl Room {
             ));
         }
 
-        if let Some(key) = RoomKey::from_str(text)
+        let pinned_key = RoomKey::from_str(text)
             .ok()
-            .filter(|&key| state.routing.router.lookup(key, state.routing.clock.now()).is_some())
-        {
+            .filter(|&key| state.routing.router.lookup(key, state.routing.clock.now()).is_some());
+        if let Some(key) = pinned_key {
             return Ok(Some(Self { key, text: text.into(), name: None }));
         }
 

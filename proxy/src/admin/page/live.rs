@@ -151,7 +151,9 @@ impl Sent {
             if let Some(last) = last.filter(|_| seconds > 0.0) {
                 let [rate, errors, traffic] =
                     std::array::from_fn(|each| per_second(last.totals[each], row.counted[each], seconds));
-                (row.rate, row.errors, row.traffic) = (rate, errors, traffic.round());
+                row.rate = rate;
+                row.errors = errors;
+                row.traffic = traffic.round();
             }
 
             let drained = row.state == ShardState::Draining && row.rooms == 0 && row.people == 0;

@@ -171,8 +171,9 @@ impl Search {
         }
 
         let digits = text.len();
-        let hex = (1..=32).contains(&digits) && text.bytes().all(|b| b.is_ascii_hexdigit());
-        let prefix = u128::from_str_radix(text, 16).ok().filter(|_| hex).map(|prefix| (prefix, 4 * digits));
+        let is_hex = (1..=32).contains(&digits) && text.bytes().all(|b| b.is_ascii_hexdigit());
+        let prefix = u128::from_str_radix(text, 16).ok().filter(|_| is_hex).map(|prefix| (prefix, 4 * digits));
+
         Self { keys, prefix, match_all: text.is_empty() }
     }
 
@@ -192,7 +193,8 @@ fn page(
     after: Option<PageCursor>,
 ) -> RoomList {
     let mut first = BinaryHeap::with_capacity(limit);
-    let (mut total, mut more) = (0, false);
+    let mut total = 0;
+    let mut more = false;
     let now = state.routing.clock.now();
 
     state.routing.router.for_each_pin(now, |key, view| {
