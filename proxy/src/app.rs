@@ -60,6 +60,7 @@ pub(crate) fn run(start: Start, extensions: Extensions) -> bool {
             return false;
         }
     };
+
     run_until_stopped(start, extensions, log).inspect_err(|error| tracing::error!("{error:#}")).is_ok()
 }
 
@@ -69,9 +70,12 @@ fn run_until_stopped(start: Start, extensions: Extensions, log: LogHandle) -> an
         runtime.worker_threads(start.config.threads);
     }
     let runtime = runtime.enable_all().thread_name("roompin").build().context("failed to start the async runtime")?;
+
     TASKS.start_watchdog(notify::liveness_failed).context("failed to start the watchdog thread")?;
     runtime.spawn(async { TASKS.monitor("main runtime").heartbeat().await });
+
     let result = runtime.block_on(TASKS.run("main loop", Box::pin(serve(start, extensions, log))));
+
     // Do not wait for the remaining tasks, because the drain period is over.
     runtime.shutdown_background();
     result.context("the main loop panicked")?
@@ -81,11 +85,13 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
     let mut signals = Signals::listen()?;
     capacity::raise_file_limit();
     let capacity = capacity::fit(&mut start.config);
+
     let base = Base::new(&start.config)?;
     let mut bound = Bound::bind(&start, &base).await?;
     let Start { path, config, .. } = start;
     let snapshots = bound.load_table(&config, &base).await?;
     let mut parts = Components::start(&config, extensions, &base, bound, snapshots, capacity).await?;
+
     tokio::select! {
         () = parts.find_shards(&config, &base) => {}
         _ = signals.stop_signal() => {
@@ -96,6 +102,7 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
             return Ok(());
         }
     }
+
     parts.take_over(&config, &base).await?;
     let Serving { connections, ports, generation, close, shutting_down: leave, close_idle: hurry } =
         parts.accept(&config).await?;
@@ -113,6 +120,7 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
         reloads,
         ..
     } = parts;
+
     let socket_path = config.upgrade.as_ref().map(|upgrade| upgrade.socket.clone());
     let (room_key, state) = (base.room_key(), admin.state.clone());
     let mut reloader = Reloader {
@@ -128,12 +136,15 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
         acme: parts.acme,
         media: parts.media_router,
     };
+
     let hand_over = HandOver { shared: shared.clone(), room_key, ports, membership, snapshots, generation };
     let mut main_loop = MainLoop::new(hand_over, socket);
     let stop_reason = main_loop.run(&mut signals, &mut reloader, reloads).await;
+
     if let Some(acme) = &reloader.acme {
         acme.stop();
     }
+
     let shutdown_config = reloader.config.shutdown.clone();
     let cluster = shared.routing.cluster.clone();
     match stop_reason {
@@ -146,6 +157,7 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
                 }
                 None => urgent,
             };
+
             // Stop keep-alive as soon as the drain delay starts: a load balancer moves a client only when its
             // connection closes.
             leave.send_replace(true);
@@ -153,9 +165,11 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
             if let Some(cluster) = &cluster {
                 cluster.leave().await;
             }
+
             let graceful_shutdown =
                 GracefulShutdown { shared, connections, close, close_idle: hurry, ports: main_loop.release_ports() };
             graceful_shutdown.drain(&shutdown_config, urgent, &mut signals).await;
+
             if let Some(cluster) = cluster {
                 // Leave the cluster last, so that this replica responds to its peers and its tunnels are counted
                 // throughout the drain.
@@ -170,9 +184,11 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
             if let Some(media) = reloader.media.take() {
                 media.stop().await;
             }
+
             // Wait for the workers to stop accepting, because a worker may have accepted a connection that it has not
             // counted yet.
             close.closed().await;
+
             let window = reloader.config.upgrade.as_ref().map_or(Duration::ZERO, |upgrade| upgrade.window);
             let socket = socket_path.unwrap_or_default();
             let old = OldProcess {

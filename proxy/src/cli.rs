@@ -171,6 +171,7 @@ fn execute(
             return if error.use_stderr() { ExitCode::from(EXIT_USAGE) } else { ExitCode::SUCCESS };
         }
     };
+
     let (file, task) = match command {
         Command::Run(Run { file, advertise, upgrade }) => (file.path(), Task::Run { advertise, upgrade }),
         Command::Check(file) => (file.path(), Task::Check),
@@ -197,6 +198,7 @@ fn execute(
             return ExitCode::SUCCESS;
         }
     };
+
     let Checked { loaded: Loaded { config, warnings }, extensions, systemd_defaults } = match Checked::load(&file) {
         Ok(checked) => checked,
         Err(errors) => {

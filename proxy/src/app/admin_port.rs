@@ -50,6 +50,7 @@ impl AdminPort {
         if handed_over && tokio::time::timeout(CLOSE_TIMEOUT, &mut task).await.is_ok() {
             return;
         }
+
         self.done.send_replace(true);
         let _ = tokio::time::timeout(CLOSE_TIMEOUT, task).await;
     }

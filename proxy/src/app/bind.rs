@@ -45,11 +45,13 @@ impl Base {
         let metrics = Arc::new(Metrics::new());
         metrics.set_haproxy_names(config.haproxy_names.clone());
         metrics.watch_runtime("main", tokio::runtime::Handle::current());
+
         let hasher = match &config.rooms.key_file {
             Some(file) => KeyHasher::new(&secret::read(file).context("rooms.key_file")?),
             None => KeyHasher::default(),
         };
         let hasher = hasher.with_tenant_in_key(config.rooms.tenant_in_key);
+
         let replica = ReplicaId(DeciderId(rand::random()).automatic().0);
         let router = Arc::new(Router::new(RouterSettings {
             ttl: config.rooms.ttl,
@@ -59,6 +61,7 @@ impl Base {
             restored_hold: RESTORED_PIN_TTL,
         }));
         router.set_rules(Arc::clone(&config.rooms.prefer));
+
         Ok(Self { clock, metrics, events: Events::new(clock), hasher, replica, router })
     }
 
@@ -87,18 +90,21 @@ impl Bound {
     pub(super) async fn bind(start: &Start, base: &Base) -> anyhow::Result<Self> {
         let Start { config, advertise, upgrade, .. } = start;
         let mut takeover = Takeover::begin(config.upgrade.as_ref(), *upgrade, base.room_key()).await?;
+
         let freebind = config.front.freebind;
         let mut port = |role, address: SocketAddr, label: &str| {
             takeover.port(role, address, freebind).map_err(|error| bind_error(error, &format!("{label}{address}")))
         };
         let admin = port(Role::Admin, config.admin.address, "the admin port ")?;
         let front = config.listen.iter().map(|&address| port(Role::Front, address, "")).collect::<Result<_, _>>()?;
+
         // Load certificates before the takeover, so that an unreadable certificate cannot abort an upgrade halfway.
         let tls = match &config.tls {
             Some(settings) => Some(Arc::new(Tls::new(settings, Arc::clone(&base.metrics)).context("tls")?)),
             None => None,
         };
         let acme = acme::Settings::of(config).map_err(anyhow::Error::msg)?;
+
         let mesh = match &config.cluster {
             Some(cluster) => {
                 let listener = port(Role::Mesh, cluster.listen, "the mesh port ")?;
@@ -108,6 +114,7 @@ impl Bound {
             }
             None => None,
         };
+
         // HAProxy peering rules out an in-place upgrade: the new process would have to replicate HAProxy's rooms to the
         // other replicas before it has replaced the old process in the cluster.
         if takeover.is_some() && config.haproxy.is_some() {
@@ -119,11 +126,13 @@ impl Bound {
             Some(haproxy) => Some(common::net::listen_with(haproxy.listen, freebind).context("haproxy.listen")?),
             None => None,
         };
+
         let media = config.media.as_ref().map(|media| {
             let bound = MediaPort::bind(media, workers::count(config.threads), freebind, takeover.is_some());
             bound.map_err(|error| bind_error(error, &format!("the media port {}", media.listen)))
         });
         let media = media.transpose()?;
+
         let socket = takeover.socket(config.upgrade.as_ref()).context("upgrade.socket")?;
         Ok(Self { takeover, admin, front, tls, acme, mesh, haproxy, media, socket })
     }
@@ -132,6 +141,7 @@ impl Bound {
     /// writer, if configured.
     pub(super) async fn load_table(&mut self, config: &Config, base: &Base) -> anyhow::Result<Option<Snapshots>> {
         self.takeover.take_table(&base.router, base.clock).await?;
+
         let (room_key, metrics) = (base.hasher.fingerprint(), &base.metrics);
         let Some(settings) = &config.snapshot else { return Ok(None) };
         let (path, router) = (&settings.path, &base.router);
@@ -140,6 +150,7 @@ impl Bound {
             snapshot::restore(path, router, room_key, config.rooms.max_pins, base.clock, metrics);
             overrides.restore(base.clock.now()).await;
         }
+
         let writer = SnapshotWriter::new(path.clone(), room_key, Arc::clone(router), base.clock, Arc::clone(metrics));
         Ok(Some(Snapshots::new(writer, overrides, settings.interval)))
     }

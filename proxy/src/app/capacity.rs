@@ -52,6 +52,7 @@ pub(super) fn fit(config: &mut Config) -> Capacity {
         tracing::warn!("upstream.pool_size reduced to {max_pool}, a quarter of the open files or of the local ports");
         config.upstream.pool_size = max_pool;
     }
+
     Capacity {
         files: fit_files(config, files),
         connections: config.front.max_connections as u64,
@@ -74,6 +75,7 @@ fn fit_memory(config: &mut Config, available: u64) -> u64 {
         tracing::warn!("front.memory has no effect, because the process is limited to {} MiB", available >> 20);
     }
     let memory = configured.min(available);
+
     let max_pins = usize::try_from(memory / 4 / PIN_BYTES).unwrap_or(usize::MAX);
     if config.rooms.max_pins > max_pins && !config.shards.is_empty() {
         if config.rooms.max_pins == defaults::MAX_PINS {
@@ -83,6 +85,7 @@ fn fit_memory(config: &mut Config, available: u64) -> u64 {
             tracing::warn!("rooms.max_pins may require more than a quarter of the process's {} MiB", memory >> 20);
         }
     }
+
     memory
 }
 
@@ -97,6 +100,7 @@ fn fit_files(config: &mut Config, file_limit: u64) -> u64 {
             flows + RESERVED_FILES
         );
     }
+
     let others = flows.min(file_limit / 3) + config.upstream.pool_size.saturating_sub(defaults::POOL_SIZE) as u64;
     if !config.listen.is_empty() {
         fit_front(&mut config.front, file_limit, others);
@@ -117,6 +121,7 @@ fn fit_front(front: &mut Front, file_limit: u64, others: u64) {
     if file_limit >= need {
         return;
     }
+
     if wanted == defaults::MAX_CONNECTIONS {
         let fitting = client_files(file_limit, others) / 2;
         front.max_connections = usize::try_from(fitting).unwrap_or(wanted).max(1);

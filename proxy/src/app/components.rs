@@ -74,11 +74,14 @@ pub(super) fn watch_shards(
 ) -> anyhow::Result<(DiscoveryHandle, ProberHandle, Connector)> {
     let (inputs, inbox) = mpsc::channel(INPUT_QUEUE_CAPACITY);
     tokio::spawn(TASKS.essential("shard updates", updates.clone().run(inbox, base.clock)));
+
     let discovery = Discovery::spawn(&config.shards, inputs.clone(), updates::awaiting_discovery(events, updates));
     let health_events = updates::probe_events(&base.router, &base.metrics);
+
     let connector = Connector::default();
     connector.set(ClientTls::from_shards(&config.shards).map_err(anyhow::Error::msg)?);
     connector.set_send_proxy(config.shards.send_proxy);
+
     let watched = updates.watch();
     let prober = Prober::spawn(
         &config.probes,
@@ -89,6 +92,7 @@ pub(super) fn watch_shards(
         failure_reports.clone(),
         connector.clone(),
     );
+
     Ok((discovery, prober, connector))
 }
 
@@ -160,6 +164,7 @@ pub(super) fn start_workers(config: &Config, base: &Base) -> anyhow::Result<Arc<
 pub(super) fn spawn_maintenance(shared: &Arc<ProxyState>) {
     let (maintained, started) = (Arc::clone(shared), Instant::now());
     tokio::spawn(TASKS.restarting("housekeeping", move || housekeeping::run(Arc::clone(&maintained), started)));
+
     let with_lists = Arc::clone(shared);
     tokio::spawn(TASKS.restarting("list reload", move || list_reload::run(Arc::clone(&with_lists))));
 }

@@ -36,6 +36,7 @@ pub(super) async fn join(
         cluster: routing.cluster.clone(),
         events: routing.events.clone(),
     };
+
     let handle = haproxy::start(parts, listener);
     // This runs once per process, so `set` cannot fail. The admin API shows the peers during the wait.
     let _ = routing.haproxy.set(handle.clone());

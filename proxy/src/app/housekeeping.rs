@@ -23,6 +23,7 @@ pub(super) async fn run(shared: Arc<ProxyState>, started: Instant) {
     let (mut measurement, meter) = (ticks(MEMORY_INTERVAL), memory::Meter::new());
     let mut reported = log::dropped();
     let mut scanned = scan_slot(shared.routing.clock.now());
+
     loop {
         tokio::select! {
             _ = tick.tick() => {
@@ -31,11 +32,13 @@ pub(super) async fn run(shared: Arc<ProxyState>, started: Instant) {
                     tracing::warn!(lines = dropped - reported, "dropped log lines because the log reader is too slow");
                     reported = dropped;
                 }
+
                 shared.routing.clock.follow();
                 let settings = shared.settings.load();
                 shared.tunnels.tick(started.elapsed(), settings.tunnels.idle, settings.relays.idle);
                 shared.pools.iter().for_each(|pool| pool.sweep(settings.upstream.pool_idle));
                 shared.budgets.tick(&shared.routing.router.shards(), std::time::Instant::now());
+
                 let local_errors = &shared.metrics.budgets.local_errors;
                 local_errors.inc_by(local_error::count() - local_errors.get());
             }

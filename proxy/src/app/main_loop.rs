@@ -60,6 +60,7 @@ impl MainLoop {
         mut reloads: mpsc::Receiver<ReloadRequest>,
     ) -> StopReason {
         self.open();
+
         loop {
             tokio::select! {
                 action = signals.next() => match action {
@@ -142,6 +143,7 @@ impl MainLoop {
             let reply = result.map_or_else(|refused| Message::No(refused.error), |_| Message::Reloaded);
             return self.reply_to_operators(&reply).await;
         }
+
         self.start_new_process().await;
     }
 
@@ -179,6 +181,7 @@ impl MainLoop {
         let pid = u32::try_from(pid).unwrap_or(0);
         notify::main_process(pid);
         self.reply_to_operators(&Message::Done { pid }).await;
+
         self.hand_over.shared.tunnels.old_processes.release();
         // Close the duplicated sockets. They would keep the ports listening after the new process has exited.
         self.hand_over.ports = Sockets::default();
@@ -200,10 +203,12 @@ impl MainLoop {
     async fn abort_upgrade(&mut self, why: &str) {
         self.hand_over.shared.metrics.upgrade.failures.inc();
         tracing::error!("upgrade failed, this process continues to serve: {why}");
+
         if let Some(new_process) = self.new_process.take() {
             new_process.kill();
         }
         self.hand_over.roll_back().await;
+
         self.reply_to_operators(&Message::No(why.to_owned())).await;
         self.reopen();
     }

@@ -54,10 +54,12 @@ impl OldProcess {
             tunnels, connections, window = ?self.window,
             "handed over: this process serves its existing connections until they close"
         );
+
         let (shared, mut link, socket, room_key) =
             (Arc::clone(&self.shared), Some(link), self.socket.clone(), self.room_key);
         let start = move || maintain_link(Arc::clone(&shared), link.take(), socket.clone(), room_key);
         let link_task = tokio::spawn(TASKS.restarting("upgrade link", start));
+
         if !self.wait(signals).await {
             self.close_idle.send_replace(true);
             tracing::info!(
@@ -72,6 +74,7 @@ impl OldProcess {
                 _ = signals.stop_signal() => tracing::warn!("received a second stop signal, exiting immediately"),
             }
         }
+
         link_task.abort();
         match self.connections.open() {
             0 => tracing::info!("old process has no connections left"),
@@ -85,6 +88,7 @@ impl OldProcess {
         let end = Instant::now() + self.window;
         let mut log_tick = tokio::time::interval_at(Instant::now() + LOG_INTERVAL, LOG_INTERVAL);
         log_tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             tokio::select! {
                 () = self.all_closed() => return true,
@@ -117,6 +121,7 @@ impl OldProcess {
 /// Maintains a link to the active process, and starts a replacement if that process has crashed.
 async fn maintain_link(shared: Arc<ProxyState>, mut next: Option<UnixStream>, socket: PathBuf, room_key: u64) {
     let (mut delay, mut since) = (REPLACEMENT_DELAY[0], Instant::now());
+
     loop {
         if let Some(stream) = next.take() {
             if let Err(error) = link::follow_new(stream, &shared).await {
@@ -125,6 +130,7 @@ async fn maintain_link(shared: Arc<ProxyState>, mut next: Option<UnixStream>, so
             }
             since = Instant::now();
         }
+
         match connect_to_active(&socket, room_key).await {
             Ok(stream) => next = Some(stream),
             // A process that shuts down cleanly removes its socket and must not be replaced. Only a refused connection
@@ -151,6 +157,7 @@ async fn connect_to_active(socket: &std::path::Path, room_key: u64) -> std::io::
     if !socket::is_same_user(&stream) {
         return Err(std::io::Error::other("the upgrade socket belongs to another user"));
     }
+
     wire::send(&mut stream, &hello(Intent::Bond, room_key)).await?;
     Ok(stream)
 }

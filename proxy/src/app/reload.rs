@@ -73,6 +73,7 @@ impl Reloader {
             Ok(new) => self.replace(new).await,
             Err(refused) => Err(refused),
         };
+
         self.shared.metrics.config_reloaded(result.is_ok());
         self.admin.set_refused_reload(result.as_ref().err());
         let events = &self.shared.routing.events;
@@ -89,6 +90,7 @@ impl Reloader {
                 );
             }
         }
+
         result
     }
 
@@ -102,14 +104,17 @@ impl Reloader {
                  without applying it."
             ),
         };
+
         let path = self.path.clone();
         let loaded = TASKS.file_io("configuration reload", move || Checked::load(&path)).await;
         let Checked { mut loaded, extensions, .. } =
             loaded.map_err(|error| fixable(error.to_string()))?.map_err(|errors| fixable(errors.to_string()))?;
+
         let warnings: Vec<_> = loaded.warnings.iter().map(|warning| format!("{file}:{warning}")).collect();
         for warning in &warnings {
             tracing::warn!("{warning}");
         }
+
         let capacity = super::capacity::fit(&mut loaded.config);
         let config = loaded.config;
         renames::check(&self.config.shards, &config.shards, &self.shared.routing.router)?;
@@ -129,22 +134,26 @@ impl Reloader {
             let restart_required = fields.map(|(field, _)| field.to_owned()).collect();
             return Err(RefusedReload { error: needs_restart.join("\n"), advice, restart_required });
         }
+
         // The secret files were just validated, but may have been removed since.
         let token = config.admin.token_file.as_deref().map(secret::read_token).transpose();
         let token = token.map_err(|error| fixable(format!("admin.token_file {error}")))?;
         let keys = config.cluster.as_ref().map(Keys::load).transpose();
         let keys = keys.map_err(|(field, error)| fixable(format!("{field} {error}")))?;
         let client_tls = ClientTls::from_shards(&config.shards).map_err(fixable)?;
+
         let copy = config.clone();
         let jitsi = extensions.jitsi.clone();
         let settings = TASKS.file_io("configuration reload", move || Settings::of(&copy, jitsi.as_ref())).await;
         let settings = settings.map_err(|error| fixable(error.to_string()))?.map_err(fixable)?;
         let acme = acme::Settings::of(&config).map_err(fixable)?;
+
         Ok(LoadedConfig { config, extensions, warnings, token, keys, client_tls, settings, acme, capacity })
     }
 
     async fn replace(&mut self, new: LoadedConfig) -> Result<Vec<String>, RefusedReload> {
         let LoadedConfig { config, extensions, warnings, token, keys, client_tls, settings, acme, capacity } = new;
+
         // This is the last step that can fail and the first that takes effect, which keeps the reload atomic.
         if let (Some(tls), Some(settings)) = (self.tls.clone(), config.tls.clone()) {
             let advice = "Correct this and reload again.".into();
@@ -156,21 +165,25 @@ impl Reloader {
                 restart_required: Vec::new(),
             })?;
         }
+
         self.shared.budgets.set_capacity(capacity);
         self.shared.connector.set(client_tls);
         self.shared.connector.set_send_proxy(config.shards.send_proxy);
         self.shared.settings.store(Arc::new(settings));
         self.shared.modules.configure(&config, &extensions);
         self.admin.meeting_check.configure(extensions.jitsi.clone(), &self.shared.routing);
+
         if self.config.shards.tls != config.shards.tls || self.config.shards.send_proxy != config.shards.send_proxy {
             // Close pooled connections, because they were opened with the old settings.
             self.shared.pools.iter().for_each(|pool| pool.sweep(Duration::ZERO));
         }
+
         self.admin.set_token(token.as_deref());
         let mesh = self.shared.routing.cluster.as_ref().and_then(ClusterHandle::mesh);
         if let (Some(mesh), Some(keys)) = (mesh, keys) {
             mesh.set_keys(keys);
         }
+
         self.apply_settings(config, &extensions).await;
         // This comes last, so that the listeners respond to challenges for new domains before an order starts.
         if let Some(handle) = &self.acme {
@@ -183,25 +196,30 @@ impl Reloader {
         if let Err(error) = self.log.set(&new.log) {
             tracing::error!("log: {error}");
         }
+
         self.shared.routing.router.set_rules(Arc::clone(&new.rooms.prefer));
         self.admin.configure(&new, extensions);
         self.shared.metrics.relays.configure(&new);
         self.shared.routing.router.set_limits(new.rooms.ttl, new.rooms.max_pins);
+
         if let (Some(cluster), Some(handle)) = (&new.cluster, &self.shared.routing.cluster)
             && let Some(mesh) = handle.mesh()
         {
             mesh.set_peers(cluster.peers.clone(), cluster.servers.clone());
             handle.set_claim_timeout(cluster.claim_timeout).await;
         }
+
         self.shared.metrics.set_haproxy_names(new.haproxy_names.clone());
         self.prober.replace_with_ports(&new.probes, extensions.probe_ports);
         // Update the shard registry after reconfiguring the health checks, so that late results from a disabled health
         // check are ignored.
         self.updates.publish(&self.shared.routing.router.set_registry(registry_settings(&new.probes)));
+
         self.discovery.replace(&new.shards).await;
         if let (Some(router), Some(media)) = (&self.media, &new.media) {
             router.replace(media);
         }
+
         self.config = new;
     }
 }

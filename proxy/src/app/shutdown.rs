@@ -118,10 +118,12 @@ impl GracefulShutdown {
         let (delay, window) =
             if urgent { (Duration::ZERO, Duration::ZERO) } else { (config.drain_delay, config.drain_window) };
         tracing::info!(tunnels = self.shared.tunnels.open(), ?delay, ?window, "starting graceful shutdown");
+
         tokio::select! {
             () = self.close_connections(delay, window, config.skips_window) => {}
             _ = signals.stop_signal() => tracing::warn!("received a second stop signal, exiting immediately"),
         }
+
         let left = self.connections.open();
         if left > 0 {
             tracing::warn!(connections = left, "exiting with connections still open");
@@ -149,6 +151,7 @@ impl GracefulShutdown {
         self.close.send_replace(true);
         self.ports = Sockets::default();
         self.close_idle.send_replace(true);
+
         let end = Instant::now() + window + grace;
         let all_closed = async {
             self.close.closed().await;

@@ -97,10 +97,12 @@ impl Components {
         let readiness = initial_readiness(config);
         let tunnels = Arc::new(Tunnels::default());
         let updates = ShardUpdates::new(Arc::clone(router), Arc::clone(metrics), events.clone(), Arc::clone(&tunnels));
+
         // Register these metrics even if clustering, HAProxy peering and ACME are disabled.
         let acme_metrics = AcmeMetrics::new(metrics.registry());
         let replica_metrics = Arc::new(ReplicaMetrics::new(metrics.registry()));
         let peering = Arc::new(PeeringMetrics::new(metrics.registry()));
+
         let failure_reports = FailureReports::default();
         let sessions = Arc::default();
         let membership = match (&mesh, &config.cluster) {
@@ -124,6 +126,7 @@ impl Components {
             }
             _ => None,
         };
+
         if !takeover.is_some() {
             if let (Some(membership), Some(mesh)) = (&membership, mesh.take()) {
                 // Only a process that starts without a predecessor stays unready while it joins the cluster. A process
@@ -133,15 +136,18 @@ impl Components {
             }
             snapshots.iter_mut().for_each(Snapshots::start);
         }
+
         let routing = routing(base, &tunnels, membership.as_ref());
         let discovery_events = updates::discovery_events(metrics, &readiness, *clock);
         let media =
             media.map(|port| (port, MediaParts::new(metrics.registry(), *clock, &readiness, &discovery_events)));
+
         let meeting_check = Arc::new(MeetingCheck::default());
         meeting_check.configure(extensions.jitsi.clone(), &routing);
         let (discovery, prober, connector) =
             watch_shards(config, extensions.probe_ports, base, &updates, discovery_events, &failure_reports)?;
         let modules = start_modules(config, &extensions, &meeting_check, &routing, &connector, &updates);
+
         let (reload_requests, reloads) = mpsc::channel(1);
         let state = admin_state(config, &routing, &modules, &updates, &readiness, tls.clone())?
             .with_media(media.as_ref().map(|(_, parts)| Arc::clone(&parts.metrics)))
@@ -152,12 +158,14 @@ impl Components {
             .with_override_store(snapshots.as_ref().map(|snapshots| Arc::clone(&snapshots.overrides)));
         state.configure(config, &extensions);
         metrics.relays.configure(config);
+
         let mut admin = AdminPort::new(admin, state);
         if !takeover.is_some() {
             readiness.set_media(media.as_ref().map(|_| "starting".into()));
             // In an upgrade, the old process serves the admin port until this one is ready.
             admin.open();
         }
+
         let workers = start_workers(config, base)?;
         let shared = Arc::new(ProxyState {
             routing,
@@ -177,10 +185,12 @@ impl Components {
             acme_thumbprint: arc_swap::ArcSwapOption::empty(),
         });
         spawn_maintenance(&shared);
+
         let acme = match tls.clone() {
             Some(tls) => Some(Acme::load(acme, tls, Arc::clone(&shared), acme_metrics).await),
             None => None,
         };
+
         let haproxy = haproxy.map(|port| (port, peering));
         Ok(Self {
             readiness,
@@ -220,6 +230,7 @@ impl Components {
         if config.shards.is_empty() {
             return;
         }
+
         let mut known = self.updates.watch();
         let initial_discovery = async {
             self.discovery.settled().await;
@@ -234,6 +245,7 @@ impl Components {
             let missing = self.readiness.check().err().unwrap_or_default();
             tracing::warn!("initial discovery timed out ({missing}); continuing with the shards known so far");
         }
+
         if let Some((port, peering_metrics)) = self.haproxy.take() {
             haproxy::join(config, port, &self.shared.routing, peering_metrics, DeciderId(base.replica.0)).await;
         }
@@ -259,6 +271,7 @@ impl Components {
         self.updates
             .publish(&router.handle_all(self.takeover.inherited_shards(&router.shards(), snapshot), clock.now()));
         self.updates.publish(&router.handle_all(self.takeover.inherited_failures(&config.probes), clock.now()));
+
         self.takeover.take_over(router, *clock).await?;
         if let (Some(membership), Some(mesh)) = (&self.membership, self.mesh.take()) {
             membership.join(mesh);
@@ -275,9 +288,11 @@ impl Components {
         let shared = Arc::clone(&self.shared);
         let (open, total) = (shared.metrics.connections_open.clone(), shared.metrics.connections.clone());
         let connections = Connections::new(self.workers.len(), open, total);
+
         let (close, closed) = watch::channel(false);
         let (shutting_down, shutting_down_rx) = watch::channel(false);
         let (close_idle, close_idle_rx) = watch::channel(false);
+
         let hooks = PingoraHooks::new(Arc::clone(&shared), shutting_down_rx.clone());
         let proxy = Arc::new(http_proxy(&Arc::new(pingora_conf()), hooks));
         let handler = ConnectionHandler {
@@ -288,15 +303,18 @@ impl Components {
             tls: None,
             origin: None,
         };
+
         // Read the bound addresses, because a configured port 0 has been replaced by an actual port.
         let listen = self.front.iter().map(TcpListener::local_addr).collect::<Result<Vec<_>, _>>()?;
         let takeover = std::mem::take(&mut self.takeover);
         let (generation, took_over) = (takeover.generation(), takeover.is_some());
         shared.metrics.upgrade.generation.set(generation.into());
+
         // This process accepts no connection before this point, so if it crashes earlier, the old process continues and
         // no client is dropped.
         let ports = takeover.serving(&shared).await?;
         self.route_media(config);
+
         let workers = Arc::clone(&self.workers);
         for ((port, &configured), worker) in self.front.drain(..).zip(&config.listen).zip(workers.iter().cycle()) {
             let uses_tls = config.tls.as_ref().is_some_and(|settings| settings.listen.contains(&configured));
@@ -311,6 +329,7 @@ impl Components {
                 })
             })?;
         }
+
         if let Some(tls) = self.tls.clone() {
             tokio::spawn(TASKS.restarting("certificate reload", move || Arc::clone(&tls).watch()));
         }
@@ -318,15 +337,18 @@ impl Components {
             acme.start(took_over);
         }
         self.admin.open();
+
         if took_over {
             // Start writing snapshots only now, because only one process may write them at a time.
             self.snapshots.iter_mut().for_each(Snapshots::take_over);
         }
+
         tracing::info!(version = env!("CARGO_PKG_VERSION"), ?listen, admin = %config.admin.address, generation, "serving");
         tracing::info!("status page: http://{}/", config.admin.address);
         let text = format!("this proxy, version {}, is serving", env!("CARGO_PKG_VERSION"));
         shared.routing.events.record(Category::Proxy, Severity::Good, None, text);
         notify::ready("serving");
+
         Ok(Serving { connections, ports, generation, close, shutting_down, close_idle })
     }
 }

@@ -53,6 +53,7 @@ fn with_client<W: Write>(
         let problem = target.problem.clone();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let result = runtime.block_on(async { command(&Client::new(target)?, err).await });
+
         if let Some(problem) = problem
             && let Err(
                 CtlError::Unreachable { .. }
@@ -64,6 +65,7 @@ fn with_client<W: Write>(
         }
         result
     });
+
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -31,6 +31,7 @@ fn re_execute() {
     // the program.
     let (Ok(path), Some(command_line)) = (env::current_exe(), original_command_line()) else { return };
     let Some((name, arguments)) = command_line.split_first() else { return };
+
     let _ = Command::new(path)
         .arg0(name)
         .args(arguments)

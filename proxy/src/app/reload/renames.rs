@@ -30,6 +30,7 @@ pub(super) fn check(old: &Shards, new: &Shards, router: &Router) -> Result<(), R
             }
         }
     }
+
     if errors.is_empty() {
         return Ok(());
     }
@@ -47,10 +48,12 @@ fn names_by_address(shards: &Shards) -> BTreeMap<String, BTreeSet<&ShardName>> {
             names.entry(address.to_string()).or_default().insert(&shard.name);
         }
     }
+
     for source in &shards.dns {
         if let DnsRecord::Host { shard, host, port } = &source.record {
             names.entry(format!("{}:{port}", host.to_ascii_lowercase())).or_default().insert(shard);
         }
     }
+
     names
 }

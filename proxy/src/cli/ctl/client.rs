@@ -70,6 +70,7 @@ impl Client {
         if let Some(body) = body {
             request = request.json(&body);
         }
+
         let mut response = request.send().await.map_err(|error| self.unreachable(&error))?;
         let status = response.status();
         let mut bytes = Vec::new();
@@ -79,10 +80,12 @@ impl Client {
                 return Err(CtlError::TooLarge { address: self.address.clone() });
             }
         }
+
         let value: Value = serde_json::from_slice(&bytes).map_err(|_| self.invalid_response())?;
         if status.is_success() {
             return Ok(value);
         }
+
         let message = value["error"].as_str().map_or_else(|| status.to_string(), str::to_owned);
         let hint = match status {
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {

@@ -24,6 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) async fn execute(client: &Client, args: Ctl, out: &mut impl Write) -> Result<(), CtlError> {
     let Ctl { json, yes, command, .. } = args;
     let confirm = !yes && io::stdin().is_terminal();
+
     match command {
         Command::Status { wait } => status::run(client, wait, json, out).await,
         Command::Shards => print(&client.get("/v1/shards").await?, json, out, show::shards),
@@ -151,6 +152,7 @@ async fn evacuate(client: &Client, shard: &str, rate: Option<NonZeroU32>) -> Res
     let name = percent_encode(shard, false);
     let query = rate.map(|rate| format!("?rate={rate}")).unwrap_or_default();
     let mut view = client.send(Method::POST, &format!("/v1/shards/{name}/evacuate{query}"), None).await?;
+
     while view["evacuating"] == true {
         if io::stderr().is_terminal() {
             writeln!(io::stderr(), "rooms left: {}", view["rooms"])?;
@@ -165,6 +167,7 @@ async fn evacuate(client: &Client, shard: &str, rate: Option<NonZeroU32>) -> Res
             .cloned()
             .unwrap_or_default();
     }
+
     let rooms = client.get(&format!("/v1/rooms?limit=1&shard={name}")).await?;
     let why = view["evacuation_error"].as_str().or(rooms["rooms"].get(0).map(|_| "rooms are left"));
     match why {
@@ -186,6 +189,7 @@ async fn confirm_change(
     if !confirm {
         return Ok(());
     }
+
     let mut path = format!("/v1/consequences?order={action}");
     let weight = shard.and_then(|(_, weight)| weight).map(|weight| weight.to_string());
     for (name, value) in [("room", room), ("shard", shard.map(|(name, _)| name)), ("weight", weight.as_deref())] {
@@ -194,9 +198,11 @@ async fn confirm_change(
         }
     }
     let consequences = client.get(&path).await?;
+
     let mut terminal = io::stderr();
     write!(terminal, "{} [y/N] ", consequences["text"].as_str().unwrap_or("Continue?"))?;
     terminal.flush()?;
+
     let mut response = String::new();
     io::stdin().lock().read_line(&mut response)?;
     if matches!(response.trim().to_lowercase().as_str(), "y" | "yes") { Ok(()) } else { Err(CtlError::NotConfirmed) }
@@ -207,6 +213,7 @@ async fn rooms(client: &Client, filter: Rooms, json: bool, out: &mut impl Write)
     let mut remaining = limit.unwrap_or(usize::MAX);
     let mut after: Option<String> = None;
     let mut header = true;
+
     while remaining > 0 {
         let mut path = format!("/v1/rooms?limit={}", remaining.min(PAGE_SIZE));
         for (name, value) in [("shard", &shard), ("search", &search), ("after", &after)] {
@@ -216,6 +223,7 @@ async fn rooms(client: &Client, filter: Rooms, json: bool, out: &mut impl Write)
         }
         let response = client.get(&path).await?;
         let rooms = response["rooms"].as_array().cloned().unwrap_or_default();
+
         if json {
             // Print one room per line, so that a million rooms can be processed as a stream.
             for room in &rooms {
@@ -224,6 +232,7 @@ async fn rooms(client: &Client, filter: Rooms, json: bool, out: &mut impl Write)
         } else {
             write!(out, "{}", show::rooms(&rooms, header))?;
         }
+
         header = false;
         remaining = remaining.saturating_sub(rooms.len());
         after = response["next"].as_str().map(str::to_owned);
@@ -243,6 +252,7 @@ async fn events(client: &Client, follow: bool, json: bool, out: &mut impl Write)
             if json { writeln!(out, "{event}")? } else { writeln!(out, "{}", show::event(event))? }
         }
         out.flush()?;
+
         if !follow {
             return Ok(());
         }

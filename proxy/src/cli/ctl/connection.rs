@@ -76,6 +76,7 @@ impl Connection {
             }
             None => None,
         };
+
         let read_token = |file: &Path| secret::read_token(file).map_err(|error| format!("{} {error}", file.display()));
         let token = match &self.token_file {
             Some(file) => Some(read_token(file).map_err(CtlError::Token)?),
@@ -83,6 +84,7 @@ impl Connection {
                 read_token(admin.as_ref()?.token_file.as_ref()?).map_err(|error| problem = Some(error)).ok()
             }),
         };
+
         let address = match address {
             Some(address) => normalize(&address),
             None => admin.map_or(default_address, |admin| reachable(admin.address)).to_string(),

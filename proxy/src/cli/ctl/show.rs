@@ -54,6 +54,7 @@ pub(super) fn table(header: &[&str], rows: &[Vec<String>], with_header: bool) ->
             *width = (*width).max(count(text));
         }
     }
+
     let mut out = String::new();
     let titles: Vec<_> = header.iter().map(|title| (*title).to_owned()).collect();
     for row in with_header.then_some(&titles).into_iter().chain(rows) {
@@ -65,6 +66,7 @@ pub(super) fn table(header: &[&str], rows: &[Vec<String>], with_header: bool) ->
         out.push_str(line.trim_end());
         out.push('\n');
     }
+
     out
 }
 
@@ -87,6 +89,7 @@ pub(super) fn shards(response: &Value) -> String {
             cell(&shard["why"]),
         ]
     };
+
     let mut header = vec!["SHARD", "STATE", "ROOMS", "TUNNELS", "WEIGHT", "ADDRESSES", "REASON"];
     let mut rows: Vec<_> = list(response, "shards").map(row).collect();
 
@@ -97,6 +100,7 @@ pub(super) fn shards(response: &Value) -> String {
             row.insert(column, cell(&shard["module"]));
         }
     }
+
     table(&header, &rows, true)
 }
 
@@ -126,6 +130,7 @@ pub(super) fn media(response: &Value) -> String {
     let rows: Vec<_> =
         list(response, "bridges").map(|bridge| fields.map(|field| cell(&bridge[field])).into()).collect();
     let bridges = table(&["BRIDGE", "ADDRESS", "OPEN", "UNCONFIRMED", "ENDED", "BYTES-IN", "BYTES-OUT"], &rows, true);
+
     let dropped = response["dropped"].as_object().into_iter().flatten().filter(|(_, count)| **count != 0);
     let dropped: Vec<_> = dropped.map(|(reason, count)| vec![sanitize(reason), cell(count)]).collect();
     if dropped.is_empty() { bridges } else { format!("{bridges}\n{}", table(&["DROPPED", "PACKETS"], &dropped, true)) }
@@ -152,6 +157,7 @@ pub(super) fn members(response: &Value) -> String {
         };
         vec![cell(&member["id"]), cell(&member["address"]), cell(&member["state"]), link]
     };
+
     let is_missing = |address: &&Value| list(response, "members").all(|member| member["address"] != **address);
     let missing = list(response, "unreachable").filter(is_missing);
     let missing = missing.map(|address| vec!["-".into(), cell(address), "unreachable".into(), "none".into()]);
@@ -171,12 +177,14 @@ pub(super) fn haproxy(response: &Value) -> String {
         (true, Some(obstacles)) if obstacles.is_empty() => "synchronized: it is safe to switch",
         (true, Some(_)) => "synchronized, but do NOT switch yet",
     };
+
     let mut out = format!(
         "peer {}, table {}: {} rooms, {status}\n",
         cell(&response["name"]),
         cell(&response["table"]),
         cell(&response["rooms"])
     );
+
     let row = |peer: &Value| {
         vec![
             cell(&peer["name"]),
@@ -202,8 +210,10 @@ pub(super) fn explain(response: &Value) -> String {
         // Writing into a String cannot fail.
         let _ = writeln!(out, "{name:<9} {text}");
     };
+
     line("room", cell(&response["name"]));
     line("key", cell(&response["key"]));
+
     let pin = &response["pin"];
     let pinned = if pin.is_null() {
         "no".into()
@@ -217,11 +227,13 @@ pub(super) fn explain(response: &Value) -> String {
         )
     };
     line("pinned", pinned);
+
     line("shard", cell(&response["goes_to"]));
     line("reason", cell(&response["why"]));
     if let Ok(preference) = Preference::deserialize(&response["prefers"]) {
         line("prefers", preference.to_string());
     }
+
     let owner = &response["owner"];
     let owner_text = match (owner.is_null(), owner["own"] == true) {
         (true, _) => "this replica (standalone)".into(),
@@ -229,6 +241,7 @@ pub(super) fn explain(response: &Value) -> String {
         (false, false) => format!("{} at {}", cell(&owner["id"]), cell(&owner["address"])),
     };
     line("owner", owner_text);
+
     let candidates = list(response, "candidates").map(|candidate| {
         let full = if candidate["fits"] == false { ", full" } else { "" };
         format!(
@@ -242,6 +255,7 @@ pub(super) fn explain(response: &Value) -> String {
     if !candidates.is_empty() {
         line("ranking", candidates.join(", "));
     }
+
     out
 }
 
@@ -250,6 +264,7 @@ pub(super) fn pinned(response: &Value) -> String {
     let name = if room["name"].is_null() { &room["key"] } else { &room["name"] };
     let closing = tunnels(&response["tunnels_closing"]);
     let (name, shard) = (cell(name), cell(&room["shard"]));
+
     match response["outcome"].as_str() {
         Some("moved") => {
             format!("{name} moved from {} to {shard}; closing {closing} on this replica\n", cell(&response["from"]))

@@ -25,6 +25,7 @@ pub(super) async fn run(
 ) -> Result<(), CtlError> {
     let clear = !json && std::io::stdout().is_terminal();
     let mut previous_rooms: Option<u64> = None;
+
     for iteration in 0.. {
         if count.is_some_and(|count| iteration >= count) {
             break;
@@ -32,6 +33,7 @@ pub(super) async fn run(
         if iteration > 0 {
             tokio::time::sleep(interval).await;
         }
+
         let shards = client.get("/v1/shards").await?;
         let members = client.get("/v1/members").await?;
         if json {
@@ -44,6 +46,7 @@ pub(super) async fn run(
         }
         out.flush()?;
     }
+
     Ok(())
 }
 
@@ -59,6 +62,7 @@ fn view(shards: &Value, members: &Value, previous_rooms: Option<u64>) -> String 
         }
         _ => String::new(),
     };
+
     let (rooms, tunnels) = (show::count(rooms, "room"), show::count(sum(shards, "tunnels"), "tunnel"));
     format!("{rooms}{trend}, {tunnels} through this replica\n\n{}\n{}", show::shards(shards), show::members(members))
 }
