@@ -104,8 +104,7 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
     }
 
     parts.take_over(&config, &base).await?;
-    let Serving { connections, ports, generation, close, shutting_down: leave, close_idle: hurry } =
-        parts.accept(&config).await?;
+    let Serving { connections, ports, generation, close, shutting_down, close_idle } = parts.accept(&config).await?;
     let Components {
         readiness,
         updates,
@@ -122,7 +121,8 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
     } = parts;
 
     let socket_path = config.upgrade.as_ref().map(|upgrade| upgrade.socket.clone());
-    let (room_key, state) = (base.room_key(), admin.state.clone());
+    let room_key = base.room_key();
+    let state = admin.state.clone();
     let mut reloader = Reloader {
         path,
         config,
@@ -160,14 +160,14 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
 
             // Stop keep-alive as soon as the drain delay starts: a load balancer moves a client only when its
             // connection closes.
-            leave.send_replace(true);
+            shutting_down.send_replace(true);
             readiness.set_draining();
             if let Some(cluster) = &cluster {
                 cluster.leave().await;
             }
 
             let graceful_shutdown =
-                GracefulShutdown { shared, connections, close, close_idle: hurry, ports: main_loop.release_ports() };
+                GracefulShutdown { shared, connections, close, close_idle, ports: main_loop.release_ports() };
             graceful_shutdown.drain(&shutdown_config, urgent, &mut signals).await;
 
             if let Some(cluster) = cluster {
@@ -179,7 +179,7 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
         }
         StopReason::HandedOver(link) => {
             close.send_replace(true);
-            leave.send_replace(true);
+            shutting_down.send_replace(true);
             admin.hand_over();
             if let Some(media) = reloader.media.take() {
                 media.stop().await;
@@ -194,7 +194,7 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
             let old = OldProcess {
                 shared,
                 connections,
-                close_idle: hurry,
+                close_idle,
                 socket,
                 room_key,
                 window,

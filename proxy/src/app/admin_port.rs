@@ -23,15 +23,16 @@ pub(super) struct AdminPort {
 
 impl AdminPort {
     pub(super) fn new(listener: TcpListener, state: AdminState) -> Self {
-        let (handed_over, done) = (watch::Sender::new(false), watch::Sender::new(false));
+        let handed_over = watch::Sender::new(false);
+        let done = watch::Sender::new(false);
         Self { state, listener: Some(listener), task: None, handed_over, done }
     }
 
     /// Starts serving requests.
     pub(super) fn open(&mut self) {
         if let Some(listener) = self.listener.take() {
-            let (handed_over, done) =
-                (wait_until_true(self.handed_over.subscribe()), wait_until_true(self.done.subscribe()));
+            let handed_over = wait_until_true(self.handed_over.subscribe());
+            let done = wait_until_true(self.done.subscribe());
             let serve = admin::serve(listener, self.state.clone(), handed_over, done);
             self.task = Some(tokio::spawn(TASKS.essential("admin server", serve)));
         }

@@ -142,9 +142,12 @@ impl Bound {
     pub(super) async fn load_table(&mut self, config: &Config, base: &Base) -> anyhow::Result<Option<Snapshots>> {
         self.takeover.take_table(&base.router, base.clock).await?;
 
-        let (room_key, metrics) = (base.hasher.fingerprint(), &base.metrics);
+        let room_key = base.hasher.fingerprint();
+        let metrics = &base.metrics;
         let Some(settings) = &config.snapshot else { return Ok(None) };
-        let (path, router) = (&settings.path, &base.router);
+        let path = &settings.path;
+        let router = &base.router;
+
         let overrides = OverrideStore::new(path, Arc::clone(router), Arc::clone(metrics), base.events.clone());
         if !self.takeover.is_some() {
             snapshot::restore(path, router, room_key, config.rooms.max_pins, base.clock, metrics);

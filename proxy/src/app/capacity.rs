@@ -46,8 +46,11 @@ pub(super) fn raise_file_limit() {
 /// Checks the configured maximums against the machine's limits, and lowers defaults that do not fit. Returns the
 /// resources that remain for clients.
 pub(super) fn fit(config: &mut Config) -> Capacity {
-    let (files, ports) = (getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX), local_ports());
-    let (configured, max_pool) = (config.upstream.pool_size, usize::try_from(files.min(ports) / 4).unwrap_or(0));
+    let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let ports = local_ports();
+
+    let configured = config.upstream.pool_size;
+    let max_pool = usize::try_from(files.min(ports) / 4).unwrap_or(0);
     if configured > max_pool {
         tracing::warn!("upstream.pool_size reduced to {max_pool}, a quarter of the open files or of the local ports");
         config.upstream.pool_size = max_pool;

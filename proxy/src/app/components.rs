@@ -162,7 +162,8 @@ pub(super) fn start_workers(config: &Config, base: &Base) -> anyhow::Result<Arc<
 }
 
 pub(super) fn spawn_maintenance(shared: &Arc<ProxyState>) {
-    let (maintained, started) = (Arc::clone(shared), Instant::now());
+    let maintained = Arc::clone(shared);
+    let started = Instant::now();
     tokio::spawn(TASKS.restarting("housekeeping", move || housekeeping::run(Arc::clone(&maintained), started)));
 
     let with_lists = Arc::clone(shared);

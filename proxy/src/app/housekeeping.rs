@@ -19,8 +19,11 @@ const EXPIRY_INTERVAL: Duration = Duration::from_millis(20);
 /// Runs for the lifetime of the process. `started` is the origin of the tunnels' idle clock, which must survive a
 /// restart of this task.
 pub(super) async fn run(shared: Arc<ProxyState>, started: Instant) {
-    let (mut tick, mut expiry) = (ticks(TICK_INTERVAL), ticks(EXPIRY_INTERVAL));
-    let (mut measurement, meter) = (ticks(MEMORY_INTERVAL), memory::Meter::new());
+    let mut tick = ticks(TICK_INTERVAL);
+    let mut expiry = ticks(EXPIRY_INTERVAL);
+    let mut measurement = ticks(MEMORY_INTERVAL);
+
+    let meter = memory::Meter::new();
     let mut reported = log::dropped();
     let mut scanned = scan_slot(shared.routing.clock.now());
 

@@ -12,9 +12,9 @@ use crate::{request::limits::MemoryUse, tunnel_registry::older::OlderTunnels};
 const LIMIT_FILES: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_bytes"];
 /// Files and lines with the size of a cgroup's socket buffers, for v2 and v1.
 const SOCKETS: [Lines; 2] = [("memory.stat", &["sock "]), ("memory.kmem.tcp.usage_in_bytes", &[""])];
-/// The same for the memory of its processes, without the page cache, which the kernel can reclaim.
+/// Files and lines with the memory of a cgroup's processes, without the page cache, which the kernel can reclaim.
 const PROCESSES: [Lines; 2] = [("memory.stat", &["anon ", "shmem "]), ("memory.stat", &["total_rss ", "total_shmem "])];
-/// The same for the kernel's objects, such as sockets. Only cgroup v2 reports its caches separately.
+/// Files and lines with the size of kernel objects, such as sockets. Only cgroup v2 reports its caches separately.
 const KERNEL: [Lines; 2] =
     [("memory.stat", &["slab_unreclaimable ", "kernel_stack "]), ("memory.kmem.usage_in_bytes", &[""])];
 

@@ -49,14 +49,17 @@ pub(crate) struct OldProcess {
 impl OldProcess {
     /// Runs until the last connection has closed, or has been drained after the upgrade window.
     pub(crate) async fn run(self, link: UnixStream, signals: &mut Signals) {
-        let (tunnels, connections) = (self.shared.tunnels.open(), self.connections.open());
+        let tunnels = self.shared.tunnels.open();
+        let connections = self.connections.open();
         tracing::info!(
             tunnels, connections, window = ?self.window,
             "handed over: this process serves its existing connections until they close"
         );
 
-        let (shared, mut link, socket, room_key) =
-            (Arc::clone(&self.shared), Some(link), self.socket.clone(), self.room_key);
+        let shared = Arc::clone(&self.shared);
+        let mut link = Some(link);
+        let socket = self.socket.clone();
+        let room_key = self.room_key;
         let start = move || maintain_link(Arc::clone(&shared), link.take(), socket.clone(), room_key);
         let link_task = tokio::spawn(TASKS.restarting("upgrade link", start));
 
@@ -94,7 +97,8 @@ impl OldProcess {
                 () = self.all_closed() => return true,
                 () = tokio::time::sleep_until(end) => return false,
                 _ = log_tick.tick() => {
-                    let (tunnels, connections) = (self.shared.tunnels.open(), self.connections.open());
+                    let tunnels = self.shared.tunnels.open();
+                    let connections = self.connections.open();
                     let left = end.saturating_duration_since(Instant::now());
                     tracing::info!(
                         tunnels, connections, window_left_s = left.as_secs(),
@@ -120,7 +124,8 @@ impl OldProcess {
 
 /// Maintains a link to the active process, and starts a replacement if that process has crashed.
 async fn maintain_link(shared: Arc<ProxyState>, mut next: Option<UnixStream>, socket: PathBuf, room_key: u64) {
-    let (mut delay, mut since) = (REPLACEMENT_DELAY[0], Instant::now());
+    let mut delay = REPLACEMENT_DELAY[0];
+    let mut since = Instant::now();
 
     loop {
         if let Some(stream) = next.take() {
@@ -146,7 +151,8 @@ async fn maintain_link(shared: Arc<ProxyState>, mut next: Option<UnixStream>, so
                 if let Err(error) = NewProcess::start() {
                     tracing::error!(%error, "cannot start a replacement process");
                 }
-                (delay, since) = ((2 * delay).min(REPLACEMENT_DELAY[1]), Instant::now());
+                delay = (2 * delay).min(REPLACEMENT_DELAY[1]);
+                since = Instant::now();
             }
         }
     }

@@ -173,7 +173,9 @@ impl Reloader {
         self.shared.modules.configure(&config, &extensions);
         self.admin.meeting_check.configure(extensions.jitsi.clone(), &self.shared.routing);
 
-        if self.config.shards.tls != config.shards.tls || self.config.shards.send_proxy != config.shards.send_proxy {
+        let connections_differ =
+            self.config.shards.tls != config.shards.tls || self.config.shards.send_proxy != config.shards.send_proxy;
+        if connections_differ {
             // Close pooled connections, because they were opened with the old settings.
             self.shared.pools.iter().for_each(|pool| pool.sweep(Duration::ZERO));
         }

@@ -19,7 +19,7 @@ use crate::{
 
 /// Extra time after the drain window for closing handshakes that are in progress.
 pub(super) const GRACE_TIMEOUT: Duration = Duration::from_secs(3);
-/// The same for a single proxy, whose port refuses connections until it has restarted.
+/// Replaces `GRACE_TIMEOUT` for a single proxy, whose port refuses connections until it has restarted.
 const RESTART_GRACE_TIMEOUT: Duration = Duration::from_millis(250);
 /// Interval between checks for whether all connections have closed.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

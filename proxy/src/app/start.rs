@@ -286,7 +286,8 @@ impl Components {
     /// Fails if the old process has rolled back the hand-over.
     pub(super) async fn accept(&mut self, config: &Config) -> anyhow::Result<Serving> {
         let shared = Arc::clone(&self.shared);
-        let (open, total) = (shared.metrics.connections_open.clone(), shared.metrics.connections.clone());
+        let open = shared.metrics.connections_open.clone();
+        let total = shared.metrics.connections.clone();
         let connections = Connections::new(self.workers.len(), open, total);
 
         let (close, closed) = watch::channel(false);
@@ -307,7 +308,8 @@ impl Components {
         // Read the bound addresses, because a configured port 0 has been replaced by an actual port.
         let listen = self.front.iter().map(TcpListener::local_addr).collect::<Result<Vec<_>, _>>()?;
         let takeover = std::mem::take(&mut self.takeover);
-        let (generation, took_over) = (takeover.generation(), takeover.is_some());
+        let generation = takeover.generation();
+        let took_over = takeover.is_some();
         shared.metrics.upgrade.generation.set(generation.into());
 
         // This process accepts no connection before this point, so if it crashes earlier, the old process continues and
@@ -319,12 +321,14 @@ impl Components {
         for ((port, &configured), worker) in self.front.drain(..).zip(&config.listen).zip(workers.iter().cycle()) {
             let uses_tls = config.tls.as_ref().is_some_and(|settings| settings.listen.contains(&configured));
             let handler = ConnectionHandler { tls: self.tls.clone().filter(|_| uses_tls), ..handler.clone() };
-            let (connections, closed) = (connections.clone(), closed.clone());
+            let connections = connections.clone();
+            let closed = closed.clone();
             let workers = Arc::clone(&workers);
             worker.accept(port, |port| {
                 let port = Arc::new(port);
                 TASKS.restarting(&format!("listener {configured}"), move || {
-                    let (port, workers) = (Arc::clone(&port), Arc::clone(&workers));
+                    let port = Arc::clone(&port);
+                    let workers = Arc::clone(&workers);
                     accept(port, configured, handler.clone(), connections.clone(), workers, closed.clone())
                 })
             })?;

@@ -19,7 +19,8 @@ const APPLIED_VARIABLE: &str = "ROOMPIN_COPIES";
 /// continues without the tunable.
 pub(super) fn apply() {
     let is_set = [TUNABLES_VARIABLE, APPLIED_VARIABLE].iter().any(|name| env::var_os(name).is_some());
-    if env::args_os().nth(1).is_some_and(|command| command == "run") && !is_set && is_amd() {
+    let is_run = env::args_os().nth(1).is_some_and(|command| command == "run");
+    if is_run && !is_set && is_amd() {
         re_execute();
     }
 }

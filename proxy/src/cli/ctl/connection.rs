@@ -31,7 +31,7 @@ pub(crate) struct Connection {
     config: Option<PathBuf>,
 }
 
-/// The admin port to use if no option names one, and the default file has another port than the default address.
+/// Selects the admin port if no option names one, and the default file's port differs from the default address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Prefer {
     /// The port in the file. A reload must never reach a proxy that was started with another file.

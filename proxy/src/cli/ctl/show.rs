@@ -263,7 +263,8 @@ pub(super) fn pinned(response: &Value) -> String {
     let room = &response["room"];
     let name = if room["name"].is_null() { &room["key"] } else { &room["name"] };
     let closing = tunnels(&response["tunnels_closing"]);
-    let (name, shard) = (cell(name), cell(&room["shard"]));
+    let name = cell(name);
+    let shard = cell(&room["shard"]);
 
     match response["outcome"].as_str() {
         Some("moved") => {
@@ -275,7 +276,8 @@ pub(super) fn pinned(response: &Value) -> String {
 }
 
 pub(super) fn unpinned(response: &Value) -> String {
-    let (key, shard) = (cell(&response["key"]), cell(&response["shard"]));
+    let key = cell(&response["key"]);
+    let shard = cell(&response["shard"]);
     format!(
         "{key} was on {shard} and is now unpinned; closing {} on this replica\n",
         tunnels(&response["tunnels_closing"])

@@ -1,4 +1,4 @@
-//! `ctl status`: one screen that says whether people can meet, and what to do if not.
+//! `ctl status`: one screen that reports whether meetings can start, and what to do if not.
 
 use std::{
     io::Write,

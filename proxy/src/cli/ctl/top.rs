@@ -63,6 +63,7 @@ fn view(shards: &Value, members: &Value, previous_rooms: Option<u64>) -> String 
         _ => String::new(),
     };
 
-    let (rooms, tunnels) = (show::count(rooms, "room"), show::count(sum(shards, "tunnels"), "tunnel"));
+    let rooms = show::count(rooms, "room");
+    let tunnels = show::count(sum(shards, "tunnels"), "tunnel");
     format!("{rooms}{trend}, {tunnels} through this replica\n\n{}\n{}", show::shards(shards), show::members(members))
 }
