@@ -54,6 +54,7 @@ pub(crate) fn bare(
     let mut metadata = shard_meta(model, instance.name.clone(), component.as_str());
     let template_metadata = template.metadata.unwrap_or_default();
     metadata.labels = template_metadata.labels;
+
     let mut annotations = template_metadata.annotations.unwrap_or_default();
     annotations.insert(TEMPLATE_REVISION.to_owned(), revision.unwrap_or_else(|| UNSETTLED.to_owned()));
     if !instance.serves.is_empty() {
@@ -68,6 +69,7 @@ pub(crate) fn bare(
     // A drain request applies to a single pod and must not be inherited from the template.
     annotations.remove(DRAIN_REQUESTED);
     metadata.annotations = Some(annotations);
+
     let mut spec = template.spec.unwrap_or_default();
     // A process that exits successfully stays stopped. One that crashes or is killed restarts in the same pod.
     spec.restart_policy = Some("OnFailure".to_owned());

@@ -18,6 +18,7 @@ pub(crate) fn pod_monitor(model: &ShardModel, target: Target, wiring: &Wiring, k
     if !model.metrics || !kinds.pod_monitor {
         return None;
     }
+
     let allows_prometheus = |clients: &[Client]| {
         model.network.is_none() || clients.contains(&Client::Prometheus) || clients.contains(&Client::Anyone)
     };
@@ -26,6 +27,7 @@ pub(crate) fn pod_monitor(model: &ShardModel, target: Target, wiring: &Wiring, k
         .iter()
         .filter(|listener| allows_prometheus(&listener.clients))
         .find_map(|listener| listener.metrics)?;
+
     Some(monitor(target, &model.monitor_labels, port))
 }
 
@@ -37,6 +39,7 @@ fn monitor(target: Target, labels: &Labels, port: &str) -> Object {
         // Labels each series with its Jitsi, shard and component.
         "podTargetLabels": ["apps.jit.si/jitsi", "apps.jit.si/shard", "app.kubernetes.io/component"],
     } });
+
     let mut object = DynamicObject::new("", &ApiResource::from_gvk(&Kinds::pod_monitor_gvk())).data(data);
     object.metadata = target.metadata;
     object.metadata.labels.get_or_insert_default().extend(labels.clone());

@@ -34,18 +34,21 @@ pub(crate) fn stages<'a>(
 ) -> Vec<(&'a Overlay, PodTemplateSpec)> {
     let for_all = overlays.all_pods.as_ref().map(|overlay| (overlay, without_other_containers(overlay, template)));
     let own = overlays.by_component.get(&component).map(|overlay| (overlay, overlay.patch.clone()));
+
     let mut stages: Vec<(&Overlay, PodTemplateSpec)> = Vec::new();
     for (overlay, patch) in for_all.into_iter().chain(own) {
         let base = stages.last().map_or(template, |(_, previous)| previous);
         // Validation has rejected every overlay that cannot be deserialised.
         stages.extend(merged(base, &patch).ok().map(|merged| (overlay, merged)));
     }
+
     for spec in stages.iter_mut().filter_map(|(_, merged)| merged.spec.as_mut()) {
         // With the default policy, such a pod would use the node's resolver, which cannot resolve Services.
         if spec.host_network == Some(true) && spec.dns_policy.is_none() {
             spec.dns_policy = Some("ClusterFirstWithHostNet".to_owned());
         }
     }
+
     stages
 }
 
@@ -59,6 +62,7 @@ fn without_other_containers(overlay: &Overlay, template: &PodTemplateSpec) -> Ma
     let containers =
         template.spec.iter().flat_map(|spec| spec.containers.iter().chain(spec.init_containers.iter().flatten()));
     let existing: Vec<&str> = containers.map(|container| container.name.as_str()).collect();
+
     let mut patch = overlay.patch.clone();
     for (field, built_in) in [("containers", &BUILT_IN_CONTAINERS[..]), ("initContainers", &BUILT_IN_INIT_CONTAINERS)] {
         if let Some(Value::Array(list)) = patch.get_mut("spec").and_then(|spec| spec.get_mut(field)) {
@@ -67,5 +71,6 @@ fn without_other_containers(overlay: &Overlay, template: &PodTemplateSpec) -> Ma
             });
         }
     }
+
     patch
 }

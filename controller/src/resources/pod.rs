@@ -97,6 +97,7 @@ pub(crate) fn template(model: &PodModel, parts: Parts) -> PodTemplateSpec {
         }),
         ..Default::default()
     };
+
     PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(labels),

@@ -38,12 +38,14 @@ pub(crate) fn for_shard(shard: &WiredShard<'_>, in_use: bool) -> Vec<Object> {
         xmpp_networks: model.outside.as_ref().map_or(&[], |outside| outside.from.as_slice()),
         pods: &pods,
     });
+
     let (mut policies, mut budgets) = (Vec::new(), Vec::new());
     for (descriptor, wiring) in shard.enabled().filter(|(_, wiring)| !wiring.is_sidecar) {
         let target = || Target::in_shard(model, descriptor.component);
         policies.extend(peers.as_ref().map(|peers| network_policy(target(), wiring, peers)));
         budgets.extend(wiring.budget.map(|budget| disruption_budget(target(), budget, in_use)));
     }
+
     if !model.disable_disruption_budgets {
         policies.extend(budgets.into_iter().chain([protection(model)]));
     }
@@ -61,6 +63,7 @@ pub(crate) fn for_jitsi(model: &JitsiModel, component: Component, wiring: &Wirin
         xmpp_networks: &[],
         pods: &pods,
     });
+
     let policy = peers.map(|peers| network_policy(target(), wiring, &peers));
     let budget = wiring.budget.filter(|_| !model.sample.disable_disruption_budgets);
     policy.into_iter().chain(budget.map(|budget| disruption_budget(target(), budget, true))).collect()
@@ -86,6 +89,7 @@ impl Peers<'_> {
             ip_block: Some(IPBlock { cidr: cidr.clone(), except: None }),
             ..Default::default()
         };
+
         match client {
             Client::Controller => self.network.controller_from.clone(),
             Client::Prometheus if self.metrics => self.network.metrics_from.clone(),
@@ -104,6 +108,7 @@ impl Peers<'_> {
         } else {
             Some(non_empty(listener.clients.iter().flat_map(|client| self.resolve(*client)).collect())?)
         };
+
         let (port, protocol) = match listener.port {
             Port::Tcp(port) => (Some(IntOrString::Int(port)), "TCP"),
             Port::AnyUdp => (None, "UDP"),
@@ -132,6 +137,7 @@ fn disruption_budget(target: Target, budget: Budget, in_use: bool) -> Object {
         Budget::KeepOneWhileInUse { replicas: replicas @ 1.. } if in_use => (None, Some((replicas - 1).max(1))),
         _ => (Some(1), None),
     };
+
     PodDisruptionBudget {
         metadata: target.metadata,
         spec: Some(PodDisruptionBudgetSpec {
@@ -155,6 +161,7 @@ fn disruption_budget(target: Target, budget: Budget, in_use: bool) -> Object {
 fn protection(model: &ShardModel) -> Object {
     let pods = [(SHARD_LABEL, model.name.as_str()), (PROTECTED_LABEL, "true")];
     let pods = pods.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+
     PodDisruptionBudget {
         metadata: shard_meta(model, format!("{}-protected", model.name), "protection"),
         spec: Some(PodDisruptionBudgetSpec {

@@ -35,8 +35,10 @@ impl fmt::Display for Reference {
 pub(crate) fn of(component: Component, template: &PodTemplateSpec) -> BTreeSet<Reference> {
     let mut found = BTreeSet::new();
     let Some(pod) = &template.spec else { return found };
+
     let containers = || pod.containers.iter().chain(pod.init_containers.iter().flatten());
     containers().for_each(|container| collect(&json!([container.env, container.env_from]), &mut found));
+
     for volume in pod.volumes.iter().flatten() {
         let mut mounts = containers().flat_map(|container| container.volume_mounts.iter().flatten());
         let is_updated_by_kubelet = !mounts.any(|mount| mount.name == volume.name && mount.sub_path.is_some());
@@ -47,11 +49,13 @@ pub(crate) fn of(component: Component, template: &PodTemplateSpec) -> BTreeSet<R
             collect(&json!(volume), &mut found);
         }
     }
+
     found
 }
 
 fn collect(value: &Value, found: &mut BTreeSet<Reference>) {
     value.as_array().into_iter().flatten().for_each(|item| collect(item, found));
+
     for (field, source) in value.as_object().into_iter().flatten() {
         let is_secret = match field.as_str() {
             "secret" | "secretRef" | "secretKeyRef" => true,
@@ -61,11 +65,13 @@ fn collect(value: &Value, found: &mut BTreeSet<Reference>) {
                 continue;
             }
         };
+
         let Some(name) = source["name"].as_str().or(source["secretName"].as_str()) else { continue };
         let selectors = source["items"]
             .as_array()
             .filter(|items| !items.is_empty())
             .map_or(std::slice::from_ref(source), Vec::as_slice);
+
         found.extend(selectors.iter().map(|one| Reference {
             is_secret,
             name: name.to_owned(),
@@ -84,6 +90,7 @@ pub(crate) fn stamp(
     if revisions.is_empty() {
         return template;
     }
+
     let own: Vec<_> =
         of(component, &template).iter().filter_map(|one| revisions.get_key_value(&one.to_string())).collect();
     if !own.is_empty() {

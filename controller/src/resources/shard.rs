@@ -38,9 +38,11 @@ impl<'a> WiredShard<'a> {
         let declared =
             components.iter().filter_map(|(_, wiring)| wiring.as_ref()).flat_map(|wiring| &wiring.shared_variables);
         shared_env.extend(declared.map(|(name, value)| ((*name).to_owned(), value.clone())));
+
         let is_shared = |name: &str| !components.iter().any(|(descriptor, _)| descriptor.variables.is_exclusive(name));
         let from_spec = model.admission.iter().chain(&model.variables).filter(|(name, _)| is_shared(name));
         shared_env.extend(from_spec.map(|(name, value)| (name.clone(), value.clone())));
+
         Self { model, components, shared_env }
     }
 
@@ -73,6 +75,7 @@ impl<'a> WiredShard<'a> {
         let is_own = |name: &str| descriptors().any(|one| one.component == component && one.variables.contains(name));
         // Passwords must come from the Secret that Prosody uses to create the accounts.
         let is_password = |name: &str| descriptors().any(|descriptor| descriptor.passwords.contains(&name));
+
         let mut all: Variables =
             defaults.iter().map(|(name, value)| ((*name).to_owned(), env::literal(value))).collect();
         let admission = model.admission.iter().filter(|(name, _)| is_own(name));
@@ -82,6 +85,7 @@ impl<'a> WiredShard<'a> {
                 all.insert(name.clone(), env::with_references(value));
             }
         }
+
         let mut variables = all.iter().map(|(name, value)| env::value(name, value)).collect();
         if model.variables.contains_key("AUTOSCALER_URL") {
             add_sidecar_variables(model, component, &mut variables);
@@ -96,6 +100,7 @@ impl<'a> WiredShard<'a> {
         for (_, variable) in exports.filter(|(receiver, _)| *receiver == component) {
             env::set_default(&mut variables, variable.clone());
         }
+
         annotations.insert(ENV_CHECKSUM.to_owned(), checksum(&self.shared_env));
         Parts {
             container: component.as_str(),
@@ -140,6 +145,7 @@ fn add_sidecar_variables(model: &ShardModel, component: Component, variables: &m
     if !GroupKind::ALL.iter().any(|kind| kind.as_str() == component.as_str()) {
         return;
     }
+
     let group = format!("{}-{}", model.name, component.as_str());
     env::set_default(variables, env::field("AUTOSCALER_SIDECAR_INSTANCE_ID", "metadata.name"));
     for (name, value) in [("AUTOSCALER_SIDECAR_GROUP_NAME", &group), ("AUTOSCALER_SIDECAR_REGION", &model.region)] {

@@ -32,6 +32,7 @@ pub(crate) fn deployment(target: Target, replicas: i32, rollout: Rollout, templa
         Rollout::Recreate => ("Recreate", None),
         Rollout::Surge => ("RollingUpdate", Some(surge)),
     };
+
     let spec = DeploymentSpec {
         replicas: Some(replicas),
         selector: selector(target.pods),

@@ -34,6 +34,7 @@ pub(super) fn object(name: &str, base: Option<Value>, patch: &Map<String, Value>
         Some(Value::Object(base)) if patch.get(DIRECTIVE).is_none_or(|directive| directive != "replace") => base,
         _ => Map::new(),
     };
+
     for (field, value) in patch.iter().filter(|(field, _)| *field != DIRECTIVE) {
         let existing = merged.remove(field);
         // Empty values are omitted, because they would change the checksum and restart pods for no reason.
@@ -48,6 +49,7 @@ pub(super) fn object(name: &str, base: Option<Value>, patch: &Map<String, Value>
         };
         merged.extend(value.map(|value| (field.clone(), value)));
     }
+
     merged
 }
 
@@ -64,11 +66,13 @@ fn list(name: &str, base: Option<Value>, patch: &[Value]) -> Vec<Value> {
     };
     let items = || patch.iter().filter(|item| !is_deletion(item) && !is_replacement(item));
     let Some(key) = merge_key(name) else { return items().map(|item| merge_item(None, item)).collect() };
+
     let is_same = |one: &Value, other: &Value| one[key] == other[key] && protocol(one) == protocol(other);
     let mut merged = match base {
         Some(Value::Array(base)) if !patch.iter().any(is_replacement) => base,
         _ => Vec::new(),
     };
+
     for deleted in patch.iter().filter(|item| is_deletion(item)) {
         let Some(index) = merged.iter().position(|existing| is_same(existing, deleted)) else { continue };
         // An item that the patch deletes and adds again keeps its position.
@@ -77,12 +81,14 @@ fn list(name: &str, base: Option<Value>, patch: &[Value]) -> Vec<Value> {
             None => drop(merged.remove(index)),
         }
     }
+
     for item in items() {
         match merged.iter().position(|existing| is_same(existing, item)) {
             Some(index) => merged[index] = merge_item(Some(merged[index].take()), item),
             None => merged.push(merge_item(None, item)),
         }
     }
+
     merged
 }
 

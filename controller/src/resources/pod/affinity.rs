@@ -50,6 +50,7 @@ pub(crate) fn affinity(model: &PodModel, mut affinity: Affinity) -> Option<Affin
             }),
         };
     }
+
     (affinity != Affinity::default()).then_some(affinity)
 }
 
