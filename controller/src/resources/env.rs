@@ -66,7 +66,8 @@ pub(crate) fn prepend(env: &mut Vec<EnvVar>, name: &str, item: &str, separator: 
     set_default(env, value(name, &literal(shared.map_or("", String::as_str))));
     let Some(variable) = env.iter_mut().find(|one| one.name == name && one.value_from.is_none()) else { return false };
 
-    let (item, rest) = (literal(item), variable.value.take().unwrap_or_default());
+    let item = literal(item);
+    let rest = variable.value.take().unwrap_or_default();
     variable.value = Some(if rest.is_empty() { item } else { format!("{item}{separator}{rest}") });
     true
 }

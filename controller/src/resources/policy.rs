@@ -39,7 +39,8 @@ pub(crate) fn for_shard(shard: &WiredShard<'_>, in_use: bool) -> Vec<Object> {
         pods: &pods,
     });
 
-    let (mut policies, mut budgets) = (Vec::new(), Vec::new());
+    let mut policies = Vec::new();
+    let mut budgets = Vec::new();
     for (descriptor, wiring) in shard.enabled().filter(|(_, wiring)| !wiring.is_sidecar) {
         let target = || Target::in_shard(model, descriptor.component);
         policies.extend(peers.as_ref().map(|peers| network_policy(target(), wiring, peers)));

@@ -21,8 +21,11 @@ fn escape(value: &str, keep_reference: impl Fn(&str) -> bool) -> String {
     for (index, character) in value.char_indices() {
         escaped.push(character);
         if character == '$' {
-            let (before, rest) = (&value[..index], &value[index + 1..]);
-            if before.ends_with('$') || rest.starts_with('$') || (rest.starts_with('(') && !keep_reference(rest)) {
+            let before = &value[..index];
+            let rest = &value[index + 1..];
+            let is_interpreted =
+                before.ends_with('$') || rest.starts_with('$') || (rest.starts_with('(') && !keep_reference(rest));
+            if is_interpreted {
                 escaped.push('$');
             }
         }
