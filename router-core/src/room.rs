@@ -129,8 +129,8 @@ impl KeyHasher {
         }
     }
 
-    /// Sets whether the tenant is part of a room's key, which is the default. Without it, every room has the key that it
-    /// would have without a tenant.
+    /// Sets whether the tenant is part of a room's key, which is the default. If it is not, every room has the key that
+    /// it would have without a tenant.
     #[must_use]
     pub fn with_tenant_in_key(self, uses_tenant: bool) -> Self {
         Self { uses_tenant, ..self }

@@ -242,14 +242,15 @@ impl Router {
         preference.missed(self.set.load().get(decision.shard)?)
     }
 
-    /// Returns whether the table has the pins of all recent rooms. Until it has, a room that looks new may have come from
-    /// another shard.
+    /// Returns whether the table has the pins of all recent rooms. Until it has, a room that looks new may have come
+    /// from another shard.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.is_complete.load(Relaxed)
     }
 
-    /// Notes that the table has the pins of all recent rooms, because it is old enough or was copied from a complete one.
+    /// Records that the table has the pins of all recent rooms, because it is old enough or was copied from a complete
+    /// table.
     pub fn set_complete(&self) {
         self.is_complete.store(true, Relaxed);
     }

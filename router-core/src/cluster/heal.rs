@@ -1,9 +1,9 @@
 //! Healing: chooses one shard for a room whose participants are on several, for example after a partition.
 //!
 //! Pin ranking makes all replicas agree immediately, but it ignores where the participants are. So before a tunnel to a
-//! working shard is closed without an operator's order, every replica broadcasts its tunnel counts for the room, and the
-//! top-ranked replica chooses the shard with the most tunnels. Counts are broadcast because, right after a partition,
-//! the replicas do not yet agree on which of them ranks first.
+//! working shard is closed without an operator's order, every replica broadcasts its tunnel counts for the room, and
+//! the top-ranked replica chooses the shard with the most tunnels. Counts are broadcast because, right after a
+//! partition, the replicas do not yet agree on which of them ranks first.
 
 mod census;
 

@@ -15,8 +15,8 @@ impl Router {
     /// [`Router::tunnel_closed`].
     ///
     /// Returns whether the tunnel may stay open. If the room was moved or unpinned after the request was routed, the
-    /// caller should close the tunnel. After an automatic move in a cluster, the cluster decides that later, because the
-    /// tunnel may belong to the larger part of the room.
+    /// caller should close the tunnel. After an automatic move in a cluster, the cluster decides that later, because
+    /// the tunnel may belong to the larger part of the room.
     ///
     /// If the room has no pin any more, it is pinned to the shard again, because a participant is connected there. Such
     /// pins may exceed the table's limit by the number of tunnels being opened.

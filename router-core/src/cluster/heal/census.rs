@@ -132,8 +132,8 @@ impl Cluster {
         Some(shard.clone())
     }
 
-    /// Discards the other replicas' counts for the shards that have lost. Their calls on the winning shard keep the room
-    /// there, even if this replica cannot reach it.
+    /// Discards the other replicas' counts for the shards that have lost. Their calls on the winning shard keep the
+    /// room there, even if this replica cannot reach it.
     pub(super) fn keep_winning_calls(&mut self, key: RoomKey, name: &ShardName, shard: ShardId, now: Timestamp) {
         let Some(conflict) = self.conflicts.rooms.get_mut(&key) else { return };
         conflict.census.tunnels.retain(|(at, by), tunnels| *by == self.me.id || at == name && *tunnels > 0);

@@ -10,8 +10,8 @@ use crate::{registry::Votes, time::Timestamp};
 const UNUSED_TTL: Duration = Duration::from_secs(15);
 /// Interval at which an unlisted shard that is in use is checked for tunnels.
 const USE_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum time by which failing lookups prolong the wait for an undiscovered shard. Prosody keeps an interrupted session
-/// for a minute, so no meeting is left to return to after that, and waiting would only keep it from starting again.
+/// Maximum time by which failing lookups prolong the wait for an undiscovered shard. Prosody keeps an interrupted
+/// session for a minute. After that the meeting cannot resume, and waiting would only keep it from starting again.
 const MAX_DISCOVERY_DELAY: Duration = Duration::from_secs(90);
 
 /// The state of a shard that no source lists.
