@@ -59,9 +59,11 @@ impl AccountKey {
             Err(error) => return Err(AccountKeyError::File(error)),
         };
         let pkcs8 = pkcs8.ok_or(AccountKeyError::Unsupported)?;
+
         let pair =
             EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, pkcs8.secret_pkcs8_der(), &SystemRandom::new())
                 .map_err(|_| AccountKeyError::Unsupported)?;
+
         // The public key is the byte 4, followed by both coordinates.
         let (x, y) = pair.public_key().as_ref()[1..].split_at(32);
         let [x, y] = [x, y].map(|coordinate| URL_SAFE_NO_PAD.encode(coordinate));

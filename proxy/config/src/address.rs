@@ -66,6 +66,7 @@ impl Field<'_> {
         if is_host_name(text) {
             return Err(format!("requires a port, such as {}:80", clip(text)));
         }
+
         match text.parse() {
             Ok(Peer::Name { host, port }) if is_host_name(&host) && parse_ip(&host).is_none() => {
                 Ok(Peer::Name { host: host.to_ascii_lowercase(), port })
@@ -87,6 +88,7 @@ impl Field<'_> {
         if let Some(ip) = parse_ip(text) {
             return Err(format!("requires a port, such as {}", SocketAddr::new(ip, 80)));
         }
+
         let address = parse_socket(text).ok_or_else(|| invalid(expected, text))?;
         if address.port() == 0 {
             return Err("must have a port from 1 to 65535, not 0".into());
@@ -94,6 +96,7 @@ impl Field<'_> {
         if address.ip().is_unspecified() {
             return Err(format!("must be a specific address, not the wildcard {}", address.ip()));
         }
+
         Ok(address)
     }
 }

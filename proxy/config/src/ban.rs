@@ -15,12 +15,14 @@ pub(crate) fn parse(entry: &str) -> Result<Pattern, String> {
         Some((_, url)) => from_url(url)?,
         None => from_jid(text).unwrap_or_else(|| text.to_owned()),
     };
+
     if name.contains([',', ';', '|', '"', '\\', '^', '$', '?', '[']) || name.contains(char::is_control) {
         return Err("must be one room, not a list or a regular expression; percent-encode punctuation in a name".into());
     }
     if name.ends_with('/') {
         return Err("must not end with '/'; write name for a room, or name/* for all rooms of a tenant".into());
     }
+
     // As in a request, the tenant is the segment before the room.
     let start = name.rmatch_indices('/').nth(1).map_or(0, |(slash, _)| slash + 1);
     name[start..].parse::<Pattern>().map_err(|error| error.to_string())

@@ -132,6 +132,7 @@ pub fn list(directory: &Path) -> Result<Vec<PathBuf>, CertificateError> {
         let entry = entry?;
         let (name, path) = (entry.file_name().to_string_lossy().into_owned(), entry.path());
         let reserved = name.starts_with('.') || RESERVED_SUFFIXES.iter().any(|suffix| name.ends_with(suffix));
+
         // A symbolic link without a target is listed, so that it is reported as unreadable.
         if !reserved && !path.metadata().is_ok_and(|data| !data.is_file()) {
             chains.push(path);
@@ -140,6 +141,7 @@ pub fn list(directory: &Path) -> Result<Vec<PathBuf>, CertificateError> {
             return Err(CertificateError::TooManyFiles);
         }
     }
+
     chains.sort_unstable();
     Ok(chains)
 }
@@ -153,6 +155,7 @@ pub fn read(path: &Path) -> Result<Vec<u8>, CertificateError> {
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("not a file").into());
     }
+
     let mut content = Vec::new();
     File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut content)?;
     if content.len() as u64 > MAX_BYTES { Err(CertificateError::TooLarge) } else { Ok(common::text::utf8(content)) }
@@ -177,11 +180,13 @@ impl Certificate {
                 "it is X.509 version {version}; use a version 3 certificate with a subjectAltName"
             )));
         }
+
         let validity = x509::not_before(first).zip(x509::not_after(first));
         let (not_before, not_after) = validity.ok_or_else(|| unusable("its validity period cannot be parsed"))?;
         let parsed = webpki::EndEntityCert::try_from(first)
             .map_err(|error| CertificateError::Certificate(Error::General(error.to_string())))?;
         let names: Vec<_> = parsed.valid_dns_names().map(str::to_ascii_lowercase).collect();
+
         let key = provider().key_provider.load_private_key(key).map_err(CertificateError::Key)?;
         let key = CertifiedKey::new(chain, key);
         match key.keys_match() {
@@ -189,6 +194,7 @@ impl Certificate {
             Err(Error::InconsistentKeys(_)) => return Err(CertificateError::Mismatch),
             Err(error) => return Err(CertificateError::Certificate(error)),
         }
+
         Ok(Self { key: Arc::new(key), names, not_before, not_after })
     }
 

@@ -31,11 +31,13 @@ impl Section<'_> {
         if self.field(name).is_some_and(|field| field.is_off()) {
             return None;
         }
+
         self.require(name, |field| {
             let path = field.file()?;
             if path.is_dir() {
                 return Err(format!("{} is a directory, not a file", path.display()));
             }
+
             let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
             if let Some(dir) = dir.filter(|dir| !dir.is_dir()) {
                 field.warn(format!("the directory {} does not exist, so the file cannot be written", dir.display()));

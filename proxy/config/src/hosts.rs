@@ -38,6 +38,7 @@ impl FromStr for Peer {
                 _ => Ok(Self::Address(address)),
             };
         }
+
         let (host, port) = text.rsplit_once(':').unwrap_or((text, ""));
         if !is_dns_name(host) {
             return Err(HostError::NotAPeer);

@@ -59,6 +59,7 @@ impl Entry for Pattern {
 pub fn read<T: Entry>(path: &Path) -> Result<ListFile<T>, String> {
     let file = path.display();
     let text = text::read(path, MAX_BYTES).map_err(|error| format!("{file}: {error}"))?;
+
     let mut entries = Vec::new();
     for (index, line) in text.replace("\r\n", "\n").split(['\n', '\r']).enumerate() {
         // Concatenated files can have a byte order mark on any line.
@@ -66,10 +67,12 @@ pub fn read<T: Entry>(path: &Path) -> Result<ListFile<T>, String> {
         if entry.is_empty() {
             continue;
         }
+
         if entries.len() == MAX_ENTRIES {
             return Err(format!("{file}:{}: at most {MAX_ENTRIES} entries are accepted", index + 1));
         }
         entries.push(T::parse(entry).map_err(|error| format!("{file}:{}: {error}", index + 1))?);
     }
+
     Ok(ListFile { path: path.to_owned(), entries: entries.into() })
 }

@@ -79,6 +79,7 @@ impl Checked {
                 (_, (errors, _)) => Err(errors),
             }
         })?;
+
         checked.add_warnings(warnings);
         Ok(checked)
     }
@@ -103,10 +104,12 @@ impl Admin {
                     room_names: false,
                 }
             });
+
             let (mut errors, _) = report.finish();
             errors.retain(|error| ["", "admin", "admin.address", "admin.token_file"].contains(&error.field.as_str()));
             admin.filter(|_| errors.is_empty()).ok_or(errors)
         };
+
         explaining_lookalikes(&read_text(path)?.0, path, read).map(|(admin, _)| admin)
     }
 }
@@ -116,9 +119,11 @@ pub fn check_without_files(source: &str) -> (Vec<Finding>, Vec<Finding>) {
     let mut report = Report::default();
     report.without_files = true;
     read_source(source, Path::new(""), &report);
+
     let (errors, mut warnings) = report.finish();
     let (files, mut errors): (Vec<_>, Vec<_>) =
         errors.into_iter().partition(|error| error.message.contains(FILE_NOT_OPENED));
+
     // A section can seem incomplete without its files.
     let contains_file = |finding: &Finding| {
         files.iter().filter_map(|file| file.field.strip_prefix(&finding.field)).any(|rest| rest.starts_with(['.', '[']))
@@ -141,16 +146,19 @@ fn explaining_lookalikes<T>(
     if source.len() > MAX_FILE_BYTES {
         return Err(errors(vec![Finding { at: Some(At::START), ..file_level_finding("larger than 1MiB".into()) }]));
     }
+
     let Lookalikes { invisible, visible, corrected } = lookalikes::scan(source);
     let original = match read(source) {
         Ok(value) => return Ok((value, invisible)),
         Err(original) if invisible.is_empty() && visible.is_empty() => return Err(errors(original)),
         Err(original) => original,
     };
+
     let remaining = read(&corrected).err().unwrap_or_default();
     if remaining == original {
         return Err(errors(original));
     }
+
     let mut findings = [invisible, visible, remaining].concat();
     findings.sort_by_key(|finding| finding.at);
     Err(errors(findings))
@@ -185,6 +193,7 @@ fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
     if file.metadata()?.is_dir() {
         return Err(io::Error::other("is a directory, not a file"));
     }
+
     let mut bytes = Vec::new();
     file.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > MAX_FILE_BYTES {

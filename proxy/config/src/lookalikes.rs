@@ -40,6 +40,7 @@ pub(crate) fn scan(source: &str) -> Lookalikes {
         let mut marks = text.match_indices('#').map(|(at, _)| at);
         let comment = marks.find(|at| *at == 0 || text[..*at].ends_with([' ', '\t']));
         let (content, comment) = text.split_at(comment.unwrap_or(text.len()));
+
         let mut reported = Vec::new();
         for (column, c) in (1..).zip(content.chars()) {
             let Some((name, replacement)) = classify(c) else {
@@ -47,10 +48,12 @@ pub(crate) fn scan(source: &str) -> Lookalikes {
                 continue;
             };
             found.corrected.extend(replacement);
+
             if reported.contains(&c) {
                 continue;
             }
             reported.push(c);
+
             let (findings, advice) = match replacement {
                 None => (&mut found.invisible, "remove it".into()),
                 Some(' ') => (&mut found.invisible, "replace it with an ordinary space".into()),
@@ -59,6 +62,7 @@ pub(crate) fn scan(source: &str) -> Lookalikes {
             let message = format!("contains {name} (U+{:04X}); {advice}", u32::from(c));
             findings.push(Finding { at: Some(At { line, column }), field: String::new(), message });
         }
+
         found.corrected.push_str(comment);
     }
     found

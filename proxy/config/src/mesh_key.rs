@@ -47,14 +47,17 @@ impl MeshKey {
         } else {
             return Err(KeyError::Form);
         };
+
         if bytes.len() < KEY_BYTES {
             return Err(KeyError::Short(bytes.len()));
         }
+
         let mut seen = [false; 256];
         bytes.iter().for_each(|byte| seen[usize::from(*byte)] = true);
         if seen.iter().filter(|seen| **seen).count() < MIN_DISTINCT_BYTES {
             return Err(KeyError::Poor);
         }
+
         Ok(Self(blake3::derive_key(CONTEXT, &bytes)))
     }
 
@@ -85,6 +88,7 @@ fn base64(text: &[u8]) -> Option<Vec<u8>> {
     if padding > 2 || (padding > 0 && !text.len().is_multiple_of(4)) {
         return None;
     }
+
     let (mut bytes, mut bits, mut bit_count) = (Vec::new(), 0_u32, 0_u32);
     for c in &text[..text.len() - padding] {
         let value = match c {
@@ -95,6 +99,7 @@ fn base64(text: &[u8]) -> Option<Vec<u8>> {
             b'/' | b'_' => 63,
             _ => return None,
         };
+
         bits = bits << 6 | u32::from(value);
         bit_count += 6;
         if bit_count >= 8 {
@@ -103,6 +108,7 @@ fn base64(text: &[u8]) -> Option<Vec<u8>> {
             bits &= (1 << bit_count) - 1;
         }
     }
+
     (bits == 0 && bit_count < 6).then_some(bytes)
 }
 

@@ -79,6 +79,7 @@ pub(crate) fn parse(source: &str) -> Result<Node, (At, String)> {
         non_finite_float_policy: NonFiniteFloatPolicy::AsString,
         with_snippet: false,
     };
+
     match serde_saphyr::from_str_with_options::<Spanned<Raw>>(source, options) {
         Ok(raw) => Ok(node(raw, source)),
         Err(error) => {
@@ -116,6 +117,7 @@ fn describe(message: &str, at: At, source: &str) -> String {
     if message.contains("recursion limit") {
         return format!("nested more than {MAX_DEPTH} levels deep");
     }
+
     let short = message.split(" at line ").next().unwrap_or(message);
     let line = usize::try_from(at.line.saturating_sub(1)).ok().and_then(|n| source.lines().nth(n));
     let hint = match line {

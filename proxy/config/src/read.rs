@@ -48,17 +48,21 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
     let has_relays = tls.as_mut().is_some_and(relays::are_given);
     let without_shards = root.field("shards").is_none() && (media.is_some() || has_relays);
     let only_media = without_shards && tls.is_none() && root.field("listen").is_none();
+
     let listen = if only_media { Vec::new() } else { listen(root) };
     let admin_section = root.section("admin");
     let admin = admin(admin_section, &listen, without_shards);
     let cluster = cluster::read(root, &listen, admin.address);
+
     let listen_addresses: Vec<_> = listen.iter().map(|(_, address)| *address).collect();
     let shards = if without_shards { Shards::default() } else { shards::read(root, &listen_addresses) };
     let tls = tls.map(|section| tls::read(section, &listen, cluster.is_some()));
     let routes = routes::read(root, &listen, &admin, tls.as_ref());
     let front = front::read(root.section("front"), &listen, &routes);
+
     let jitsi = Jitsi::read(root);
     let (probes, probe_ports) = probes::read(root.section("probes"), &shards, jitsi.as_ref());
+
     let is_alone = cluster.is_none();
     let mut config = Config {
         listen: listen.into_iter().map(|(_, address)| address).collect(),
@@ -81,8 +85,10 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
         upgrade: upgrade::read(root),
         log: log(root.section("log")),
     };
+
     config.haproxy = haproxy::read(root, &config);
     config.media = media.map(|section| media::read(section, &config));
+
     let for_shards = [
         ("routes", only_media && !config.routes.is_empty()),
         // These sections indicate that `shards` is missing by mistake.
@@ -94,6 +100,7 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
     for (name, _) in for_shards.into_iter().filter(|(_, given)| without_shards && *given) {
         root.error(name, "has no effect without shards: add the shards section or remove this one");
     }
+
     warnings::shards(root, &config);
     warnings::labels(root, &config);
     warnings::cluster(root, &config);
@@ -104,12 +111,14 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
 fn rooms(mut s: Section<'_>) -> Rooms {
     let banned = s.list("banned", MAX_BANNED, banned_pattern);
     let defaults = Rooms::default();
+
     let room = s.read("parameter", defaults.parameter, parameter);
     let others = s.list("other_parameters", MAX_PARAMETERS, parameter);
     let others = others.map(|names| names.into_iter().map(|(_, name)| name).collect());
     let prefer = prefer::read(s.section("prefer"), &room);
     let mut other_parameters: Vec<_> = others.unwrap_or(defaults.other_parameters);
     other_parameters.retain(|name| *name != room && prefer.release_parameter.as_ref() != Some(name));
+
     Rooms {
         banned: banned.into_iter().flatten().map(|(_, pattern)| pattern).collect(),
         banned_file: s.optional("banned_file", |field| list_file::read(&field.file()?)),
@@ -131,6 +140,7 @@ fn banned_pattern(field: &Field<'_>) -> Result<Pattern, String> {
     let is_in_directory =
         ["./", "../", "~/", "/etc/", "/opt/", "/srv/", "/usr/", "/var/"].iter().any(|prefix| text.starts_with(prefix));
     let is_file = text.contains(['.', '/']) && field.file()?.is_file();
+
     if !text.contains('*') && (has_extension || is_in_directory || is_file) {
         let message = format!(
             "\"{}\" looks like a file path; use rooms.banned_file for a file, or write a room as name or tenant/name",
@@ -141,6 +151,7 @@ fn banned_pattern(field: &Field<'_>) -> Result<Pattern, String> {
         }
         field.warn(message);
     }
+
     let is_host = |name: &str| name.rsplit_once('.').is_some_and(|(start, end)| !start.is_empty() && end.len() > 1);
     if text.ends_with(".*") {
         field.warn(
@@ -149,6 +160,7 @@ fn banned_pattern(field: &Field<'_>) -> Result<Pattern, String> {
     } else if text.split_once('/').is_some_and(|(first, _)| is_host(first) && !first.contains('@')) {
         field.warn("is read as tenant/room; start a link with https://");
     }
+
     ban::parse(text)
 }
 
@@ -167,6 +179,7 @@ fn rejoin(mut s: Section<'_>) -> Rejoin {
         let name = f.dns_name().map_err(|_| "must be hosts.muc of config.js, such as conference.meet.example.org")?;
         Ok(name.trim_end_matches('.').to_ascii_lowercase())
     });
+
     let mobile_apps = s.read("mobile_apps", false, Field::boolean);
     if mobile_apps && muc_domains.is_empty() {
         s.warn("mobile_apps", "has no effect without muc_domains");
@@ -187,6 +200,7 @@ fn upstream(mut s: Section<'_>) -> Upstream {
         queue: s.number("queue", defaults.queue, 0, 1_000_000),
         queue_timeout: s.duration("queue_timeout", defaults.queue_timeout, 10 * MILLISECOND, 5 * MINUTE),
     };
+
     let queue = [
         ("queue", upstream.queue != defaults.queue),
         ("queue_timeout", upstream.queue_timeout != defaults.queue_timeout),
@@ -196,6 +210,7 @@ fn upstream(mut s: Section<'_>) -> Upstream {
             s.warn(name, "has no effect without upstream.shard_connections");
         }
     }
+
     if upstream.pool_size == 0 && upstream.pool_idle != defaults.pool_idle {
         s.warn("pool_idle", "has no effect, because upstream.pool_size is 0");
     }
@@ -203,6 +218,7 @@ fn upstream(mut s: Section<'_>) -> Upstream {
         let hold = format_duration(warnings::MAX_BOSH_WAIT);
         s.warn("response_timeout", format!("aborts BOSH requests, which Prosody holds open for up to {hold}"));
     }
+
     upstream
 }
 
@@ -212,6 +228,7 @@ fn admin(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)], without
         token_file: s.secret("token_file", |path| secret::read_token(path).map(|token| token.len())),
         room_names: s.read("room_names", false, Field::boolean),
     };
+
     // A process without shards needs no token: it accepts no overrides, and without a token it serves only health
     // endpoints and metrics to other hosts.
     if !without_shards
@@ -222,6 +239,7 @@ fn admin(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)], without
         let message = format!("{} can be reached from other machines, so token_file is needed", admin.address);
         s.error("address", message);
     }
+
     if let Some((field, other)) = listen.iter().find(|(_, address)| conflicts(admin.address, *address)) {
         let name = field.as_ref().map_or("listen", |field| &field.path);
         s.error("address", conflict_message(admin.address, name, *other));
@@ -238,6 +256,7 @@ fn snapshot(root: &mut Section<'_>) -> Option<Snapshot> {
             return Some(Snapshot { path, interval: defaults::SNAPSHOT_INTERVAL });
         }
     };
+
     let interval = s.duration("interval", defaults::SNAPSHOT_INTERVAL, SECOND, HOUR);
     if s.field("path").is_some() {
         return Some(Snapshot { path: s.output("path")?, interval });
@@ -254,6 +273,7 @@ fn shutdown(mut s: Section<'_>, is_alone: bool) -> Shutdown {
         drain_window: s.duration("drain_window", defaults::DRAIN_WINDOW, Duration::ZERO, HOUR),
         skips_window: is_alone && s.field("drain_window").is_none(),
     };
+
     let total = shutdown.drain_delay + shutdown.drain_window;
     if total >= warnings::KUBERNETES_GRACE_PERIOD {
         let (total, grace) = (format_duration(total), format_duration(warnings::KUBERNETES_GRACE_PERIOD));
@@ -263,6 +283,7 @@ fn shutdown(mut s: Section<'_>, is_alone: bool) -> Shutdown {
         );
         s.warn("drain_window", message);
     }
+
     shutdown
 }
 

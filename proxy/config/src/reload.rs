@@ -11,6 +11,7 @@ impl Config {
     #[must_use]
     pub fn reload_refusals(&self, new: &Self) -> Vec<String> {
         let mut refusals = Vec::new();
+
         let listen = |config: &Self| config.listen.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         let key = |config: &Self| match &config.rooms.key_file {
             Some(path) => path.display().to_string(),
@@ -31,6 +32,7 @@ impl Config {
         if self.haproxy != new.haproxy {
             refusals.push("haproxy: changing this section needs a restart".to_owned());
         }
+
         let tls = |config: &Self| match &config.tls {
             Some(tls) => tls.listen.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
             None => "off".into(),
@@ -44,6 +46,7 @@ impl Config {
             Some(media) => media.listen.to_string(),
             None => "off".into(),
         };
+
         let fixed = [
             ("listen", listen(self), listen(new)),
             ("tls.listen", tls(self), tls(new)),
@@ -57,6 +60,7 @@ impl Config {
             ("media", media(self), media(new)),
             ("upgrade.socket", upgrade(self), upgrade(new)),
         ];
+
         let changed = fixed.into_iter().filter(|(_, old, new)| old != new);
         refusals.extend(changed.map(|(field, old, new)| format!("{field}: changing {old} to {new} needs a restart")));
         refusals

@@ -138,6 +138,7 @@ impl Report {
     pub(crate) fn finish(self) -> (Vec<Finding>, Vec<Finding>) {
         let (mut errors, mut warnings) = (self.errors.into_inner(), self.warnings.into_inner());
         let known = self.known.into_inner();
+
         for UnknownField { at, prefix, key, mut names } in self.unknown.into_inner() {
             let field = format!("{prefix}{}", clip(&key));
             let suggestion = suggest(&key, &names, &known).map(|name| format!("; did you mean {name}?"));
@@ -146,6 +147,7 @@ impl Report {
             let message = format!("unknown field{hint}{suggestion} (known fields: {})", names.join(", "));
             errors.push(Finding { at: Some(at), field, message });
         }
+
         errors.sort_by_key(|finding| finding.at);
         warnings.sort_by_key(|finding| finding.at);
         (errors, warnings)
@@ -165,6 +167,7 @@ fn suggest(key: &str, names: &[&'static str], known: &BTreeSet<String>) -> Optio
         .map(|name| (strsim::levenshtein(&wanted, &normalize(name)), *name))
         .filter(|(edits, name)| *edits <= (name.len() / 3).max(1))
         .min();
+
     let elsewhere = || known.iter().find(|path| path.rsplit('.').next() == Some(key));
     closest.map(|(_, name)| name.to_owned()).or_else(|| elsewhere().cloned())
 }

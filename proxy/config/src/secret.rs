@@ -68,6 +68,7 @@ pub(crate) fn read_raw(path: &Path) -> Result<Vec<u8>, SecretError> {
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("not a file").into());
     }
+
     let file = File::open(path)?;
     let mut content = Vec::new();
     file.take(MAX_BYTES + 1).read_to_end(&mut content)?;

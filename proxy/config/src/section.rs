@@ -135,6 +135,7 @@ impl<'a> Section<'a> {
             self.names.push(name);
             self.context.report.record_known(join(&self.pattern, name));
         }
+
         let entry = self.entries.iter().find(|entry| entry.key == name)?;
         Some(Field {
             path: self.name(name),
@@ -266,6 +267,7 @@ impl<'a> Section<'a> {
         let Some(field) = self.field(name) else {
             return Vec::new();
         };
+
         let entries: &'a [MapEntry] = match &field.node.value {
             Value::Empty => &[],
             Value::Map(entries) => entries,
@@ -277,6 +279,7 @@ impl<'a> Section<'a> {
         if entries.len() > max {
             field.error(format!("has {} entries, at most {max} are accepted", entries.len()));
         }
+
         let entry = |entry: &'a MapEntry| {
             let (path, pattern) = (join(&field.path, &clip(&entry.key)), field.pattern.clone());
             (entry.key.as_str(), Field { path, pattern, node: &entry.node, context: field.context })

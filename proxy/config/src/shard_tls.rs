@@ -50,10 +50,12 @@ impl ClientTls {
                 Some(chain.map_err(|error| ("ca", error.to_string()))?)
             }
         };
+
         let name = settings.name.clone().map(ServerName::try_from).transpose();
         let name = name.map_err(|_| ("name", "must be a DNS name or an IP address".to_owned()))?;
         let sni = settings.sni.clone().map(DnsName::try_from).transpose();
         let sni = sni.map_err(|_| ("sni", "must be a DNS name".to_owned()))?.map(ServerName::DnsName);
+
         let verifier = Verifier { provider: Arc::clone(&provider), chain, pinned: known, name: name.clone() };
         let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let config = config.map_err(|error| ("verify", error.to_string()))?;
@@ -128,10 +130,12 @@ impl ServerCertVerifier for Verifier {
         if self.pinned.iter().any(|known| known == end_entity) {
             return accepted;
         }
+
         if let Some(version) = x509::legacy_version(end_entity) {
             // Avoid `InvalidCertificate`, which would display the cause in its `Debug` form.
             return Err(Error::Other(OtherError(Arc::new(LegacyVersion(version)))));
         }
+
         let server_name = self.name.as_ref().unwrap_or(server_name);
         match chain.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
             // The name is verified last, so this error means that the rest of the chain is valid.
@@ -156,6 +160,7 @@ impl ServerCertVerifier for Verifier {
         let (_, algorithms) = schemes
             .find(|(scheme, _)| *scheme == signed.scheme)
             .ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
+
         let key = public_key(certificate)?;
         let key = webpki::RawPublicKeyEntity::try_from(&key).map_err(|_| Verdict::BadEncoding)?;
         match algorithms.iter().any(|algorithm| key.verify_signature(*algorithm, message, signed.signature()).is_ok()) {

@@ -6,6 +6,7 @@ use router_core::shard::{Labels, ShardName, ShardSpec};
 
 /// Maximum number of addresses of one shard, from any source.
 pub const MAX_SHARD_ADDRESSES: usize = 64;
+
 /// The `shards` section: static shards and shard discovery.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Shards {

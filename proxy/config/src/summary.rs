@@ -29,14 +29,17 @@ impl Display for Summary<'_> {
             requests(config, f)?;
         }
         media(config, f)?;
+
         let admin = &config.admin;
         let writes = match &admin.token_file {
             Some(path) => format!("need the token in {}", path.display()),
             None => "are open to all local users".into(),
         };
         writeln!(f, "  admin    {}; writes {writes}", admin.address)?;
+
         cluster(config, f)?;
         haproxy(config, f)?;
+
         let shutdown = &config.shutdown;
         if config.serves_http() {
             writeln!(
@@ -46,6 +49,7 @@ impl Display for Summary<'_> {
                 format_duration(shutdown.drain_window)
             )?;
         }
+
         match &config.upgrade {
             Some(upgrade) => writeln!(
                 f,
@@ -73,11 +77,13 @@ fn requests(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         format_size(front.head_max_bytes),
         format_duration(front.head_timeout)
     )?;
+
     tls(config, f)?;
     edge(config, f)?;
     if config.shards.is_empty() {
         return writeln!(f, "  shards   none, so requests that match no route receive 404");
     }
+
     let rooms = &config.rooms;
     let kept = match &config.snapshot {
         Some(snapshot) => {
@@ -93,6 +99,7 @@ fn requests(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         rooms.max_pins,
         format_duration(rooms.ttl)
     )?;
+
     prefer(&rooms.prefer, f)?;
     writeln!(f, "  tunnels  closed after {} without traffic", format_duration(config.tunnels.idle))?;
     shards(config, f)?;
@@ -106,12 +113,14 @@ fn media(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         None => "in memory only".into(),
     };
     writeln!(f, "  media    UDP {}; up to {} flows, {kept}", media.listen, media.bounds.flows)?;
+
     for (name, address) in media.fixed.iter().take(MAX_LISTED) {
         writeln!(f, "  bridge   {address}, whose ufrag-prefix must be \"{}\"", name.ufrag_prefix())?;
     }
     if let more @ 1.. = media.fixed.len().saturating_sub(MAX_LISTED) {
         writeln!(f, "  bridges  and {more} more")?;
     }
+
     for source in &media.kubernetes {
         writeln!(f, "  bridges  pods with {}, named by their label {}", source.selector, source.name_label)?;
     }
@@ -126,6 +135,7 @@ fn media(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (address, port, held) = (&source.address, source.port, format_duration(source.hold_down));
         writeln!(f, "  bridges  machines of {groups} from {address}, port {port}; kept at least {held} when missing")?;
     }
+
     writeln!(
         f,
         "  drains   on SIGTERM: ready until the last flow has ended, for up to {}",
@@ -140,6 +150,7 @@ fn tls(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         TlsVersion::Tls13 => "1.3",
     };
     let http2 = if tls.http2 { "with" } else { "without" };
+
     let (directories, files): (Vec<_>, Vec<_>) = tls.certificates.iter().partition(|entry| entry.directory);
     let mut sources = match files.len() {
         0 => Vec::new(),
@@ -150,8 +161,10 @@ fn tls(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     sources.extend(
         tls.acme.iter().map(|acme| format!("a certificate for {} from {}", list(&acme.domains), acme.directory)),
     );
+
     let count = list(&sources);
     writeln!(f, "  TLS      {version} or newer on {}; {count}, {http2} HTTP/2", list(&tls.listen))?;
+
     if let Some(address) = &tls.relays.turn {
         writeln!(f, "  TURN     to {address}, decrypted and with a PROXY header")?;
     }
@@ -174,6 +187,7 @@ fn edge(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     if let Some(file) = &config.rooms.banned_file {
         writeln!(f, "  bans     {} from {}", file.entries.len(), file.path.display())?;
     }
+
     for route in config.routes.iter().take(MAX_LISTED) {
         writeln!(f, "  route    {}", describe_route(route))?;
     }
@@ -193,6 +207,7 @@ fn describe_route(route: &Route) -> String {
     let given = conditions.iter().filter(|(_, values)| !values.is_empty());
     let conditions: Vec<_> = given.map(|(name, values)| format!("{name} {values}")).collect();
     let conditions = if conditions.is_empty() { "all requests".into() } else { conditions.join("; ") };
+
     let action = match &route.action {
         RouteAction::Shard => "to a shard".into(),
         RouteAction::Forward(backend) => format!("to {}", list(&backend.servers)),
@@ -205,6 +220,7 @@ fn describe_route(route: &Route) -> String {
         Some([]) => ", for no client".into(),
         Some(networks) => format!(", only for {}", list(networks)),
     };
+
     format!("{conditions}: {action}{clients}")
 }
 
@@ -217,16 +233,19 @@ fn prefer(rules: &Rules, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         1 => parts.push("a specific release for one tenant".into()),
         n => parts.push(format!("specific releases for {n} tenants")),
     }
+
     parts.extend(rules.release_parameter.iter().map(|name| format!("the release in ?{name}=")));
     parts.extend(
         rules.shard_suffix.iter().map(|mark| format!("the shard in the room name's suffix, as in room{mark}shard")),
     );
+
     if parts.is_empty() { Ok(()) } else { writeln!(f, "  prefer   {}", parts.join("; ")) }
 }
 
 fn shards(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let fixed = &config.shards.fixed;
     let (hosts, discovered) = config.shards.split_dns();
+
     for shard in fixed.iter().take(MAX_LISTED) {
         let names = hosts.get(&shard.name).into_iter().flatten().filter_map(|source| source.host());
         let names = names.map(|(host, port)| format!("{host}:{port}"));
@@ -237,6 +256,7 @@ fn shards(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     if let more @ 1.. = fixed.len().saturating_sub(MAX_LISTED) {
         writeln!(f, "  shard    … and {more} more")?;
     }
+
     for source in discovered {
         let DnsSource { hold_down, min_refresh, max_refresh, .. } = source;
         let what = match &source.record {
@@ -249,6 +269,7 @@ fn shards(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let held = format_duration(*hold_down);
         writeln!(f, "  shards   {what}; resolved every {min} to {max}, kept {held} when missing")?;
     }
+
     for source in &config.shards.kubernetes {
         let namespace = source.namespace.as_ref().map_or("this namespace".into(), |name| format!("namespace {name}"));
         let held = format_duration(source.hold_down);
@@ -268,6 +289,7 @@ fn probes(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (interval, timeout) = (format_duration(*interval), format_duration(*timeout));
         writeln!(f, "  probe    {name} every {interval}, timeout {timeout}; down after {fall}, up after {rise}")
     };
+
     if let Some(timing) = &probes.tcp {
         line("TCP", timing)?;
     }

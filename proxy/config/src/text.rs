@@ -14,6 +14,7 @@ pub(crate) fn read(path: &Path, max: usize) -> io::Result<String> {
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("not a file"));
     }
+
     let mut bytes = Vec::new();
     File::open(path)?.take(max as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > max {

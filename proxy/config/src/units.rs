@@ -26,12 +26,14 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
     if !text.is_empty() && text.bytes().all(|byte| byte == b'0') {
         return Some(Duration::ZERO);
     }
+
     let (mut rest, mut total, mut previous_factor) = (text, 0_u64, u64::MAX);
     loop {
         let (millis, factor, after) = quantity(rest, &TIME_UNITS)?;
         if factor >= previous_factor {
             return None;
         }
+
         (rest, total, previous_factor) = (after, total.saturating_add(millis), factor);
         if rest.is_empty() {
             return Some(Duration::from_millis(total));
@@ -52,9 +54,11 @@ fn quantity<'t>(text: &'t str, units: &[Unit]) -> Option<(u64, u64, &'t str)> {
         let (taken, rest) = text.split_at(text.find(|c| !matches(c)).unwrap_or(text.len()));
         (taken, rest.trim_start_matches(' '))
     };
+
     let (number, rest) = take(text, |c| c.is_ascii_digit() || c == '.');
     let (unit, rest) = take(rest, |c| c.is_ascii_alphabetic());
     let (factor, _) = units.iter().find(|(_, names)| names.iter().any(|name| name.eq_ignore_ascii_case(unit)))?;
+
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let scale = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
     let scaled = format!("{whole}{fraction}").parse::<u128>().ok()?.checked_mul(u128::from(*factor))?;

@@ -17,6 +17,7 @@ pub(crate) fn mask(source: &str) -> String {
         |text: &str| text.strip_prefix(':').is_some_and(|port| port.starts_with(|c: char| c.is_ascii_digit()));
     // `*.name` is a real alias if the file has an anchor of that form.
     let has_dot_anchor = source.contains("&.");
+
     let mut close_at = None;
     let mask = |(at, c): (usize, char)| match c {
         '*' if starts_with_port(&source[at + 1..]) => STAR,
@@ -35,6 +36,7 @@ pub(crate) fn mask(source: &str) -> String {
         ']' if close_at == Some(at) => CLOSE,
         _ => c,
     };
+
     source.char_indices().map(mask).collect()
 }
 

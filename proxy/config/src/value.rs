@@ -56,6 +56,7 @@ impl Field<'_> {
         if !numeric {
             return Err(format!("must be a whole number from {min} to {max}, not \"{}\"", clip(text)));
         }
+
         match text.replace('_', "").parse::<T>() {
             Ok(number) if number >= min && number <= max => Ok(number),
             _ => Err(format!("must be {min} to {max}, not {}", clip(text))),
@@ -78,6 +79,7 @@ impl Field<'_> {
             Ok(count) => format!("needs a unit, such as {count}s or {count}ms"),
             Err(_) => format!("must be a duration such as 500ms, 10s, 1m30s or 1h, not \"{}\"", clip(text)),
         })?;
+
         if duration < min || duration > max {
             return Err(format!("must be {} to {}, not {}", format_duration(min), format_duration(max), clip(text)));
         }
@@ -147,6 +149,7 @@ impl Field<'_> {
         if is_dns_name(text.strip_prefix("*.").unwrap_or(text)) {
             return Ok(text.trim_end_matches('.').to_ascii_lowercase());
         }
+
         let hint = if text.is_ascii() { "" } else { "; write an international name in its xn-- form" };
         parse_ip(text).map(|ip| ip.to_string()).ok_or_else(|| {
             format!("must be a name without a port, such as example.org or *.example.org, not \"{}\"{hint}", clip(text))
@@ -189,6 +192,7 @@ impl Field<'_> {
             let status = text.trim().to_ascii_lowercase().replace("xx", digits);
             status.parse::<u16>().ok().filter(|status| (100..=599).contains(status))
         };
+
         match (status(first, "00"), status(last, "99")) {
             (Some(first), Some(last)) if first <= last => Ok((first, last)),
             (Some(first), Some(last)) => Err(format!("must be an ascending range, such as {last}-{first}")),
@@ -226,6 +230,7 @@ pub(crate) fn parse_network(text: &str) -> Read<IpNet> {
     if let Ok(ip) = text.parse::<IpAddr>() {
         return Ok(IpNet::from(ip));
     }
+
     let network: IpNet = text
         .parse()
         .map_err(|_| format!("must be a network such as 10.0.0.0/8 or fd00::/8, not \"{}\"", clip(text)))?;

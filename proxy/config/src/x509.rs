@@ -62,6 +62,7 @@ pub(crate) fn public_key(certificate: &[u8]) -> Option<&[u8]> {
 pub(crate) fn identifier(certificate: &[u8]) -> Option<(&[u8], &[u8])> {
     let Fields { serial, extensions, .. } = fields(certificate)?;
     let (mut list, _) = expect(expect(extensions, EXTENSIONS)?.0, SEQUENCE)?;
+
     loop {
         let (extension, rest) = expect(list, SEQUENCE)?;
         if let Some(value) = extension.strip_prefix(AUTHORITY_KEY_IDENTIFIER) {
@@ -116,14 +117,17 @@ fn time(tag: u8, text: &[u8]) -> Option<i64> {
         (UTC_TIME, year) => 2000 + year,
         (_, year) => year,
     };
+
     let (digits, zone) = text.split_at_checked(10)?;
     if zone != b"Z" {
         return None;
     }
+
     let mut parts = digits.chunks_exact(2).map(number);
     let mut next = |range: std::ops::RangeInclusive<i64>| parts.next()?.filter(|part| range.contains(part));
     let (month, day) = (next(1..=12)?, next(1..=31)?);
     let (hour, minute, second) = (next(0..=23)?, next(0..=59)?, next(0..=60)?);
+
     let day = Date::new(year.try_into().ok()?, month.try_into().ok()?, day.try_into().ok()?).ok()?;
     // `jiff::Timestamp` cannot represent 99991231235959Z, which means "no expiry" (RFC 5280 §4.1.2.5).
     Some(day.duration_since(date(1970, 1, 1)).as_secs() + hour * 3600 + minute * 60 + second)

@@ -28,10 +28,12 @@ pub(super) fn read(mut s: Section<'_>, has_cluster: bool) -> Acme {
     if domains.is_empty() && s.all_valid(&["domains"]) {
         s.error("domains", "must list at least one DNS name, such as meet.example.org");
     }
+
     let account_key = s.optional("account_key", |field| account_key(field, has_cluster));
     if has_cluster && account_key.is_none() && s.all_valid(&["account_key"]) {
         s.error("account_key", "is required with cluster, because any replica may receive the challenge");
     }
+
     let state = s.optional("state", Field::file);
     Acme {
         domains,
@@ -64,6 +66,7 @@ fn external_account(mut s: Section<'_>) -> Option<ExternalAccount> {
         }
         Ok(path)
     });
+
     Some(ExternalAccount { key_id: key_id?, key_file: key_file? })
 }
 

@@ -21,6 +21,7 @@ pub(super) fn read(
     let Switch::On(mut s) = root.switch("cluster") else {
         return None;
     };
+
     let address = s.read("listen", defaults::CLUSTER_LISTEN, Field::bind_address);
     if let Some((field, other)) = listen.iter().find(|(_, other)| conflicts(address, *other)) {
         let name = field.as_ref().map_or("listen", |field| &field.path);
@@ -29,17 +30,21 @@ pub(super) fn read(
     if conflicts(address, admin) {
         s.error("listen", conflict_message(address, "admin.address", admin));
     }
+
     let advertise = s.optional("advertise", |field| field.text()?.parse().map_err(|error| format!("{error}")));
     let peers = peers(&mut s);
     let servers = s.list("servers", MAX_SERVERS, Field::dns_server).unwrap_or_default();
+
     let key_file = key(&mut s, "key_file");
     if key_file.is_none() && s.all_valid(&["key_file"]) {
         s.error("key_file", "is missing");
     }
+
     let previous_key_file = key(&mut s, "previous_key_file");
     if key_file.is_some() && key_file == previous_key_file {
         s.error("previous_key_file", "is the same file as key_file");
     }
+
     let claim_timeout = s.duration("claim_timeout", defaults::CLAIM_TIMEOUT, 10 * MILLISECOND, 10 * SECOND);
     Some(Cluster {
         listen: address,
@@ -58,11 +63,13 @@ fn peers(s: &mut Section<'_>) -> Vec<Peer> {
     if given.is_empty() && s.all_valid(&["peers"]) {
         s.warn("peers", "is empty, so this replica waits for other replicas to connect");
     }
+
     for (n, (field, peer)) in given.iter().enumerate() {
         if given[..n].iter().any(|(_, other)| other == peer) {
             field.error(format!("{peer} is listed more than once"));
         }
     }
+
     given.into_iter().map(|(_, peer)| peer).collect()
 }
 

@@ -44,10 +44,12 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
             field.warn("trusts the X-Forwarded-For header of every client");
         }
     }
+
     let accept_proxy = listen_references(&mut s, "accept_proxy", listen);
     if !accept_proxy.is_empty() && networks.as_ref().is_some_and(Vec::is_empty) && s.all_valid(&["trusted_proxies"]) {
         s.error("trusted_proxies", "must include the load balancer: only trusted proxies may connect to accept_proxy");
     }
+
     let (defaults, has_default_trust) = (Front::default(), networks.is_none());
     let front = Front {
         head_timeout: s.duration("head_timeout", defaults.head_timeout, 100 * MILLISECOND, 5 * MINUTE),
@@ -72,9 +74,11 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
         trusted_proxies: networks
             .map_or(defaults.trusted_proxies, |given| given.into_iter().map(|(_, network)| network).collect()),
     };
+
     if front.source_connections.is_some_and(|max| max >= front.max_connections) && s.all_valid(&["max_connections"]) {
         s.warn("source_connections", "has no effect, because it is not lower than front.max_connections");
     }
+
     let has_restrictions =
         !front.deny.is_empty() || front.deny_file.is_some() || routes.iter().any(|route| route.allow.is_some());
     if has_restrictions && has_default_trust {
@@ -82,6 +86,7 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
                        with X-Forwarded-For; list only your load balancers, or set []";
         s.warn("trusted_proxies", message);
     }
+
     front
 }
 
@@ -126,6 +131,7 @@ pub(super) fn headers(s: &mut Section<'_>, key: &'static str) -> Vec<(HeaderName
 fn error_page(field: &Field<'_>) -> Result<Bytes, String> {
     let path = field.file()?;
     let text = text::read(&path, MAX_ERROR_PAGE).map_err(|error| format!("{}: {error}", path.display()))?;
+
     let body = match text.starts_with("HTTP/1.") {
         true => text.split_inclusive('\n').skip_while(|line| !line.trim().is_empty()).skip(1).collect(),
         false => text,

@@ -23,21 +23,26 @@ pub(super) fn read(root: &mut Section<'_>, config: &Config) -> Option<Haproxy> {
     let Switch::On(mut s) = root.switch("haproxy") else {
         return None;
     };
+
     let listen = s.read("listen", defaults::HAPROXY_LISTEN, Field::bind_address);
     check_address_conflicts(&s, listen, config);
     let own_name = s.require("name", name);
     let table = s.require("table", name);
+
     let key_formats = [("room", HaproxyKey::Room), ("tenant/room", HaproxyKey::TenantRoom)];
     let key = s.read("key", HaproxyKey::Room, |field| field.choice(&key_formats));
     if key == HaproxyKey::TenantRoom && !config.rooms.tenant_in_key {
         s.error("key", "requires rooms.tenant_in_key: true, because HAProxy places each tenant's rooms separately");
     }
+
     let server_keys = [("name", HaproxyServerKey::Name), ("addr", HaproxyServerKey::Address)];
     let server_key = s.read("server_key", HaproxyServerKey::Name, |field| field.choice(&server_keys));
+
     let peers: Vec<_> = s.sections("peers", MAX_PEERS).into_iter().filter_map(peer).collect();
     if peers.is_empty() && s.all_valid(&["peers"]) {
         s.error("peers", "must list at least one HAProxy, by the name in its own peers section");
     }
+
     let mut names = HashSet::new();
     for peer in &peers {
         if !names.insert(&peer.name) {
@@ -46,17 +51,20 @@ pub(super) fn read(root: &mut Section<'_>, config: &Config) -> Option<Haproxy> {
             s.error("peers", format!("\"{}\" is this replica's own name", peer.name));
         }
     }
+
     let servers: Vec<_> = s.sections("servers", MAX_SERVERS).into_iter().filter_map(server).collect();
     let mut texts = HashSet::new();
     if let Some(duplicate) = servers.iter().find(|server| !texts.insert(&server.server)) {
         s.error("servers", format!("\"{}\" is listed more than once", duplicate.server));
     }
+
     let allow = s.list("allow", MAX_NETWORKS, Field::network);
     for (field, network) in allow.iter().flatten() {
         if network.prefix_len() == 0 {
             field.warn("lets any host change room placements, because the peers protocol has no authentication");
         }
     }
+
     let default = || defaults::TRUSTED_PROXIES.to_vec();
     let teach = s.read("teach", true, Field::boolean);
     let max_rooms = s.number("max_rooms", defaults::HAPROXY_MAX_ROOMS, 1, 10_000_000);

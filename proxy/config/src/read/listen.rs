@@ -15,6 +15,7 @@ pub(super) fn listen<'a>(root: &mut Section<'a>) -> Vec<(Option<Field<'a>>, Sock
     let Some(given) = root.list("listen", MAX_LISTEN, Field::bind_address) else {
         return vec![(None, defaults::LISTEN)];
     };
+
     if given.is_empty() && root.all_valid(&["listen"]) {
         root.error("listen", "must name at least one address");
     }
@@ -23,6 +24,7 @@ pub(super) fn listen<'a>(root: &mut Section<'a>) -> Vec<(Option<Field<'a>>, Sock
             field.error(conflict_message(*address, &first.path, *other));
         }
     }
+
     given.into_iter().map(|(field, address)| (Some(field), address)).collect()
 }
 
@@ -43,12 +45,14 @@ pub(super) fn listen_references(
                 || port == Some(address.port())
                 || (named.ip() == Ipv4Addr::UNSPECIFIED && *address == dual_stack)
         };
+
         let found: Vec<_> = listen.iter().map(|(_, address)| *address).filter(is_named).collect();
         if found.is_empty() {
             return Err(format!("{} is not one of the top-level listen addresses", field.text()?));
         }
         Ok(found)
     };
+
     s.list(name, MAX_LISTEN, matching).into_iter().flatten().flat_map(|(_, found)| found).collect()
 }
 

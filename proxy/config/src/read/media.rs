@@ -28,6 +28,7 @@ pub(super) fn read(mut s: Section<'_>, config: &Config) -> Media {
     if listen.port() == 0 {
         s.error("listen", "requires a port other than 0, because bridges advertise it to their clients");
     }
+
     let mut bridges = s.section("bridges");
     let (listed, watched) = (bridges.sections("static", MAX_STATIC), bridges.sections("kubernetes", MAX_KUBERNETES));
     let (dns, machines) = (bridges.sections("dns", MAX_DNS), bridges.sections("machines", MAX_MACHINES));
@@ -36,6 +37,7 @@ pub(super) fn read(mut s: Section<'_>, config: &Config) -> Media {
     {
         s.error("bridges", "no source of bridges: set static, kubernetes, dns or machines");
     }
+
     let mut fixed = Bridges::new();
     for mut item in listed {
         let name = item.require("name", |field| {
@@ -55,6 +57,7 @@ pub(super) fn read(mut s: Section<'_>, config: &Config) -> Media {
         });
         fixed.extend(name.zip(address));
     }
+
     let systemd = systemd_dir("STATE_DIRECTORY");
     // systemd starts the next process only after this one has exited, so draining would not help any client.
     let drain = s.duration(
@@ -63,6 +66,7 @@ pub(super) fn read(mut s: Section<'_>, config: &Config) -> Media {
         Duration::ZERO,
         30 * DAY,
     );
+
     let state = if s.field("state").is_some() {
         s.output("state")
     } else {
@@ -76,6 +80,7 @@ pub(super) fn read(mut s: Section<'_>, config: &Config) -> Media {
     if config.snapshot.as_ref().is_some_and(|snapshot| Some(&snapshot.path) == state.as_ref()) {
         s.error("state", "must not be the same file as snapshot.path");
     }
+
     let bounds = Bounds {
         flows: s.number("max_flows", defaults::MAX_FLOWS, 1, Bounds::MOST_FLOWS),
         asking_per_source: s.number("source_asking", defaults::SOURCE_ASKING, 1, Bounds::MOST_FLOWS),
@@ -105,6 +110,7 @@ fn machines_source(mut s: Section<'_>) -> Option<MachinesSource> {
             Err(_) => Err(format!("must be a host and a port, such as 10.0.0.5:9091, not \"{}\"", clip(text))),
         }
     });
+
     let groups = s.values("groups", MAX_GROUPS, |field| field.text().map(str::to_owned));
     let port = s.number("port", defaults::MEDIA_PORT, 1, u16::MAX);
     let interval = s.duration("interval", defaults::MACHINES_POLL_INTERVAL, 100 * MILLISECOND, HOUR);

@@ -18,6 +18,7 @@ pub(super) fn read(mut s: Section<'_>, room: &str) -> Rules {
     if release_parameter.as_deref() == Some(room) {
         s.error("release_parameter", format!("must not be {room}, which is rooms.parameter"));
     }
+
     Rules {
         release: s.optional("release", Field::label),
         tenants: tenants(&mut s),
@@ -34,6 +35,7 @@ fn tenants(s: &mut Section<'_>) -> HashMap<String, Label> {
     let mut entries = s.entries("tenants", MAX_TENANTS);
     // If a key is a path, only its last segment names the tenant. Keys that are plain names take precedence over paths.
     entries.sort_by_key(|(key, _)| is_path(key));
+
     for (key, field) in entries {
         let tenant = RoomName::new(key, "").tenant().to_owned();
         let known = releases.contains_key(&tenant);

@@ -46,6 +46,7 @@ pub(super) fn read(mut s: Section<'_>, shards: &Shards, jitsi: Option<&Jitsi>) -
         Switch::Absent if has_agents => Some(ProbeTiming::default()),
         Switch::Off | Switch::Absent => None,
     };
+
     let grace = s.duration("grace", defaults::PROBE_GRACE, Duration::ZERO, MAX_GRACE);
     (Probes { tcp, http, agent, grace }, ports)
 }
@@ -63,6 +64,7 @@ fn timing(s: &mut Section<'_>) -> ProbeTiming {
         fall: s.number("fall", defaults::FALL, 1, 100),
         fast: ["interval", "rise", "fall"].into_iter().all(|name| s.field(name).is_none()),
     };
+
     if timing.timeout > interval && s.all_valid(&["interval", "timeout"]) {
         s.error("timeout", format!("must not be longer than the interval, {}", format_duration(interval)));
     }
@@ -75,6 +77,7 @@ fn http(mut s: Section<'_>) -> HttpProbe {
     if expect.as_ref().is_some_and(Vec::is_empty) && s.all_valid(&["expect"]) {
         s.error("expect", "must accept at least one status");
     }
+
     HttpProbe {
         timing,
         path: s.read("path", defaults::PROBE_PATH.into(), path),

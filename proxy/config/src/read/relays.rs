@@ -21,6 +21,7 @@ pub(super) fn are_given(tls: &mut Section<'_>) -> bool {
 /// Reads the fields from the `tls` section. `own` contains the proxy's listen addresses.
 pub(super) fn read(tls: &mut Section<'_>, own: &[SocketAddr]) -> Relays {
     let turn = tls.optional("turn", |field| if field.is_off() { Ok(None) } else { address(field, own).map(Some) });
+
     let mut passthrough: Vec<Passthrough> = Vec::new();
     for mut item in tls.sections("passthrough", MAX_PASSTHROUGH) {
         let server_name = item.require("server_name", |field| match field.host_pattern()? {
@@ -33,9 +34,11 @@ pub(super) fn read(tls: &mut Section<'_>, own: &[SocketAddr]) -> Relays {
             name => Ok(name),
         });
         let address = item.require("address", |field| address(field, own));
+
         let is_on =
             item.field("send_proxy").is_some_and(|field| field.text().ok().and_then(parse_switch) == Some(true));
         let send_proxy = if is_on { Some(ProxyVersion::V2) } else { send_proxy(&mut item) };
+
         if matches!(address, Some(Peer::Address(to)) if to.ip().is_loopback() && TURN_PORTS.contains(&to.port()))
             && send_proxy.is_none()
         {
@@ -43,14 +46,17 @@ pub(super) fn read(tls: &mut Section<'_>, own: &[SocketAddr]) -> Relays {
                            discards the relay; use another address of the machine, or tls.turn";
             item.warn("address", message);
         }
+
         if let (Some(server_name), Some(address)) = (server_name, address) {
             passthrough.push(Passthrough { server_name, address, send_proxy });
         }
     }
+
     let idle = tls.duration("relay_idle", defaults::RELAY_IDLE, SECOND, 7 * DAY);
     if idle != defaults::RELAY_IDLE && !are_given(tls) {
         tls.warn("relay_idle", "has no effect without tls.turn or tls.passthrough; WebSockets use tunnels.idle");
     }
+
     Relays { turn: turn.flatten(), passthrough, idle }
 }
 

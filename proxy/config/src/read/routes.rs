@@ -53,12 +53,14 @@ pub(super) fn read(root: &mut Section<'_>, listen: Listen<'_, '_>, admin: &Admin
     let (mut routes, mut valid) = (Vec::new(), Vec::new());
     for mut s in root.sections("routes", MAX_ROUTES) {
         let route = route(&mut s, listen);
+
         // A route with an invalid condition would seem to match every request.
         if s.all_valid(&CONDITIONS) && !CONDITIONS.iter().any(|name| s.field(name).is_some_and(|it| it.is_empty_list()))
         {
             effect::check_reachable(&s, &route, valid.iter().map(|&index| (index, &routes[index])), tls);
             valid.push(routes.len());
         }
+
         effect::check_admin_port(&s, &route, admin);
         routes.push(route);
     }
@@ -79,25 +81,30 @@ fn route(s: &mut Section<'_>, listen: Listen<'_, '_>) -> Route {
         response_headers: headers(s, "response_headers"),
         forwarding: forwarding(s),
     };
+
     if route.action == RouteAction::Shard && !route.response_headers.is_empty() {
         s.error(
             "response_headers",
             "needs to, redirect, respond or readiness; for the shards, use front.response_headers",
         );
     }
+
     for name in ["host", "path", "exact_path", "listen", "to"] {
         if s.field(name).is_some_and(|field| matches!(&field.node.value, Value::List(items) if items.is_empty())) {
             s.error(name, "must have at least one value");
         }
     }
+
     for name in ["ignore_case", "ignore_trailing_slash", "replace_prefix"] {
         if s.field(name).is_some() && s.field("path").is_none() && s.field("exact_path").is_none() {
             s.error(name, "is only valid with path or exact_path");
         }
     }
+
     if !route.paths.is_empty() && !route.exact_paths.is_empty() {
         s.error("exact_path", "cannot be combined with path; use two routes");
     }
+
     route
 }
 
@@ -123,11 +130,13 @@ fn action(s: &mut Section<'_>, listen: Listen<'_, '_>) -> RouteAction {
     if let [first, second, ..] = given[..] {
         s.error(second, format!("cannot be combined with {first}; a route has at most one action"));
     }
+
     for (option, action) in OPTIONS {
         if s.field(option).is_some() && !given.contains(&action) {
             s.error(option, format!("is only valid with {action}"));
         }
     }
+
     match given.first().copied() {
         Some("to") => RouteAction::Forward(backend(s, listen)),
         Some("redirect") => RouteAction::Redirect(redirect(s)),
@@ -156,6 +165,7 @@ fn forwarding(s: &mut Section<'_>) -> Forwarding {
         timeout: s.optional("timeout", |field| field.duration(100 * MILLISECOND, MAX_TIMEOUT)),
         max_body: s.optional("max_body", |field| field.size(0, (1_usize << 30).saturating_mul(1024))),
     };
+
     if forwarding.request_headers.iter().any(|(name, value)| name == "host" && value.is_empty()) {
         s.error("request_headers", "cannot remove Host, which every request needs");
     }
@@ -179,6 +189,7 @@ fn redirect(s: &mut Section<'_>) -> Redirect {
         keep_path: s.read("keep_path", true, Field::boolean),
         status: s.optional("status", |field| field.choice(&statuses)),
     };
+
     if redirect.keep_path && redirect.location.as_ref().is_some_and(|url| url.contains(['?', '#'])) {
         s.error("redirect", "has a query or fragment, so the request's path cannot be appended; set keep_path: false");
     }
@@ -215,6 +226,7 @@ fn fixed_response(s: &mut Section<'_>) -> FixedResponse {
             Field::header_value,
         ),
     };
+
     if matches!(response.status, 204 | 205 | 304) && !response.body.is_empty() {
         s.error("body", format!("is not allowed with status {}", response.status));
     }

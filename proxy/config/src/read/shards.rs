@@ -41,11 +41,13 @@ pub(super) fn read(root: &mut Section<'_>, own: &[SocketAddr]) -> Shards {
     if none && s.all_valid(&["static", "dns", "kubernetes"]) {
         root.error("shards", "no source of shards: set shards.static, shards.dns or shards.kubernetes");
     }
+
     let (fixed, hosts): (Vec<_>, Vec<_>) =
         fixed.into_iter().filter_map(|item| fixed_shard(item, &mut names, own)).unzip();
     let mut lookups = HashMap::new();
     let dns = dns.into_iter().filter_map(|item| dns_source(item, &mut names, &mut lookups));
     let dns = dns.chain(hosts.into_iter().flatten()).collect();
+
     let mut watched = HashMap::new();
     let kubernetes = kubernetes.into_iter().filter_map(|item| kubernetes::source(item, &mut watched)).collect();
     Shards { fixed, dns, kubernetes, tls: tls(&mut s), send_proxy: send_proxy(&mut s) }
@@ -76,6 +78,7 @@ pub(super) fn tls(s: &mut Section<'_>) -> Option<ShardTls> {
             text => Ok(text.to_owned()),
         }),
     };
+
     if settings.verify && settings.ca.is_none() && settings.name.is_none() && s.all_valid(&["ca", "name"]) {
         s.error("verify", "requires ca or name; set verify: false to accept any certificate");
     } else if !settings.verify && settings.ca.is_some() {
@@ -91,11 +94,13 @@ fn fixed_shard(mut s: Section<'_>, names: &mut Names, own: &[SocketAddr]) -> Opt
     let states = [("ready", ShardState::Ready), ("draining", ShardState::Draining), ("down", ShardState::Down)];
     let name = s.require("name", Field::shard_name);
     register_name(&s, "name", name.as_ref(), names);
+
     let addresses = addresses(&mut s, own);
     let weight = weight(&mut s);
     let state = s.read("state", ShardState::Ready, |f| f.choice(&states));
     let agent_port = port(&mut s, "agent_port");
     let labels = labels(&mut s);
+
     let mut shard = ShardSpec { name: name?, addresses: Vec::new(), weight, state, agent_port, labels };
     let mut hosts = Vec::new();
     for address in addresses? {
@@ -126,6 +131,7 @@ fn addresses(s: &mut Section<'_>, own: &[SocketAddr]) -> Option<Vec<Peer>> {
             None => Ok(address),
         }
     };
+
     let one = s.field("address").is_some();
     let many = s.list("addresses", MAX_SHARD_ADDRESSES, read);
     let single = one.then(|| s.require("address", read)).flatten();
@@ -135,6 +141,7 @@ fn addresses(s: &mut Section<'_>, own: &[SocketAddr]) -> Option<Vec<Peer>> {
         }
         return Some(vec![single?]);
     };
+
     if one {
         s.error("address", "cannot be combined with addresses");
     }
@@ -146,6 +153,7 @@ fn addresses(s: &mut Section<'_>, own: &[SocketAddr]) -> Option<Vec<Peer>> {
             field.error(format!("{address} is listed more than once"));
         }
     }
+
     Some(many.into_iter().map(|(_, address)| address).collect())
 }
 
@@ -162,12 +170,14 @@ fn dns_source(mut s: Section<'_>, names: &mut Names, lookups: &mut HashMap<Strin
 pub(super) fn dns_lookup(s: &mut Section<'_>, record: Option<DnsRecord>, hold_down: Duration) -> Option<DnsSource> {
     let servers = s.values("servers", MAX_SERVERS, Field::dns_server);
     let hold_down = s.duration("hold_down", hold_down, Duration::ZERO, DAY);
+
     let min_refresh = s.duration("min_refresh", defaults::MIN_REFRESH, 100 * MILLISECOND, HOUR);
     let longest = defaults::MAX_REFRESH.max(min_refresh);
     let max_refresh = s.duration("max_refresh", longest, 100 * MILLISECOND, DAY);
     if max_refresh < min_refresh && s.all_valid(&["min_refresh", "max_refresh"]) {
         s.error("max_refresh", format!("must not be shorter than min_refresh, {}", format_duration(min_refresh)));
     }
+
     let (weight, agent_port, labels) = (defaults::WEIGHT, None, Labels::default());
     Some(DnsSource { record: record?, servers, hold_down, min_refresh, max_refresh, weight, agent_port, labels })
 }
@@ -183,6 +193,7 @@ fn record(s: &mut Section<'_>, names: &mut Names, lookups: &mut HashMap<String, 
             {
                 s.error(name, "is only valid with host; SRV records provide shard names and ports");
             }
+
             let service = s.require("srv", Field::dns_name)?;
             let plain = service.trim_end_matches('.').to_lowercase();
             if let Some(first) = lookups.insert(plain, s.full_path().to_owned()) {

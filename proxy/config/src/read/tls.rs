@@ -24,6 +24,7 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
     if known.is_empty() && s.all_valid(&["listen"]) {
         s.error("listen", "must list the top-level listen addresses that use TLS");
     }
+
     let versions = [("1.2", TlsVersion::Tls12), ("1.3", TlsVersion::Tls13)];
     let min_version = s.read("min_version", defaults::TLS_MIN_VERSION, |field| {
         // HAProxy and nginx write the version as `TLSv1.2`.
@@ -31,6 +32,7 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
         versions.iter().find(|(name, _)| *name == number).map_or_else(|| field.choice(&versions), |found| Ok(found.1))
     });
     let http2 = s.read("http2", defaults::HTTP2, Field::boolean);
+
     let sections = s.sections("certificates", MAX_CERTIFICATES);
     let acme = if let Switch::On(section) = s.switch("acme") { Some(acme::read(section, has_cluster)) } else { None };
     if sections.is_empty() && acme.is_none() && s.all_valid(&["certificates"]) {
@@ -39,8 +41,10 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
             "must list at least one certificate, such as {chain: tls.crt, key: tls.key}, unless acme is set",
         );
     }
+
     let is_only_source = sections.len() == 1 && acme.is_none();
     let certificates = sections.into_iter().filter_map(|section| files(section, is_only_source)).collect();
+
     let relays = relays::read(&mut s, &listen.iter().map(|(_, address)| *address).collect::<Vec<_>>());
     Tls { listen: known, certificates, acme, min_version, http2, relays }
 }
@@ -50,6 +54,7 @@ fn files(mut s: Section<'_>, is_only_source: bool) -> Option<CertificateFiles> {
     if s.field("directory").is_some() {
         return directory(s, is_only_source);
     }
+
     let names = s.values("names", MAX_NAMES, Field::host_pattern);
     let chain = s.require("chain", |field| pem(field, certificate::read_chain));
     let key = match s.field("key") {
@@ -59,6 +64,7 @@ fn files(mut s: Section<'_>, is_only_source: bool) -> Option<CertificateFiles> {
     if let Some((path, _)) = key.as_ref().filter(|(path, _)| secret::is_world_readable(path)) {
         s.warn("key", format!("{} is world-readable; restrict it with chmod o-r", path.display()));
     }
+
     let ((chain_path, chain), (key_path, key)) = (chain?, key?);
     match Certificate::new(chain, key) {
         Ok(certificate) => {
@@ -75,6 +81,7 @@ fn files(mut s: Section<'_>, is_only_source: bool) -> Option<CertificateFiles> {
             return None;
         }
     }
+
     Some(CertificateFiles { chain: chain_path, key: key_path, names, directory: false })
 }
 
@@ -98,6 +105,7 @@ fn directory(mut s: Section<'_>, is_only_source: bool) -> Option<CertificateFile
             s.error(name, "cannot be combined with directory");
         }
     }
+
     let path = s.require("directory", |field| {
         let path = field.file()?;
         let chains = certificate::list(&path).map_err(|error| format!("{}: {error}", path.display()))?;

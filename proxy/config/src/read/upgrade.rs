@@ -21,9 +21,11 @@ pub(super) fn read(root: &mut Section<'_>) -> Option<Upgrade> {
             return Some(Upgrade { socket, window: defaults::UPGRADE_WINDOW });
         }
     };
+
     let window = s.duration("window", defaults::UPGRADE_WINDOW, SECOND, 7 * DAY);
     let default = systemd_dir("RUNTIME_DIRECTORY").filter(|_| s.field("socket").is_none());
     let socket = default.map(|directory| directory.join(SOCKET_FILE)).or_else(|| s.output("socket"))?;
+
     let length = socket.as_os_str().len();
     if length > MAX_PATH {
         s.error("socket", format!("is {length} bytes long; the limit for a Unix socket path is {MAX_PATH}"));

@@ -35,6 +35,7 @@ pub(super) fn shards(root: &Section<'_>, config: &Config) {
     if !fixed.is_empty() && dns.is_empty() && kubernetes.is_empty() && fixed.iter().all(|shard| shard.weight == 0) {
         root.warn("shards", "no shard accepts new rooms, because every weight is 0");
     }
+
     let mut owners: HashMap<SocketAddr, &str> = HashMap::new();
     for shard in fixed {
         for address in &shard.addresses {
@@ -45,6 +46,7 @@ pub(super) fn shards(root: &Section<'_>, config: &Config) {
             }
         }
     }
+
     let on_https_port = fixed.iter().filter(|shard| shard.addresses.iter().any(|address| address.port() == 443));
     let named_on_https_port = config.shards.dns.iter().filter_map(|source| match &source.record {
         DnsRecord::Host { shard, port: 443, .. } => Some(shard),
@@ -55,6 +57,7 @@ pub(super) fn shards(root: &Section<'_>, config: &Config) {
     {
         root.warn("shards", format!("{shard} is on port 443, but the proxy would send it plain HTTP; set shards.tls"));
     }
+
     let agents = config.shards.has_agents();
     let probes = &config.probes;
     if agents && probes.agent.is_none() {
@@ -66,6 +69,7 @@ pub(super) fn shards(root: &Section<'_>, config: &Config) {
     if probes.tcp.is_none() && probes.http.is_none() {
         root.warn("probes", "tcp and http are off, so a failed shard keeps its rooms and receives new ones");
     }
+
     if dns.iter().any(|dns| dns.hold_down.is_zero()) {
         let named = |record: &DnsRecord| match record {
             DnsRecord::Srv { service } => service.clone(),
@@ -83,15 +87,18 @@ pub(super) fn labels(root: &Section<'_>, config: &Config) {
     if !kubernetes.is_empty() || (fixed.is_empty() && dns.is_empty()) {
         return;
     }
+
     let given = || fixed.iter().map(|shard| &shard.labels).chain(dns.iter().map(|source| &source.labels));
     let prefer = &config.rooms.prefer;
     let mut releases: Vec<&Label> = prefer.release.iter().chain(prefer.tenants.values()).collect();
     releases.sort();
     releases.dedup();
     releases.retain(|release| !given().any(|labels| labels.release.as_ref() == Some(*release)));
+
     for release in releases {
         root.warn("rooms", format!("prefer: no shard has the release {release}"));
     }
+
     if let Some(region) = &prefer.region
         && !given().any(|labels| labels.region.as_ref() == Some(region))
     {

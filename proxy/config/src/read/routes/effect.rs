@@ -19,6 +19,7 @@ pub(super) fn check_reachable<'a>(
     if let Some((index, _)) = earlier.find(|(_, first)| covers(first, route)) {
         s.warn_section(format!("is never used, because routes[{index}] comes first and matches all of its requests"));
     }
+
     let passed: HashSet<_> = tls.iter().flat_map(|tls| &tls.relays.passthrough).map(|to| &to.server_name).collect();
     if route.allow.is_some()
         && let Some(host) = route.hosts.iter().find(|host| passed.contains(host))
@@ -33,12 +34,14 @@ fn covers(first: &Route, second: &Route) -> bool {
         let matches = |own: &String| own == host || own.strip_prefix('*').is_some_and(|end| host.ends_with(end));
         first.hosts.iter().take(MAX_COMPARED).any(matches)
     };
+
     let has_prefix = |path: &String| {
         let matches = |own: &String| own.strip_prefix("/*").map_or(path.starts_with(own), |part| path.contains(part));
         first.paths.iter().take(MAX_COMPARED).any(matches)
     };
     let has_path =
         |path: &String| has_prefix(path) || first.exact_paths.iter().take(MAX_COMPARED).any(|own| own == path);
+
     let is_any_path =
         |route: &Route| route.exact_paths.is_empty() && route.paths.first().is_none_or(|path| path == "/");
     let has_paths = || {
@@ -48,6 +51,7 @@ fn covers(first: &Route, second: &Route) -> bool {
             && second.paths.iter().all(has_prefix)
             && second.exact_paths.iter().all(has_path)
     };
+
     // A redirect to HTTPS matches only plain requests.
     !matches!(first.action, RouteAction::Redirect(Redirect { location: None, .. }))
         && (first.listen.is_empty() || is_limited_to(&second.listen, |address| first.listen.contains(address)))
@@ -68,6 +72,7 @@ pub(super) fn check_admin_port(s: &Section<'_>, route: &Route, admin: &Admin) {
     if !backend.servers.iter().any(is_admin) || is_public(&route.paths) || is_public(&route.exact_paths) {
         return;
     }
+
     if admin.token_file.is_none() {
         let paths = PUBLIC_ADMIN_PATHS.join(", ");
         s.error("to", format!("is the admin port; set admin.token_file, or limit the route to {paths}"));

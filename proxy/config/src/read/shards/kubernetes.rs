@@ -23,15 +23,18 @@ pub(super) fn source(
     let namespace = s.optional("namespace", namespace);
     let selector = s.read("selector", defaults::KUBERNETES_SELECTOR.to_owned(), selector);
     let port_wanted = s.optional("port", service_port);
+
     let shard_label = s.read("shard_label", defaults::SHARD_LABEL.to_owned(), label_key);
     let state_label = s.read("state_label", defaults::STATE_LABEL.to_owned(), label_key);
     let release_label = s.read("release_label", defaults::RELEASE_LABEL.to_owned(), label_key);
     let region_label = s.read("region_label", defaults::REGION_LABEL.to_owned(), label_key);
+
     let kubeconfig = s.optional("kubeconfig", Field::file);
     let hold_down = s.duration("hold_down", defaults::HOLD_DOWN, Duration::ZERO, DAY);
     let weight = weight(&mut s);
     let agent_port = port(&mut s, "agent_port");
     let labels = labels(&mut s);
+
     if !s.all_valid(&["namespace", "selector"]) {
         return None;
     }
@@ -39,6 +42,7 @@ pub(super) fn source(
         s.error("selector", format!("is already watched by {first}"));
         return None;
     }
+
     let port = port_wanted;
     Some(KubernetesSource {
         namespace,
@@ -92,6 +96,7 @@ fn service_port(field: &Field<'_>) -> Result<ServicePort, String> {
     if text.chars().all(|c| c.is_ascii_digit()) {
         return field.number(1, u16::MAX).map(ServicePort::Number);
     }
+
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if text.len() > 63 || !text.chars().all(is_allowed) {
         return Err(format!("must be a port number or name, such as 80 or http, not \"{}\"", clip(text)));
