@@ -90,8 +90,11 @@ fn sec1_to_pkcs8(sec1: &[u8]) -> Option<PrivatePkcs8KeyDer<'static>> {
         let header: &[u8] = if length < 0x80 { &[tag, length] } else { &[tag, 0x81, length] };
         Some([header, content].concat())
     };
-    let (sequence, octet_string) = (0x30, 0x04);
-    Some(element(sequence, &[PKCS8_P256_FIELDS, &element(octet_string, sec1)?].concat())?.into())
+
+    let sequence = 0x30;
+    let octet_string = 0x04;
+    let key = element(octet_string, sec1)?;
+    Some(element(sequence, &[PKCS8_P256_FIELDS, &key].concat())?.into())
 }
 
 #[cfg(test)]

@@ -42,7 +42,8 @@ fn invalid(expected: &str, text: &str) -> String {
 
 /// Returns whether a connection to `address` would reach the local socket bound to `listen`.
 pub fn loops_back_to(address: SocketAddr, listen: SocketAddr) -> bool {
-    let (to, at) = (address.ip().to_canonical(), listen.ip().to_canonical());
+    let to = address.ip().to_canonical();
+    let at = listen.ip().to_canonical();
     let wildcard_match = at.is_unspecified() && (to.is_loopback() || to.is_unspecified());
     address.port() == listen.port() && listen.port() != 0 && (to == at || wildcard_match)
 }

@@ -130,7 +130,8 @@ pub fn list(directory: &Path) -> Result<Vec<PathBuf>, CertificateError> {
     let mut chains = Vec::new();
     for entry in directory.read_dir()? {
         let entry = entry?;
-        let (name, path) = (entry.file_name().to_string_lossy().into_owned(), entry.path());
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let path = entry.path();
         let reserved = name.starts_with('.') || RESERVED_SUFFIXES.iter().any(|suffix| name.ends_with(suffix));
 
         // A symbolic link without a target is listed, so that it is reported as unreadable.

@@ -110,7 +110,8 @@ impl Admin {
             admin.filter(|_| errors.is_empty()).ok_or(errors)
         };
 
-        explaining_lookalikes(&read_text(path)?.0, path, read).map(|(admin, _)| admin)
+        let (source, _) = read_text(path)?;
+        explaining_lookalikes(&source, path, read).map(|(admin, _)| admin)
     }
 }
 

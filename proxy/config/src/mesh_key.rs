@@ -89,7 +89,9 @@ fn base64(text: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
 
-    let (mut bytes, mut bits, mut bit_count) = (Vec::new(), 0_u32, 0_u32);
+    let mut bytes = Vec::new();
+    let mut bits = 0_u32;
+    let mut bit_count = 0_u32;
     for c in &text[..text.len() - padding] {
         let value = match c {
             b'A'..=b'Z' => c - b'A',

@@ -132,8 +132,8 @@ fn rooms(mut s: Section<'_>) -> Rooms {
     }
 }
 
-/// Reads an entry of `rooms.banned`. A file path would be accepted as `tenant/room` and ban nothing that the file lists.
-/// Room names can look like file names, so only an absolute path with several directories is refused.
+/// Reads an entry of `rooms.banned`. A file path would be accepted as `tenant/room` and ban nothing that the file
+/// lists. Room names can look like file names, so only an absolute path with several directories is refused.
 fn banned_pattern(field: &Field<'_>) -> Result<Pattern, String> {
     let text = field.text()?;
     let has_extension = [".txt", ".lst"].iter().any(|extension| text.ends_with(extension));
@@ -141,7 +141,8 @@ fn banned_pattern(field: &Field<'_>) -> Result<Pattern, String> {
         ["./", "../", "~/", "/etc/", "/opt/", "/srv/", "/usr/", "/var/"].iter().any(|prefix| text.starts_with(prefix));
     let is_file = text.contains(['.', '/']) && field.file()?.is_file();
 
-    if !text.contains('*') && (has_extension || is_in_directory || is_file) {
+    let looks_like_file = !text.contains('*') && (has_extension || is_in_directory || is_file);
+    if looks_like_file {
         let message = format!(
             "\"{}\" looks like a file path; use rooms.banned_file for a file, or write a room as name or tenant/name",
             clip(text)
@@ -231,11 +232,8 @@ fn admin(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)], without
 
     // A process without shards needs no token: it accepts no overrides, and without a token it serves only health
     // endpoints and metrics to other hosts.
-    if !without_shards
-        && !admin.address.ip().is_loopback()
-        && admin.token_file.is_none()
-        && s.all_valid(&["token_file"])
-    {
+    let needs_token = !without_shards && !admin.address.ip().is_loopback();
+    if needs_token && admin.token_file.is_none() && s.all_valid(&["token_file"]) {
         let message = format!("{} can be reached from other machines, so token_file is needed", admin.address);
         s.error("address", message);
     }
@@ -276,7 +274,8 @@ fn shutdown(mut s: Section<'_>, is_alone: bool) -> Shutdown {
 
     let total = shutdown.drain_delay + shutdown.drain_window;
     if total >= warnings::KUBERNETES_GRACE_PERIOD {
-        let (total, grace) = (format_duration(total), format_duration(warnings::KUBERNETES_GRACE_PERIOD));
+        let total = format_duration(total);
+        let grace = format_duration(warnings::KUBERNETES_GRACE_PERIOD);
         let message = format!(
             "together with drain_delay, shutdown takes {total}; Kubernetes kills the pod after {grace} unless \
              terminationGracePeriodSeconds is larger"

@@ -10,8 +10,6 @@ impl Config {
     /// read only at startup.
     #[must_use]
     pub fn reload_refusals(&self, new: &Self) -> Vec<String> {
-        let mut refusals = Vec::new();
-
         let listen = |config: &Self| config.listen.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         let key = |config: &Self| match &config.rooms.key_file {
             Some(path) => path.display().to_string(),
@@ -28,11 +26,6 @@ impl Config {
             },
             None => "off".into(),
         };
-        // HAProxy peering is only used for a day or two during a migration, so none of its settings can be reloaded.
-        if self.haproxy != new.haproxy {
-            refusals.push("haproxy: changing this section needs a restart".to_owned());
-        }
-
         let tls = |config: &Self| match &config.tls {
             Some(tls) => tls.listen.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
             None => "off".into(),
@@ -46,6 +39,12 @@ impl Config {
             Some(media) => media.listen.to_string(),
             None => "off".into(),
         };
+
+        let mut refusals = Vec::new();
+        // HAProxy peering is only used for a day or two during a migration, so none of its settings can be reloaded.
+        if self.haproxy != new.haproxy {
+            refusals.push("haproxy: changing this section needs a restart".to_owned());
+        }
 
         let fixed = [
             ("listen", listen(self), listen(new)),

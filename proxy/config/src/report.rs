@@ -136,14 +136,16 @@ impl Report {
 
     /// Returns the errors and the warnings, both in file order.
     pub(crate) fn finish(self) -> (Vec<Finding>, Vec<Finding>) {
-        let (mut errors, mut warnings) = (self.errors.into_inner(), self.warnings.into_inner());
+        let mut errors = self.errors.into_inner();
+        let mut warnings = self.warnings.into_inner();
         let known = self.known.into_inner();
 
         for UnknownField { at, prefix, key, mut names } in self.unknown.into_inner() {
             let field = format!("{prefix}{}", clip(&key));
             let suggestion = suggest(&key, &names, &known).map(|name| format!("; did you mean {name}?"));
             names.sort_unstable();
-            let (hint, suggestion) = (letter_hint(&key), suggestion.unwrap_or_default());
+            let hint = letter_hint(&key);
+            let suggestion = suggestion.unwrap_or_default();
             let message = format!("unknown field{hint}{suggestion} (known fields: {})", names.join(", "));
             errors.push(Finding { at: Some(at), field, message });
         }

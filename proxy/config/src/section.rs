@@ -200,9 +200,9 @@ impl<'a> Section<'a> {
         read: impl Fn(&Field<'a>) -> Result<T, String>,
     ) -> Option<Vec<(Field<'a>, T)>> {
         let items = self.field(name)?.items(max);
-        Some(
-            items.into_iter().filter_map(|item| Some((item.clone(), self.accept(name, &item, read(&item))?))).collect(),
-        )
+        let accepted =
+            items.into_iter().filter_map(|item| Some((item.clone(), self.accept(name, &item, read(&item))?)));
+        Some(accepted.collect())
     }
 
     /// Like [`Self::list`], but returns only the values. An absent field has none.
@@ -281,7 +281,8 @@ impl<'a> Section<'a> {
         }
 
         let entry = |entry: &'a MapEntry| {
-            let (path, pattern) = (join(&field.path, &clip(&entry.key)), field.pattern.clone());
+            let path = join(&field.path, &clip(&entry.key));
+            let pattern = field.pattern.clone();
             (entry.key.as_str(), Field { path, pattern, node: &entry.node, context: field.context })
         };
         entries.iter().take(max).map(entry).collect()

@@ -27,7 +27,9 @@ impl Shards {
     /// Splits [`Shards::dns`] into the host names of each static shard, and the sources of other shards.
     pub fn split_dns(&self) -> (HashMap<&ShardName, Vec<&DnsSource>>, Vec<&DnsSource>) {
         let fixed: HashSet<_> = self.fixed.iter().map(|shard| &shard.name).collect();
-        let (mut hosts, mut others) = (HashMap::<_, Vec<_>>::new(), Vec::new());
+
+        let mut hosts = HashMap::<_, Vec<_>>::new();
+        let mut others = Vec::new();
         for source in &self.dns {
             match &source.record {
                 DnsRecord::Host { shard, .. } if fixed.contains(shard) => hosts.entry(shard).or_default().push(source),

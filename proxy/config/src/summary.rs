@@ -132,7 +132,9 @@ fn media(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     }
     for source in &media.machines {
         let groups = if source.groups.is_empty() { "all groups".to_owned() } else { format!("{:?}", source.groups) };
-        let (address, port, held) = (&source.address, source.port, format_duration(source.hold_down));
+        let address = &source.address;
+        let port = source.port;
+        let held = format_duration(source.hold_down);
         writeln!(f, "  bridges  machines of {groups} from {address}, port {port}; kept at least {held} when missing")?;
     }
 
@@ -265,7 +267,8 @@ fn shards(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 format!("{shard} at the addresses of {host}, port {port}")
             }
         };
-        let (min, max) = (format_duration(*min_refresh), format_duration(*max_refresh));
+        let min = format_duration(*min_refresh);
+        let max = format_duration(*max_refresh);
         let held = format_duration(*hold_down);
         writeln!(f, "  shards   {what}; resolved every {min} to {max}, kept {held} when missing")?;
     }
@@ -286,7 +289,8 @@ fn probes(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let probes = &config.probes;
     let mut line = |name: &str, timing: &ProbeTiming| {
         let ProbeTiming { interval, timeout, rise, fall, .. } = timing;
-        let (interval, timeout) = (format_duration(*interval), format_duration(*timeout));
+        let interval = format_duration(*interval);
+        let timeout = format_duration(*timeout);
         writeln!(f, "  probe    {name} every {interval}, timeout {timeout}; down after {fall}, up after {rise}")
     };
 
@@ -316,7 +320,9 @@ fn cluster(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
 fn haproxy(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let Some(haproxy) = &config.haproxy else { return Ok(()) };
     let peers: Vec<_> = haproxy.peers.iter().map(|peer| peer.name.as_str()).collect();
-    let (listen, name, table) = (haproxy.listen, &haproxy.name, &haproxy.table);
+    let listen = haproxy.listen;
+    let name = &haproxy.name;
+    let table = &haproxy.table;
     let placements_note = if haproxy.teach { "" } else { ", without sending placements" };
     writeln!(f, "  haproxy  joins {} as {name} on {listen}, for table {table}{placements_note}", list(&peers))
 }

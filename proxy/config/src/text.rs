@@ -27,7 +27,9 @@ pub(crate) fn read(path: &Path, max: usize) -> io::Result<String> {
 /// changed with two editors has both encodings. Also returns the number of the first line with such a byte.
 pub(crate) fn decode(bytes: Vec<u8>) -> (String, Option<usize>) {
     let bytes = common::text::utf8(bytes);
-    let (mut text, mut first_line) = (String::with_capacity(bytes.len()), None);
+
+    let mut text = String::with_capacity(bytes.len());
+    let mut first_line = None;
     for chunk in bytes.utf8_chunks() {
         text.push_str(chunk.valid());
         if !chunk.invalid().is_empty() {

@@ -27,14 +27,18 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
         return Some(Duration::ZERO);
     }
 
-    let (mut rest, mut total, mut previous_factor) = (text, 0_u64, u64::MAX);
+    let mut rest = text;
+    let mut total = 0_u64;
+    let mut previous_factor = u64::MAX;
     loop {
         let (millis, factor, after) = quantity(rest, &TIME_UNITS)?;
         if factor >= previous_factor {
             return None;
         }
 
-        (rest, total, previous_factor) = (after, total.saturating_add(millis), factor);
+        rest = after;
+        total = total.saturating_add(millis);
+        previous_factor = factor;
         if rest.is_empty() {
             return Some(Duration::from_millis(total));
         }

@@ -235,7 +235,8 @@ pub(crate) fn parse_network(text: &str) -> Read<IpNet> {
         .parse()
         .map_err(|_| format!("must be a network such as 10.0.0.0/8 or fd00::/8, not \"{}\"", clip(text)))?;
     if network.trunc() != network {
-        let (whole, one) = (network.trunc(), network.addr());
+        let whole = network.trunc();
+        let one = network.addr();
         return Err(format!("has host bits set; use {whole} for the network or {one} for the host"));
     }
     Ok(network)

@@ -125,8 +125,11 @@ fn time(tag: u8, text: &[u8]) -> Option<i64> {
 
     let mut parts = digits.chunks_exact(2).map(number);
     let mut next = |range: std::ops::RangeInclusive<i64>| parts.next()?.filter(|part| range.contains(part));
-    let (month, day) = (next(1..=12)?, next(1..=31)?);
-    let (hour, minute, second) = (next(0..=23)?, next(0..=59)?, next(0..=60)?);
+    let month = next(1..=12)?;
+    let day = next(1..=31)?;
+    let hour = next(0..=23)?;
+    let minute = next(0..=59)?;
+    let second = next(0..=60)?;
 
     let day = Date::new(year.try_into().ok()?, month.try_into().ok()?, day.try_into().ok()?).ok()?;
     // `jiff::Timestamp` cannot represent 99991231235959Z, which means "no expiry" (RFC 5280 §4.1.2.5).

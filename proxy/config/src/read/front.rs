@@ -46,11 +46,13 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
     }
 
     let accept_proxy = listen_references(&mut s, "accept_proxy", listen);
-    if !accept_proxy.is_empty() && networks.as_ref().is_some_and(Vec::is_empty) && s.all_valid(&["trusted_proxies"]) {
+    let trusts_nobody = networks.as_ref().is_some_and(Vec::is_empty);
+    if !accept_proxy.is_empty() && trusts_nobody && s.all_valid(&["trusted_proxies"]) {
         s.error("trusted_proxies", "must include the load balancer: only trusted proxies may connect to accept_proxy");
     }
 
-    let (defaults, has_default_trust) = (Front::default(), networks.is_none());
+    let defaults = Front::default();
+    let has_default_trust = networks.is_none();
     let front = Front {
         head_timeout: s.duration("head_timeout", defaults.head_timeout, 100 * MILLISECOND, 5 * MINUTE),
         head_max_bytes: s.read("head_max_bytes", defaults.head_max_bytes, |f| f.size(1024, 64 * 1024)),

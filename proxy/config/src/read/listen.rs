@@ -38,7 +38,8 @@ pub(super) fn listen_references(
     listen: &[(Option<Field<'_>>, SocketAddr)],
 ) -> Vec<SocketAddr> {
     let matching = |field: &Field<'_>| {
-        let (named, port) = (field.bind_address()?, parse_port_only(field.text()?));
+        let named = field.bind_address()?;
+        let port = parse_port_only(field.text()?);
         let dual_stack = SocketAddr::from((Ipv6Addr::UNSPECIFIED, named.port()));
         let is_named = |address: &SocketAddr| {
             *address == named

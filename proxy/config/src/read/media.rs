@@ -30,11 +30,12 @@ pub(super) fn read(mut s: Section<'_>, config: &Config) -> Media {
     }
 
     let mut bridges = s.section("bridges");
-    let (listed, watched) = (bridges.sections("static", MAX_STATIC), bridges.sections("kubernetes", MAX_KUBERNETES));
-    let (dns, machines) = (bridges.sections("dns", MAX_DNS), bridges.sections("machines", MAX_MACHINES));
-    if [&listed, &watched, &dns, &machines].iter().all(|sources| sources.is_empty())
-        && bridges.all_valid(&["static", "kubernetes", "dns", "machines"])
-    {
+    let listed = bridges.sections("static", MAX_STATIC);
+    let watched = bridges.sections("kubernetes", MAX_KUBERNETES);
+    let dns = bridges.sections("dns", MAX_DNS);
+    let machines = bridges.sections("machines", MAX_MACHINES);
+    let has_no_source = [&listed, &watched, &dns, &machines].iter().all(|sources| sources.is_empty());
+    if has_no_source && bridges.all_valid(&["static", "kubernetes", "dns", "machines"]) {
         s.error("bridges", "no source of bridges: set static, kubernetes, dns or machines");
     }
 
@@ -60,12 +61,8 @@ pub(super) fn read(mut s: Section<'_>, config: &Config) -> Media {
 
     let systemd = systemd_dir("STATE_DIRECTORY");
     // systemd starts the next process only after this one has exited, so draining would not help any client.
-    let drain = s.duration(
-        "drain",
-        if systemd.is_some() { Duration::ZERO } else { defaults::MEDIA_DRAIN },
-        Duration::ZERO,
-        30 * DAY,
-    );
+    let default_drain = if systemd.is_some() { Duration::ZERO } else { defaults::MEDIA_DRAIN };
+    let drain = s.duration("drain", default_drain, Duration::ZERO, 30 * DAY);
 
     let state = if s.field("state").is_some() {
         s.output("state")

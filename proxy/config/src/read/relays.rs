@@ -39,9 +39,9 @@ pub(super) fn read(tls: &mut Section<'_>, own: &[SocketAddr]) -> Relays {
             item.field("send_proxy").is_some_and(|field| field.text().ok().and_then(parse_switch) == Some(true));
         let send_proxy = if is_on { Some(ProxyVersion::V2) } else { send_proxy(&mut item) };
 
-        if matches!(address, Some(Peer::Address(to)) if to.ip().is_loopback() && TURN_PORTS.contains(&to.port()))
-            && send_proxy.is_none()
-        {
+        let is_loopback_turn =
+            matches!(address, Some(Peer::Address(to)) if to.ip().is_loopback() && TURN_PORTS.contains(&to.port()));
+        if is_loopback_turn && send_proxy.is_none() {
             let message = "a TURN server on a loopback address reports that address to its clients, and Firefox then \
                            discards the relay; use another address of the machine, or tls.turn";
             item.warn("address", message);

@@ -50,13 +50,15 @@ type Listen<'a, 'b> = &'a [(Option<Field<'b>>, SocketAddr)];
 
 /// Reads the list. `listen` contains the configured listen addresses.
 pub(super) fn read(root: &mut Section<'_>, listen: Listen<'_, '_>, admin: &Admin, tls: Option<&Tls>) -> Vec<Route> {
-    let (mut routes, mut valid) = (Vec::new(), Vec::new());
+    let mut routes = Vec::new();
+    let mut valid = Vec::new();
     for mut s in root.sections("routes", MAX_ROUTES) {
         let route = route(&mut s, listen);
 
         // A route with an invalid condition would seem to match every request.
-        if s.all_valid(&CONDITIONS) && !CONDITIONS.iter().any(|name| s.field(name).is_some_and(|it| it.is_empty_list()))
-        {
+        let has_valid_conditions = s.all_valid(&CONDITIONS)
+            && !CONDITIONS.iter().any(|name| s.field(name).is_some_and(|it| it.is_empty_list()));
+        if has_valid_conditions {
             effect::check_reachable(&s, &route, valid.iter().map(|&index| (index, &routes[index])), tls);
             valid.push(routes.len());
         }
@@ -96,7 +98,8 @@ fn route(s: &mut Section<'_>, listen: Listen<'_, '_>) -> Route {
     }
 
     for name in ["ignore_case", "ignore_trailing_slash", "replace_prefix"] {
-        if s.field(name).is_some() && s.field("path").is_none() && s.field("exact_path").is_none() {
+        let lacks_path = s.field(name).is_some() && s.field("path").is_none() && s.field("exact_path").is_none();
+        if lacks_path {
             s.error(name, "is only valid with path or exact_path");
         }
     }

@@ -37,8 +37,8 @@ pub(super) fn read(root: &mut Section<'_>, own: &[SocketAddr]) -> Shards {
     let fixed = s.sections("static", MAX_STATIC);
     let dns = s.sections("dns", MAX_DNS);
     let kubernetes = s.sections("kubernetes", MAX_KUBERNETES);
-    let none = fixed.is_empty() && dns.is_empty() && kubernetes.is_empty();
-    if none && s.all_valid(&["static", "dns", "kubernetes"]) {
+    let has_no_source = fixed.is_empty() && dns.is_empty() && kubernetes.is_empty();
+    if has_no_source && s.all_valid(&["static", "dns", "kubernetes"]) {
         root.error("shards", "no source of shards: set shards.static, shards.dns or shards.kubernetes");
     }
 
@@ -79,7 +79,8 @@ pub(super) fn tls(s: &mut Section<'_>) -> Option<ShardTls> {
         }),
     };
 
-    if settings.verify && settings.ca.is_none() && settings.name.is_none() && s.all_valid(&["ca", "name"]) {
+    let lacks_criteria = settings.verify && settings.ca.is_none() && settings.name.is_none();
+    if lacks_criteria && s.all_valid(&["ca", "name"]) {
         s.error("verify", "requires ca or name; set verify: false to accept any certificate");
     } else if !settings.verify && settings.ca.is_some() {
         s.error("ca", "has no effect with verify: false");
@@ -132,17 +133,17 @@ fn addresses(s: &mut Section<'_>, own: &[SocketAddr]) -> Option<Vec<Peer>> {
         }
     };
 
-    let one = s.field("address").is_some();
+    let has_address = s.field("address").is_some();
     let many = s.list("addresses", MAX_SHARD_ADDRESSES, read);
-    let single = one.then(|| s.require("address", read)).flatten();
+    let single = has_address.then(|| s.require("address", read)).flatten();
     let Some(many) = many else {
-        if !one {
+        if !has_address {
             s.error("address", "is missing");
         }
         return Some(vec![single?]);
     };
 
-    if one {
+    if has_address {
         s.error("address", "cannot be combined with addresses");
     }
     if many.is_empty() && s.all_valid(&["addresses"]) {
@@ -178,8 +179,16 @@ pub(super) fn dns_lookup(s: &mut Section<'_>, record: Option<DnsRecord>, hold_do
         s.error("max_refresh", format!("must not be shorter than min_refresh, {}", format_duration(min_refresh)));
     }
 
-    let (weight, agent_port, labels) = (defaults::WEIGHT, None, Labels::default());
-    Some(DnsSource { record: record?, servers, hold_down, min_refresh, max_refresh, weight, agent_port, labels })
+    Some(DnsSource {
+        record: record?,
+        servers,
+        hold_down,
+        min_refresh,
+        max_refresh,
+        weight: defaults::WEIGHT,
+        agent_port: None,
+        labels: Labels::default(),
+    })
 }
 
 /// Reads either `srv`, or `host` with `shard` and `port`.

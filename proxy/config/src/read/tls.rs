@@ -45,7 +45,8 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
     let is_only_source = sections.len() == 1 && acme.is_none();
     let certificates = sections.into_iter().filter_map(|section| files(section, is_only_source)).collect();
 
-    let relays = relays::read(&mut s, &listen.iter().map(|(_, address)| *address).collect::<Vec<_>>());
+    let own: Vec<_> = listen.iter().map(|(_, address)| *address).collect();
+    let relays = relays::read(&mut s, &own);
     Tls { listen: known, certificates, acme, min_version, http2, relays }
 }
 
@@ -65,7 +66,8 @@ fn files(mut s: Section<'_>, is_only_source: bool) -> Option<CertificateFiles> {
         s.warn("key", format!("{} is world-readable; restrict it with chmod o-r", path.display()));
     }
 
-    let ((chain_path, chain), (key_path, key)) = (chain?, key?);
+    let (chain_path, chain) = chain?;
+    let (key_path, key) = key?;
     match Certificate::new(chain, key) {
         Ok(certificate) => {
             if let Some(expiry) = describe_expiry(&certificate) {

@@ -32,7 +32,8 @@ pub(super) fn cluster(root: &Section<'_>, config: &Config) {
 pub(super) fn shards(root: &Section<'_>, config: &Config) {
     let Shards { fixed, kubernetes, .. } = &config.shards;
     let (_, dns) = config.shards.split_dns();
-    if !fixed.is_empty() && dns.is_empty() && kubernetes.is_empty() && fixed.iter().all(|shard| shard.weight == 0) {
+    let has_only_static = !fixed.is_empty() && dns.is_empty() && kubernetes.is_empty();
+    if has_only_static && fixed.iter().all(|shard| shard.weight == 0) {
         root.warn("shards", "no shard accepts new rooms, because every weight is 0");
     }
 
@@ -63,7 +64,8 @@ pub(super) fn shards(root: &Section<'_>, config: &Config) {
     if agents && probes.agent.is_none() {
         root.warn("probes", "agent is off, so the shards' agent_port is not used");
     }
-    if !agents && probes.agent.is_some() && !(fixed.is_empty() && dns.is_empty()) {
+    let has_static_or_dns = !fixed.is_empty() || !dns.is_empty();
+    if !agents && probes.agent.is_some() && has_static_or_dns {
         root.warn("probes", "agent is on, but no shard has an agent_port");
     }
     if probes.tcp.is_none() && probes.http.is_none() {

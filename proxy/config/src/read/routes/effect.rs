@@ -69,7 +69,9 @@ pub(super) fn check_admin_port(s: &Section<'_>, route: &Route, admin: &Admin) {
     let RouteAction::Forward(backend) = &route.action else { return };
     let is_admin = |server: &Peer| matches!(server, Peer::Address(to) if loops_back_to(*to, admin.address));
     let is_public = |paths: &[String]| is_limited_to(paths, |path| PUBLIC_ADMIN_PATHS.contains(&path.as_str()));
-    if !backend.servers.iter().any(is_admin) || is_public(&route.paths) || is_public(&route.exact_paths) {
+    let opens_admin_port =
+        backend.servers.iter().any(is_admin) && !is_public(&route.paths) && !is_public(&route.exact_paths);
+    if !opens_admin_port {
         return;
     }
 

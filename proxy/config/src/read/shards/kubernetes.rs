@@ -64,7 +64,8 @@ pub(super) fn source(
 pub(in crate::read) fn namespace(field: &Field<'_>) -> Result<String, String> {
     let text = field.text()?;
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    if text.len() > 63 || !text.chars().all(is_allowed) || text.starts_with('-') || text.ends_with('-') {
+    let is_valid = text.len() <= 63 && text.chars().all(is_allowed) && !text.starts_with('-') && !text.ends_with('-');
+    if !is_valid {
         return Err(format!("must be a namespace of up to 63 characters (a–z, 0–9, '-'), not \"{}\"", clip(text)));
     }
     Ok(text.to_owned())
@@ -75,7 +76,8 @@ pub(in crate::read) fn namespace(field: &Field<'_>) -> Result<String, String> {
 pub(in crate::read) fn selector(field: &Field<'_>) -> Result<String, String> {
     let text = field.text_up_to(MAX_SELECTOR)?;
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "./_-=!,() ".contains(c);
-    if !text.chars().all(is_allowed) || text.matches('(').count() != text.matches(')').count() {
+    let is_balanced = text.matches('(').count() == text.matches(')').count();
+    if !text.chars().all(is_allowed) || !is_balanced {
         return Err(format!("must be a label selector, such as app=jitsi-web,tier!=test, not \"{}\"", clip(text)));
     }
     Ok(text.to_owned())
