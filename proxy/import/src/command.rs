@@ -88,6 +88,7 @@ pub fn run(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
         .iter()
         .map(|path| read(path, MAX_CONFIG_BYTES).map_err(|error| with_path(path, error)))
         .collect::<Result<_, _>>()?;
+
     let directory = files.first().and_then(|path| path.parent()).unwrap_or(Path::new(""));
     // HAProxy resolves paths against its working directory, which is often the directory of the configuration.
     let resolve = |name: &str| if Path::new(name).exists() { PathBuf::from(name) } else { directory.join(name) };
@@ -100,11 +101,13 @@ pub fn run(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
         locate: &|name| path::absolute(resolve(name)).ok().filter(|path| path.is_file() || path.is_dir()),
         resolve: &addresses_of,
     };
+
     let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
     let file_names: Vec<_> = files.iter().map(|path| path.display().to_string()).collect();
     let selection =
         args.instance.as_deref().map(Selection::Instance).or(args.backend.as_deref().map(Selection::Backend));
     let selection = selection.unwrap_or(Selection::Automatic);
+
     let imported = import(&texts, &file_names.join(", "), args.join.as_deref(), selection, &context);
     let Imported { yaml, refused, notes, shards, routes, lacks_certificate } =
         imported.map_err(|error| match error {
@@ -113,12 +116,14 @@ pub fn run(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
             }
             _ => format!("nothing was written: {error}"),
         })?;
+
     for note in notes.iter().filter(|note| !args.quiet || note.verdict.needs_decision()) {
         let _ = writeln!(err, "{}:{note}", file_names.get(note.file).map_or("", String::as_str));
     }
     for value in &refused {
         let _ = writeln!(err, "NOT carried over: {}", printable(value));
     }
+
     let Some(yaml) = yaml else {
         return Err(match shards {
             _ if lacks_certificate => {
@@ -128,6 +133,7 @@ pub fn run(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
             _ => "nothing was written: the result would be unusable for the last reason above".into(),
         });
     };
+
     let yaml = add_meeting_check(yaml, args, &output_path, err)?;
     match &args.out {
         Some(path) => {
@@ -139,6 +145,7 @@ pub fn run(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
         }
         None => drop(out.write_all(yaml.as_bytes())),
     }
+
     if let Ok(loaded) = Config::parse(&yaml, &output_path) {
         let _ = proxy_config::report_warnings(&output_path, &loaded.warnings, err);
         if args.join.is_some() && loaded.config.haproxy.is_none() {
@@ -152,6 +159,7 @@ pub fn run(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
     if routes > 0 {
         let _ = writeln!(err, "{MATCHING_NOTE}");
     }
+
     let carried = notes.iter().filter(|note| matches!(note.verdict, Verdict::Carried(_))).count();
     let decisions = notes.iter().filter(|note| note.verdict.needs_decision()).count() + refused.len();
     let _ = writeln!(
@@ -197,6 +205,7 @@ fn expand_directories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, String> {
             files.push(path.clone());
             continue;
         }
+
         let with_path = |error: io::Error| format!("{}: {error}", path.display());
         let entries = fs::read_dir(path).map_err(with_path)?.collect::<Result<Vec<_>, _>>().map_err(with_path)?;
         let is_config_file = |path: &PathBuf| {
@@ -205,6 +214,7 @@ fn expand_directories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, String> {
         };
         let mut config_files: Vec<_> = entries.into_iter().map(|entry| entry.path()).filter(is_config_file).collect();
         config_files.sort();
+
         if config_files.is_empty() {
             return Err(format!("{}: contains no .cfg file", path.display()));
         }
@@ -228,6 +238,7 @@ fn read(path: &Path, limit: u64) -> io::Result<String> {
     if size > limit {
         return Err(io::Error::other(FileError::TooLarge { size, limit }));
     }
+
     // A pipe reports no size, so the limit is also enforced while reading.
     let mut bytes = Vec::new();
     if file.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {

@@ -60,11 +60,13 @@ pub fn import(text: &str, file: &str, join: Option<&str>, environment: &dyn Fn(&
         locate: &|_| None,
         resolve: &|_| Vec::new(),
     };
+
     let rejected = |reason| Note { line: 0, text: String::new(), verdict: Verdict::Left(reason) };
     let imported = match super::import(&[text], file, join, Selection::Automatic, &context) {
         Ok(imported) => imported,
         Err(error) => return Imported { yaml: String::new(), notes: vec![rejected(error.to_string())] },
     };
+
     let notes = imported.notes.into_iter().map(|verdict::Note { line, text, verdict, .. }| {
         let verdict = match verdict {
             verdict::Verdict::Carried(detail) => Verdict::Carried(detail),

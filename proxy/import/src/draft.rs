@@ -124,6 +124,7 @@ impl Draft {
     /// Removes what only the instance that faces the clients needs.
     pub(crate) fn remove_edge(&mut self) {
         (self.tls, self.accept_proxy, self.routes, self.lacks_frontend) = Default::default();
+
         for field in ["freebind", "deny", "deny_file", "trusted_proxies"] {
             self.fields.remove(&("front", field));
         }
@@ -142,16 +143,19 @@ impl Draft {
             out,
             "# Generated from {file} by `roompin-proxy import`. docs/reference/configuration.md explains each field."
         )?;
+
         if !self.listen.is_empty() {
             writeln!(out, "listen:")?;
             for address in &self.listen {
                 writeln!(out, "  - {}", quoted(address))?;
             }
         }
+
         self.tls.write(out)?;
         if let Some(threads) = self.threads {
             writeln!(out, "threads: {threads}")?;
         }
+
         self.section(out, "front")?;
         if !self.routes.is_empty() {
             writeln!(out, "routes:")?;
@@ -159,17 +163,20 @@ impl Draft {
         for entry in self.routes.iter().flat_map(Route::entries) {
             writeln!(out, "  - {{ {entry} }}")?;
         }
+
         for section in ["rooms", "tunnels", "upstream"] {
             self.section(out, section)?;
         }
         self.shards(out)?;
         self.probes(out)?;
+
         if let Some(admin) = self.admin {
             writeln!(out, "admin:\n  address: {}", quoted(&admin))?;
         }
         self.snapshot(out)?;
         self.section(out, "shutdown")?;
         self.section(out, "log")?;
+
         self.cluster(out)?;
         self.haproxy(out, join)
     }
@@ -177,6 +184,7 @@ impl Draft {
     fn section(&self, out: &mut String, name: &str) -> fmt::Result {
         let fields = self.fields.iter().filter(|((section, _), _)| *section == name);
         let mut fields: Vec<_> = fields.map(|((_, field), value)| (*field, value.clone())).collect();
+
         if name == "rooms"
             && let Some(prefer) = self.prefer()
         {
@@ -188,6 +196,7 @@ impl Draft {
         if name == "rooms" && !self.banned.is_empty() {
             fields.push(("banned", quoted_list(&self.banned)));
         }
+
         if fields.is_empty() {
             return Ok(());
         }
@@ -210,6 +219,7 @@ impl Draft {
             &self.checks;
         let agents = self.shards.iter().any(|shard| shard.agent_port.is_some())
             || self.srv.iter().any(|source| source.agent_port.is_some());
+
         let mut timing = String::new();
         let mut add = |name: &str, value: Option<String>| {
             if let Some(value) = value {
@@ -220,11 +230,13 @@ impl Draft {
         add("timeout", timeout.map(format_duration));
         add("rise", rise.map(|rise| rise.to_string()));
         add("fall", fall.map(|fall| fall.to_string()));
+
         let agent = agent_interval.filter(|_| agents);
         let port = port.filter(|port| *port != 0).map(|port| format!("    port: {port}\n")).unwrap_or_default();
         if !http && timing.is_empty() && port.is_empty() && agent.is_none() {
             return Ok(());
         }
+
         writeln!(out, "probes:")?;
         if *http {
             writeln!(out, "  http:\n    path: {}", path.as_deref().unwrap_or("/"))?;
@@ -238,6 +250,7 @@ impl Draft {
             // Configuring any check disables the default ones, so they are written out.
             write!(out, "  tcp:\n{port}{timing}  http:\n    path: /http-bind\n    optional: true\n{timing}")?;
         }
+
         if let Some(interval) = agent {
             // In HAProxy, the agent interval is also its timeout, and a single response changes the state.
             writeln!(out, "  agent:\n    interval: {}\n    rise: 1\n    fall: 1", format_duration(interval))?;
@@ -282,6 +295,7 @@ impl Draft {
         let Some(table) = self.table.as_ref().filter(|_| !self.peers.is_empty()) else { return Ok(()) };
         let comment_prefix = if join.is_some() { "" } else { "#" };
         writeln!(out, "# Joins the running HAProxy, so that no room moves: docs/migrate-haproxy.md.")?;
+
         let mut line = |text: String| writeln!(out, "{comment_prefix}{text}");
         line("haproxy:".into())?;
         line(format!("  listen: {}", quoted(&self.peer_listen.unwrap_or(HAPROXY_LISTEN))))?;
@@ -291,11 +305,13 @@ impl Draft {
         if self.servers_by_address {
             line("  server_key: addr".into())?;
         }
+
         line("  peers:".into())?;
         for (name, address) in &self.peers {
             let address = if address.is_empty() { String::new() } else { format!(", address: {}", quoted(address)) };
             line(format!("    - {{ name: {}{address} }}", quoted(name)))?;
         }
+
         let listed: Vec<_> = self.shards.iter().filter(|shard| !shard.aliases.is_empty()).collect();
         if !listed.is_empty() {
             line("  servers:".into())?;

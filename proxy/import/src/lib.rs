@@ -66,8 +66,10 @@ fn import(
     let mut draft = Draft::default();
     let mut notes = translate::all(&blocks, join.unwrap_or(DEFAULT_PEER_NAME), selection, context, &mut draft)?;
     limits::check(&draft)?;
+
     notes.extend(directives);
     notes.sort_by_key(|note| (note.file, note.line));
+
     let shards = (draft.shards.len(), draft.srv.len());
     let mut refused = Vec::new();
     if draft.lacks_frontend {
@@ -99,27 +101,32 @@ fn comment_out_invalid(yaml: &str, output_path: &Path, refused: &mut Vec<String>
     loop {
         let text = lines.join("\n") + "\n";
         let Err(errors) = Config::parse(&text, output_path) else { return Some(text) };
+
         for (index, Finding { at, field, message }) in errors.findings.iter().enumerate() {
             let line = lines.get_mut(usize::try_from(at.as_ref()?.line).ok()?.checked_sub(1)?)?;
             let is_item = line.trim_start().starts_with("- ");
             let is_essential = field.starts_with("tls") || field.starts_with("routes") || field.contains(".tls");
+
             // Later errors may be consequences of the first one, so they are left for the next parse. Errors in list
             // items are handled immediately: they are independent, and there may be too many to parse the file again
             // for each.
             if index > 0 && (is_essential || !is_item || !field.contains('[')) {
                 continue;
             }
+
             let subject = if field.is_empty() { format!("the result ({} bytes)", text.len()) } else { field.clone() };
             let reason = format!("{subject}: {message}");
             if refused.last() != Some(&reason) {
                 refused.push(reason);
             }
+
             if field.starts_with("haproxy") && !field.contains('[') {
                 // The section is the last one, and is incomplete without any of its fields.
                 let section = lines.iter().rposition(|line| line == "haproxy:")?;
                 lines[section..].iter_mut().for_each(|line| line.insert(0, '#'));
                 break;
             }
+
             // An error about a list as a whole has the position of the first item, but a field without an index.
             let is_whole_list = is_item && !field.contains('[');
             if is_essential || is_whole_list || matches!(field.as_str(), "" | "shards") || line.starts_with('#') {

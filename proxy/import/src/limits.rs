@@ -64,6 +64,7 @@ pub(crate) fn check(draft: &Draft) -> Result<(), ImportError> {
     let fixed = draft.shards.iter().filter(|shard| matches!(shard.address, ShardAddress::Fixed(_))).count();
     let named = draft.shards.len() - fixed + draft.srv.len();
     let nameservers = if named > 0 { draft.nameservers.len() } else { 0 };
+
     for (what, count, limit) in [
         ("servers with an IP address (shards.static)", fixed, MAX_STATIC_SHARDS),
         ("servers with a DNS name (shards.dns)", named, MAX_DNS_SHARDS),

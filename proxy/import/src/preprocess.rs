@@ -45,9 +45,11 @@ impl ConditionStack {
     pub(crate) fn apply(&mut self, line: &str, environment: Environment<'_>) -> Option<Directive> {
         let (word, condition) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
         let condition = condition.split('#').next().unwrap_or_default().trim();
+
         let too_complex = condition.matches('(').count() > MAX_PARENTHESES;
         let unsupported = if too_complex { Directive::TooComplex } else { Directive::Unknown };
         let holds = || if too_complex { None } else { holds(condition, environment) };
+
         Some(match word {
             ".if" => {
                 let holds = if self.is_active() { holds() } else { Some(false) };
@@ -108,10 +110,12 @@ fn parse_term(rest: &mut &str, environment: Environment<'_>) -> Option<bool> {
     while skip(rest, "!") {
         negated = !negated;
     }
+
     if skip(rest, "(") {
         let value = parse_or(rest, environment)?;
         return skip(rest, ")").then_some(value != negated);
     }
+
     let text = rest.trim_start();
     let end = text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(text.len());
     let (name, remainder) = text.split_at(end);
@@ -120,10 +124,12 @@ fn parse_term(rest: &mut &str, environment: Environment<'_>) -> Option<bool> {
         // An empty condition is false.
         return Some(name.parse::<u64>().is_ok_and(|number| number != 0) != negated);
     }
+
     let inside = remainder.strip_prefix('(')?;
     let end = closing_parenthesis(inside)?;
     *rest = &inside[end + 1..];
     let arguments: Vec<String> = arguments(&inside[..end]).map(|argument| value(argument, environment)).collect();
+
     let (first, second) = (arguments.first()?.as_str(), arguments.get(1).map_or("", String::as_str));
     let value = match name {
         "defined" => environment(first).is_some(),

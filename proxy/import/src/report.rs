@@ -22,12 +22,14 @@ impl Report {
         if self.notes.contains_key(&line.id()) {
             return;
         }
+
         let mut tokens = Tokens::new(line);
         let Some(verdict) = translate(&mut tokens) else { return };
         let mut verdict = tokens.finish(verdict);
         for name in &line.unset {
             verdict.decide(&format!("the variable {name} is not set: run the import with the value that HAProxy uses"));
         }
+
         self.notes.insert(line.id(), Note { file: line.file, line: line.number, text: line.text.clone(), verdict });
     }
 

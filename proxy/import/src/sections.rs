@@ -84,6 +84,7 @@ pub(crate) struct Block {
 pub(crate) fn read(texts: &[&str], environment: Environment<'_>) -> Result<(Vec<Block>, Vec<Note>), ImportError> {
     let mut blocks = vec![Block { kind: String::new(), name: String::new(), from: None, lines: Vec::new() }];
     let mut notes = Vec::new();
+
     for (file, text) in texts.iter().enumerate() {
         let mut levels = ConditionStack::default();
         for (number, text) in (1..).zip(text.lines()) {
@@ -92,6 +93,7 @@ pub(crate) fn read(texts: &[&str], environment: Environment<'_>) -> Result<(Vec<
                 if levels.depth() > MAX_IF_DEPTH {
                     return Err(ImportError::IfDepth { file, line: number });
                 }
+
                 let verdict = match directive {
                     Directive::BranchStart(true) => {
                         Verdict::NotNeeded("the condition is true, so its block is imported".into())
@@ -112,6 +114,7 @@ pub(crate) fn read(texts: &[&str], environment: Environment<'_>) -> Result<(Vec<
                 notes.push(Note { file, line: number, text: text.to_owned(), verdict });
                 continue;
             }
+
             let unset = RefCell::new(Vec::new());
             let words = split(text, &|name| {
                 let value = environment(name);
@@ -121,6 +124,7 @@ pub(crate) fn read(texts: &[&str], environment: Environment<'_>) -> Result<(Vec<
             if words.is_empty() || !levels.is_active() {
                 continue;
             }
+
             let line = Line { file, number, words, text: text.to_owned(), unset: unset.into_inner() };
             if SECTIONS.contains(&line.word(0)) {
                 let (name, from, extra) = match line.words.get(1..).unwrap_or_default() {
@@ -131,6 +135,7 @@ pub(crate) fn read(texts: &[&str], environment: Environment<'_>) -> Result<(Vec<
                     [name, extra @ ..] => (name.as_str(), None, extra),
                     [] => ("", None, &[][..]),
                 };
+
                 if !extra.is_empty() {
                     let reason = format!("not translated: {}; an address belongs on a bind line", extra.join(" "));
                     notes.push(Note {
@@ -146,6 +151,7 @@ pub(crate) fn read(texts: &[&str], environment: Environment<'_>) -> Result<(Vec<
             }
         }
     }
+
     blocks.retain(|block| !block.kind.is_empty() || !block.lines.is_empty());
     if blocks.len() > MAX_SECTIONS {
         return Err(ImportError::TooMany { what: "sections", count: blocks.len(), limit: MAX_SECTIONS });

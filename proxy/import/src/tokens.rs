@@ -80,6 +80,7 @@ impl<'a> Tokens<'a> {
         if !self.skipped.is_empty() {
             self.decisions.push(format!("not translated: {}", self.skipped.join(" ")));
         }
+
         self.decisions.dedup();
         self.decisions.iter().for_each(|reason| verdict.decide(reason));
         verdict

@@ -72,21 +72,26 @@ pub(crate) fn all(
     let (blocks, turn_servers) = passthrough::terminating::rewrite(&Input::new(blocks, context), draft, report);
     let input = &Input::new(&blocks, context);
     global::read(input, draft, report);
+
     let mut listeners = bind::read(input, draft, report);
     for server in turn_servers.into_iter().filter(|_| draft.tls.listen.is_empty()) {
         report.decide(server, "tls.turn is missing from the result, because no TLS listener was imported");
     }
+
     let mut tcp_binds = input.binds.iter().filter(|(at, _)| !input.is_http(*at));
     draft.lacks_frontend = input.frontends.is_empty() && tcp_binds.any(|(_, line)| is_port_443(line));
+
     let mut rules = Rules::default();
     for &frontend in &input.frontends {
         bans::read(input, frontend, draft, report);
         rules.read(input, frontend, report)?;
     }
+
     let roles = Roles::of(input, &rules, selection)?;
     if let Some(&frontend) = input.frontends.first().or(roles.shards.first()).filter(|_| listeners.is_empty()) {
         listeners.push(Listener { address: ports::choose_listen_address(input, draft), tls: false, frontend });
     }
+
     for &backend in input.backends.iter().filter(|at| roles.of_backend(**at) != Role::Unused) {
         if roles.of_backend(backend) == Role::Shards {
             bans::read(input, backend, draft, report);
@@ -99,6 +104,7 @@ pub(crate) fn all(
     let for_rooms: Vec<&Block> = for_rooms.map(|at| &blocks[at]).collect();
     let names = roles.shards.iter().map(|at| blocks[*at].name.as_str()).collect();
     let releases = Releases::of(&for_rooms, &names, context.read, draft, report);
+
     let peers = sticky::read(input, &roles, &Keys::of(&for_rooms), own_name, draft, report);
     peers::read(input, peers, own_name, draft, report);
     roles.explain(input, &rules, report);
@@ -108,11 +114,13 @@ pub(crate) fn all(
     let edits = Edits::read(input, &rules, &roles, report);
     let table = routes::Table::of(&rules, &edits, &roles, &releases, &listeners, report)?;
     edits.report_unused(report);
+
     let targets = servers::read(input, &roles, &releases, &listeners, &table.forwarded, draft, report);
     let headers = headers::read(input, &rules, &roles, &listeners, &table.forwarded, draft, report);
     checks::read(input, &roles, draft, report);
     error_pages::read(input, &roles, draft, report);
     let timeouts = settings::read(input, &roles, draft, report);
+
     draft.routes = table.into_routes(&targets, &headers, &timeouts);
     passthrough::encrypted::explain(input, draft, report);
     remaining_lines(input, report);
@@ -154,6 +162,7 @@ fn keep_only_instance(input: &Input<'_>, roles: &Roles, offset: u16, draft: &mut
     draft.is_instance = true;
     draft.listen = vec![roles::instance_address(offset)];
     draft.admin = Some(loopback(defaults::ADMIN_ADDRESS.port().saturating_add(offset)));
+
     let others = input.blocks.iter().enumerate().filter(|(at, block)| {
         matches!(block.kind.as_str(), "frontend" | "backend" | "listen") && !roles.shards.contains(at)
     });

@@ -80,6 +80,7 @@ impl Route {
         let paths = conditions(&self.paths, ["exact_path", "path"]);
         let listen = (!self.listen.is_empty()).then(|| format!("listen: {}", quoted_list(&self.listen)));
         let allow = (!self.allow.is_empty()).then(|| format!("allow: {}", quoted_list(&self.allow)));
+
         let mut entries = Vec::new();
         for (host, path) in hosts.iter().flat_map(|host| paths.iter().map(move |path| (host, path))) {
             let fields = [host.as_deref(), path.as_deref(), listen.as_deref(), allow.as_deref(), Some(&self.action)];
@@ -96,6 +97,7 @@ fn conditions(patterns: &[Pattern], fields: [&str; 2]) -> Vec<Option<String>> {
     if patterns.is_empty() || patterns.contains(&Pattern::Any) {
         return vec![None];
     }
+
     let mut lists = [Vec::new(), Vec::new()];
     for pattern in patterns {
         match pattern {
@@ -105,6 +107,7 @@ fn conditions(patterns: &[Pattern], fields: [&str; 2]) -> Vec<Option<String>> {
             Pattern::Any => {}
         }
     }
+
     let chunks = lists.iter().zip(fields).flat_map(|(list, field)| list.chunks(MAX_VALUES).map(move |it| (field, it)));
     chunks.map(|(field, values)| Some(format!("{field}: {}", quoted_list(values)))).collect()
 }

@@ -23,6 +23,7 @@ impl Shard {
         // ones.
         let needs_zero_weight = self.state.is_some() && matches!(self.address, ShardAddress::Host { .. });
         let weight = if needs_zero_weight { Some(0) } else { self.weight };
+
         if let Some(weight) = weight {
             write!(out, ", weight: {weight}")?;
         }

@@ -14,6 +14,7 @@ impl Draft {
         for field in self.connection.iter().flatten() {
             writeln!(out, "  {field}")?;
         }
+
         let mut fixed = self
             .shards
             .iter()
@@ -22,6 +23,7 @@ impl Draft {
                 ShardAddress::Host { .. } => None,
             })
             .peekable();
+
         if fixed.peek().is_some() {
             writeln!(out, "  static:")?;
         }
@@ -33,11 +35,13 @@ impl Draft {
             }
             writeln!(out, " }}")?;
         }
+
         let hosts: Vec<_> =
             self.shards.iter().filter(|shard| matches!(shard.address, ShardAddress::Host { .. })).collect();
         if !hosts.is_empty() || !self.srv.is_empty() {
             writeln!(out, "  dns:")?;
         }
+
         let options = self.dns_options();
         for Srv { service, release, agent_port } in &self.srv {
             let agent = agent_port.map_or_else(String::new, |port| format!(", agent_port: {port}"));
@@ -45,6 +49,7 @@ impl Draft {
                 release.as_ref().map_or_else(String::new, |release| format!(", release: {}", quoted(release)));
             writeln!(out, "    - {{ srv: {}{agent}{release}{options} }}", quoted(service))?;
         }
+
         for shard in hosts {
             if let ShardAddress::Host { host, port } = &shard.address {
                 write!(out, "    - {{ host: {}, shard: {}, port: {port}", quoted(host), quoted(&shard.name))?;

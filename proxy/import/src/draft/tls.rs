@@ -26,10 +26,12 @@ impl Tls {
         if self.listen.is_empty() {
             return Ok(());
         }
+
         writeln!(out, "tls:\n  listen: {}\n  certificates:", quoted_list(&self.listen))?;
         for entry in &self.certificates {
             writeln!(out, "    - {{ {entry} }}")?;
         }
+
         if let Some(address) = &self.turn {
             writeln!(out, "  turn: {address}")?;
         }
@@ -39,6 +41,7 @@ impl Tls {
         for entry in &self.passthrough {
             writeln!(out, "    - {{ {entry} }}")?;
         }
+
         if let Some(version) = self.min_version {
             writeln!(out, "  min_version: {version}")?;
         }

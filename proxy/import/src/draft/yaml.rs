@@ -16,6 +16,7 @@ pub(crate) fn quoted(text: &impl Display) -> String {
     if plain && !keywords.iter().any(|word| text.eq_ignore_ascii_case(word)) {
         return text;
     }
+
     // A JSON string is valid YAML, except for some characters that YAML requires to be escaped.
     let json = serde_json::Value::from(text).to_string();
     let escaped = |c: char| match c {

@@ -19,6 +19,7 @@ pub(super) fn port_range(text: &str) -> Option<(IpAddr, RangeInclusive<u16>)> {
         "localhost" => Ipv4Addr::LOCALHOST.into(),
         host => host.parse().ok()?,
     };
+
     let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
     let ports = first.parse().ok().filter(|first| *first > 0)?..=last.parse().ok()?;
     (!ports.is_empty()).then_some((ip, ports))

@@ -78,6 +78,7 @@ impl Conditions {
                 this.variables.insert(name, Test::Listed { file, subject, method, is_map: true });
             }
         }
+
         for line in block.lines.iter().filter(|line| line.word(0) == "acl") {
             let test = this.test(line.words.get(2..).unwrap_or_default());
             let test = match this.acls.remove(line.word(1)) {
@@ -86,6 +87,7 @@ impl Conditions {
             };
             this.acls.insert(line.word(1).to_owned(), test);
         }
+
         let refusing = block.lines.iter().filter(|line| is_deny_rule(line)).filter_map(condition).flatten();
         this.refusing_tests = refusing.filter_map(|name| this.acls.get(name)).cloned().collect();
         this
@@ -99,10 +101,12 @@ impl Conditions {
             self.variables.get(&variable(line)?).filter(|test| self.refusing_tests.contains(test))?;
             return Some(tokens.not_needed("see the rule that tests this variable"));
         }
+
         let alternatives = self.alternatives(condition(line)?);
         if !alternatives.iter().flatten().any(|(_, test)| test.matches_names()) {
             return None;
         }
+
         let mut tests = Vec::new();
         for terms in alternatives {
             // Roompin bans a room whether the request has the room parameter or not, so that test is redundant.
@@ -117,6 +121,7 @@ impl Conditions {
                 }
             }
         }
+
         let (mut manual, count) = (Vec::new(), tests.len());
         for test in tests {
             match test {
@@ -131,10 +136,12 @@ impl Conditions {
                 Test::Any | Test::Other => {}
             }
         }
+
         if manual.len() == count {
             return Some(not_carried(manual.join("\n")));
         }
         manual.into_iter().for_each(|advice| tokens.decide(advice));
+
         // The decision covers the rule's own action and status too.
         tokens.rest();
         tokens.decide("a banned room always gets 403, on every listener, in every spelling, and also for its page");
@@ -178,6 +185,7 @@ impl Conditions {
     /// Parses the expression after `acl NAME` or between braces (HAProxy configuration manual, 7.1).
     fn test(&self, words: &[String]) -> Test {
         let Some((first, rest)) = words.split_first() else { return Test::Other };
+
         let (mut method, mut file, mut names) = (None, None, Vec::new());
         let mut rest = rest.iter();
         while let Some(word) = rest.next() {
@@ -188,6 +196,7 @@ impl Conditions {
                 _ => names.push(word.as_str()),
             }
         }
+
         if first == "url_reg" && names.iter().any(|name| name.contains("room=")) {
             return Test::Any;
         }
@@ -195,12 +204,14 @@ impl Conditions {
         if let Some(stored) = sample.variable.and_then(|name| self.variables.get(&name)) {
             return stored.clone();
         }
+
         let Some(subject) = sample.subject else { return Test::Other };
         let method = method.unwrap_or(sample.method);
         let is_map = sample.map.is_some();
         if let Some((file, method)) = sample.map.or_else(|| Some((file?, method.clone()))) {
             return Test::Listed { file, subject, method, is_map };
         }
+
         if subject == Subject::Room && (method == "found" || method == "reg" && names == [".+"]) {
             return Test::Any;
         }

@@ -69,6 +69,7 @@ pub(super) fn read(input: &Input<'_>, draft: &mut Draft, report: &mut Report) ->
         });
         options
     };
+
     let (shared_port, mut https_options) = (SharedPort::find(input), None);
     for &(frontend, line) in input.binds.iter().filter(|(at, _)| input.frontends.binary_search(at).is_ok()) {
         match shared_port.as_ref().map(|port| port.https).filter(|https| https.line.id() == line.id()) {
@@ -77,6 +78,7 @@ pub(super) fn read(input: &Input<'_>, draft: &mut Draft, report: &mut Report) ->
             None => _ = read_line(line, frontend, Position::Public),
         }
     }
+
     if let Some((port, options)) = shared_port.zip(https_options) {
         for &(_, line) in input.binds.iter().filter(|(at, _)| *at == port.frontend) {
             read_line(line, port.https.section, Position::Shared(options));
@@ -86,9 +88,11 @@ pub(super) fn read(input: &Input<'_>, draft: &mut Draft, report: &mut Report) ->
         }
         port.read(draft, report);
     }
+
     certificates.write(draft, report);
     apply_tls_options(&binds, draft, report);
     let binds = merge_into_wildcards(&binds, report);
+
     let addresses = |wanted: fn(&Options) -> bool| {
         binds.iter().filter(|bind| wanted(&bind.options)).map(|bind| bind.listener.address).collect()
     };
@@ -109,6 +113,7 @@ fn bind<'a>(
 ) -> Result<(Options, String), String> {
     let (mut options, mut sources, mut fields) = (Options::default(), Vec::new(), Vec::new());
     let mut addresses = Vec::new();
+
     if matches!(position, Position::Behind) {
         tokens.take();
     } else {
@@ -118,6 +123,7 @@ fn bind<'a>(
         }
         fields.push("listen");
     }
+
     while let Some(word) = tokens.take() {
         match word {
             "ssl" => options.tls = true,
@@ -135,6 +141,7 @@ fn bind<'a>(
             _ => tls_option(word, tokens, &mut options.min_version),
         }
     }
+
     if options.tls {
         if let Err(reason) = certificates.add(&sources, tokens) {
             return Err(format!(
@@ -144,10 +151,12 @@ fn bind<'a>(
         }
         fields.push("tls");
     }
+
     if let Position::Shared(Options { min_version, http2, .. }) = position {
         options = Options { tls: true, min_version, http2, ..options };
         fields.push("tls");
     }
+
     if options.accept_proxy && !addresses.is_empty() {
         fields.push("front.accept_proxy");
         if !addresses.iter().all(|address| is_private(address.ip())) {
@@ -156,6 +165,7 @@ fn bind<'a>(
             );
         }
     }
+
     let listeners = addresses.into_iter().map(|address| Listener { address, tls: options.tls, frontend });
     binds.extend(listeners.map(|listener| Bind { line: tokens.line, listener, options }));
     Ok((options, fields.join(", ")))
@@ -173,6 +183,7 @@ fn addresses(tokens: &mut Tokens<'_>) -> Vec<SocketAddr> {
             tokens.skip(part);
             continue;
         };
+
         if ports.len() > MAX_RANGE_PORTS {
             tokens.decide(format!("ports beyond the limit of {MAX_RANGE_PORTS} for a range are omitted"));
         }
@@ -225,6 +236,7 @@ fn apply_tls_options(binds: &[Bind<'_>], draft: &mut Draft, report: &mut Report)
     let default = draft.tls.min_version;
     draft.tls.min_version = binds().find_map(|bind| bind.options.min_version).or(default);
     draft.tls.http2 = binds().find_map(|bind| bind.options.http2);
+
     for Bind { line, options, .. } in binds() {
         let version = draft.tls.min_version.unwrap_or("1.2");
         if options.min_version.or(default).unwrap_or("1.2") != version {
@@ -240,6 +252,7 @@ fn apply_tls_options(binds: &[Bind<'_>], draft: &mut Draft, report: &mut Report)
 /// Roompin cannot.
 fn merge_into_wildcards<'a>(binds: &[Bind<'a>], report: &mut Report) -> Vec<Bind<'a>> {
     let first: HashMap<SocketAddr, &Bind<'a>> = binds.iter().rev().map(|bind| (bind.listener.address, bind)).collect();
+
     let (mut kept, mut seen) = (Vec::new(), HashSet::new());
     for bind in binds {
         let own = bind.listener.address;
@@ -247,6 +260,7 @@ fn merge_into_wildcards<'a>(binds: &[Bind<'a>], report: &mut Report) -> Vec<Bind
             [(Ipv6Addr::UNSPECIFIED, own.port()).into(), (Ipv4Addr::UNSPECIFIED, own.port()).into()];
         let mut candidates = wildcards.iter().chain([&own]).filter(|bound| address::covers(**bound, own));
         let serving = candidates.find_map(|bound| first.get(bound).copied()).unwrap_or(bind);
+
         let behaviour = |bind: &Bind<'_>| (bind.listener.frontend, bind.options.tls, bind.options.accept_proxy);
         if behaviour(serving) != behaviour(bind) {
             let reason = format!(
@@ -258,6 +272,7 @@ fn merge_into_wildcards<'a>(binds: &[Bind<'a>], report: &mut Report) -> Vec<Bind
         if bind.options.ipv6_only && own == wildcards[0] && !first.contains_key(&wildcards[1]) {
             report.decide(bind.line, "v6only: Roompin also accepts IPv4 on this port");
         }
+
         if seen.insert(serving.listener.address) {
             kept.push(*serving);
         }

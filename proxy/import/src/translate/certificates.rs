@@ -42,6 +42,7 @@ impl<'a> Certificates<'a> {
     pub(super) fn new(input: &Input<'a>, report: &mut Report) -> Self {
         let global = |keyword| input.global(keyword).map_or("", |line| line.word(1));
         let (base, global_key_base) = (global("crt-base"), global("key-base"));
+
         let mut stored = HashMap::new();
         for block in input.blocks.iter().filter(|block| block.kind == "crt-store") {
             let (mut chain_base, mut key_base) = (base, global_key_base);
@@ -66,6 +67,7 @@ impl<'a> Certificates<'a> {
                 });
             }
         }
+
         Self { context: input.context, base, stored, sources: HashMap::new(), lines: Vec::new() }
     }
 
@@ -78,10 +80,12 @@ impl<'a> Certificates<'a> {
             all.entries.extend(source.entries);
             all.problems.extend(source.problems);
         }
+
         if all.entries.is_empty() {
             all.problems.push("Roompin needs a certificate for TLS.".into());
             return Err(all.problems.join("\n"));
         }
+
         all.problems.into_iter().for_each(|problem| tokens.decide(problem));
         self.lines.push((tokens.line, all.entries));
         Ok(())
@@ -92,6 +96,7 @@ impl<'a> Certificates<'a> {
         let mut seen = HashSet::new();
         let all = self.lines.iter().flat_map(|(_, entries)| entries);
         draft.tls.certificates = all.filter(|entry| seen.insert(*entry)).cloned().collect();
+
         for (line, _) in self.lines.iter().filter(|(_, entries)| *entries != draft.tls.certificates) {
             report.decide(line, "all TLS listeners share one list of certificates, and its first one is the default");
         }
@@ -103,11 +108,13 @@ impl<'a> Certificates<'a> {
             self.push(name, &[], &mut source);
             return source;
         }
+
         let file = join(self.base, name);
         let text = match (self.context.read)(&file).or_else(|_| (self.context.read)(name)) {
             Ok(text) => text,
             Err(error) => return Source { entries: Vec::new(), problems: vec![format!("{file} {error}")] },
         };
+
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let (chain, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
             let (options, names) = rest.split_once(']').unwrap_or(("", rest));
@@ -134,6 +141,7 @@ impl<'a> Certificates<'a> {
         let locate =
             |file: &str| (self.context.locate)(file).ok_or_else(|| format!("{file} {}", FileError::Unreadable));
         let path = locate(&chain)?;
+
         let mut entry = format!("{}: {}", if path.is_dir() { "directory" } else { "chain" }, quoted(&path.display()));
         if let Some(key) = key {
             entry += &format!(", key: {}", quoted(&locate(&key)?.display()));
@@ -141,6 +149,7 @@ impl<'a> Certificates<'a> {
         if !names.is_empty() {
             entry += &format!(", names: {}", quoted_list(names));
         }
+
         self.context.check(&format!("tls: {{ listen: \"[::]:0\", certificates: [{{ {entry} }}] }}"))?;
         Ok(entry)
     }

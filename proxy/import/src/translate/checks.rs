@@ -30,12 +30,14 @@ pub(super) fn read(input: &Input<'_>, roles: &Roles, draft: &mut Draft, report: 
             });
         }
     }
+
     for line in roles.services().filter_map(|at| input.effective(at, "option httpchk")) {
         let reason = "routes have no health checks: a server that accepts connections receives requests";
         report.translate(line, |_| not_carried(reason));
         // The shards may inherit the same line.
         report.decide(line, reason);
     }
+
     // A section inherits the steps of a check only if it has none of its own.
     let has_steps = |at: usize| {
         let is_step =
@@ -44,6 +46,7 @@ pub(super) fn read(input: &Input<'_>, roles: &Roles, draft: &mut Draft, report: 
     };
     let inherited = |at: &usize| iter::successors(Some(*at), |at| input.parent(*at).filter(|_| !has_steps(*at)));
     let for_shards: HashSet<usize> = roles.shards.iter().flat_map(inherited).collect();
+
     // What remains for the shards is a sequence of several requests, or a kind of check that Roompin lacks.
     for at in input.proxies() {
         for line in input.lines(at) {
@@ -73,6 +76,7 @@ fn translate(tokens: &mut Tokens<'_>, input: &Input<'_>, checks: &mut Checks) ->
                 tokens.take().into_iter().for_each(|method| tokens.skip(method));
             }
             path = tokens.take();
+
             // Before HAProxy 2.2, headers were appended to the version.
             if let Some(version) = tokens.take() {
                 let mut lines = version.split("\r\n").flat_map(|line| line.split("\\r\\n")).skip(1);
@@ -100,6 +104,7 @@ fn translate(tokens: &mut Tokens<'_>, input: &Input<'_>, checks: &mut Checks) ->
         }
         _ => return not_carried("probes.http checks only the status, and accepts 200 to 399"),
     }
+
     for (name, value, field) in [("path", path, &mut checks.path), ("host", host, &mut checks.host)] {
         if let Some(value) = value {
             set(name, quoted(&value), field, input, tokens);
@@ -121,6 +126,7 @@ fn timeout(tokens: &mut Tokens<'_>, checks: &mut Checks) -> Verdict {
     if timeout == 0 {
         return built_in("a health check times out after 1s");
     }
+
     let interval = checks.timing.interval.unwrap_or(2_000);
     checks.timeout = Some(tokens.clamp(timeout, 10, interval, "probes.*.timeout (10ms to the interval)"));
     carried("probes.*.timeout")

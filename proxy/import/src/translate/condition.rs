@@ -107,6 +107,7 @@ impl<'a> Acls<'a> {
             [Test::BodyOver(bytes)] if !term.negated => Some(bytes),
             _ => None,
         });
+
         let is_required = !condition.negated && condition.alternatives.len() == 1 && condition.body_tests() == 1;
         Ok((limit.filter(|_| is_required).ok_or("routes[].max_body is only an upper limit on the body")?, condition))
     }
@@ -116,12 +117,14 @@ impl<'a> Acls<'a> {
             tokens.skip(word);
         }
         let Some(keyword) = tokens.take() else { return Ok(Condition::always()) };
+
         let (mut alternatives, mut terms, mut negated) = (Vec::new(), Vec::new(), false);
         let mut words = tokens.rest();
         while let Some((word, rest)) = words.split_first() {
             words = rest;
             let name = word.trim_start_matches('!');
             negated ^= (word.len() - name.len()) % 2 == 1;
+
             let acl = match name {
                 "" => continue,
                 "or" | "OR" | "||" => {
@@ -136,9 +139,11 @@ impl<'a> Acls<'a> {
                 }
                 name => self.named(name)?,
             };
+
             acl.differences.into_iter().for_each(|difference| tokens.decide(difference));
             terms.push(Term { negated: std::mem::take(&mut negated), tests: acl.tests });
         }
+
         alternatives.push(terms);
         Ok(Condition { negated: keyword == "unless", alternatives })
     }
@@ -152,6 +157,7 @@ impl<'a> Acls<'a> {
     /// Whether the condition in the words of a rule is certainly true, given the ACL expressions that are.
     pub(super) fn is_implied(&self, words: &[String], holds: impl Fn(&[String]) -> bool) -> bool {
         let Some(start) = words.iter().position(|word| word == "if" || word == "unless") else { return true };
+
         let all_hold = |mut terms: &[String]| {
             while let Some((word, rest)) = terms.split_first() {
                 let end = if word == "{" { rest.iter().position(|word| word == "}") } else { None };
@@ -166,6 +172,7 @@ impl<'a> Acls<'a> {
             }
             true
         };
+
         let mut alternatives = words[start + 1..].split(|word| matches!(word.as_str(), "or" | "OR" | "||"));
         words[start] == "if" && alternatives.any(all_hold)
     }
@@ -174,6 +181,7 @@ impl<'a> Acls<'a> {
         if let Some(parsed) = self.parsed.get(name) {
             return parsed.clone();
         }
+
         let predefined = |test| Ok(Acl { tests: Rc::new(vec![test]), differences: Vec::new() });
         let parsed = match (self.definitions.get(name), name) {
             (Some(lines), _) => self.parse(lines),
@@ -185,6 +193,7 @@ impl<'a> Acls<'a> {
             }
             (None, _) => Err(test::unsupported(name)),
         };
+
         self.parsed.insert(name, parsed.clone());
         parsed
     }
@@ -197,6 +206,7 @@ impl<'a> Acls<'a> {
             all_names.extend(names);
             differences.extend(difference.filter(|difference| !differences.contains(difference)));
         }
+
         differences.extend(port_difference(&all_names));
         Ok(Acl { tests: Rc::new(tests), differences })
     }

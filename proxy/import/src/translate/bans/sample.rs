@@ -27,9 +27,11 @@ impl Sample {
         let (call, converters) = text.split_once(')')?;
         let (function, argument) = call.split_once('(')?;
         let argument = argument.split(',').next()?.to_ascii_lowercase();
+
         let methods = ["beg", "end", "sub", "str", "reg", "dom", "dir", "len"];
         let suffix = function.rsplit_once('_').filter(|(_, suffix)| methods.contains(suffix));
         let (function, method) = suffix.unwrap_or((function, "str"));
+
         let room = argument.contains("room");
         let tenant = argument.contains("group") || argument.contains("tenant");
         let subject = match function.strip_prefix("req.").unwrap_or(function) {
@@ -41,6 +43,7 @@ impl Sample {
             "hdr" | "fhdr" | "var" if tenant => Some(Subject::Tenant),
             _ => None,
         };
+
         let map = converters.split_once(",map").and_then(|(_, map)| {
             let (method, file) = map.split_once('(')?;
             let method = method.strip_prefix('_').unwrap_or("str");
