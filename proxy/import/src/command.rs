@@ -54,7 +54,7 @@ pub struct Import {
     quiet: bool,
 }
 
-/// Appends the `jitsi` section, or says how to get it.
+/// Appends the `jitsi` section if a domain is known. Otherwise prints a note about `--domain`.
 fn add_meeting_check(yaml: String, args: &Import, path: &Path, err: &mut impl Write) -> Result<String, String> {
     let Some(config) = Config::parse(&yaml, path).ok().map(|it| it.config).filter(|it| !it.shards.is_empty()) else {
         return Ok(yaml);

@@ -123,7 +123,10 @@ impl Draft {
 
     /// Removes what only the instance that faces the clients needs.
     pub(crate) fn remove_edge(&mut self) {
-        (self.tls, self.accept_proxy, self.routes, self.lacks_frontend) = Default::default();
+        self.tls = Tls::default();
+        self.accept_proxy = Vec::new();
+        self.routes = Vec::new();
+        self.lacks_frontend = false;
 
         for field in ["freebind", "deny", "deny_file", "trusted_proxies"] {
             self.fields.remove(&("front", field));
@@ -233,7 +236,8 @@ impl Draft {
 
         let agent = agent_interval.filter(|_| agents);
         let port = port.filter(|port| *port != 0).map(|port| format!("    port: {port}\n")).unwrap_or_default();
-        if !http && timing.is_empty() && port.is_empty() && agent.is_none() {
+        let has_defaults = !http && timing.is_empty() && port.is_empty() && agent.is_none();
+        if has_defaults {
             return Ok(());
         }
 

@@ -103,14 +103,16 @@ fn comment_out_invalid(yaml: &str, output_path: &Path, refused: &mut Vec<String>
         let Err(errors) = Config::parse(&text, output_path) else { return Some(text) };
 
         for (index, Finding { at, field, message }) in errors.findings.iter().enumerate() {
-            let line = lines.get_mut(usize::try_from(at.as_ref()?.line).ok()?.checked_sub(1)?)?;
+            let line_index = usize::try_from(at.as_ref()?.line).ok()?.checked_sub(1)?;
+            let line = lines.get_mut(line_index)?;
             let is_item = line.trim_start().starts_with("- ");
             let is_essential = field.starts_with("tls") || field.starts_with("routes") || field.contains(".tls");
 
             // Later errors may be consequences of the first one, so they are left for the next parse. Errors in list
             // items are handled immediately: they are independent, and there may be too many to parse the file again
             // for each.
-            if index > 0 && (is_essential || !is_item || !field.contains('[')) {
+            let is_independent = !is_essential && is_item && field.contains('[');
+            if index > 0 && !is_independent {
                 continue;
             }
 
@@ -129,7 +131,8 @@ fn comment_out_invalid(yaml: &str, output_path: &Path, refused: &mut Vec<String>
 
             // An error about a list as a whole has the position of the first item, but a field without an index.
             let is_whole_list = is_item && !field.contains('[');
-            if is_essential || is_whole_list || matches!(field.as_str(), "" | "shards") || line.starts_with('#') {
+            let must_stay = is_essential || is_whole_list || matches!(field.as_str(), "" | "shards");
+            if must_stay || line.starts_with('#') {
                 return None;
             }
             line.insert(0, '#');

@@ -130,7 +130,8 @@ fn parse_term(rest: &mut &str, environment: Environment<'_>) -> Option<bool> {
     *rest = &inside[end + 1..];
     let arguments: Vec<String> = arguments(&inside[..end]).map(|argument| value(argument, environment)).collect();
 
-    let (first, second) = (arguments.first()?.as_str(), arguments.get(1).map_or("", String::as_str));
+    let first = arguments.first()?.as_str();
+    let second = arguments.get(1).map_or("", String::as_str);
     let value = match name {
         "defined" => environment(first).is_some(),
         "streq" => first == second,

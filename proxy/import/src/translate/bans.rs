@@ -122,7 +122,8 @@ impl Conditions {
             }
         }
 
-        let (mut manual, count) = (Vec::new(), tests.len());
+        let mut manual = Vec::new();
+        let count = tests.len();
         for test in tests {
             match test {
                 Test::Names(names) => draft.ban(names),
@@ -186,7 +187,9 @@ impl Conditions {
     fn test(&self, words: &[String]) -> Test {
         let Some((first, rest)) = words.split_first() else { return Test::Other };
 
-        let (mut method, mut file, mut names) = (None, None, Vec::new());
+        let mut method = None;
+        let mut file = None;
+        let mut names = Vec::new();
         let mut rest = rest.iter();
         while let Some(word) = rest.next() {
             match word.as_str() {
@@ -212,7 +215,8 @@ impl Conditions {
             return Test::Listed { file, subject, method, is_map };
         }
 
-        if subject == Subject::Room && (method == "found" || method == "reg" && names == [".+"]) {
+        let matches_any_value = method == "found" || method == "reg" && names == [".+"];
+        if subject == Subject::Room && matches_any_value {
             return Test::Any;
         }
         let patterns: Option<Vec<_>> = names.into_iter().map(|name| pattern(name, &method, subject)).collect();

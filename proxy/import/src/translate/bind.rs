@@ -70,7 +70,8 @@ pub(super) fn read(input: &Input<'_>, draft: &mut Draft, report: &mut Report) ->
         options
     };
 
-    let (shared_port, mut https_options) = (SharedPort::find(input), None);
+    let shared_port = SharedPort::find(input);
+    let mut https_options = None;
     for &(frontend, line) in input.binds.iter().filter(|(at, _)| input.frontends.binary_search(at).is_ok()) {
         match shared_port.as_ref().map(|port| port.https).filter(|https| https.line.id() == line.id()) {
             Some(https) if https.is_private() => https_options = read_line(line, frontend, Position::Behind),
@@ -111,7 +112,9 @@ fn bind<'a>(
     binds: &mut Vec<Bind<'a>>,
     draft: &mut Draft,
 ) -> Result<(Options, String), String> {
-    let (mut options, mut sources, mut fields) = (Options::default(), Vec::new(), Vec::new());
+    let mut options = Options::default();
+    let mut sources = Vec::new();
+    let mut fields = Vec::new();
     let mut addresses = Vec::new();
 
     if matches!(position, Position::Behind) {
@@ -253,7 +256,8 @@ fn apply_tls_options(binds: &[Bind<'_>], draft: &mut Draft, report: &mut Report)
 fn merge_into_wildcards<'a>(binds: &[Bind<'a>], report: &mut Report) -> Vec<Bind<'a>> {
     let first: HashMap<SocketAddr, &Bind<'a>> = binds.iter().rev().map(|bind| (bind.listener.address, bind)).collect();
 
-    let (mut kept, mut seen) = (Vec::new(), HashSet::new());
+    let mut kept = Vec::new();
+    let mut seen = HashSet::new();
     for bind in binds {
         let own = bind.listener.address;
         let wildcards: [SocketAddr; 2] =
@@ -269,7 +273,8 @@ fn merge_into_wildcards<'a>(binds: &[Bind<'a>], report: &mut Report) -> Vec<Bind
             );
             report.decide(bind.line, reason);
         }
-        if bind.options.ipv6_only && own == wildcards[0] && !first.contains_key(&wildcards[1]) {
+        let gains_ipv4 = bind.options.ipv6_only && own == wildcards[0] && !first.contains_key(&wildcards[1]);
+        if gains_ipv4 {
             report.decide(bind.line, "v6only: Roompin also accepts IPv4 on this port");
         }
 

@@ -41,11 +41,13 @@ impl<'a> Certificates<'a> {
     /// Translates the `crt-store` sections.
     pub(super) fn new(input: &Input<'a>, report: &mut Report) -> Self {
         let global = |keyword| input.global(keyword).map_or("", |line| line.word(1));
-        let (base, global_key_base) = (global("crt-base"), global("key-base"));
+        let base = global("crt-base");
+        let global_key_base = global("key-base");
 
         let mut stored = HashMap::new();
         for block in input.blocks.iter().filter(|block| block.kind == "crt-store") {
-            let (mut chain_base, mut key_base) = (base, global_key_base);
+            let mut chain_base = base;
+            let mut key_base = global_key_base;
             for line in &block.lines {
                 report.translate(line, |tokens| {
                     match line.word(0) {
@@ -142,7 +144,8 @@ impl<'a> Certificates<'a> {
             |file: &str| (self.context.locate)(file).ok_or_else(|| format!("{file} {}", FileError::Unreadable));
         let path = locate(&chain)?;
 
-        let mut entry = format!("{}: {}", if path.is_dir() { "directory" } else { "chain" }, quoted(&path.display()));
+        let field = if path.is_dir() { "directory" } else { "chain" };
+        let mut entry = format!("{}: {}", field, quoted(&path.display()));
         if let Some(key) = key {
             entry += &format!(", key: {}", quoted(&locate(&key)?.display()));
         }

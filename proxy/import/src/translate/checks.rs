@@ -65,7 +65,8 @@ pub(super) fn read(input: &Input<'_>, roles: &Roles, draft: &mut Draft, report: 
 }
 
 fn translate(tokens: &mut Tokens<'_>, input: &Input<'_>, checks: &mut Checks) -> Verdict {
-    let (mut path, mut host) = (None, None);
+    let mut path = None;
+    let mut host = None;
     match (tokens.line.word(0), tokens.word()) {
         ("no", _) => return tokens.not_needed("Roompin's default health checks apply"),
         ("timeout", _) => return timeout(tokens, checks),

@@ -109,7 +109,8 @@ impl<'a> Acls<'a> {
         });
 
         let is_required = !condition.negated && condition.alternatives.len() == 1 && condition.body_tests() == 1;
-        Ok((limit.filter(|_| is_required).ok_or("routes[].max_body is only an upper limit on the body")?, condition))
+        let limit = limit.filter(|_| is_required).ok_or("routes[].max_body is only an upper limit on the body")?;
+        Ok((limit, condition))
     }
 
     fn any_condition(&mut self, tokens: &mut Tokens<'a>) -> Result<Condition, String> {
@@ -118,7 +119,9 @@ impl<'a> Acls<'a> {
         }
         let Some(keyword) = tokens.take() else { return Ok(Condition::always()) };
 
-        let (mut alternatives, mut terms, mut negated) = (Vec::new(), Vec::new(), false);
+        let mut alternatives = Vec::new();
+        let mut terms = Vec::new();
+        let mut negated = false;
         let mut words = tokens.rest();
         while let Some((word, rest)) = words.split_first() {
             words = rest;
@@ -199,7 +202,9 @@ impl<'a> Acls<'a> {
     }
 
     fn parse(&self, expressions: &[&[String]]) -> Result<Acl, String> {
-        let (mut tests, mut differences, mut all_names) = (Vec::new(), Vec::new(), Vec::new());
+        let mut tests = Vec::new();
+        let mut differences = Vec::new();
+        let mut all_names = Vec::new();
         for words in expressions {
             let Parsed { test, difference, names } = test::parse(words, self.context)?;
             tests.push(test);
