@@ -139,6 +139,7 @@ impl HaproxyHandle {
             // HAProxy's keys do not include the tenant, so this room has no key of its own.
             return;
         }
+
         let Some(shard) = shard.cloned() else { return };
         if self.uses.try_send(RoomUse { key, name: name.clone(), shard }).is_err() {
             self.peering_metrics.dropped.inc();
@@ -163,6 +164,7 @@ pub(crate) fn start(parts: HaproxyParts, listener: TcpListener) -> HaproxyHandle
     let (uses, inbox) = mpsc::channel(MAX_QUEUED_USES);
     let known = Arc::new(DashMap::new());
     let (key_format, peering_metrics) = (parts.config.key, Arc::clone(&parts.peering_metrics));
+
     let view = task::start(parts, listener, Arc::clone(&known), inbox);
     HaproxyHandle { key_format, known, uses, view, peering_metrics }
 }

@@ -72,6 +72,7 @@ enum HandshakeError {
 pub(super) async fn accept(connector: Arc<Connector>, listener: Arc<TcpListener>) {
     let log_throttle = LogThrottle::default();
     let permits = Arc::new(Semaphore::new(MAX_HANDSHAKES));
+
     loop {
         let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         match common::net::accept(&listener).await {
@@ -97,10 +98,12 @@ pub(super) async fn dial(connector: Arc<Connector>, peer: HaproxyPeer, address: 
     let hosts = Hosts::new(Vec::new());
     let mut connected = connector.connected.clone();
     let mut last_error = None;
+
     loop {
         if connected.wait_for(|connected| !connected.contains(&peer.name)).await.is_err() {
             return;
         }
+
         match timeout(HANDSHAKE_TIMEOUT, connector.connect_outbound(&hosts, &peer, &address))
             .await
             .unwrap_or(Err(HandshakeError::TimedOut))
@@ -114,6 +117,7 @@ pub(super) async fn dial(connector: Arc<Connector>, peer: HaproxyPeer, address: 
                 last_error = Some(error);
             }
         }
+
         let jitter = Duration::from_millis(rand::rng().random_range(0..MAX_JITTER_MS));
         sleep(REDIAL_DELAY + jitter).await;
     }
@@ -129,6 +133,7 @@ impl Connector {
         if !self.config.allow.iter().any(|network| network.contains(&from.ip())) {
             return self.refuse(from, HaproxyRefusal::Address, "its address is not in haproxy.allow");
         }
+
         let _ = stream.set_nodelay(true);
         let mut bytes = BytesMut::new();
         let hello = match timeout(HANDSHAKE_TIMEOUT, read_hello(&mut stream, &mut bytes)).await {
@@ -144,6 +149,7 @@ impl Connector {
                 return self.refuse(from, HaproxyRefusal::Protocol, "it did not complete the handshake within 5 s");
             }
         };
+
         let status = match &hello {
             Err(status) => *status,
             Ok(hello) if hello.to != self.config.name => Status::WrongName,
@@ -151,6 +157,7 @@ impl Connector {
             Ok(_) => Status::Accepted,
         };
         let written = timeout(HANDSHAKE_TIMEOUT, stream.write_all(status.line().as_bytes())).await;
+
         match (hello, status) {
             (Ok(hello), Status::Accepted) => {
                 if matches!(written, Ok(Ok(()))) {
@@ -178,10 +185,13 @@ impl Connector {
                 SocketAddr::new(*found.first().ok_or(io::Error::from(io::ErrorKind::NotFound))?, *port)
             }
         };
+
         let mut stream = local_error::connect(address).await?;
         let _ = stream.set_nodelay(true);
+
         let hello = Hello { to: peer.name.clone(), from: self.config.name.clone() };
         stream.write_all(hello.write().as_bytes()).await?;
+
         let mut bytes = BytesMut::new();
         let line = read_line(&mut stream, &mut bytes).await?;
         match Status::read(&line).ok_or(HandshakeError::InvalidStatus)? {
@@ -197,6 +207,7 @@ impl Connector {
         let number = self.next_link_id.fetch_add(1, Relaxed);
         let reporter = Reporter { number, reports: self.reports.clone() };
         let session = Session::new(&self.config.table, Arc::clone(&self.shared_definition));
+
         tokio::spawn(async move {
             let (commands, command_rx) = mpsc::unbounded_channel();
             if reporter.send(Report::Up(Up { peer, address, dialled, commands })).await {
@@ -211,6 +222,7 @@ async fn read_hello(stream: &mut TcpStream, bytes: &mut BytesMut) -> io::Result<
     if !protocol.starts_with("HAProxyS ") {
         return Ok(Err(Status::Protocol));
     }
+
     let (to, from) = (read_line(stream, bytes).await?, read_line(stream, bytes).await?);
     Ok(Hello::read([&protocol, &to, &from]))
 }
@@ -224,6 +236,7 @@ async fn read_line(stream: &mut TcpStream, bytes: &mut BytesMut) -> io::Result<S
             let line = line.strip_suffix(b"\r").unwrap_or(&line);
             return String::from_utf8(line.to_vec()).map_err(|_| io::ErrorKind::InvalidData.into());
         }
+
         if bytes.len() > MAX_LINE {
             return Err(io::ErrorKind::InvalidData.into());
         }

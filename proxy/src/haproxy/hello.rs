@@ -83,10 +83,12 @@ impl Hello {
             // HAProxy reacts to this status by retrying with the previous version.
             return Err(Status::Version);
         }
+
         let from = from.split(' ').next().filter(|name| !name.is_empty()).ok_or(Status::Protocol)?;
         if ![to, from].iter().all(|name| name.chars().all(|c| c.is_ascii_graphic())) || to.is_empty() {
             return Err(Status::Protocol);
         }
+
         Ok(Self { to: to.to_owned(), from: from.to_owned() })
     }
 }

@@ -118,10 +118,12 @@ pub(super) async fn run(
 ) {
     #[cfg(target_os = "linux")]
     let _ = socket2::SockRef::from(&stream).set_tcp_user_timeout(Some(IDLE_TIMEOUT));
+
     let (write_tx, write_rx) = mpsc::unbounded_channel();
     let queued_bytes = Arc::new(AtomicUsize::new(0));
     let (read, write) = stream.into_split();
     let writer = tokio::spawn(write_loop(write, write_rx, Arc::clone(&queued_bytes)));
+
     let now = Instant::now();
     let mut link = Link {
         session,
@@ -134,10 +136,12 @@ pub(super) async fn run(
         started_at: now,
         last_received: now,
     };
+
     let end = TASKS.run("HAProxy link", link.run()).await.unwrap_or(CloseReason::Panicked);
     if let CloseReason::Broken(broken) = &end {
         let _ = link.write_tx.send(broken.error_message().to_vec());
     }
+
     let Link { write_tx, reporter, .. } = link;
     // The writer exits once it has flushed its queue.
     drop(write_tx);
@@ -170,6 +174,7 @@ impl Link {
         let mut heartbeat = interval(HEARTBEAT_INTERVAL);
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         self.process_input().await?;
+
         loop {
             // The buffer stays bounded, because it holds at most one incomplete message of limited size.
             self.bytes.reserve(READ_BUFFER_SIZE);
@@ -209,11 +214,13 @@ impl Link {
                 Event::Refused => return Err(CloseReason::Refused),
                 Event::Defined { .. } | Event::UpdateIn(_) | Event::ResyncRequested => {}
             }
+
             events.push(event);
             if events.len() >= MAX_EVENTS {
                 self.forward(std::mem::take(&mut events)).await?;
             }
         }
+
         if !events.is_empty() {
             self.forward(events).await?;
         }
@@ -266,6 +273,7 @@ async fn write_loop(
         }
         queued_bytes.fetch_sub(bytes.len(), Relaxed);
     }
+
     let _ = timeout(WRITE_TIMEOUT, to.shutdown()).await;
 }
 

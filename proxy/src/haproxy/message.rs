@@ -93,6 +93,7 @@ pub(super) fn parse_first(bytes: &[u8]) -> Result<Option<(Message<'_>, usize)>, 
         };
         return Ok(Some((message, 2)));
     }
+
     let mut reader = Reader(rest);
     let Some(length) = reader.number() else {
         // A valid length field takes at most ten bytes. If it cannot be parsed from more than that, it is malformed
@@ -103,6 +104,7 @@ pub(super) fn parse_first(bytes: &[u8]) -> Result<Option<(Message<'_>, usize)>, 
         return Err(ProtocolError::TooLong);
     }
     let Some(body) = reader.bytes(length) else { return Ok(None) };
+
     let message = match (*class, *kind) {
         (STICK_TABLE, DEFINE) => Message::Define(body),
         (STICK_TABLE, SWITCH) => Message::Switch(body),
@@ -162,6 +164,7 @@ impl Definition {
         for number in [self.key_type, self.key_size, self.data, millis(self.expire.unwrap_or_default())] {
             put(&mut body, number);
         }
+
         framed(DEFINE, &body)
     }
 
@@ -203,6 +206,7 @@ impl<'a> Update<'a> {
             NUMBER_KEY => reader.bytes(4)?,
             _ => reader.bytes(table.key_size)?,
         };
+
         let mut update = Self { number, left, key, server_id: None, server: DictEntry::Nothing };
         for bit in (0..=SERVER_KEY).filter(|bit| table.stores(*bit)) {
             let value = reader.number()?;
@@ -216,6 +220,7 @@ impl<'a> Update<'a> {
                 _ => {}
             }
         }
+
         Some(update)
     }
 
@@ -227,6 +232,7 @@ impl<'a> Update<'a> {
         body.extend(self.left.map(left).into_iter().flatten());
         put(&mut body, self.key.len() as u64);
         body.extend(self.key);
+
         if table.stores(SERVER_ID) {
             put(&mut body, self.server_id.unwrap_or(0));
         }
@@ -244,6 +250,7 @@ impl<'a> Update<'a> {
             put(&mut body, value.len() as u64);
             body.extend(value);
         }
+
         let kind = match (self.number, self.left) {
             (Some(_), None) => UPDATE,
             (None, None) => NEXT_UPDATE,
@@ -258,6 +265,7 @@ fn read_dict_entry<'a>(length: u64, reader: &mut Reader<'a>) -> Option<DictEntry
     if length == 0 {
         return Some(DictEntry::Nothing);
     }
+
     let mut value = Reader(reader.bytes(length)?);
     let number = value.number().filter(|number| *number > 0)?;
     if value.0.is_empty() {

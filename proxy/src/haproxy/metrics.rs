@@ -38,6 +38,7 @@ impl PeeringMetrics {
             "Connections to haproxy.listen that were refused, by reason.",
             &["reason"],
         );
+
         Self {
             updates: Counters::new(|result| updates.with_label_values(&[result])),
             sent: counter(to, "roompin_haproxy_told_total", "Entries sent to HAProxy, counted once per peer."),
@@ -76,6 +77,7 @@ impl PeeringMetrics {
     pub(crate) fn set_status(&self, rooms: usize, learned: bool, peers: &(impl Iterator<Item = PeerState> + Clone)) {
         self.rooms.set(as_gauge(rooms));
         self.learned.set(learned.into());
+
         let states = [(PeerState::Away, "away"), (PeerState::Learning, "learning"), (PeerState::Joined, "joined")];
         for (state, name) in states {
             let count = peers.clone().filter(|peer| *peer == state).count();

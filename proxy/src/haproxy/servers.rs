@@ -30,6 +30,7 @@ impl Servers {
         let text = |text: &String| address(text).map_or_else(|| text.clone(), format_address);
         let pair = |server: &HaproxyServer| (text(&server.server), server.shard.clone());
         let listed: HashMap<_, _> = listed.iter().map(pair).collect();
+
         let mut sorted: Vec<_> = listed.iter().collect();
         sorted.sort();
         let mut configured = HashMap::<_, Server>::new();
@@ -40,6 +41,7 @@ impl Servers {
                 Err(_) => _ = server.text.get_or_insert_with(|| text.as_str().into()),
             }
         }
+
         let by_address = key == HaproxyServerKey::Address;
         Self { listed, configured, by_address, observed: HashMap::new(), observed_addresses: 0 }
     }
@@ -57,6 +59,7 @@ impl Servers {
             .or_else(|| server.id.and_then(|id| listed(&id.to_string())))
             .or_else(|| text.and_then(named))
             .or_else(|| shard_at(address(text?)?, shards))?;
+
         if self.observed.get(&shard) != Some(server)
             && (self.observed.len() < MAX_OBSERVED || self.observed.contains_key(&shard))
         {
@@ -65,6 +68,7 @@ impl Servers {
             self.observed_addresses -=
                 self.observed.insert(shard.clone(), server.clone()).as_ref().map_or(0, addresses);
         }
+
         Some(shard)
     }
 
@@ -75,6 +79,7 @@ impl Servers {
         if let Some(server) = self.observed.get(shard).or_else(|| self.configured.get(shard)) {
             return Some(server.clone());
         }
+
         let text: Arc<str> = if self.by_address || self.observed_addresses > 0 {
             format_address(*shards.by_name(shard.as_str())?.addresses.first()?).into()
         } else {

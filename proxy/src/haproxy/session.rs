@@ -146,11 +146,13 @@ impl Session {
     fn define(&mut self, definition: Definition) -> Result<Option<Event>, ProtocolError> {
         self.current = Some(definition.id);
         let (id, expire) = (definition.id, definition.expire);
+
         self.tables.retain(|known| known.id != definition.id && known.name != definition.name);
         if self.tables.len() >= MAX_TABLES {
             self.tables.remove(0);
         }
         self.tables.push(definition);
+
         let Some(ours) = self.usable_table().filter(|ours| ours.id == id) else { return Ok(None) };
         *self.shared_definition.lock() = Some(ours.clone());
         Ok(Some(Event::Defined { expire }))
@@ -175,6 +177,7 @@ impl Session {
         if let Some(table) = self.named() {
             return table_error(table).map(Into::into);
         }
+
         let names = self.tables.iter().take(MAX_LISTED_TABLES).map(|known| String::from_utf8_lossy(&known.name));
         let names = names.collect::<Vec<_>>().join(", ");
         let available = if names.is_empty() { "no table at all".into() } else { format!("only {names}") };
@@ -185,12 +188,14 @@ impl Session {
         // Parse updates of every table, because all tables share one server dictionary.
         let table = self.tables.iter().find(|table| Some(table.id) == self.current).ok_or(ProtocolError::Malformed)?;
         let update = Update::read(next, timed, body, table).ok_or(ProtocolError::Malformed)?;
+
         let ours = self.usable_table().is_some_and(|ours| ours.id == table.id);
         let truncated = update.key.len() as u64 + 1 >= table.key_size;
         let expire = table.expire;
         let key: Box<[u8]> = update.key.into();
         let (id, left) = (update.server_id, update.left);
         let update_id = update.number.unwrap_or(self.last_received.wrapping_add(1));
+
         let text = match update.server {
             DictEntry::Nothing => None,
             DictEntry::Known(number) => self.server(number).ok_or(ProtocolError::Malformed)?.clone(),
@@ -200,9 +205,11 @@ impl Session {
                 text
             }
         };
+
         if !ours {
             return Ok(None);
         }
+
         self.last_received = update_id;
         let id = id.and_then(|id| u32::try_from(id).ok()).filter(|id| *id > 0);
         let received = UpdateIn { key, server: Server { id, text }, left, truncated };
@@ -248,12 +255,14 @@ impl Session {
         if key.is_empty() || key.len() as u64 >= theirs.key_size - 1 {
             return false;
         }
+
         let data = theirs.data & (1 << SERVER_ID | 1 << SERVER_KEY);
         let ours = Definition { id: OUR_TABLE, data, ..theirs };
         if self.defined != Some((ours.key_size, data)) {
             out.extend(ours.write());
             self.defined = Some((ours.key_size, data));
         }
+
         // Skip 0, which peers use to mean that no update has been received yet.
         self.last_sent = self.last_sent.checked_add(1).unwrap_or(1);
         let text = server.text.as_deref().unwrap_or_default().as_bytes();
@@ -266,6 +275,7 @@ impl Session {
             // updates.
             server: if text.is_empty() { DictEntry::Nothing } else { DictEntry::New(1, text) },
         };
+
         out.extend(update.write(&ours));
         true
     }

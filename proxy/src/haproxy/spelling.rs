@@ -25,11 +25,13 @@ pub(super) fn room(key_format: HaproxyKey, key: &[u8]) -> Option<RoomName> {
             None => (b"", key),
         },
     };
+
     // These bytes would terminate the query parameter or path, so they cannot occur in a real key.
     let is_delimiter = |byte: &u8| matches!(*byte, b'&' | b'#' | b'?') || *byte <= b' ';
     if room.is_empty() || key.len() > MAX_RAW_NAME || key.iter().any(is_delimiter) {
         return None;
     }
+
     let target = [b"/", tenant, b"/http-bind?room=", room].concat();
     match classify(&Request::of(&target), &["room"]) {
         Ok(Target::Room(name)) if !name.room().is_empty() => Some(name),
@@ -42,6 +44,7 @@ pub(super) fn room(key_format: HaproxyKey, key: &[u8]) -> Option<RoomName> {
 pub(super) fn keys(key_format: HaproxyKey, name: &RoomName) -> Vec<Box<[u8]>> {
     let once = encoded(name.room(), PLAIN_IN_NAMES, false);
     let twice = encoded(&once, PLAIN_IN_FORMS, true);
+
     let spellings = match key_format {
         HaproxyKey::Room if name.tenant().is_empty() => vec![twice, once],
         HaproxyKey::Room => Vec::new(),
@@ -55,6 +58,7 @@ pub(super) fn keys(key_format: HaproxyKey, name: &RoomName) -> Vec<Box<[u8]>> {
             vec![folded(twice), folded(once)]
         }
     };
+
     let mut keys: Vec<Box<[u8]>> = spellings.into_iter().map(|key| key.into_bytes().into()).collect();
     keys.dedup();
     keys

@@ -198,6 +198,7 @@ impl PeerTable {
         // For an entry from a resync, derive the time of last use from the remaining lifetime.
         let touched = Timestamp(now.0.saturating_sub(millis(self.expire.saturating_sub(left))));
         let mut entry = self.entries.remove(&key).unwrap_or_else(|| RoomRecord::new(shard.clone()));
+
         let outcome = match self.router.get(key, now) {
             None => {
                 self.learn(key, &shard, now);
@@ -230,12 +231,14 @@ impl PeerTable {
                 }
             }
         };
+
         entry.record_report(&update.key, &shard);
         entry.touched = entry.touched.max(touched);
         entry.expires = entry.expires.max(now + left);
         if matches!(outcome, UpdateOutcome::New | UpdateOutcome::Same | UpdateOutcome::Followed) {
             entry.shard = shard;
         }
+
         self.entries.insert(key, entry);
         outcome
     }
@@ -248,6 +251,7 @@ impl PeerTable {
         if keys.is_empty() || (!self.entries.contains_key(&key) && self.entries.len() >= self.max_entries) {
             return;
         }
+
         self.known.insert(key, ());
         let pin = self.router.get(key, now).filter(|(pin, ..)| !pin.ended);
         let shard = pin.as_ref().map_or(shard, |(pin, ..)| &pin.shard);
@@ -255,15 +259,18 @@ impl PeerTable {
             Some(entry) => entry.shard != *shard || entry.expires <= now,
             None => true,
         };
+
         let mut entry = self.entries.remove(&key).unwrap_or_else(|| RoomRecord::new(shard.clone()));
         for key in keys {
             entry.add(key);
         }
+
         let raced = pin.as_ref().is_some_and(|(pin, at, _)| self.resolve_race(key, &mut entry, pin, *at, now));
         if changed && !raced {
             entry.shard = shard.clone();
             self.send_placement(&mut entry, now);
         }
+
         self.entries.insert(key, entry);
     }
 
@@ -303,9 +310,11 @@ impl PeerTable {
         if self.router.pin(key, shard, now).is_err() {
             return UpdateOutcome::Full;
         }
+
         let to = self.router.shards().by_name(shard.as_str()).map_or(from, |shard| shard.id);
         self.effects.push(Effect::Moved { key, from, to });
         entry.refreshed_at = now;
+
         if entry.is_unconfirmed() {
             // This replica's conflicting update may have reached HAProxy after HAProxy sent the current update, so send
             // the agreed shard again.

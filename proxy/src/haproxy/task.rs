@@ -71,6 +71,7 @@ pub(super) fn start(
         servers: Servers::new(&config.servers, config.server_key),
         known,
     });
+
     let now = unix_millis(parts.clock.now());
     let away = |name: &String| PeerView {
         name: name.clone(),
@@ -83,6 +84,7 @@ pub(super) fn start(
         problem: None,
     };
     let peers = config.peers.iter().map(|peer| (peer.name.clone(), away(&peer.name))).collect();
+
     let (reports, inbox) = mpsc::channel(MAX_QUEUED_REPORTS);
     let (connected, connected_rx) = watch::channel(BTreeSet::new());
     let (view, view_rx) = watch::channel(Arc::default());
@@ -94,6 +96,7 @@ pub(super) fn start(
         next_link_id: AtomicU64::new(1),
         shared_definition: SharedDefinition::default(),
     });
+
     let mut task = Task {
         parts,
         table,
@@ -107,9 +110,11 @@ pub(super) fn start(
     };
     task.publish_status();
     tokio::spawn(TASKS.essential("HAProxy table", task.run(inbox, uses)));
+
     let (acceptor, listener) = (Arc::clone(&connector), Arc::new(listener));
     let start = move || connect::accept(Arc::clone(&acceptor), Arc::clone(&listener));
     tokio::spawn(TASKS.restarting("HAProxy listener", start));
+
     for peer in &config.peers {
         if let Some(address) = &peer.address {
             let (connector, peer, address) = (Arc::clone(&connector), peer.clone(), address.clone());
@@ -118,6 +123,7 @@ pub(super) fn start(
             tokio::spawn(TASKS.restarting(&name, start));
         }
     }
+
     view_rx
 }
 
@@ -126,6 +132,7 @@ impl Task {
         let mut tick = interval(SWEEP_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut turn: u32 = 0;
+
         loop {
             tokio::select! {
                 report = reports.recv() => match report {
@@ -149,10 +156,12 @@ impl Task {
 
     fn tick(&mut self, turn: u32) {
         self.table.sweep(self.parts.clock.now());
+
         let again = self.table.needs_resync();
         for link in &mut self.links {
             link.request_resync_if_due(again);
         }
+
         if turn.is_multiple_of(TICKS_PER_VIEW) {
             self.publish_status();
         }
@@ -171,6 +180,7 @@ impl Task {
                 let Some(at) = self.links.iter().position(|link| link.number == number) else { return };
                 let Peer { name: peer, .. } = self.links.remove(at);
                 tracing::warn!(peer, "connection to HAProxy closed: {end}");
+
                 let now = unix_millis(self.parts.clock.now());
                 if let Some(view) = self.peers.get_mut(&peer) {
                     view.state = PeerState::Away;
@@ -185,6 +195,7 @@ impl Task {
     fn up(&mut self, number: u64, up: Up) {
         let Up { peer, address, dialled, commands } = up;
         tracing::info!(peer, %address, dialled, "connected to HAProxy, receiving its stick table");
+
         // If two peers have two connections, the newer one is kept (doc/peers.txt).
         self.links.retain(|link| {
             let other = link.name != peer;
@@ -193,6 +204,7 @@ impl Task {
             }
             other
         });
+
         if let Some(view) = self.peers.get_mut(&peer) {
             view.state = PeerState::Learning;
             view.address = Some(address);
@@ -200,6 +212,7 @@ impl Task {
             view.since_ms = unix_millis(self.parts.clock.now());
             (view.heard, view.told, view.problem) = (0, 0, None);
         }
+
         self.links.push(Peer::new(number, peer, commands));
         self.publish_connected();
     }
@@ -213,6 +226,7 @@ impl Task {
         let now = self.parts.clock.now();
         let Some(link) = self.links.iter_mut().find(|link| link.number == number) else { return };
         let view = self.peers.get_mut(&link.name);
+
         match event {
             Event::Defined { expire } => self.table.set_expire(expire),
             Event::UpdateIn(update) => {
@@ -236,6 +250,7 @@ impl Task {
                 let complete = result == ResyncResult::Complete;
                 let first = link.end_resync(complete);
                 let updates = self.table.updates_for_resync(false, now);
+
                 if let Some(view) = view
                     && complete
                     && view.state != PeerState::Joined
@@ -243,12 +258,14 @@ impl Task {
                     view.state = PeerState::Joined;
                     view.since_ms = unix_millis(now);
                 }
+
                 if !updates.is_empty() {
                     let _ = link.commands.send(Command::SendUpdates(updates.into()));
                 }
                 if first {
                     tracing::info!(peer = link.name, rooms = self.table.len(), "received HAProxy's stick table");
                 }
+
                 // Startup admits clients as soon as `learned` is published, so every room must be pinned first.
                 self.apply_effects().await;
                 self.learned |= complete;
@@ -299,6 +316,7 @@ impl Task {
         if effects.is_empty() {
             return;
         }
+
         let (mut pins, mut updates) = (Vec::new(), Vec::new());
         let mut moved = Vec::new();
         for effect in effects {
@@ -308,6 +326,7 @@ impl Task {
                 Effect::SendUpdate(update) => updates.push(update),
             }
         }
+
         self.broadcast(updates);
         if !pins.is_empty() {
             match &self.parts.cluster {
@@ -320,10 +339,12 @@ impl Task {
                 }
             }
         }
+
         for (key, from, to) in moved {
             if let Some(cluster) = &self.parts.cluster {
                 cluster.changed(key).await;
             }
+
             // Close tunnels only after the pin has changed, so that reconnecting clients find the new pin.
             let closed = self.parts.tunnels.close_room(key, Some(to));
             self.parts.metrics.pin_moved(from, to);
@@ -337,6 +358,7 @@ impl Task {
         if updates.is_empty() || self.links.is_empty() {
             return;
         }
+
         let updates: Arc<[UpdateOut]> = updates.into();
         for link in &self.links {
             let _ = link.commands.send(Command::SendUpdates(Arc::clone(&updates)));
@@ -352,6 +374,7 @@ impl Task {
         let obstacles = self.obstacles();
         let metrics = &self.parts.peering_metrics;
         metrics.set_status(self.table.len(), self.learned, &self.peers.values().map(|peer| peer.state));
+
         let view = View {
             name: self.parts.config.name.clone(),
             table: self.parts.config.table.clone(),

@@ -11,6 +11,7 @@ pub(super) fn put(out: &mut Vec<u8>, value: u64) {
     if value < MULTI_BYTE_MIN {
         return out.push(byte(value));
     }
+
     out.push(byte(value) | 0xf0);
     let mut rest = (value - MULTI_BYTE_MIN) >> 4;
     while rest >= 0x80 {
@@ -33,6 +34,7 @@ impl<'a> Reader<'a> {
         if u64::from(*first) < MULTI_BYTE_MIN {
             return value.try_into().ok();
         }
+
         for index in 0..MAX_BYTES {
             let (next, rest) = self.0.split_first()?;
             self.0 = rest;

@@ -46,6 +46,7 @@ impl ReplayFilter {
         if let Some(digest) = self.resynced.get(&number).copied() {
             return digest != Some(self.hash(update));
         }
+
         // Update IDs only increase, so once an update with a new ID arrives, no more replayed updates follow.
         self.resynced = HashMap::new();
         true

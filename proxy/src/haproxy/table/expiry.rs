@@ -23,6 +23,7 @@ impl PeerTable {
         let from = self.sweep_cursor.map_or(Unbounded, Excluded);
         let keys: Vec<_> = self.entries.range((from, Unbounded)).take(count).map(|(key, _)| *key).collect();
         self.sweep_cursor = keys.last().copied().filter(|_| keys.len() == count);
+
         for key in keys {
             let Some(mut entry) = self.entries.remove(&key) else { continue };
             if self.sweep_entry(key, &mut entry, now) {
@@ -61,6 +62,7 @@ impl PeerTable {
                     }
                     return true;
                 }
+
                 // Keep the pin alive while HAProxy keeps its entry, because the room may still have participants.
                 if alive && now.since(pin.last_seen) > self.router.limits().0 / 3 {
                     self.router.seen(key, pin.epoch, now, now);

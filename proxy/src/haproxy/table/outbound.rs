@@ -14,6 +14,7 @@ impl PeerTable {
         if !self.teach {
             return Vec::new();
         }
+
         let should_send = |entry: &&RoomRecord| entry.expires > now && (all || entry.is_unconfirmed());
         let left = |entry: &RoomRecord| Some(Duration::from_millis(entry.expires.0.saturating_sub(now.0)));
         self.entries.values().filter(should_send).flat_map(|entry| self.updates(entry, left(entry))).collect()

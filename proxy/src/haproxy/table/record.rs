@@ -89,9 +89,11 @@ impl RoomRecord {
         let before = self.keys.iter().find(|key| *key.text == *text);
         let other_spelling = self.keys.iter().any(|key| *key.text != *text && agrees(key));
         let recently = |at: Timestamp, now: Timestamp| now.since(at) < CONFLICT_HOLD_PERIOD;
+
         if live.is_some_and(|now| self.settled_at.is_some_and(|at| recently(at, now))) {
             return UpdateOutcome::Kept;
         }
+
         if self.sent_at.is_none() {
             // The local pin itself came from HAProxy.
             if other_spelling {
@@ -105,12 +107,14 @@ impl RoomRecord {
                 };
             }
         }
+
         let Some(now) = live else {
             // A pin with epoch 0 also came from HAProxy, before this process restarted.
             let used_here = if self.is_local_use(pin.last_seen) { pin.last_seen } else { self.touched };
             let newer = touched > used_here || (pin.epoch == 0 && self.keys.is_empty());
             return if tunnels == 0 && newer { UpdateOutcome::Followed } else { UpdateOutcome::Kept };
         };
+
         // HAProxy repeats its previous shard because it has not received the local placement yet.
         let echo = before.is_some_and(|key| key.reported.as_ref() == Some(shard))
             && self.sent_at.is_none_or(|at| recently(at, now));

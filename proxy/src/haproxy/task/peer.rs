@@ -42,6 +42,7 @@ impl Peer {
     /// is true, the request stays pending until it is sent.
     pub(super) fn request_resync_if_due(&mut self, shards_changed: bool) {
         self.stale |= shards_changed;
+
         // A request during a running resync would make HAProxy start over.
         let pause = if self.resync_running { RESYNC_TIMEOUT } else { RESYNC_RETRY_INTERVAL };
         if (self.stale || !self.learned) && self.requested_at.elapsed() >= pause {
