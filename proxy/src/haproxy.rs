@@ -163,7 +163,8 @@ impl HaproxyHandle {
 pub(crate) fn start(parts: HaproxyParts, listener: TcpListener) -> HaproxyHandle {
     let (uses, inbox) = mpsc::channel(MAX_QUEUED_USES);
     let known = Arc::new(DashMap::new());
-    let (key_format, peering_metrics) = (parts.config.key, Arc::clone(&parts.peering_metrics));
+    let key_format = parts.config.key;
+    let peering_metrics = Arc::clone(&parts.peering_metrics);
 
     let view = task::start(parts, listener, Arc::clone(&known), inbox);
     HaproxyHandle { key_format, known, uses, view, peering_metrics }

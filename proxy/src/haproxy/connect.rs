@@ -104,10 +104,8 @@ pub(super) async fn dial(connector: Arc<Connector>, peer: HaproxyPeer, address: 
             return;
         }
 
-        match timeout(HANDSHAKE_TIMEOUT, connector.connect_outbound(&hosts, &peer, &address))
-            .await
-            .unwrap_or(Err(HandshakeError::TimedOut))
-        {
+        let result = timeout(HANDSHAKE_TIMEOUT, connector.connect_outbound(&hosts, &peer, &address)).await;
+        match result.unwrap_or(Err(HandshakeError::TimedOut)) {
             Ok(()) => last_error = None,
             Err(error) => {
                 let error = error.to_string();
@@ -223,7 +221,8 @@ async fn read_hello(stream: &mut TcpStream, bytes: &mut BytesMut) -> io::Result<
         return Ok(Err(Status::Protocol));
     }
 
-    let (to, from) = (read_line(stream, bytes).await?, read_line(stream, bytes).await?);
+    let to = read_line(stream, bytes).await?;
+    let from = read_line(stream, bytes).await?;
     Ok(Hello::read([&protocol, &to, &from]))
 }
 

@@ -78,14 +78,15 @@ impl Hello {
         let [protocol, to, from] = lines;
         let version = protocol.strip_prefix("HAProxyS ").ok_or(Status::Protocol)?;
         let (major, minor) = version.split_once('.').ok_or(Status::Version)?;
-        let known = major == "2" && minor.parse::<u8>().is_ok_and(|minor| minor <= 1);
-        if !known {
+        let is_known = major == "2" && minor.parse::<u8>().is_ok_and(|minor| minor <= 1);
+        if !is_known {
             // HAProxy reacts to this status by retrying with the previous version.
             return Err(Status::Version);
         }
 
         let from = from.split(' ').next().filter(|name| !name.is_empty()).ok_or(Status::Protocol)?;
-        if ![to, from].iter().all(|name| name.chars().all(|c| c.is_ascii_graphic())) || to.is_empty() {
+        let are_printable = [to, from].iter().all(|name| name.chars().all(|c| c.is_ascii_graphic()));
+        if !are_printable || to.is_empty() {
             return Err(Status::Protocol);
         }
 

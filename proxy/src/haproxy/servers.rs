@@ -60,9 +60,9 @@ impl Servers {
             .or_else(|| text.and_then(named))
             .or_else(|| shard_at(address(text?)?, shards))?;
 
-        if self.observed.get(&shard) != Some(server)
-            && (self.observed.len() < MAX_OBSERVED || self.observed.contains_key(&shard))
-        {
+        let should_record = self.observed.get(&shard) != Some(server)
+            && (self.observed.len() < MAX_OBSERVED || self.observed.contains_key(&shard));
+        if should_record {
             let addresses = |server: &Server| usize::from(server.text.as_deref().and_then(address).is_some());
             self.observed_addresses += addresses(server);
             self.observed_addresses -=

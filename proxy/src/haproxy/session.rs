@@ -145,7 +145,8 @@ impl Session {
 
     fn define(&mut self, definition: Definition) -> Result<Option<Event>, ProtocolError> {
         self.current = Some(definition.id);
-        let (id, expire) = (definition.id, definition.expire);
+        let id = definition.id;
+        let expire = definition.expire;
 
         self.tables.retain(|known| known.id != definition.id && known.name != definition.name);
         if self.tables.len() >= MAX_TABLES {
@@ -189,11 +190,12 @@ impl Session {
         let table = self.tables.iter().find(|table| Some(table.id) == self.current).ok_or(ProtocolError::Malformed)?;
         let update = Update::read(next, timed, body, table).ok_or(ProtocolError::Malformed)?;
 
-        let ours = self.usable_table().is_some_and(|ours| ours.id == table.id);
+        let is_ours = self.usable_table().is_some_and(|ours| ours.id == table.id);
         let truncated = update.key.len() as u64 + 1 >= table.key_size;
         let expire = table.expire;
         let key: Box<[u8]> = update.key.into();
-        let (id, left) = (update.server_id, update.left);
+        let id = update.server_id;
+        let left = update.left;
         let update_id = update.number.unwrap_or(self.last_received.wrapping_add(1));
 
         let text = match update.server {
@@ -206,7 +208,7 @@ impl Session {
             }
         };
 
-        if !ours {
+        if !is_ours {
             return Ok(None);
         }
 

@@ -248,7 +248,10 @@ impl PeerTable {
     /// The notification was queued, so an update from HAProxy may have moved the room in the meantime.
     pub(super) fn used(&mut self, key: RoomKey, name: &RoomName, shard: &ShardName, now: Timestamp) {
         let keys = spelling::keys(self.key_format, name);
-        if keys.is_empty() || (!self.entries.contains_key(&key) && self.entries.len() >= self.max_entries) {
+        if keys.is_empty() {
+            return;
+        }
+        if !self.entries.contains_key(&key) && self.entries.len() >= self.max_entries {
             return;
         }
 
@@ -294,8 +297,8 @@ impl PeerTable {
     }
 
     fn learn(&mut self, key: RoomKey, shard: &ShardName, now: Timestamp) {
-        let (epoch, decider) = (0, self.decider);
-        let pin = Pin { shard: shard.clone(), epoch, ended: false, created: now, decider, last_seen: now };
+        let pin =
+            Pin { shard: shard.clone(), epoch: 0, ended: false, created: now, decider: self.decider, last_seen: now };
         self.effects.push(Effect::Learn(key, pin));
     }
 

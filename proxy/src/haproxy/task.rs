@@ -111,13 +111,16 @@ pub(super) fn start(
     task.publish_status();
     tokio::spawn(TASKS.essential("HAProxy table", task.run(inbox, uses)));
 
-    let (acceptor, listener) = (Arc::clone(&connector), Arc::new(listener));
+    let acceptor = Arc::clone(&connector);
+    let listener = Arc::new(listener);
     let start = move || connect::accept(Arc::clone(&acceptor), Arc::clone(&listener));
     tokio::spawn(TASKS.restarting("HAProxy listener", start));
 
     for peer in &config.peers {
         if let Some(address) = &peer.address {
-            let (connector, peer, address) = (Arc::clone(&connector), peer.clone(), address.clone());
+            let connector = Arc::clone(&connector);
+            let peer = peer.clone();
+            let address = address.clone();
             let name = format!("HAProxy dialer {}", peer.name);
             let start = move || connect::dial(Arc::clone(&connector), peer.clone(), address.clone());
             tokio::spawn(TASKS.restarting(&name, start));
@@ -210,7 +213,9 @@ impl Task {
             view.address = Some(address);
             view.dialled = dialled;
             view.since_ms = unix_millis(self.parts.clock.now());
-            (view.heard, view.told, view.problem) = (0, 0, None);
+            view.heard = 0;
+            view.told = 0;
+            view.problem = None;
         }
 
         self.links.push(Peer::new(number, peer, commands));
@@ -284,6 +289,7 @@ impl Task {
     fn apply_update(&mut self, update: &UpdateIn) {
         let outcome = self.table.apply_update(update, self.parts.clock.now());
         self.parts.peering_metrics.count_update(outcome);
+
         match outcome {
             UpdateOutcome::UnknownServer
                 if self.logged_servers.len() < MAX_LOGGED && self.logged_servers.insert(update.server.clone()) =>
@@ -317,7 +323,8 @@ impl Task {
             return;
         }
 
-        let (mut pins, mut updates) = (Vec::new(), Vec::new());
+        let mut pins = Vec::new();
+        let mut updates = Vec::new();
         let mut moved = Vec::new();
         for effect in effects {
             match effect {
@@ -348,7 +355,9 @@ impl Task {
             // Close tunnels only after the pin has changed, so that reconnecting clients find the new pin.
             let closed = self.parts.tunnels.close_room(key, Some(to));
             self.parts.metrics.pin_moved(from, to);
-            let (from, to) = (shard_name(&self.parts.router, from), shard_name(&self.parts.router, to));
+
+            let from = shard_name(&self.parts.router, from);
+            let to = shard_name(&self.parts.router, to);
             self.parts.events.moved(&from, &to);
             tracing::info!(room = %key, from, to, tunnels_closed = closed, "moved room to HAProxy's shard");
         }

@@ -61,7 +61,8 @@ impl ReplayFilter {
     /// peer uses protocol 2.0 and needs a second resync, in which its updates are accepted without lifetimes.
     pub(super) fn end_resync(&mut self) -> bool {
         let timed = !self.skipped || !self.resynced.is_empty();
-        (self.resync_done, self.skipped) = (true, false);
+        self.resync_done = true;
+        self.skipped = false;
         timed
     }
 

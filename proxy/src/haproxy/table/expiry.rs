@@ -50,8 +50,8 @@ impl PeerTable {
             Some((pin, _, tunnels)) => {
                 let used_here = tunnels > 0 || entry.is_local_use(pin.last_seen);
                 let refresh_due = Duration::from_millis(entry.expires.0.saturating_sub(now.0)) < self.expire * 2 / 3;
-                if entry.shard != pin.shard || (used_here && refresh_due) {
-                    let elsewhere = entry.shard != pin.shard;
+                let elsewhere = entry.shard != pin.shard;
+                if elsewhere || (used_here && refresh_due) {
                     entry.shard = pin.shard.clone();
                     entry.touched = entry.touched.max(pin.last_seen);
                     if elsewhere {

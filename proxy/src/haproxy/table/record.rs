@@ -39,8 +39,16 @@ pub(super) struct RoomRecord {
 impl RoomRecord {
     pub(super) fn new(shard: ShardName) -> Self {
         let never = Timestamp(0);
-        let (keys, sent_at, learned_at, settled_at) = (Vec::new(), None, None, None);
-        Self { keys, shard, expires: never, touched: never, refreshed_at: never, sent_at, learned_at, settled_at }
+        Self {
+            keys: Vec::new(),
+            shard,
+            expires: never,
+            touched: never,
+            refreshed_at: never,
+            sent_at: None,
+            learned_at: None,
+            settled_at: None,
+        }
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = &Box<[u8]>> {

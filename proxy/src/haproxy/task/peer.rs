@@ -45,8 +45,10 @@ impl Peer {
 
         // A request during a running resync would make HAProxy start over.
         let pause = if self.resync_running { RESYNC_TIMEOUT } else { RESYNC_RETRY_INTERVAL };
-        if (self.stale || !self.learned) && self.requested_at.elapsed() >= pause {
-            (self.stale, self.resync_running) = (false, true);
+        let needs_resync = self.stale || !self.learned;
+        if needs_resync && self.requested_at.elapsed() >= pause {
+            self.stale = false;
+            self.resync_running = true;
             self.requested_at = Instant::now();
             let _ = self.commands.send(Command::RequestResync);
         }
