@@ -105,6 +105,7 @@ impl MediaRouter {
     pub(crate) fn start(config: &Media, port: MediaPort, parts: MediaParts) -> Self {
         let (config, configured) = watch::channel(config.clone());
         let metrics = Arc::clone(&parts.metrics);
+
         let task = tokio::spawn(TASKS.essential("media router", async move {
             if let Err(error) = run(configured, port, &parts).await {
                 tracing::error!("media.listen: {error}; no media is routed until the next start or upgrade");
@@ -112,6 +113,7 @@ impl MediaRouter {
                 TASKS.fail("media router");
             }
         }));
+
         Self { config, metrics, task }
     }
 
@@ -126,6 +128,7 @@ impl MediaRouter {
         let limit = self.config.borrow().drain;
         let open = || self.metrics.view().map_or(0, |view| view.bridges.iter().map(|bridge| bridge.open).sum());
         tracing::info!(flows = open(), relays = open_relays(), ?limit, "draining media, waiting for all flows to end");
+
         let is_busy = || open() > 0_usize || open_relays() > 0;
         let ended = async {
             sleep(delay.max(2 * SWEEP_INTERVAL)).await;
@@ -150,9 +153,11 @@ async fn run(mut configured: watch::Receiver<Media>, port: MediaPort, parts: &Me
     let MediaParts { clock, metrics, readiness, discovery_events } = parts;
     let mut config = configured.borrow_and_update().clone();
     let public = port.sockets(&config).await?;
+
     let flows = Arc::new(Flows::new(config.bounds));
     let relay = |socket: &UdpSocket| Relay::new(socket.try_clone()?, Arc::clone(&flows), Arc::clone(metrics), *clock);
     let mut relays = public.iter().map(relay).collect::<io::Result<Vec<_>>>()?;
+
     let mut file = StateFile::new(config.state.clone(), Arc::clone(metrics));
     let restored = flows.restore(file.read(), clock.now(), |client, port, bridge| {
         relays[usize::from(port) % public.len()].bridge_sockets.connect(client, port, bridge)
@@ -163,10 +168,13 @@ async fn run(mut configured: watch::Receiver<Media>, port: MediaPort, parts: &Me
         // clients that send little.
         flows.wait_for_clients();
     }
+
     let mut sources = Sources::start(&config, discovery_events, &flows.bridges());
     sources.apply(&flows, readiness);
+
     let threads = Threads::start(relays)?;
     tracing::info!(listen = %config.listen, threads = public.len(), restored, "routing media");
+
     let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
     sweep.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -187,8 +195,10 @@ async fn run(mut configured: watch::Receiver<Media>, port: MediaPort, parts: &Me
             }
         }
     }
+
     threads.stop().await;
     file.write(&flows).await;
+
     // The order matters: the next process assumes that the flows' ports are free once the public port is free.
     drop(flows);
     drop(public);

@@ -30,12 +30,14 @@ impl Sources {
     pub(super) fn start(config: &Media, events: &DiscoveryEvents, inherited: &Bridges) -> Self {
         let (outbox, inbox) = mpsc::channel(1);
         let (mut lists, mut tasks) = (Vec::new(), JoinSet::new());
+
         let mut register = |field: &str, index: usize, hold_down| {
             let (name, number): (Arc<str>, _) = (format!("media.bridges.{field}[{index}]").into(), lists.len());
             lists.push((Arc::clone(&name), Known::new(hold_down, inherited)));
             let (task, events, outbox) = (format!("discovery {name}"), Arc::clone(events), outbox.clone());
             (task, Reporter { name, number, listen: config.listen, events, outbox })
         };
+
         for (index, source) in config.machines.iter().cloned().enumerate() {
             let (task, reporter) = register("machines", index, Some(source.hold_down));
             tasks.spawn(TASKS.restarting(&task, move || polled::machines(source.clone(), reporter.clone())));
@@ -49,12 +51,14 @@ impl Sources {
             let start = move || pods::watch(source.clone(), name.clone(), events.clone(), number, outbox.clone());
             tasks.spawn(TASKS.restarting(&task, start));
         }
+
         Self { fixed: config.fixed.clone(), lists, inbox, _tasks: tasks }
     }
 
     /// Waits for the next response of a source and records it.
     pub(super) async fn changed(&mut self, flows: &SharedFlows, metrics: &MediaMetrics) {
         let Some((number, candidates)) = self.inbox.recv().await else { return std::future::pending().await };
+
         let busy: Option<BTreeSet<_>> = metrics
             .view()
             .map(|view| view.bridges.into_iter().filter(|bridge| bridge.open > 0).map(|bridge| bridge.name).collect());
@@ -72,11 +76,13 @@ impl Sources {
         let listed = self.lists.iter().filter_map(|(_, known)| known.listed.as_ref());
         let complete = pending.map(|_| &*before).into_iter().chain(listed).chain([&self.fixed]).flatten();
         let bridges: Bridges = missing.chain(complete).map(|(name, address)| (name.clone(), *address)).collect();
+
         for (these, others, what) in [(&*before, &bridges, "removed"), (&bridges, &*before, "added")] {
             for (name, address) in these.iter().filter(|(name, address)| others.get(*name) != Some(address)) {
                 tracing::info!(bridge = name.as_str(), %address, "bridge {what}");
             }
         }
+
         let not_ready_reason = pending.filter(|_| bridges.is_empty()).map(|(name, _)| format!("waiting for {name}"));
         // Names that differ only in punctuation are equal, so a renamed bridge needs its own comparison.
         let is_renamed = bridges.keys().zip(before.keys()).any(|(new, old)| new.as_str() != old.as_str());

@@ -91,6 +91,7 @@ impl MediaMetrics {
     pub(crate) fn new(to: &Registry) -> Self {
         let drops = counters(to, "roompin_media_drops_total", "Packets that were dropped, by reason.", &["reason"]);
         let by_direction = ["bridge", "direction"];
+
         Self {
             drops: Counters::new(|reason| drops.with_label_values(&[reason])),
             state_failures: counter(to, "roompin_media_state_failures_total", "Failed writes of media.state."),
@@ -125,6 +126,7 @@ impl MediaMetrics {
 
     pub(super) fn update(&self, config: &Media, known: &Bridges, census: &BTreeMap<BridgeName, Census>) {
         self.max_flows.set(as_gauge(config.bounds.flows));
+
         let bridges = census
             .iter()
             .filter_map(|(name, census)| {
@@ -134,6 +136,7 @@ impl MediaMetrics {
         let dropped = DropReason::ALL.iter().map(|&reason| (reason.as_str(), self.drops.get(reason).get())).collect();
         let view = View { listen: config.listen, max_flows: config.bounds.flows, bridges, dropped };
         let before = self.view.swap(Some(Arc::new(view)));
+
         let is_known =
             |name: &BridgeName| known.get_key_value(name).is_some_and(|(known, _)| known.as_str() == name.as_str());
         for gone in before.iter().flat_map(|view| &view.bridges).filter(|bridge| !is_known(&bridge.name)) {
@@ -143,6 +146,7 @@ impl MediaMetrics {
 
     fn record_bridge(&self, name: &BridgeName, address: SocketAddr, census: &Census) -> BridgeView {
         let (bridge, &Census { asking, open, resting, .. }) = (name.as_str(), census);
+
         for (state, count) in STATES.into_iter().zip([asking, open, resting]) {
             self.flows.with_label_values(&[bridge, state]).set(as_gauge(count));
         }
@@ -150,6 +154,7 @@ impl MediaMetrics {
             let count = census.ended.iter().filter(|ended| **ended == end).count();
             self.ended.with_label_values(&[bridge, reason]).inc_by(count as u64);
         }
+
         let [bytes_to_bridge, bytes_to_clients] = [0, 1].map(|direction| {
             let labels = [bridge, DIRECTIONS[direction]];
             self.packets.with_label_values(&labels).inc_by(census.traffic[direction].packets);
@@ -157,6 +162,7 @@ impl MediaMetrics {
             bytes.inc_by(census.traffic[direction].bytes);
             bytes.get()
         });
+
         BridgeView { name: name.clone(), address, asking, open, resting, bytes_to_bridge, bytes_to_clients }
     }
 
@@ -165,6 +171,7 @@ impl MediaMetrics {
         for state in STATES {
             let _ = self.flows.remove_label_values(&[bridge, state]);
         }
+
         let traffic =
             DIRECTIONS.into_iter().flat_map(|direction| [(&self.packets, direction), (&self.bytes, direction)]);
         for (family, label) in traffic.chain(END_REASONS.map(|(_, reason)| (&self.ended, reason))) {

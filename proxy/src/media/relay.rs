@@ -96,6 +96,7 @@ impl BridgeSockets {
         {
             tracing::error!(%bridge, times, "media: cannot create a socket for a flow: {error}");
         }
+
         let socket = Arc::new(socket?);
         self.by_port.insert(port, (client, Arc::downgrade(&socket)));
         Ok(socket)
@@ -125,6 +126,7 @@ impl Relay {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let bridge_sockets = BridgeSockets { epoll, by_port: HashMap::new(), failures: LogThrottle::default() };
         bridge_sockets.register(&public, PUBLIC_TOKEN)?;
+
         Ok(Self {
             public,
             bridge_sockets,
@@ -139,6 +141,7 @@ impl Relay {
     fn run(mut self, monitor: &Monitor) {
         let mut batches = Batches::new(&self.public);
         let mut events = Vec::with_capacity(BATCH_SIZE);
+
         loop {
             // The wait only fails when a signal interrupts it.
             let _ = epoll::wait(&self.bridge_sockets.epoll, spare_capacity(&mut events), None);
@@ -152,6 +155,7 @@ impl Relay {
     /// Gives each reported socket one turn. Returns `Break` if the thread must stop.
     fn serve(&mut self, batches: &mut Batches, events: impl Iterator<Item = epoll::Event>) -> ControlFlow<()> {
         let now = self.clock.now();
+
         for event in events {
             match event.data.u64() {
                 STOP_TOKEN => {
@@ -163,18 +167,21 @@ impl Relay {
                     Err(_) => self.read_clients(batches, now),
                 },
             }
+
             // The public socket is only one of thousands of polled sockets, but it receives the packets of all clients,
             // so read it once per batch.
             if self.waiting.len() + MAX_PACKETS_PER_TURN > BATCH_SIZE {
                 self.read_clients(batches, now);
             }
         }
+
         self.flush(batches);
         ControlFlow::Continue(())
     }
 
     fn read_clients(&mut self, batches: &mut Batches, now: Timestamp) {
         self.flush(batches);
+
         let mut packets = Vec::new();
         for ((client, len), slot) in batches.receive(&self.public, &mut self.slots).into_iter().zip(&self.slots) {
             let mut pass = || {
@@ -184,19 +191,23 @@ impl Relay {
             };
             packets.extend(pass().map_err(|reason| self.metrics.drops.inc(reason)));
         }
+
         self.count_lost(batches.send_to_bridges(&mut packets));
     }
 
     fn read_bridge(&mut self, batches: &mut Batches, port: u16, now: Timestamp) {
         let Some((client, socket)) = self.bridge_sockets.by_port.get(&port) else { return };
         let Some(socket) = socket.upgrade() else { return };
+
         let slots = &mut self.slots[self.waiting.len()..][..MAX_PACKETS_PER_TURN];
         let lengths = batches.receive_from_bridge(&socket, slots);
+
         // Packets may remain after a full turn, or behind an error that was returned in their place. Any other read has
         // emptied the socket, or was cut short by a new error, which raises an event of its own.
         if matches!(lengths.len(), 0 | MAX_PACKETS_PER_TURN) {
             self.bridge_sockets.rearm(&socket, port);
         }
+
         for (len, slot) in lengths.into_iter().zip(slots) {
             let passes =
                 untruncated(slot, len).and_then(|bytes| Ok(self.flows.from_bridge(*client, port, bytes, now)?));

@@ -37,6 +37,7 @@ fn bind(address: SocketAddr, shared: bool, freebind: bool) -> io::Result<Socket>
     if address.is_ipv6() {
         socket.set_only_v6(false)?;
     }
+
     if shared {
         socket.set_reuse_port(true)?;
         socket.set_recv_buffer_size(SOCKET_BUFFER_SIZE)?;
@@ -50,6 +51,7 @@ fn bind(address: SocketAddr, shared: bool, freebind: bool) -> io::Result<Socket>
     if freebind {
         common::net::set_freebind(&socket, address)?;
     }
+
     socket.bind(&address.into())?;
     if shared && address.is_ipv6() {
         // Unlike IPv4, IPv6 by default rejects a source address that is covered by a local route but not assigned to an
@@ -66,6 +68,7 @@ pub(super) fn public(address: SocketAddr, count: usize, freebind: bool) -> io::R
     // error.
     let address =
         UdpSocket::from(common::net::bind_either(address, |address| bind(address, false, freebind))?).local_addr()?;
+
     let sockets = (0..count).map(|_| bind(address, true, freebind)).collect::<io::Result<Vec<_>>>()?;
     if let Some(Ok(granted @ ..SOCKET_BUFFER_SIZE)) = sockets.first().map(Socket::recv_buffer_size) {
         tracing::warn!(
@@ -73,6 +76,7 @@ pub(super) fn public(address: SocketAddr, count: usize, freebind: bool) -> io::R
             "bursts of media may be lost: raise net.core.rmem_max and wmem_max to {SOCKET_BUFFER_SIZE}"
         );
     }
+
     Ok(sockets.into_iter().map(UdpSocket::from).collect())
 }
 
@@ -130,6 +134,7 @@ impl Batches {
     /// Sends packets to clients and returns how many the kernel did not accept.
     pub(super) fn send_to_clients(&mut self, public: &UdpSocket, packets: &[(Client, &[u8])]) -> u64 {
         let (mut lost, mut single) = (0, Vec::new());
+
         for run in runs(packets, self.segments, Client::eq) {
             let client = run[0].0;
             // Send this client's earlier packets first, to preserve their order.
@@ -140,6 +145,7 @@ impl Batches {
                 single.extend_from_slice(run);
             }
         }
+
         lost + self.send_unsegmented(public, &single)
     }
 
@@ -155,6 +161,7 @@ impl Batches {
             let addresses: Vec<_> = run.iter().map(|(client, _)| Some(client.address.into())).collect();
             let source = source_info(run[0].0.via);
             let info = [self.source(&source)];
+
             let mut done = 0;
             while done < run.len() {
                 let (slices, addresses) = (&slices[done..], &addresses[done..]);
@@ -191,6 +198,7 @@ fn runs<'a, T>(
 /// device supports GSO, and no device supports it for packets above its MTU.
 fn send_segmented<T>(socket: &UdpSocket, run: &[(T, &[u8])], to: Option<(SocketAddr, ControlMessage<'_>)>) -> bool {
     let (2.., Ok(size)) = (run.len(), u16::try_from(run[0].1.len())) else { return false };
+
     let slices: Vec<_> = run.iter().map(|(_, bytes)| IoSlice::new(bytes)).collect();
     let (address, source) = to.unzip();
     let controls: Vec<_> = source.into_iter().chain([ControlMessage::UdpGsoSegments(&size)]).collect();

@@ -58,8 +58,10 @@ impl StateFile {
 
     pub(super) async fn write(&mut self, flows: &SharedFlows) {
         let Some(path) = &self.path else { return };
+
         let (to, saved) = (path.clone(), flows.save());
         let written = TASKS.file_io("media state", move || replace(&to, &saved)).await.unwrap_or_else(Err);
+
         if let Err(error) = &written {
             self.metrics.state_failures.inc();
             if !self.failing {
@@ -87,8 +89,10 @@ fn replace(path: &Path, saved: &Saved) -> io::Result<()> {
     if path.exists() && !path.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
+
     let json = serde_json::to_vec(saved)?;
     check_size(json.len() as u64)?;
+
     let staged = path.with_added_extension("tmp");
     // The file contains the participants' IP addresses, so only its owner may read it.
     let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&staged)?;

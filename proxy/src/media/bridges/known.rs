@@ -50,10 +50,12 @@ impl Known {
                 listed.insert(name, address);
             }
         }
+
         if let Some(hold_down) = self.hold_down {
             self.missing
                 .extend(self.listed.take().into_iter().flatten().map(|(name, address)| (name, (address, None))));
             self.missing.retain(|name, _| !listed.contains_key(name));
+
             let crowded = self.missing.len() > MAX_MISSING;
             self.missing.retain(|name, (_, since)| {
                 let expired = crowded || since.is_some_and(|since| now.duration_since(since) >= hold_down);
@@ -61,6 +63,7 @@ impl Known {
                 !expired || has_open_flows(name)
             });
         }
+
         self.listed = Some(listed);
     }
 }

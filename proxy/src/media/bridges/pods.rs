@@ -34,6 +34,7 @@ pub(super) async fn watch(
         log.report(vec![error.to_string()], &name);
         events(DiscoveryEvent::Failed { source: Arc::clone(&name), error });
     };
+
     let client = loop {
         match kube_api::connect(source.kubeconfig.as_deref(), "media.bridges").await {
             Ok(client) => break client,
@@ -41,13 +42,16 @@ pub(super) async fn watch(
         }
         sleep(kube_api::SETUP_RETRY_DELAY).await;
     };
+
     let api = Api::<Pod>::namespaced(client.clone(), source.namespace.as_deref().unwrap_or(client.default_namespace()));
     let mut liveness_check = tokio::time::interval(kube_api::API_CHECK_INTERVAL);
     liveness_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
     loop {
         let (pods, writer) = reflector::store();
         let mut watch_event = kube_api::observe("pods", api.clone(), &source.selector, writer);
         let mut resync = std::pin::pin!(sleep(kube_api::RESYNC_INTERVAL));
+
         loop {
             let result = tokio::select! {
                 watch_event = watch_event.next() => match watch_event {
@@ -58,6 +62,7 @@ pub(super) async fn watch(
                 _ = liveness_check.tick() => kube_api::check_api(&api, "pods", &source.selector).await,
                 () = &mut resync => break,
             };
+
             if let Err(error) = result {
                 failed(&mut log, error);
             } else if kube_api::is_synced(&pods) {
@@ -67,6 +72,7 @@ pub(super) async fn watch(
                 let _ = outbox.send((number, bridges.into_iter().collect())).await;
             }
         }
+
         sleep(kube_api::RELIST_DELAY).await;
     }
 }
@@ -75,6 +81,7 @@ pub(super) async fn watch(
 /// keeps the name and its flows.
 fn bridges(mut pods: Vec<Arc<Pod>>, label: &str) -> (Bridges, Vec<String>) {
     pods.sort_by_key(|pod| (pod.creation_timestamp(), pod.name_any()));
+
     let (mut bridges, mut problems) = (Bridges::new(), Vec::new());
     for pod in pods {
         let (Some(name), Some(address)) = (pod.labels().get(label), address(&pod)) else { continue };
@@ -86,6 +93,7 @@ fn bridges(mut pods: Vec<Arc<Pod>>, label: &str) -> (Bridges, Vec<String>) {
             Err(why) => problems.push(format!("pod {}: the label {label} {why}", pod.name_any())),
         }
     }
+
     (bridges, problems)
 }
 

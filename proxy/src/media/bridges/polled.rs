@@ -53,6 +53,7 @@ impl Reporter {
             }
             Err(error) => vec![error],
         };
+
         log.report(problems.iter().map(ToString::to_string).collect(), &self.name);
         for error in problems {
             (self.events)(DiscoveryEvent::Failed { source: Arc::clone(&self.name), error });
@@ -63,11 +64,13 @@ impl Reporter {
 /// Polls an SRV name. A bridge is named after the first label of its target.
 pub(super) async fn dns(source: DnsSource, reporter: Reporter) {
     let (mut targets, mut log) = (Targets::new(source), ProblemLog::default());
+
     loop {
         let (mut result, wait) = targets.resolve().await;
         for (name, _) in result.iter_mut().flat_map(|resolved| &mut resolved.targets) {
             name.truncate(name.find('.').unwrap_or(name.len()));
         }
+
         reporter.report(&mut log, result).await;
         sleep(wait).await;
     }
@@ -84,6 +87,7 @@ pub(super) async fn machines(source: MachinesSource, reporter: Reporter) {
             return reporter.report(&mut log, Err(DiscoveryError::Setup { name: url, why: error.to_string() })).await;
         }
     };
+
     loop {
         let result = fetch(&client, &url).await.and_then(|body| {
             parse(&body, &source).map_err(|error| {
@@ -106,11 +110,13 @@ async fn fetch(client: &reqwest::Client, url: &str) -> Result<Vec<u8>, Discovery
         let cause = std::iter::successors(error.source(), |&cause| cause.source()).last();
         failed(cause.map_or_else(|| error.to_string(), ToString::to_string))
     };
+
     let mut response = client.get(url).send().await.map_err(request_failed)?;
     if !response.status().is_success() {
         let status = response.status().as_u16();
         return Err(failed(format!("status {status}; expected the status port of roompin-controller machines")));
     }
+
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(request_failed)? {
         if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
@@ -133,6 +139,7 @@ fn parse(body: &[u8], source: &MachinesSource) -> serde_json::Result<Resolved> {
         group: String,
         address: Option<IpAddr>,
     }
+
     let targets = (serde_json::from_slice::<List>(body)?.bridges.into_iter())
         .filter(|bridge| source.groups.is_empty() || source.groups.contains(&bridge.group))
         .map(|bridge| (bridge.name, Vec::from_iter(bridge.address.map(|ip| SocketAddr::new(ip, source.port)))));
@@ -149,6 +156,7 @@ fn candidates(
         problems.push(DiscoveryError::TooMany { found: targets.len(), taken: MAX_BRIDGES });
         targets.truncate(MAX_BRIDGES);
     }
+
     let (mut candidates, mut names) = (Candidates::new(), BTreeMap::new());
     for (name, mut addresses) in targets {
         let target: String = name.chars().take(MAX_QUOTED_LENGTH).collect();
@@ -156,6 +164,7 @@ fn candidates(
         addresses.retain(|address| {
             !address.ip().is_unspecified() && !address.ip().is_multicast() && !loops_back_to(*address, listen)
         });
+
         match BridgeName::try_from(name) {
             Err(why) => problems.push(DiscoveryError::Name { target, why: format!("the name {why}") }),
             Ok(_) if addresses.is_empty() => problems.push(DiscoveryError::NoAddress { target }),
@@ -168,6 +177,7 @@ fn candidates(
             }
         }
     }
+
     candidates
 }
 
