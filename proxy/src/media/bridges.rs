@@ -29,12 +29,17 @@ impl Sources {
     /// Starts the sources. `inherited` are the bridges from before a restart or a reload.
     pub(super) fn start(config: &Media, events: &DiscoveryEvents, inherited: &Bridges) -> Self {
         let (outbox, inbox) = mpsc::channel(1);
-        let (mut lists, mut tasks) = (Vec::new(), JoinSet::new());
+        let mut lists = Vec::new();
+        let mut tasks = JoinSet::new();
 
         let mut register = |field: &str, index: usize, hold_down| {
-            let (name, number): (Arc<str>, _) = (format!("media.bridges.{field}[{index}]").into(), lists.len());
+            let name: Arc<str> = format!("media.bridges.{field}[{index}]").into();
+            let number = lists.len();
             lists.push((Arc::clone(&name), Known::new(hold_down, inherited)));
-            let (task, events, outbox) = (format!("discovery {name}"), Arc::clone(events), outbox.clone());
+
+            let task = format!("discovery {name}");
+            let events = Arc::clone(events);
+            let outbox = outbox.clone();
             (task, Reporter { name, number, listen: config.listen, events, outbox })
         };
 

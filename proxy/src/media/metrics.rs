@@ -145,7 +145,8 @@ impl MediaMetrics {
     }
 
     fn record_bridge(&self, name: &BridgeName, address: SocketAddr, census: &Census) -> BridgeView {
-        let (bridge, &Census { asking, open, resting, .. }) = (name.as_str(), census);
+        let bridge = name.as_str();
+        let &Census { asking, open, resting, .. } = census;
 
         for (state, count) in STATES.into_iter().zip([asking, open, resting]) {
             self.flows.with_label_values(&[bridge, state]).set(as_gauge(count));

@@ -33,7 +33,8 @@ const PUBLIC_TOKEN: u64 = 1 << 16;
 const STOP_TOKEN: u64 = PUBLIC_TOKEN + 1;
 /// Maximum number of packets read from one flow before the next flow is served.
 const MAX_PACKETS_PER_TURN: usize = 16;
-/// The sockets of flows are edge-triggered. Otherwise epoll would poll each socket a second time, only to find it empty.
+/// The sockets of flows are edge-triggered. Otherwise epoll would poll each socket a second time, only to find it
+/// empty.
 const FLOW_EVENTS: epoll::EventFlags = epoll::EventFlags::IN.union(epoll::EventFlags::ET);
 
 pub(super) type SharedFlows = Arc<Flows<Arc<UdpSocket>>>;
@@ -162,7 +163,7 @@ impl Relay {
                     self.flush(batches);
                     return ControlFlow::Break(());
                 }
-                name => match u16::try_from(name) {
+                token => match u16::try_from(token) {
                     Ok(port) => self.read_bridge(batches, port, now),
                     Err(_) => self.read_clients(batches, now),
                 },
@@ -185,7 +186,8 @@ impl Relay {
         let mut packets = Vec::new();
         for ((client, len), slot) in batches.receive(&self.public, &mut self.slots).into_iter().zip(&self.slots) {
             let mut pass = || {
-                let (client, bytes) = (client.ok_or(DropReason::NoFlow)?, untruncated(slot, len)?);
+                let client = client.ok_or(DropReason::NoFlow)?;
+                let bytes = untruncated(slot, len)?;
                 let connect = |port, bridge| self.bridge_sockets.connect(client, port, bridge);
                 Ok((self.flows.from_client(client, bytes, now, connect)?, bytes))
             };

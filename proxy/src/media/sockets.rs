@@ -133,7 +133,8 @@ impl Batches {
 
     /// Sends packets to clients and returns how many the kernel did not accept.
     pub(super) fn send_to_clients(&mut self, public: &UdpSocket, packets: &[(Client, &[u8])]) -> u64 {
-        let (mut lost, mut single) = (0, Vec::new());
+        let mut lost = 0;
+        let mut single = Vec::new();
 
         for run in runs(packets, self.segments, Client::eq) {
             let client = run[0].0;
@@ -141,7 +142,8 @@ impl Batches {
             if run.len() > 1 && single.iter().any(|(other, _)| *other == client) {
                 lost += self.send_unsegmented(public, &std::mem::take(&mut single));
             }
-            if !send_segmented(public, run, Some((client.address, self.source(&source_info(client.via))))) {
+            let source = source_info(client.via);
+            if !send_segmented(public, run, Some((client.address, self.source(&source)))) {
                 single.extend_from_slice(run);
             }
         }
@@ -164,7 +166,8 @@ impl Batches {
 
             let mut done = 0;
             while done < run.len() {
-                let (slices, addresses) = (&slices[done..], &addresses[done..]);
+                let slices = &slices[done..];
+                let addresses = &addresses[done..];
                 let sent =
                     sendmmsg(public.as_raw_fd(), &mut self.to_clients, slices, addresses, info, MsgFlags::empty());
                 let sent = sent.map_or(0, Iterator::count);

@@ -49,9 +49,11 @@ impl StateFile {
 
     pub(super) async fn write_if_due(&mut self, flows: &SharedFlows, now: Timestamp) {
         let changes = flows.changes();
-        if now.since(self.written) >= if changes == self.changes { IDLE_WRITE_INTERVAL } else { CHANGED_WRITE_INTERVAL }
-        {
-            (self.written, self.changes) = (now, changes);
+        let interval = if changes == self.changes { IDLE_WRITE_INTERVAL } else { CHANGED_WRITE_INTERVAL };
+
+        if now.since(self.written) >= interval {
+            self.written = now;
+            self.changes = changes;
             self.write(flows).await;
         }
     }
@@ -59,7 +61,8 @@ impl StateFile {
     pub(super) async fn write(&mut self, flows: &SharedFlows) {
         let Some(path) = &self.path else { return };
 
-        let (to, saved) = (path.clone(), flows.save());
+        let to = path.clone();
+        let saved = flows.save();
         let written = TASKS.file_io("media state", move || replace(&to, &saved)).await.unwrap_or_else(Err);
 
         if let Err(error) = &written {

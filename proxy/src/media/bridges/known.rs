@@ -52,8 +52,8 @@ impl Known {
         }
 
         if let Some(hold_down) = self.hold_down {
-            self.missing
-                .extend(self.listed.take().into_iter().flatten().map(|(name, address)| (name, (address, None))));
+            let previous = self.listed.take().into_iter().flatten();
+            self.missing.extend(previous.map(|(name, address)| (name, (address, None))));
             self.missing.retain(|name, _| !listed.contains_key(name));
 
             let crowded = self.missing.len() > MAX_MISSING;

@@ -82,7 +82,8 @@ pub(super) async fn watch(
 fn bridges(mut pods: Vec<Arc<Pod>>, label: &str) -> (Bridges, Vec<String>) {
     pods.sort_by_key(|pod| (pod.creation_timestamp(), pod.name_any()));
 
-    let (mut bridges, mut problems) = (Bridges::new(), Vec::new());
+    let mut bridges = Bridges::new();
+    let mut problems = Vec::new();
     for pod in pods {
         let (Some(name), Some(address)) = (pod.labels().get(label), address(&pod)) else { continue };
         match BridgeName::try_from(name.clone()) {

@@ -63,7 +63,8 @@ impl Reporter {
 
 /// Polls an SRV name. A bridge is named after the first label of its target.
 pub(super) async fn dns(source: DnsSource, reporter: Reporter) {
-    let (mut targets, mut log) = (Targets::new(source), ProblemLog::default());
+    let mut targets = Targets::new(source);
+    let mut log = ProblemLog::default();
 
     loop {
         let (mut result, wait) = targets.resolve().await;
@@ -157,7 +158,8 @@ fn candidates(
         targets.truncate(MAX_BRIDGES);
     }
 
-    let (mut candidates, mut names) = (Candidates::new(), BTreeMap::new());
+    let mut candidates = Candidates::new();
+    let mut names = BTreeMap::new();
     for (name, mut addresses) in targets {
         let target: String = name.chars().take(MAX_QUOTED_LENGTH).collect();
         // A router that forwarded to itself would create a new flow for each round of the loop.
