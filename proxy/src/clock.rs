@@ -116,6 +116,7 @@ impl Clock {
         let (pace, since) = (self.pace.load(), Instant::now());
         let from = pace.at(since);
         let now = Timestamp(0) + from;
+
         let (behind, ahead) = (wall.since(now), now.since(wall));
         let percent = match () {
             () if behind > MAX_OFFSET => FAST_RATE,
@@ -125,6 +126,7 @@ impl Clock {
         if percent == pace.percent {
             return;
         }
+
         if percent != NORMAL_RATE {
             tracing::warn!(
                 behind_s = behind.as_secs(),
@@ -132,6 +134,7 @@ impl Clock {
                 "the wall clock jumped or this machine was suspended; adjusting gradually (a restart adjusts at once)"
             );
         }
+
         self.pace.store(Pace { from, since, percent }.into());
     }
 }

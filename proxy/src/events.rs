@@ -154,13 +154,16 @@ impl Events {
         let at_ms = self.clock.now().0;
         let mut ring = self.ring();
         let pending = std::mem::take(&mut ring.pending);
+
         for ((from, to), n) in pending.moves {
             ring.push(at_ms, Category::Move, Severity::Warn, None, format!("{} moved from {from} to {to}", rooms(n)));
         }
+
         if pending.contested > 0 {
             let text = format!("{} found on two shards; counting participants on each", rooms(pending.contested));
             ring.push(at_ms, Category::Heal, Severity::Bad, None, text);
         }
+
         if pending.settled > 0 {
             ring.push(
                 at_ms,
@@ -170,6 +173,7 @@ impl Events {
                 format!("{} no longer split across two shards", rooms(pending.settled)),
             );
         }
+
         if pending.healed_tunnels > 0 {
             let n = pending.healed_tunnels;
             let participants = if n == 1 { "1 participant".into() } else { format!("{n} participants") };
@@ -194,6 +198,7 @@ impl Ring {
         if self.events.len() == MAX_EVENTS {
             self.events.pop_front();
         }
+
         let text = match text.char_indices().nth(MAX_TEXT_CHARS) {
             Some((end, _)) => format!("{}…", &text[..end]),
             None => text,

@@ -151,6 +151,7 @@ impl Tasks {
     fn register(&'static self, name: &str, critical: bool) -> Monitor {
         let progress = Arc::<AtomicU64>::default();
         let task = Task { name: name.into(), critical, progress: Arc::clone(&progress), stall: Default::default() };
+
         let mut state = self.state();
         let id = state.next_id;
         state.next_id += 1;

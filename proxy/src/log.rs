@@ -82,9 +82,11 @@ pub(crate) fn start(config: &Log) -> anyhow::Result<(LogHandle, WorkerGuard)> {
     let (writer, guard) = writer.finish(BatchWriter(BufWriter::with_capacity(64 * 1024, io::stderr())));
     access::set(&writer, config.format == LogFormat::Json);
     DROPPED.get_or_init(|| writer.error_counter());
+
     let (filter, filter_handle) = reload::Layer::new(EnvFilter::try_new(&config.level)?);
     let (lines, lines_handle) = reload::Layer::new(lines(config.format, &writer));
     tracing_subscriber::registry().with(filter).with(lines).with(NoiseFilter).try_init()?;
+
     Ok((LogHandle { filter: filter_handle, lines: lines_handle, writer }, guard))
 }
 

@@ -11,5 +11,6 @@ fn main() -> ExitCode {
     // works if this call fails.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
+
     proxy::cli::main()
 }

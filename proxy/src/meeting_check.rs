@@ -178,6 +178,7 @@ impl Checker {
                 }
                 std::future::pending::<()>().await;
             };
+
             tokio::select! {
                 () = self.visit(&name, &mut inspector) => self.store(&name, &inspector.seen),
                 () = report_doubt => {}

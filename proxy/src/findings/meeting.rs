@@ -65,6 +65,7 @@ fn check_login(jitsi: &Jitsi, shard: &Assessment, found: &mut Vec<Finding>) {
         let cure = "Unless that is intended, enable authentication in jicofo.conf, or muc_wait_for_host in Prosody.";
         found.push(severity.finding("login", "guests can start meetings without a host", cure));
     }
+
     if access.login == Login::Password && access.guests && shard.seen.site.is_unset("hosts.anonymousdomain") {
         let cause = "Prosody has a guest domain that config.js does not name, so browsers ask everybody for a password";
         found.push(Warning.finding("login", cause, "Set hosts.anonymousdomain, or remove that VirtualHost."));
@@ -86,6 +87,7 @@ fn check_urls(jitsi: &Jitsi, site: &SiteConfig, found: &mut Vec<Finding>) {
                         proxy, set jitsi.aliases.";
             return found.push(severity.finding("bypass", cause, cure));
         }
+
         if site.get(name).is_some_and(|url| url.starts_with("ws:") || url.starts_with("http:"))
             && jitsi.host_name() != "localhost"
         {
@@ -106,15 +108,18 @@ fn check_rejoin(settings: &Settings, site: &SiteConfig, health: Option<&Health>,
             format!("tunnels.rejoin.muc_domains lacks the shard's hosts.muc, {muc}, so moved participants reload");
         found.push(Warning.finding("rejoin", cause, "Correct tunnels.rejoin.muc_domains, and reload."));
     }
+
     if site.get("deploymentInfo.shard").is_some() || health.is_some_and(|health| health.has("shard_name")) {
         let cure = "Remove deploymentInfo.shard from config.js, and shard_name from Prosody's configuration. With \
                     Docker, unset DEPLOYMENTINFO_SHARD.";
         found.push(Warning.finding("rejoin", "the shard tells clients its name, so moved participants reload", cure));
     }
+
     if site.get("prejoinConfig.enabled") == Some("false") {
         let cause = "the prejoin screen is disabled, so a page that reloads after a move enters without a click";
         found.push(Info.finding("rejoin", cause, "Set prejoinConfig.enabled in config.js."));
     }
+
     if site.is_known() && !site.has_script {
         let cause = "config.js lacks Roompin's script, so moved participants rejoin muted";
         found.push(Info.finding("rejoin", cause, "Add it: docs/moving-rooms.md#the-script-for-configjs."));

@@ -36,10 +36,12 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
             "Raise rooms.max_pins, or lower rooms.ttl.",
         ));
     }
+
     if let Some((error, advice)) = &process.refused_reload {
         let cause = format!("the last reload was refused: {}", error.lines().next().unwrap_or_default());
         found.push(Warning.finding("reload", cause, advice));
     }
+
     if process.snapshot_failures > 0 {
         let cure = "Check the permissions and the free space of snapshot.path. The log has the error.";
         found.push(Warning.finding("snapshot", "the pins cannot be saved, so a restart may move rooms", cure));
@@ -58,6 +60,7 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
                 .after(DISCOVERY_DELAY),
         );
     }
+
     for (relay, error) in process.relays.iter().filter_map(|relay| Some((relay, relay.error.as_ref()?))) {
         let cure = format!("Check the server at {}.", relay.address);
         found.push(
@@ -123,6 +126,7 @@ fn check_clients(process: &ProcessFacts, found: &mut Vec<Finding>) {
             FrontRefusal::Loop => "The address of a shard or route leads back to the proxy. Use the server's own.",
             _ => continue,
         };
+
         found.push(Warning.finding(
             "refusals",
             format!("{count} recent requests were refused ({})", reason.as_str()),
@@ -142,6 +146,7 @@ fn check_certificate(certificate: &CertificateRow, now_ms: i64) -> impl Iterator
         },
         Some(_) => None,
     };
+
     let error =
         certificate.error.as_ref().map(|error| (Warning, format!("the certificate cannot be replaced: {error}")));
 

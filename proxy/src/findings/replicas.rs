@@ -123,6 +123,7 @@ fn compare_shards(ours: &Shards, theirs: &Shards) -> Vec<String> {
             ours.keys().filter(|name| is_another_server(name)).collect(),
         ),
     ];
+
     cases
         .iter()
         .filter(|(_, names)| !names.is_empty())

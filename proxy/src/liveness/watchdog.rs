@@ -41,6 +41,7 @@ impl Tasks {
                 }
             }
         };
+
         thread::Builder::new().name("watchdog".into()).spawn(move || self.thread("watchdog", |_| watch())).map(drop)
     }
 
@@ -49,6 +50,7 @@ impl Tasks {
     pub(super) fn sample(&self, waits_for_disk: impl FnOnce() -> bool) {
         let suspected = self.state().running.values().any(|task| task.critical && task.stall.samples > 0);
         let excused = suspected && waits_for_disk();
+
         let mut changed = Vec::new();
         for task in self.state().running.values_mut() {
             let was_stalled = task.stall.is_confirmed();
@@ -58,10 +60,12 @@ impl Tasks {
             } else if !(excused && task.critical) {
                 task.stall.samples = task.stall.samples.saturating_add(1);
             }
+
             if task.stall.is_confirmed() != was_stalled {
                 changed.push((task.name.clone(), was_stalled, task.critical));
             }
         }
+
         // Log outside the lock, because `/healthz` needs the lock too.
         for (task, resumed, critical) in changed {
             if resumed {

@@ -66,6 +66,7 @@ fn build(
         let time = jiff::Timestamp::from_second(*second).unwrap_or_default();
         *formatted = time.strftime("%Y-%m-%dT%H:%M:%S").to_string();
     }
+
     let micros = now.rem_euclid(1_000_000);
     // Writing to a `String` cannot fail.
     let _ = if json {
@@ -99,6 +100,7 @@ impl Line<'_> {
     /// Appends a string field in quotes, escaped as needed.
     pub(crate) fn quoted(&mut self, name: &str, value: &str) {
         self.name(name);
+
         // The loop has no early exit, so that the compiler can vectorise it.
         if value
             .bytes()
@@ -119,6 +121,7 @@ impl Line<'_> {
         if self.json {
             return self.quoted(name, value);
         }
+
         self.name(name);
         if value.contains(char::is_control) {
             let _ = write!(self.text, "{}", value.escape_debug());
@@ -187,9 +190,11 @@ impl Line<'_> {
     /// Appends a duration in milliseconds with microsecond precision, or nothing for `None`.
     pub(crate) fn millis(&mut self, name: &str, value: Option<Duration>) {
         let Some(value) = value else { return };
+
         self.name(name);
         let micros = (value.as_nanos() + 500) / 1000;
         let _ = write!(self.text, "{}.{:03}", micros / 1000, micros % 1000);
+
         // Trim trailing zeros, but keep one decimal so that the value is still a float.
         for _ in 0..2 {
             if self.text.ends_with('0') {

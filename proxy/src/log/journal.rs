@@ -61,6 +61,7 @@ impl Write for Line {
         if self.priority.is_empty() {
             return self.writer.write(bytes);
         }
+
         let lines = bytes.split_inclusive(|byte| *byte == b'\n');
         let text: Vec<_> = lines.flat_map(|line| [self.priority.as_bytes(), line]).flatten().copied().collect();
         self.writer.write_all(&text)?;
@@ -89,6 +90,7 @@ impl Write for StderrWriter {
         if !self.to_journal {
             return io::stderr().write(bytes);
         }
+
         self.partial_line.extend_from_slice(bytes);
         while let Some(end) = self.partial_line.iter().position(|byte| *byte == b'\n') {
             let line: Vec<_> = self.partial_line.drain(..=end).collect();
