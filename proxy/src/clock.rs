@@ -113,11 +113,13 @@ impl Clock {
     }
 
     fn slew_towards(&self, wall: Timestamp) {
-        let (pace, since) = (self.pace.load(), Instant::now());
+        let pace = self.pace.load();
+        let since = Instant::now();
         let from = pace.at(since);
         let now = Timestamp(0) + from;
 
-        let (behind, ahead) = (wall.since(now), now.since(wall));
+        let behind = wall.since(now);
+        let ahead = now.since(wall);
         let percent = match () {
             () if behind > MAX_OFFSET => FAST_RATE,
             () if ahead > MAX_OFFSET => SLOW_RATE,

@@ -165,13 +165,8 @@ impl Events {
         }
 
         if pending.settled > 0 {
-            ring.push(
-                at_ms,
-                Category::Heal,
-                Severity::Good,
-                None,
-                format!("{} no longer split across two shards", rooms(pending.settled)),
-            );
+            let text = format!("{} no longer split across two shards", rooms(pending.settled));
+            ring.push(at_ms, Category::Heal, Severity::Good, None, text);
         }
 
         if pending.healed_tunnels > 0 {

@@ -63,8 +63,8 @@ pub(crate) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     })
 }
 
-/// Returns whether this machine has no IPv6 address from which to reach `address`. The kernel reports that like a lack of
-/// ports, but it means that the peer is unreachable. Connecting a UDP socket sends no packet and needs no TCP port.
+/// Returns whether this machine has no IPv6 address from which to reach `address`. The kernel reports that like a lack
+/// of ports, but it means that the peer is unreachable. Connecting a UDP socket sends no packet and needs no TCP port.
 fn lacks_source_address(address: SocketAddr) -> bool {
     address.is_ipv6() && UdpSocket::bind("[::]:0").is_ok_and(|socket| socket.connect(address).is_err())
 }

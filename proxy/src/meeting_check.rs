@@ -1,7 +1,7 @@
 //! The meeting check, which tests whether a meeting can start on each shard. It opens no conference.
 //!
-//! `inspector` visits a shard as a browser would. `assessment` combines what it saw with the shard module's report, and
-//! decides without I/O what follows. `docs/reference/meeting-check.md` specifies both.
+//! `inspector` visits a shard as a browser would. `assessment` combines its observations with the shard module's
+//! report, and derives the result without I/O. `docs/reference/meeting-check.md` specifies both.
 
 mod assessment;
 mod client;
@@ -46,7 +46,8 @@ const ASSESSMENT_INTERVAL: Duration = Duration::from_millis(250);
 /// Number of assessments between two pings of Jicofo.
 const ASSESSMENTS_PER_PING: u32 = 4;
 
-/// Time for testing the login again after the session has ended, before clients must wait. No Prosody restarts so quickly.
+/// Time for testing the login again after the session has ended, before clients must wait. No Prosody restarts so
+/// quickly.
 const RETEST_TIME: Duration = Duration::from_millis(75);
 
 /// The state of the meeting check for all shards.
@@ -55,7 +56,7 @@ pub(crate) struct MeetingCheck {
     /// `None` disables the check.
     settings: ArcSwapOption<Jitsi>,
     shards: Mutex<HashMap<ShardName, CheckedShard>>,
-    /// The time at which an operator last asked for new results.
+    /// The time at which an operator last requested new results.
     requested: Mutex<Option<Instant>>,
     /// Wakes all inspectors together, which costs less than a timer for each.
     round: Notify,
@@ -170,9 +171,9 @@ impl Checker {
 
         loop {
             let started = Instant::now();
-            let doubted = inspector.seen.is_access_stale.then(|| inspector.seen.clone());
-            let report_doubt = async {
-                if let Some(seen) = doubted {
+            let stale_observation = inspector.seen.is_access_stale.then(|| inspector.seen.clone());
+            let report_stale = async {
+                if let Some(seen) = stale_observation {
                     sleep(RETEST_TIME).await;
                     self.store(&name, &seen);
                 }
@@ -181,7 +182,7 @@ impl Checker {
 
             tokio::select! {
                 () = self.visit(&name, &mut inspector) => self.store(&name, &inspector.seen),
-                () = report_doubt => {}
+                () = report_stale => {}
             }
 
             tokio::select! {

@@ -13,7 +13,8 @@ use super::{
     ShardFacts, list,
 };
 
-/// The controller replaces shards one by one after a change, and an operator adds an account to one after the other.
+/// Time for which shards may differ. The controller replaces shards one by one after a change, and an operator adds an
+/// account to one after the other.
 const CHANGE_DELAY: Duration = Duration::from_secs(60);
 
 /// The names of shards by a value that they have in common.

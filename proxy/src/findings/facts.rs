@@ -1,4 +1,4 @@
-//! The input of the rules. Counts of events cover the last one to two minutes.
+//! The facts from which the findings are computed. Counts of events cover the last one to two minutes.
 
 use std::{
     collections::BTreeMap,

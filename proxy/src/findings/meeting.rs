@@ -66,7 +66,9 @@ fn check_login(jitsi: &Jitsi, shard: &Assessment, found: &mut Vec<Finding>) {
         found.push(severity.finding("login", "guests can start meetings without a host", cure));
     }
 
-    if access.login == Login::Password && access.guests && shard.seen.site.is_unset("hosts.anonymousdomain") {
+    let guests_need_password =
+        access.login == Login::Password && access.guests && shard.seen.site.is_unset("hosts.anonymousdomain");
+    if guests_need_password {
         let cause = "Prosody has a guest domain that config.js does not name, so browsers ask everybody for a password";
         found.push(Warning.finding("login", cause, "Set hosts.anonymousdomain, or remove that VirtualHost."));
     }
@@ -88,9 +90,8 @@ fn check_urls(jitsi: &Jitsi, site: &SiteConfig, found: &mut Vec<Finding>) {
             return found.push(severity.finding("bypass", cause, cure));
         }
 
-        if site.get(name).is_some_and(|url| url.starts_with("ws:") || url.starts_with("http:"))
-            && jitsi.host_name() != "localhost"
-        {
+        let lacks_tls = site.get(name).is_some_and(|url| url.starts_with("ws:") || url.starts_with("http:"));
+        if lacks_tls && jitsi.host_name() != "localhost" {
             let cause = format!("{name} in config.js does not use TLS, so browsers block it");
             found.push(severity.finding("web", cause, "Use wss:// or https:// in that URL."));
         }
@@ -151,7 +152,7 @@ fn check_prosody(settings: &Settings, health: &Health, shard: &Assessment, found
     }
 }
 
-/// Says what the meeting check cannot see.
+/// Reports what the meeting check cannot verify.
 fn check_coverage(facts: &ShardFacts<'_>, shard: &Assessment, found: &mut Vec<Finding>) {
     if shard.seen.is_limited() {
         let cause = "the XMPP WebSocket's handshake gets status 429 or 503, as from a rate limit";

@@ -9,11 +9,11 @@ use super::{
 };
 use crate::metrics::{FrontRefusal, Label};
 
-/// A process is not ready while it starts and while it stops.
+/// Delay before a lack of readiness is reported, because a process is not ready while it starts and while it stops.
 const READINESS_DELAY: Duration = Duration::from_secs(60);
-/// A single failed lookup changes no shard.
+/// Delay before a failing discovery source is reported, because a single failed lookup changes no shard.
 const DISCOVERY_DELAY: Duration = Duration::from_secs(15);
-/// A browser follows about twenty redirects before it gives up.
+/// Fewer recent events cause no finding. A browser follows about twenty redirects before it gives up.
 const MIN_EVENTS: u64 = 10;
 const DAY_MS: i64 = 86_400_000;
 

@@ -11,11 +11,11 @@ use super::{
 };
 use crate::shard_module::Status;
 
-/// Fewer failed joins may be one client's problem.
+/// Minimum number of failed joins for a finding. Fewer may be one client's problem.
 const MIN_FAILED_JOINS: u64 = 3;
 /// Time in which the replicas notice the same failure, and in which the first results arrive.
 const SETTLING_DELAY: Duration = Duration::from_secs(5);
-/// A shard that the controller deletes stays listed for about 30 s.
+/// Time for which a shard may be awaiting removal. One that the controller deletes stays listed for about 30 s.
 const REMOVAL_DELAY: Duration = Duration::from_secs(60);
 
 pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterator<Item = Finding> {
@@ -89,7 +89,7 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
             "Check the shard's agent, and run 'ctl status' on the other replicas.",
         ),
         (Some(problem), _) => {
-            // Another service has no /http-bind.
+            // A server that does not run Jitsi has no /http-bind.
             let severity = if settings.jitsi.is_some() || problem.contains("ignored") { Warning } else { Info };
             severity.finding("health_check", problem, cure_for(problem))
         }
@@ -97,7 +97,7 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
     })
 }
 
-/// The registry keeps only the text of a failed health check.
+/// Selects the cure by the problem's text, because the registry keeps only the text of a failed health check.
 fn cure_for(problem: &str) -> &'static str {
     if problem.contains("shards.") {
         "Change that setting, and reload."

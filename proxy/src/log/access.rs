@@ -102,10 +102,10 @@ impl Line<'_> {
         self.name(name);
 
         // The loop has no early exit, so that the compiler can vectorise it.
-        if value
+        let is_plain = value
             .bytes()
-            .fold(true, |plain, byte| plain & matches!(byte, b' '..=b'~') & (byte != b'"') & (byte != b'\\'))
-        {
+            .fold(true, |plain, byte| plain & matches!(byte, b' '..=b'~') & (byte != b'"') & (byte != b'\\'));
+        if is_plain {
             self.text.push('"');
             self.text.push_str(value);
             self.text.push('"');
