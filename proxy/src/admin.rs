@@ -244,6 +244,7 @@ fn routes(state: AdminState) -> Routes {
         .route("/v1/rooms/{*room}", get(api::rooms::show).put(api::rooms::put).delete(api::rooms::delete))
         .merge(page::protected_routes())
         .layer(middleware::from_fn_with_state(state.clone(), auth::guard));
+
     Routes::new()
         .route("/healthz", get(health::healthz))
         .route("/readyz", get(health::readyz))

@@ -214,6 +214,7 @@ fn describe_room_change(
         }
         (_, true) => format!("Its participants are disconnected, on all replicas. {effect}"),
     };
+
     let target = to.and_then(|to| set.by_name(to.as_str()));
     match (at, to) {
         (Some(at), Some(to)) if at == to => format!("The room is on {to} already; nothing changes."),
