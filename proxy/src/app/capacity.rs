@@ -21,8 +21,8 @@ const PIN_BYTES: u64 = 58;
 /// Memory that a new process needs before it has pins or clients.
 const PROCESS_BYTES: u64 = 16 << 20;
 
-/// Checks that the cgroup has room for a second process with this many pins. Otherwise, the kernel would kill the larger
-/// process, which carries the calls. Each process has its own budgets, so a third one needs much more room.
+/// Checks that the cgroup has room for a second process with this many pins. Otherwise, the kernel would kill the
+/// larger process, which carries the calls. Each process has its own budgets, so a third one needs much more room.
 pub(super) fn check_room_for_upgrade(pins: usize, has_old_process: bool) -> Result<(), String> {
     let Some((used, limit)) = memory::Meter::new().cgroup_use() else { return Ok(()) };
     let needed = PROCESS_BYTES + PIN_BYTES * pins as u64 + if has_old_process { limit / 3 } else { 0 };

@@ -132,8 +132,8 @@ impl MainLoop {
         }
     }
 
-    /// Starts an upgrade. With `if_needed`, it only reloads if that has the same effect, because an old process closes its
-    /// connections after `upgrade.window`.
+    /// Starts an upgrade. With `if_needed`, it only reloads if that has the same effect, because an old process closes
+    /// its connections after `upgrade.window`.
     async fn serve_operator(&mut self, reloader: &mut Reloader, if_needed: bool) {
         if if_needed
             && self.new_process.is_none()

@@ -113,7 +113,8 @@ impl Field {
     }
 }
 
-/// Returns the directories of the process's memory cgroup and of its ancestors. In a container, only the last may exist.
+/// Returns the directories of the process's memory cgroup and of its ancestors. In a container, only the last may
+/// exist.
 fn cgroups(root: &Path) -> Vec<PathBuf> {
     let mut directories = Vec::new();
     for line in fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default().lines() {

@@ -51,7 +51,8 @@ struct LoadedConfig {
 }
 
 impl Reloader {
-    /// Applies the configuration file, and returns its warnings. The result is also logged and shown on the status page.
+    /// Applies the configuration file, and returns its warnings. The result is also logged and shown on the status
+    /// page.
     pub(super) async fn reload(&mut self) -> Result<Vec<String>, RefusedReload> {
         let new = self.read().await;
         self.apply(new).await

@@ -14,8 +14,8 @@ use crate::{
 /// The start of the names of Roompin replicas among HAProxy's peers.
 const REPLICA_PREFIX: &str = "roompin";
 
-/// Translates the section `used`, which shares the table of rooms. `own_name` is this replica's name, which is not added
-/// as a peer.
+/// Translates the section `used`, which shares the table of rooms. `own_name` is this replica's name, which is not
+/// added as a peer.
 pub(super) fn read(input: &Input<'_>, used: Option<&str>, own_name: &str, draft: &mut Draft, report: &mut Report) {
     for block in input.blocks.iter().filter(|block| block.kind == "peers") {
         for line in &block.lines {
