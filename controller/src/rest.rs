@@ -52,6 +52,7 @@ pub(crate) fn routes(backend: Arc<dyn Backend>) -> Router {
 fn routes_with(backend: Arc<dyn Backend>, others: Router) -> Router {
     let require = |scope| middleware::from_fn_with_state((backend.clone(), scope), auth::require);
     let permits = Arc::new(Semaphore::new(layers::MAX_CONCURRENT_REQUESTS));
+
     Router::new()
         .merge(groups::router().route_layer(require(Scope::Groups)))
         .merge(sidecar::router().route_layer(require(Scope::Sidecars)))

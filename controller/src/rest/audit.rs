@@ -15,6 +15,7 @@ pub(super) async fn record(rest: &Rest, pod: &Pod, entry: fn(Vec<String>) -> Ent
     let instance = Instance(pod);
     let (Some(shard), Some(kind)) = (instance.shard(), instance.kind()) else { return };
     let Some(shard) = rest.shard(&pod.namespace().unwrap_or_default(), shard) else { return };
+
     let item = Item { at: rest.now(), entry: entry(vec![pod.name_any()]) };
     if let Err(error) = append(&rest.client, None, &shard, kind, &[item]).await {
         tracing::warn!(%error, "cannot write the audit log");

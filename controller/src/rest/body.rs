@@ -29,6 +29,7 @@ impl<S: Send + Sync> FromRequest<S> for Body {
                 _ => Refusal::invalid(Problem::body("", "the body cannot be read", None)).into_response(),
             }
         })?;
+
         if bytes.is_empty() {
             return Ok(Self(Value::Object(Map::new())));
         }

@@ -66,6 +66,7 @@ fn read_scaling_options(own: &mut GroupSpec, body: &mut Fields<'_>) {
             }
         };
     }
+
     take!(scale_up_quantity, body.int("scaleUpQuantity", COUNT_RANGE));
     take!(scale_down_quantity, body.int("scaleDownQuantity", COUNT_RANGE));
     take!(scale_up_threshold, body.number("scaleUpThreshold"));
@@ -87,9 +88,11 @@ pub(crate) fn desired(
     let count = fields.int("desiredCount", COUNT_RANGE);
     fields.warn_of_others(&COUNT_FIELDS);
     fields.finish()?;
+
     let options = group.to_wire().scaling_options;
     let base = &group.model.options;
     check_bounds(min.unwrap_or(base.min), max.unwrap_or(base.max), count.unwrap_or(options.desired_count), body)?;
+
     own.min_desired = min.or(own.min_desired);
     own.max_desired = max.or(own.max_desired);
     if let Some(count) = count {
@@ -114,9 +117,11 @@ pub(crate) fn options(mut own: GroupSpec, body: &Value) -> Result<GroupSpec, Ref
         scaling(&mut own).grace_period = Some(duration_text(grace));
     }
     let guard = fields.int("cloudGuardGraceCount", 0..=1_000_000);
+
     let known = SCALING_OPTION_FIELDS.into_iter().filter(|field| !COUNT_FIELDS.contains(field));
     fields.warn_of_others(&known.chain(["gracePeriodTTLSec"]).collect::<Vec<_>>());
     fields.finish()?;
+
     if let Some(guard) = guard {
         keep_scaling_option(&mut own, "cloudGuardGraceCount", guard.into());
     }
@@ -144,6 +149,7 @@ pub(crate) fn activities(group: &ScalingGroup, mut own: GroupSpec, body: &Value)
         "enableUntrackedThrottle",
     ]);
     fields.finish()?;
+
     remove_empty_fields(&mut own);
     Ok(own)
 }
@@ -159,6 +165,7 @@ fn read_flags(own: &mut GroupSpec, fields: &mut Fields<'_>, scheduled: bool) {
             *to = Some(on);
         }
     }
+
     if let Some(on) = fields.switch("enableScheduler") {
         // In jitsi-autoscaler, this flag makes `PUT /groups/options/full-scaling` skip a group that has its own
         // schedule. In Roompin, applying the flag would also disable that schedule, so for such a group the flag is
@@ -169,6 +176,7 @@ fn read_flags(own: &mut GroupSpec, fields: &mut Fields<'_>, scheduled: bool) {
             self::scaling(own).enable_scheduler = Some(on);
         }
     }
+
     for field in ["enableUntrackedThrottle", "enableCloudGuard"] {
         if let Some(on) = fields.switch(field) {
             keep(own, field, Some(on.into()));
@@ -184,6 +192,7 @@ pub(crate) fn configuration(mut own: GroupSpec, body: &Value) -> Result<GroupSpe
         fields.wrong("instanceConfigurationId", "Invalid value");
     }
     fields.finish()?;
+
     keep(&mut own, "instanceConfigurationId", id.map(Value::from));
     Ok(own)
 }
@@ -201,6 +210,7 @@ pub(crate) fn launch_protected(
     let protected = fields.int("protectedTTLSec", DURATION_SECS_RANGE);
     let tags = fields.texts("tags", 64);
     let configuration = fields.text("instanceConfigurationId", 1024);
+
     let options = group.to_wire().scaling_options;
     let requested = options.desired_count.saturating_add(count);
     if requested > max.unwrap_or(options.max_desired) {
@@ -210,15 +220,18 @@ pub(crate) fn launch_protected(
         );
     }
     fields.finish()?;
+
     if let Some(protected) = protected {
         scaling(&mut own).protected_time = Some(duration_text(protected));
     }
+
     // The period in which new pods are protected only has to last until they are launched. Each pod created in that
     // period gets its own protection deadline.
     let span = protected.map_or(group.model.protected, |seconds| {
         std::time::Duration::from_secs(u64::try_from(seconds).unwrap_or_default())
     });
     own.protect_launches_until = Some(deadline_text(now, span));
+
     own.max_desired = max.or(own.max_desired);
     own.tags.extend(tags.unwrap_or_default());
     keep(&mut own, "instanceConfigurationId", configuration.map(Value::from));
@@ -237,11 +250,13 @@ pub(crate) fn whole(
 ) -> Result<GroupSpec, Refusal> {
     let mut own = GroupSpec { kind: group.model.kind, ..Default::default() };
     let mut fields = Fields::of(body)?;
+
     let kind = fields.text("type", 64).unwrap_or_default();
     // Ignore case: jitsi-autoscaler's sample groups.json uses `jvb`, although the autoscaler only recognises `JVB`.
     if !kind.eq_ignore_ascii_case(&group.type_name) {
         fields.wrong("type", &format!("Invalid type of instance: {kind}; this group is {}", group.type_name));
     }
+
     let scheduled_before = group.is_scheduled();
     let scheduled = match body.get("scheduledScaling") {
         None | Some(Value::Null) => {
@@ -250,16 +265,19 @@ pub(crate) fn whole(
         Some(given) => given.get("enabled").and_then(Value::as_bool).unwrap_or(false),
     };
     read_flags(&mut own, &mut fields, scheduled);
+
     let times =
         (fields.int("gracePeriodTTLSec", DURATION_SECS_RANGE), fields.int("protectedTTLSec", DURATION_SECS_RANGE));
     scaling(&mut own).grace_period = times.0.map(duration_text);
     scaling(&mut own).protected_time = times.1.map(duration_text);
     own.tags = fields.texts("tags", 64).unwrap_or_default();
+
     for field in ["id", "region", "environment", "compartmentId", "instanceConfigurationId", "cloud", "seleniumGridUrl"]
     {
         let text = fields.text(field, 1024);
         keep(&mut own, field, text.map(Value::from));
     }
+
     if !fields.has("scalingOptions") {
         fields.wrong("scalingOptions", OUT_OF_BOUNDS_MESSAGE);
     }
@@ -268,6 +286,7 @@ pub(crate) fn whole(
     if let Some(mut part) = fields.part_as("scalingOptions", outside.as_ref()) {
         let (min, max) = (part.needed_int("minDesired", COUNT_RANGE), part.needed_int("maxDesired", COUNT_RANGE));
         let requested = part.needed_int("desiredCount", COUNT_RANGE);
+
         // The desired count is checked against the minimum and maximum in the request, which include the overrides of
         // an active schedule period.
         let sent_or = |field: &str, otherwise: i32| {
@@ -277,8 +296,10 @@ pub(crate) fn whole(
         if min > max || !(sent_or("minDesired", min)..=sent_or("maxDesired", max)).contains(&requested) {
             part.wrong("desiredCount", OUT_OF_BOUNDS_MESSAGE);
         }
+
         (own.min_desired, own.max_desired, count) = (Some(min), Some(max), Some(requested));
         read_scaling_options(&mut own, &mut part);
+
         part.warn_of_others(&SCALING_OPTION_FIELDS);
         let others = part.others(&SCALING_OPTION_FIELDS);
         for (field, value) in others {
@@ -286,9 +307,11 @@ pub(crate) fn whole(
         }
         fields.take(part);
     }
+
     if let Some(part) = fields.part("scheduledScaling") {
         schedule::read(&mut own, part, &mut fields);
     }
+
     let known = [
         "id",
         "name",
@@ -320,6 +343,7 @@ pub(crate) fn whole(
         keep(&mut own, &field, Some(value));
     }
     fields.finish()?;
+
     if let Some(count) = count {
         // An unchanged count creates no new override, so writing a group back as it was read has no effect.
         if count == group.desired() {
@@ -328,6 +352,7 @@ pub(crate) fn whole(
             override_desired(&mut own, group, count, now);
         }
     }
+
     own.protect_launches_until.clone_from(&before.protect_launches_until);
     own.grace_period_until.clone_from(&before.grace_period_until);
     remove_empty_fields(&mut own);
@@ -341,6 +366,7 @@ fn base_scaling_options(group: &ScalingGroup, body: &Value) -> Option<Value> {
     let shown = group.to_wire();
     let base = serde_json::to_value(shown.scheduled_scaling_base_options?).ok()?;
     let effective = serde_json::to_value(shown.scaling_options).ok()?;
+
     let mut given = body.get("scalingOptions")?.clone();
     for (field, value) in given.as_object_mut()? {
         if field != "desiredCount"
@@ -350,6 +376,7 @@ fn base_scaling_options(group: &ScalingGroup, body: &Value) -> Option<Value> {
             *value = base.clone();
         }
     }
+
     Some(given)
 }
 

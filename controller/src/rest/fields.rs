@@ -55,6 +55,7 @@ impl<'a> Fields<'a> {
             self.wrong(field, &format!("{field} must be an array"));
             return Vec::new();
         };
+
         let mut parts = Vec::new();
         for (index, one) in list.iter().enumerate() {
             let prefix = format!("{}[{index}]", self.path(field));
@@ -105,6 +106,7 @@ impl<'a> Fields<'a> {
                 .or_else(|| number.as_f64().filter(|n| n.fract() == 0.0 && n.abs() < 1e12).map(|n| n as i64)),
             _ => None,
         };
+
         match number {
             Some(number) if range.contains(&number) => i32::try_from(number).ok(),
             Some(number) if number >= 0 => {
@@ -134,6 +136,7 @@ impl<'a> Fields<'a> {
             Value::String(text) => text.parse().ok(),
             other => other.as_f64(),
         };
+
         match number {
             Some(number) if number.is_finite() && (0.0..=1e9).contains(&number) => Some(number),
             _ => {
@@ -175,6 +178,7 @@ impl<'a> Fields<'a> {
                 .map(|one| one.as_i64().filter(|n| range.contains(n)).and_then(|n| i32::try_from(n).ok()))
                 .collect::<Option<Vec<i32>>>()
         });
+
         if let Some(Some(numbers)) = numbers {
             return Some(numbers);
         }
@@ -193,6 +197,7 @@ impl<'a> Fields<'a> {
             };
             map.iter().map(|(key, value)| Some((key.clone(), text(value)?))).collect()
         });
+
         if texts.is_none() {
             self.wrong(field, &format!("must be an object of at most {limit} strings"));
         }

@@ -45,10 +45,13 @@ impl ScalingGroup {
     /// Returns the group as the REST API presents it.
     pub(crate) fn to_wire(&self) -> Group {
         let (kept, model, fallbacks) = (self.kept(), &self.model, &self.fallbacks);
+
         let text = |field: &str, fallback: &str| kept.get(field).and_then(Value::as_str).unwrap_or(fallback).to_owned();
         let switch = |field: &str| kept.get(field).and_then(Value::as_bool);
+
         let base = options(&model.options, self.desired());
         let active = self.active_period();
+
         let known = [
             "id",
             "region",
@@ -62,11 +65,13 @@ impl ScalingGroup {
             "scalingOptions",
             KEPT_PERIODS,
         ];
+
         let mut effective =
             active.map_or_else(|| base.clone(), |period| with_overrides(&base, &period.scaling_options));
         if let Some(Value::Object(others)) = kept.get("scalingOptions") {
             effective.others = others.clone();
         }
+
         Group {
             id: text("id", &self.name),
             name: self.name.clone(),
@@ -127,6 +132,7 @@ impl ScalingGroup {
         let (kept, shown) = (self.kept(), self.to_wire());
         let time_zone =
             |schedule: &ScheduleSpec| schedule.timezone.as_ref().unwrap_or(&self.fallbacks.time_zone).clone();
+
         ScheduleAnswer {
             scheduled_scaling: shown.scheduled_scaling,
             active_period: self.active_period().map(|period| period_json(period, &kept)),

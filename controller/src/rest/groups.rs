@@ -52,6 +52,7 @@ fn saved() -> Json<Value> {
 async fn list(State(backend): Api, Query(query): Query<BTreeMap<String, String>>) -> JsonResult {
     let tag_filters: Vec<_> =
         query.iter().filter_map(|(key, value)| Some((key.strip_prefix("tag.")?, value))).collect();
+
     let groups = backend.groups().await?;
     let groups: Vec<_> = groups
         .iter()
@@ -76,6 +77,7 @@ async fn upsert(State(backend): Api, Path(name): Name, body: Body) -> JsonResult
         let why = "The request param group name must match group name in the body";
         return Err(Refusal::Wrong(why.to_owned()));
     }
+
     backend.put(&name, &body.0).await?;
     Ok(saved())
 }

@@ -26,6 +26,7 @@ async fn health(
     if !query.contains_key("deep") {
         return (StatusCode::OK, "healthy!");
     }
+
     if backend.in_sync().is_err() {
         return (StatusCode::SERVICE_UNAVAILABLE, "not ready yet");
     }

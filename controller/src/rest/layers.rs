@@ -38,10 +38,12 @@ pub(super) async fn count(State(backend): State<Arc<dyn Backend>>, request: Requ
     // Use the route pattern rather than the path, so that clients cannot create new time series.
     let route =
         request.extensions().get::<MatchedPath>().map_or_else(|| "none".to_owned(), |path| path.as_str().to_owned());
+
     let metrics = backend.metrics();
     let start = Instant::now();
     let guard = InFlightGuard { metrics, method };
     metrics.begins(method);
+
     let response = next.run(request).await;
     std::mem::forget(guard);
     metrics.ends(method, &route, response.status().as_u16(), start.elapsed());
@@ -69,6 +71,7 @@ pub(super) async fn limit(
     let Ok(_permit) = permits.try_acquire() else {
         return retry_later(StatusCode::SERVICE_UNAVAILABLE, "too many concurrent requests");
     };
+
     match tokio::time::timeout(REQUEST_TIMEOUT, next.run(request)).await {
         Ok(response) => response,
         Err(_) if platform == Platform::Pods => {

@@ -114,17 +114,20 @@ fn describe(platform: Platform) -> Value {
             ("that the state directory is writable", "a set of machines of one type in one cloud region")
         }
     };
+
     let settings = SchemaSettings::draft2020_12().with(|settings| {
         settings.definitions_path = "/components/schemas".into();
         settings.meta_schema = None;
     });
     let mut generator = settings.for_serialize().into_generator();
+
     let mut paths = Map::new();
     for route in ROUTES {
         let operation = operation(route, platform, &mut generator);
         let path = paths.entry(route.path).or_insert_with(|| json!({}));
         path[route.method] = operation;
     }
+
     let health = json!({"description": "The health state.", "content": {"text/plain": {"schema": {"type": "string"}}}});
     paths.insert(
         "/health".to_owned(),
@@ -136,6 +139,7 @@ fn describe(platform: Platform) -> Value {
             "responses": {"200": health, "500": health, "503": health},
         }}),
     );
+
     json!({
         "openapi": "3.1.0",
         "info": {
@@ -173,6 +177,7 @@ fn operation(route: &Route, platform: Platform, generator: &mut SchemaGenerator)
             "description": "Any number of tag.KEY=VALUE filters.",
             "schema": {"type": "object", "additionalProperties": {"type": "string"}}}));
     }
+
     let summary = MACHINE_SUMMARIES
         .into_iter()
         .find(|(method, path, _)| (platform, *method, *path) == (Platform::Machines, route.method, route.path))
@@ -180,6 +185,7 @@ fn operation(route: &Route, platform: Platform, generator: &mut SchemaGenerator)
     let mut operation = json!({
         "operationId": id, "summary": summary, "parameters": parameters, "responses": responses(route, platform, generator),
     });
+
     if let Some(mut body) = route.body.map(|body| body()) {
         for types in ["/properties/type/enum", "/properties/instanceType/enum"] {
             if let (Platform::Machines, Some(Value::Array(types))) = (platform, body.pointer_mut(types)) {
@@ -199,6 +205,7 @@ fn responses(route: &Route, platform: Platform, generator: &mut SchemaGenerator)
     let wrapped_in = |field: &str, schema: Value| json!({"type": "object", "properties": {field: schema}, "required": [field], "additionalProperties": false});
     let error = json!({"type": "object", "properties": {"save": {"const": false}, "error": {"type": "string"}},
         "required": ["save", "error"]});
+
     let mut schema_of = |what: Success| match what {
         Success::Saved => exactly("save", "OK"),
         Success::Launched => exactly("launch", "OK"),
@@ -223,6 +230,7 @@ fn responses(route: &Route, platform: Platform, generator: &mut SchemaGenerator)
         Success::Deleted => json!({"type": "object"}),
         Success::NotHere => Value::Bool(true),
     };
+
     let mut all = Map::new();
     let mut add = |code: &str, response: Value| all.insert(code.to_owned(), response);
     match route.success {
@@ -238,12 +246,14 @@ fn responses(route: &Route, platform: Platform, generator: &mut SchemaGenerator)
             }
         }
     }
+
     let problems = generator.subschema_for::<Problem>().to_value();
     let errors = json!({"type": "object", "required": ["errors"],
         "properties": {"errors": {"type": "array", "minItems": 1, "items": {"anyOf": [problems, {"type": "string"}]}}}});
     add("400", as_json("The request is invalid.", errors));
     add("401", as_text("The token is missing or invalid."));
     add("413", as_text("The request body is too large."));
+
     let sidecar = route.path.starts_with("/sidecar");
     if sidecar || route.path.ends_with("-instances") || platform == Platform::Machines {
         add("403", as_json("The action is disabled, or forbidden for this client.", error.clone()));
@@ -254,6 +264,7 @@ fn responses(route: &Route, platform: Platform, generator: &mut SchemaGenerator)
     if route.method != "get" && !sidecar && platform == Platform::Pods {
         add("409", as_json("Another field manager owns a field; the error names it.", error.clone()));
     }
+
     add("500", as_json("The change could not be stored.", json!({"type": "object", "required": ["save"]})));
     add("503", as_json("Temporarily unavailable. Retry later.", error.clone()));
     add("504", as_json("The request timed out.", error));

@@ -130,6 +130,7 @@ impl IntoResponse for Refusal {
 impl From<apply::Error> for Refusal {
     fn from(error: apply::Error) -> Self {
         let apply::Error::Api { source, .. } = &error else { return Self::Unavailable(error.to_string()) };
+
         match &**source {
             kube::Error::Api(status) if status.is_not_found() => Self::NotFound(status.message.clone()),
             kube::Error::Api(status) if owners(status).is_some() => {
@@ -161,6 +162,7 @@ pub fn owners(status: &kube::core::Status) -> Option<String> {
         .filter(|cause| cause.reason == "FieldManagerConflict")
         .map(|cause| cause.message.split('"').nth(1).unwrap_or("another field manager").to_owned())
         .collect();
+
     names.sort();
     names.dedup();
     (!names.is_empty()).then(|| names.join(", "))

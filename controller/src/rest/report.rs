@@ -19,20 +19,25 @@ const UNKNOWN: &str = "unknown";
 pub(crate) fn group_report(group: &ScalingGroup, instances: &[InstanceState]) -> GroupReport {
     let mut report =
         GroupReport { group_name: group.name.clone(), desired_count: group.desired(), ..GroupReport::default() };
+
     for instance in instances {
         let entry = instance_report(group, instance);
+
         // Jitsi's scripts subtract the terminated and unlisted instances from this count, so it must include them.
         report.count += usize::from(entry.scale_status != UNKNOWN || entry.cloud_status == UNKNOWN);
         report.provisioning_count += usize::from(entry.scale_status == "PROVISIONING");
+
         // jitsi-autoscaler counts only recorders as available or busy. Roompin also counts empty bridges as available
         // and occupied bridges as busy.
         let available = if group.model.kind.is_recorder() { "IDLE" } else { "SIDECAR_RUNNING" };
         report.available_count += usize::from(entry.scale_status == available);
         report.busy_count += usize::from(matches!(entry.scale_status.as_str(), "BUSY" | "IN USE"));
         report.expired_count += usize::from(entry.scale_status == "EXPIRED");
+
         let in_cloud = matches!(entry.cloud_status.as_str(), "PROVISIONING" | "RUNNING");
         report.cloud_count += usize::from(in_cloud);
         report.untracked_count += usize::from(in_cloud && entry.scale_status == UNKNOWN);
+
         report.shutdown_count += usize::from(instance.terminated);
         report.shutting_down_count += usize::from(entry.is_shutting_down);
         report.shutdown_error_count += usize::from(entry.shutdown_error);
@@ -41,6 +46,7 @@ pub(crate) fn group_report(group: &ScalingGroup, instances: &[InstanceState]) ->
         report.scale_down_protected_count += usize::from(entry.is_scale_down_protected);
         report.instances.push(entry);
     }
+
     report.instances.sort_by(|a, b| a.instance_id.cmp(&b.instance_id));
     report
 }
@@ -72,6 +78,7 @@ fn instance_report(group: &ScalingGroup, instance: &InstanceState) -> InstanceRe
         || sidecar.shutdown_status
         || polled.graceful_shutdown == Some(true)
         || polled.shutting_down == Some(true);
+
     InstanceReport {
         instance_id: instance.id.clone(),
         group: group.name.clone(),
@@ -109,6 +116,7 @@ fn scale_status(kind: GroupKind, instance: &InstanceState) -> &'static str {
     // A sidecar's ID is stored with its first report. Polls do not end the provisioning.
     let has_reported = report.is_some() || sidecar.is_some_and(|sidecar| sidecar.instance_id.is_some());
     let is_logged_out = instance.membership.is_some_and(|shards| shards.joined == 0);
+
     match sidecar {
         Some(sidecar) if sidecar.shutdown_status => "SHUTDOWN",
         // After a requested shutdown, jitsi-autoscaler continues to show what the sidecar last reported.
@@ -135,6 +143,7 @@ fn load_status(kind: GroupKind, report: Option<&Report>) -> &'static str {
             None => "SIDECAR_RUNNING",
         };
     }
+
     match report {
         None => "ONLINE",
         Some(report) if report.graceful_shutdown == Some(true) => "GRACEFUL SHUTDOWN",

@@ -64,10 +64,12 @@ async fn deliver(
 ) -> Result<SidecarReply, Refusal> {
     backend.in_sync()?;
     let message = message.map_err(Refusal::invalid)?;
+
     let metrics = backend.metrics();
     let reply =
         backend.sidecar(&message, caller).await.inspect_err(|_| metrics.heard(route, SidecarOutcome::Refused))?;
     metrics.heard(route, reply.outcome);
+
     if let SidecarMessage::Report(report) = &message
         && reply.reconfigured
     {
@@ -80,6 +82,7 @@ async fn deliver(
             );
         }
     }
+
     Ok(reply)
 }
 

@@ -40,6 +40,7 @@ pub fn router(rest: Arc<Rest>) -> Router {
     // Replicas that are not the leader also publish events, because any replica may act on a report.
     let events = Events::new(rest.client.clone(), None, Leadership::always(), rest.metrics.clone());
     let hooks = WebhookState { rest, replays: ReplayGuard::default(), events };
+
     // Kubernetes probes configured for jibri-pod-controller request `/`.
     let root = get(async || "").options(async || "");
     Router::new().route("/", root).route("/webhook/{*rest}", post(receive)).with_state(Arc::new(hooks))
@@ -61,9 +62,11 @@ impl WebhookState {
         let peer = request.extensions().get::<ConnectInfo<SocketAddr>>().map(|info| info.0.ip().to_canonical());
         let peer = peer.ok_or(Refusal::Address)?;
         self.rest.door.check(peer, &request)?;
+
         let target = path::parse(request.uri().path()).ok_or(Refusal::Path)?;
         let (pod, owner) = caller::find(self, &target, peer).await?;
         self.authenticate(&target, &pod, owner, &request)?;
+
         let _permit = self.rest.door.limits.acquire_permit()?;
         let payload = body::read(request.into_body()).await?;
         match (owner, payload.waits, payload.outcome, payload.site_error) {
@@ -89,11 +92,13 @@ impl WebhookState {
             let valid = defaults.webhook.as_ref().is_some_and(|webhook| webhook.is_secret(namespace, name, secret));
             return if valid { Ok(()) } else { Err(Refusal::Secret) };
         }
+
         let bearer = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
         let bearer = bearer.and_then(|text| text.strip_prefix("Bearer "));
         if let (Some(token), Some(rules)) = (bearer, &defaults.webhook_tokens) {
             return self.replays.check(token, rules, pod.metadata.uid.as_deref().unwrap_or_default(), self.rest.now());
         }
+
         let trusted =
             owner == RecorderOwner::Adopted && defaults.adoption.as_ref().is_some_and(|one| one.unauthenticated);
         if trusted { Ok(()) } else { Err(Refusal::Unauthenticated) }

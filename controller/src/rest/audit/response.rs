@@ -46,11 +46,13 @@ pub fn group_audit(items: &[Item]) -> GroupAudit {
             _ => {}
         }
     }
+
     let by_load = items.iter().rev().find_map(|item| match &item.entry {
         Entry::Scaled { periods, .. } if !periods.is_empty() => Some(periods.clone()),
         _ => None,
     });
     let launcher = newest(|entry| matches!(entry, Entry::Launched { .. } | Entry::Retired { .. }));
+
     GroupAudit {
         last_launcher_run: format_or_unknown(launcher.map(|item| item.at)),
         last_auto_scaler_run: format_or_unknown(
@@ -103,6 +105,7 @@ pub(in crate::rest) fn instance_records(items: &[Item], instances: &[InstanceSta
             }
         }
     }
+
     for instance in instances {
         let one = all.entry(instance.id.clone()).or_default();
         if let (Some(launch), Some(created)) = (one.launch, instance.created)
@@ -110,6 +113,7 @@ pub(in crate::rest) fn instance_records(items: &[Item], instances: &[InstanceSta
         {
             *one = Times::default();
         }
+
         one.launch = one.launch.or(instance.created);
         one.status = instance.report.as_ref().and_then(|report| report.at);
         one.terminate = one.terminate.or(instance.shutdown_requested_at);
@@ -119,6 +123,7 @@ pub(in crate::rest) fn instance_records(items: &[Item], instances: &[InstanceSta
         one.reconfigured = one.reconfigured.or_else(|| succeeded?.reconfigured.as_ref()?.parse().ok());
         one.info = instance.report.as_ref().and_then(|report| serde_json::to_value(report).ok());
     }
+
     all.into_iter()
         .map(|(instance_id, times)| InstanceAudit {
             instance_id,

@@ -89,6 +89,7 @@ impl KeyServer {
         let pending = {
             let mut cache = self.cache();
             let fresh = |since: &Timestamp, time| (SignedDuration::ZERO..time).contains(&now.duration_since(*since));
+
             if let Some((keys, since)) = cache.known.get(kid)
                 && fresh(since, self.ttl)
             {
@@ -99,6 +100,7 @@ impl KeyServer {
             {
                 return cache.stale(kid, now, self.ttl, error.clone());
             }
+
             if let Some(pending) = cache.in_flight.get(kid) {
                 pending.clone()
             } else {
@@ -110,11 +112,13 @@ impl KeyServer {
                         KeyError::Unreachable("too many pending key lookups".to_owned()),
                     );
                 }
+
                 let pending = self.spawn_fetch(kid.to_owned(), now, metrics.clone());
                 cache.in_flight.insert(kid.to_owned(), pending.clone());
                 pending
             }
         };
+
         pending.await
     }
 
@@ -132,15 +136,18 @@ impl KeyServer {
                 Ok(Ok(None)) => Err(KeyError::Unknown),
                 Ok(Ok(Some(text))) => PublicKey::all_of(&text).map(Arc::new).map_err(|_| KeyError::Unknown),
             };
+
             metrics.asked_for_key(match &found {
                 Ok(_) => "found",
                 Err(KeyError::Unknown) => "unknown",
                 Err(KeyError::Unreachable(_)) => "unreachable",
             });
+
             let mut cache = this.cache();
             cache.in_flight.remove(&kid);
             cache.store(kid, found, now, this.ttl)
         });
+
         let outcome = async move {
             task.await.unwrap_or_else(|_| Err(KeyError::Unreachable("the fetch task failed".to_owned())))
         };
@@ -185,6 +192,7 @@ fn evict<T>(map: &mut HashMap<String, (T, Timestamp)>, kid: &str, max: usize) {
     if map.len() < max || map.contains_key(kid) {
         return;
     }
+
     if let Some(oldest) = map.iter().min_by_key(|(_, (_, since))| *since).map(|(kid, _)| kid.clone()) {
         map.remove(&oldest);
     }
@@ -197,11 +205,13 @@ fn evict<T>(map: &mut HashMap<String, (T, Timestamp)>, kid: &str, max: usize) {
 pub fn http(base: &str) -> anyhow::Result<Fetch> {
     let base: http::Uri = base.trim_end_matches('/').parse()?;
     anyhow::ensure!(matches!(base.scheme_str(), Some("http" | "https")), "{base} is not an HTTP or HTTPS URL");
+
     let mut config = kube::Config::new(base);
     config.connect_timeout = Some(Duration::from_secs(3));
     config.read_timeout = Some(FETCH_TIMEOUT);
     // The Kubernetes client works with any HTTPS server, which avoids a second TLS stack.
     let client = crate::kube_client::new(config)?;
+
     Ok(Arc::new(move |file| {
         let client = client.clone();
         Box::pin(async move {
@@ -213,12 +223,14 @@ pub fn http(base: &str) -> anyhow::Result<Fetch> {
                 tracing::warn!(%error, "cannot fetch a public key");
                 "no connection".to_owned()
             })?;
+
             match response.status().as_u16() {
                 200 => {}
                 // Object stores return 403 for missing files.
                 403 | 404 | 410 => return Ok(None),
                 code => return Err(format!("the key server returned {code}")),
             }
+
             let body = axum::body::to_bytes(axum::body::Body::new(response.into_body()), MAX_FILE_SIZE).await;
             let body = body.map_err(|_| "the response is too large or incomplete".to_owned())?;
             Ok(String::from_utf8(body.to_vec()).ok())
@@ -245,6 +257,7 @@ impl KeyFile {
         {
             return found.clone();
         }
+
         let found = match std::fs::read(&self.path)
             .map(|text| String::from_utf8_lossy(&common::text::utf8(text)).into_owned())
         {
@@ -254,6 +267,7 @@ impl KeyFile {
             Ok(_) => Err(KeyError::Unreachable(format!("{} is too large", self.path.display()))),
             Err(error) => Err(KeyError::Unreachable(format!("{}: {error}", self.path.display()))),
         };
+
         *read = Some((now, found.clone()));
         found
     }

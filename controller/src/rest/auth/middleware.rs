@@ -25,6 +25,7 @@ pub(in crate::rest) async fn require(
     next: Next,
 ) -> Response {
     let Guard::Tokens(keys, rules) = backend.guard() else { return next.run(request).await };
+
     let authorization =
         request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()).map(str::to_owned);
     match claims(&*backend, scope, keys, rules, authorization.as_deref()).await {
@@ -55,10 +56,12 @@ async fn claims(
     if !scheme.eq_ignore_ascii_case("bearer") {
         return Err(unauthorized("missing", "missing Bearer token".to_owned()));
     }
+
     let refuse = |error: crate::jwt::Error| unauthorized(metric_label(&error), error.to_string());
     let token = Token::parse(token).map_err(refuse)?;
     let kid = token.kid().map_err(refuse)?;
     let now = backend.now();
+
     let key_error = |error| match error {
         KeyError::Unknown => unauthorized("unknown_key", "unknown key ID".to_owned()),
         // The token could not be checked but may be valid, so the client should retry.
@@ -67,6 +70,7 @@ async fn claims(
     let access = backend.sidecar_access();
     let rules = access.map_or_else(|| rules.clone(), |access| access.extend(rules));
     let sidecar_keys = access.map(|access| access.keys(now)).transpose().map_err(key_error)?.unwrap_or_default();
+
     let (claims, is_sidecar) = match token.verify(&sidecar_keys, &rules, now) {
         Ok(claims) => (claims, true),
         Err(crate::jwt::Error::Signature) => {
@@ -81,12 +85,14 @@ async fn claims(
         }
         Err(error) => return Err(refuse(error)),
     };
+
     if is_sidecar && scope != Scope::Sidecars {
         return Err(("scope", Refusal::Forbidden("a sidecar's token is valid only for /sidecar/*".to_owned())));
     }
     if !is_sidecar && scope == Scope::Sidecars && access.is_some_and(|access| !access.exclusive_issuers.is_empty()) {
         return Err(("scope", Refusal::Forbidden("the issuer is not in ASAP_JWT_SIDECAR_ISS".to_owned())));
     }
+
     Ok(claims)
 }
 

@@ -36,6 +36,7 @@ impl SidecarArgs {
         if let Some(Err(KeyError::Unreachable(why))) = key_file.as_ref().map(|file| file.get(Timestamp::UNIX_EPOCH)) {
             return Err(format!("--sidecar-key-file: {why}"));
         }
+
         let trimmed =
             |list: &[String]| list.iter().map(|one| one.trim().to_owned()).filter(|one| !one.is_empty()).collect();
         Ok(SidecarAccess {

@@ -35,6 +35,7 @@ pub(crate) fn schedule(mut own: GroupSpec, body: Option<&Value>) -> Result<Group
             let mut whole = Fields::of(body)?;
             read(&mut own, part, &mut whole);
             whole.finish()?;
+
             // An earlier `enableScheduler: false` must not disable the new schedule. The flag is reported as false
             // anyway while the schedule is enabled.
             if let Some(scaling) = &mut own.scaling
@@ -44,6 +45,7 @@ pub(crate) fn schedule(mut own: GroupSpec, body: Option<&Value>) -> Result<Group
             }
         }
     }
+
     remove_empty_fields(&mut own);
     Ok(own)
 }
@@ -69,14 +71,17 @@ pub(super) fn read<'a>(own: &mut GroupSpec, mut part: Fields<'a>, parent: &mut F
         part.wrong("enabled", "enabled must be a boolean");
     }
     let enabled = part.switch("enabled").unwrap_or(false);
+
     let timezone = part.text("timezone", 64);
     if timezone.as_ref().is_some_and(|zone| jiff::tz::TimeZone::get(zone).is_err()) {
         part.wrong("timezone", "timezone must be an IANA time zone such as Europe/Paris");
     }
+
     let smooth = part.text("smooth", 20);
     if smooth.as_ref().is_some_and(|text| parse_time(text).is_none()) {
         part.wrong("smooth", "write a time from '1s' to '30d', such as '30m'");
     }
+
     let mut extra_fields = Map::new();
     let mut periods: Vec<PeriodSpec> = Vec::new();
     let list = part.parts("periods");
@@ -88,6 +93,7 @@ pub(super) fn read<'a>(own: &mut GroupSpec, mut part: Fields<'a>, parent: &mut F
         if periods.iter().any(|other| other.name == period.name) {
             entry.wrong("name", "Period names must be unique");
         }
+
         if !others.is_empty() {
             extra_fields.insert(period.name.clone(), Value::Object(others));
         }
@@ -95,8 +101,10 @@ pub(super) fn read<'a>(own: &mut GroupSpec, mut part: Fields<'a>, parent: &mut F
         part.take(entry);
     }
     parent.take(part);
+
     own.scaling.get_or_insert_default().scheduled_scaling =
         Some(ScheduleSpec { enabled, timezone, smooth: smooth.map(TimeText), periods });
+
     if extra_fields.is_empty() {
         if let Some(Value::Object(map)) = &mut own.kept {
             map.remove(KEPT_PERIODS);
@@ -111,6 +119,7 @@ fn period(entry: &mut Fields<'_>) -> (PeriodSpec, Map<String, Value>) {
     if name.is_empty() {
         entry.wrong("name", "Period name must be a non-empty string");
     }
+
     if !entry.has("dayOfWeek") {
         entry.wrong("dayOfWeek", "dayOfWeek must be a non-empty array");
     }
@@ -118,6 +127,7 @@ fn period(entry: &mut Fields<'_>) -> (PeriodSpec, Map<String, Value>) {
     if entry.has("dayOfWeek") && (days.is_empty() || days.len() > 7) {
         entry.wrong("dayOfWeek", "dayOfWeek must be an array of 1 to 7 days");
     }
+
     for hour in ["startHour", "endHour"] {
         if !entry.has(hour) {
             entry.wrong(hour, &format!("{hour} must be 0-23"));
@@ -126,6 +136,7 @@ fn period(entry: &mut Fields<'_>) -> (PeriodSpec, Map<String, Value>) {
     if !entry.has("priority") {
         entry.wrong("priority", "priority must be a number");
     }
+
     let mut options = OptionsSpec::default();
     let mut others = Map::new();
     if let Some(mut part) = entry.part("scalingOptions") {
@@ -133,6 +144,7 @@ fn period(entry: &mut Fields<'_>) -> (PeriodSpec, Map<String, Value>) {
         others = part.others(&SCALING_OPTION_FIELDS);
         entry.take(part);
     }
+
     let period = PeriodSpec {
         name,
         day_of_week: days,

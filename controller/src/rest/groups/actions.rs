@@ -31,6 +31,7 @@ pub(super) async fn reconfigure(State(backend): Api, Path(name): Name) -> JsonRe
     if !group.model.reconfigure {
         return Err(Refusal::Disabled("Reconfiguration disabled for group".to_owned()));
     }
+
     let instances = backend.reconfigure(&name).await?;
     let details = |instance: &InstanceState| {
         json!({
@@ -41,6 +42,7 @@ pub(super) async fn reconfigure(State(backend): Api, Path(name): Name) -> JsonRe
         })
     };
     let mut response = json!({"save": "OK", "instances": instances.iter().map(details).collect::<Vec<_>>()});
+
     let warnings: Vec<_> = instances
         .iter()
         .filter_map(|instance| Some(json!({"instanceId": instance.id, "message": instance.reconfigure_warning()?})))
@@ -48,5 +50,6 @@ pub(super) async fn reconfigure(State(backend): Api, Path(name): Name) -> JsonRe
     if !warnings.is_empty() {
         response["warnings"] = warnings.into();
     }
+
     Ok(Json(response))
 }

@@ -20,10 +20,12 @@ pub(super) async fn full_scaling(State(backend): Api, body: Body) -> Result<impl
     let mut groups = backend.groups().await?;
     // Several types of machines follow the rules of one kind, so the kind alone would select too many groups.
     groups.retain(|group| group.type_name.eq_ignore_ascii_case(type_name));
+
     let known = GroupKind::ALL.into_iter().find(|known| known.autoscaler_type().eq_ignore_ascii_case(type_name));
     let request = read(&body.0, known.or(groups.first().map(|group| group.model.kind)))?;
     let groups: Vec<_> = groups.iter().map(full_group).collect();
     let plan = plan(&request, &groups);
+
     let requested_at = format!("{:.3}", backend.now());
     let mut response = FullScalingResponse {
         groups_to_be_updated: plan.changes.len(),
@@ -40,6 +42,7 @@ pub(super) async fn full_scaling(State(backend): Api, body: Body) -> Result<impl
             Err(error) => tracing::warn!(%error, group = change.name, "full-scaling failed to update a group"),
         }
     }
+
     let all_updated = response.groups_updated == response.groups_to_be_updated;
     Ok((if all_updated { StatusCode::OK } else { StatusCode::PARTIAL_CONTENT }, Json(response)))
 }
@@ -62,12 +65,14 @@ fn full_group(group: &ScalingGroup) -> FullGroup {
 fn read(body: &serde_json::Value, kind: Option<GroupKind>) -> Result<FullRequest, Refusal> {
     const TYPES: &str = "Instance type not supported. Use JVB, jigasi, jibri or sip-jibri instead";
     const DIRECTIONS: &str = "Scaling direction not supported. Use up or down instead";
+
     let mut fields = Fields::of(body)?;
     let environment = fields.text("environment", 1024).unwrap_or_default();
     let region = fields.text("region", 1024).unwrap_or_default();
     if kind.is_none() {
         fields.add(Problem::body("instanceType", TYPES, body.get("instanceType")));
     }
+
     let direction = match body.get("direction").and_then(serde_json::Value::as_str) {
         Some("up") => Some(Direction::Up),
         Some("down") => Some(Direction::Down),
@@ -76,6 +81,7 @@ fn read(body: &serde_json::Value, kind: Option<GroupKind>) -> Result<FullRequest
             None
         }
     };
+
     let mut options = OptionsSpec::default();
     if let Some(mut part) = fields.part("options") {
         options = crate::rest::edit::partial(&mut part);
@@ -86,6 +92,7 @@ fn read(body: &serde_json::Value, kind: Option<GroupKind>) -> Result<FullRequest
     {
         fields.wrong("options", "min cannot be greater than max");
     }
+
     fields.finish()?;
     Ok(FullRequest {
         environment,

@@ -48,6 +48,7 @@ impl Found {
     pub(crate) fn scaling_group(&self) -> ScalingGroup {
         let spec = self.shard.spec.groups.iter().find(|group| group.kind == self.kind);
         let spec = spec.cloned().unwrap_or_else(|| GroupSpec { kind: self.kind, ..Default::default() });
+
         let template = &self.shard.spec.template;
         let inherited = match self.kind {
             GroupKind::Jvb => template.jvb.as_ref().and_then(|jvb| jvb.scaling.as_ref()),
@@ -56,6 +57,7 @@ impl Found {
             GroupKind::Jigasi => template.jigasi.as_ref().and_then(|jigasi| jigasi.scaling.as_ref()),
         };
         let schedule = spec.scaling.iter().chain(inherited).find_map(|scaling| scaling.scheduled_scaling.clone());
+
         ScalingGroup {
             name: self.name.clone(),
             type_name: self.kind.autoscaler_type().to_owned(),
@@ -97,6 +99,7 @@ pub async fn group(rest: &Rest, name: &str) -> Result<Found, Refusal> {
         let why = format!("'{name}' is not a group name; use <shard>-jvb, -jibri, -sip-jibri or -jigasi");
         return Err(Refusal::NotFound(why));
     }
+
     let mut reason = None;
     for (namespace, shard, kind) in interpretations {
         let mut named = shards_named(rest, namespace, shard).await?;
@@ -110,6 +113,7 @@ pub async fn group(rest: &Rest, name: &str) -> Result<Found, Refusal> {
             reason.get_or_insert(format!("there is no JitsiShard '{shard}'"));
             continue;
         };
+
         match of_shard(rest, &found)?.into_iter().find(|model| model.kind == kind) {
             Some(model) => return Ok(Found { shard: found, kind, name: name.to_owned(), model }),
             None => {
@@ -120,6 +124,7 @@ pub async fn group(rest: &Rest, name: &str) -> Result<Found, Refusal> {
             }
         }
     }
+
     Err(Refusal::NotFound(reason.unwrap_or_default()))
 }
 
@@ -129,11 +134,13 @@ pub async fn group(rest: &Rest, name: &str) -> Result<Found, Refusal> {
 /// Fails if the JitsiShards cannot be listed.
 pub async fn all(rest: &Rest) -> Result<Vec<Found>, Refusal> {
     let shards = list(rest, rest.namespace.as_deref(), ListParams::default()).await?;
+
     let mut found = Vec::new();
     for shard in &shards {
         let name = shard.name_any();
         let is_unique = shards.iter().filter(|other| other.name_any() == name).count() == 1;
         let prefix = if is_unique { name } else { format!("{}.{name}", shard.namespace().unwrap_or_default()) };
+
         // An invalid shard is skipped. Its status reports the errors.
         for model in of_shard(rest, shard).unwrap_or_default() {
             found.push(Found {
@@ -144,6 +151,7 @@ pub async fn all(rest: &Rest) -> Result<Vec<Found>, Refusal> {
             });
         }
     }
+
     found.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(found)
 }
@@ -166,6 +174,7 @@ pub fn name(rest: &Rest, shard: &JitsiShard, kind: GroupKind) -> String {
 pub fn of_shard(rest: &Rest, shard: &JitsiShard) -> Result<Vec<GroupModel>, Refusal> {
     let model = validate::shard(shard, &rest.defaults, None)
         .map_err(|invalid| Refusal::Failed(format!("the JitsiShard '{}' is invalid: {invalid}", shard.name_any())))?;
+
     let recorders = model.recorders.map(|recorders| recorders.group);
     let sip = model.sip_recorders.map(|recorders| recorders.group);
     let gateways = model.gateways.map(|gateways| gateways.group);
@@ -178,12 +187,14 @@ async fn shards_named(rest: &Rest, namespace: Option<&str>, name: &str) -> Resul
     if own.is_some() && namespace.is_some() && own != namespace {
         return Ok(Vec::new());
     }
+
     let is_valid_name = |text: &str| {
         !text.is_empty() && text.bytes().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-')
     };
     if !is_valid_name(name) || !namespace.is_none_or(is_valid_name) {
         return Ok(Vec::new());
     }
+
     list(rest, own.or(namespace), ListParams::default().fields(&format!("metadata.name={name}"))).await
 }
 

@@ -35,6 +35,7 @@ impl Rest {
                 });
             }
         }
+
         samples
     }
 
@@ -51,11 +52,13 @@ impl Rest {
                 *sum = sum.saturating_add(instance.report().and_then(|report| report.endpoints).unwrap_or(0));
             }
         }
+
         let shards = self.shards.state().into_iter().filter_map(|shard| {
             let (key, status) = (key(&*shard), shard.0.as_ref().ok()?.status.as_ref()?);
             let calls = calls.get(&key).copied().unwrap_or(0).try_into().ok();
             Some((key, [status.people, status.conferences, calls]))
         });
+
         let all = self.shards.state();
         let visitors =
             all.iter().filter_map(|shard| Some((key(&**shard), shard.0.as_ref().ok()?.status.as_ref()?.visitors?)));
@@ -64,8 +67,10 @@ impl Rest {
             .state()
             .into_iter()
             .filter_map(|jitsi| Some((key(&*jitsi), jitsi.0.as_ref().ok()?.status.clone()?)));
+
         let mut stalled = stalled_in(&all, |shard| Some(&shard.status.as_ref()?.conditions));
         stalled.extend(stalled_in(&self.jitsis.state(), |jitsi| Some(&jitsi.status.as_ref()?.conditions)));
+
         LoadSample { stalled, shards: shards.collect(), visitors: visitors.collect(), jitsis: jitsis.collect() }
     }
 }

@@ -68,6 +68,7 @@ impl Backend for Rest {
             {
                 return reachable;
             }
+
             let shards: Api<JitsiShard> = scoped(&self.client, self.namespace.as_deref());
             let reachable =
                 read("list JitsiShards", shards.list_metadata(&ListParams::default().limit(1))).await.is_ok();
@@ -122,6 +123,7 @@ impl Backend for Rest {
         Box::pin(async {
             let found = find::group(self, name).await?;
             let active = pods(self, &found).await?.iter().any(|pod| !Instance(pod).ended());
+
             let why = if active { "This group has active instances. It" } else { "The group" };
             Err(Refusal::invalid(Problem::name(format!(
                 "{why} is part of the JitsiShard '{}' and exists while that shard has {}; disable it there. \
@@ -136,6 +138,7 @@ impl Backend for Rest {
         Box::pin(async {
             let mut shards: Vec<_> = find::all(self).await?.into_iter().map(|found| found.shard).collect();
             shards.dedup_by_key(|shard| shard.uid());
+
             let only_count =
                 |group: GroupSpec| GroupSpec { kind: group.kind, desired: group.desired, ..Default::default() };
             for shard in &shards {
@@ -165,6 +168,7 @@ async fn pods(rest: &Rest, found: &Found) -> Result<Vec<Pod>, Refusal> {
 async fn reconfigure(rest: &Rest, name: &str) -> Result<Vec<InstanceState>, Refusal> {
     let found = find::group(rest, name).await?;
     let now = rest.now();
+
     let mut notified = Vec::new();
     let mut failed = None;
     for pod in pods(rest, &found).await? {
@@ -176,6 +180,7 @@ async fn reconfigure(rest: &Rest, name: &str) -> Result<Vec<InstanceState>, Refu
             Err(error) => failed = Some(error),
         }
     }
+
     if !notified.is_empty() {
         let instances = notified.iter().map(|instance| instance.id.clone()).collect();
         let item = audit::Item { at: now, entry: audit::Entry::ReconfigureAsked { instances } };
@@ -183,6 +188,7 @@ async fn reconfigure(rest: &Rest, name: &str) -> Result<Vec<InstanceState>, Refu
             tracing::warn!(target: "controller::rest::pods", %error, "cannot write the audit log");
         }
     }
+
     match failed {
         Some(error) => Err(Refusal::Failed(format!("Failed to trigger reconfiguration: {error}"))),
         None => Ok(notified),

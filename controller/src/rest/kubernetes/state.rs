@@ -23,6 +23,7 @@ use crate::{
 
 /// Field manager of all writes made through the REST API.
 pub const MANAGER: &str = "roompin-rest";
+
 /// Settings of the REST API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
@@ -73,10 +74,12 @@ impl Rest {
     /// Returns the shared state, and a future that keeps its watch caches updated and never completes.
     pub fn new(parts: Parts) -> (Arc<Self>, impl Future<Output = ()> + Send + 'static) {
         let Parts { client, namespace, metrics, defaults, guard, settings, clock } = parts;
+
         let all = watcher::Config::default;
         let (pods, update_pods) = cache(scoped(&client, namespace.as_deref()), all().labels(SHARD_LABEL), trim);
         let (shards, update_shards) = cache(scoped(&client, namespace.as_deref()), all(), trim);
         let (jitsis, update_jitsis) = cache(scoped(&client, namespace.as_deref()), all(), trim);
+
         let adopted = defaults.adoption.as_ref().map(|adoption| {
             let selected = all().labels(&adoption.selector.to_string());
             cache(scoped(&client, namespace.as_deref()), selected, |pod: &mut Pod| {
@@ -85,8 +88,10 @@ impl Rest {
             })
         });
         let (adopted, update_adopted) = adopted.unzip();
+
         let updates = [update_pods.boxed(), update_shards.boxed(), update_jitsis.boxed()];
         let watches = select_all(updates.into_iter().chain(update_adopted.map(FutureExt::boxed))).map(|_| ());
+
         let rest = Arc::new(Self {
             client,
             namespace,

@@ -42,12 +42,14 @@ pub async fn change(
         let found = find::group(rest, name).await?;
         let mut own = managed_fields::groups(&found.shard, MANAGER);
         let owned_group = own.iter().position(|group| group.kind == found.kind).map(|at| own.remove(at));
+
         let before = owned_group.clone();
         let after = edit(&found, owned_group.unwrap_or_else(|| GroupSpec { kind: found.kind, ..Default::default() }))?;
         if before.as_ref() == Some(&after) {
             return Ok(found);
         }
         check_kept_size(&after)?;
+
         own.push(after);
         own.sort_by_key(|group| group.kind);
         if let Some(shard) = put(rest, &found.shard, &own).await? {
@@ -55,6 +57,7 @@ pub async fn change(
             return Ok(Found { shard, model: model.unwrap_or(found.model), ..found });
         }
     }
+
     Err(Refusal::Unavailable("too many concurrent changes to this shard; try again".to_owned()))
 }
 
@@ -74,15 +77,18 @@ pub async fn change_shard(
         if own == after || put(rest, &shard, &after).await?.is_some() {
             return Ok(());
         }
+
         let api: Api<JitsiShard> = Api::namespaced(rest.client.clone(), &shard.namespace().unwrap_or_default());
         shard = read("get the JitsiShard", api.get(&shard.name_any())).await?;
     }
+
     Err(Refusal::Unavailable("too many concurrent changes to this shard; try again".to_owned()))
 }
 
 /// Applies `own` to the shard. Returns `None` if the shard has changed since it was read.
 async fn put(rest: &Rest, shard: &JitsiShard, own: &[GroupSpec]) -> Result<Option<JitsiShard>, Refusal> {
     let (name, namespace) = (shard.name_any(), shard.namespace().unwrap_or_default());
+
     // Omit groups that have no fields set.
     let groups: Vec<Value> = own
         .iter()
@@ -97,6 +103,7 @@ async fn put(rest: &Rest, shard: &JitsiShard, own: &[GroupSpec]) -> Result<Optio
     if !groups.is_empty() {
         document["spec"] = json!({ "groups": groups });
     }
+
     let api: Api<JitsiShard> = Api::namespaced(rest.client.clone(), &namespace);
     let params = PatchParams { field_validation: Some(ValidationDirective::Strict), ..PatchParams::apply(MANAGER) };
     // Validate the result of a dry run first, because the controller stops reconciling a shard whose spec is invalid.
@@ -106,6 +113,7 @@ async fn put(rest: &Rest, shard: &JitsiShard, own: &[GroupSpec]) -> Result<Optio
     else {
         return Ok(None);
     };
+
     let validate_shard = |shard: &JitsiShard| validate::shard(shard, &rest.defaults, None);
     if let Err(invalid) = validate_shard(&dry_run_result)
         && validate_shard(shard).is_ok()
@@ -113,6 +121,7 @@ async fn put(rest: &Rest, shard: &JitsiShard, own: &[GroupSpec]) -> Result<Optio
         let problems = invalid.0.iter().map(|problem| Problem::body("", problem.to_string(), None));
         return Err(Refusal::Invalid(problems.collect()));
     }
+
     none_if_outdated(read("write the change", api.patch(&name, &params, &Patch::Apply(&document))).await)
 }
 

@@ -130,6 +130,7 @@ pub(super) fn schedule() -> Value {
             "inhibitScaleDown": {"type": "boolean"}, "scalingOptions": object(&[], scaling_options()),
         }),
     );
+
     object(
         &["enabled", "periods"],
         json!({

@@ -57,6 +57,7 @@ impl Details {
     fn at(body: &Value, path: &str) -> Result<Self, Problem> {
         let field = |name: &str| sanitize_text(body.get(name).and_then(Value::as_str));
         let id = sanitize(body.get("instanceId").and_then(Value::as_str), MAX_ID_LEN).ok_or_else(|| missing(path))?;
+
         Ok(Self {
             instance_id: Some(id),
             pod_name: field("podName"),
@@ -94,6 +95,7 @@ impl StatsReport {
         let instance = body.get("instance").unwrap_or(&Value::Null);
         let switch = |name: &str| body.get(name).and_then(Value::as_bool).unwrap_or(false);
         let stats_error = switch("statsError") || body["stats"].as_object().is_some_and(serde_json::Map::is_empty);
+
         Ok(Self {
             details: Details::at(instance, "instance.instanceId")?,
             stats: body.get("stats").filter(|_| !stats_error).and_then(stats),
@@ -165,6 +167,7 @@ fn stats(stats: &Value) -> Option<Report> {
         Some(number.min(MAX_COUNT))
     };
     let switch = |name: &str| map.get(name).and_then(Value::as_bool);
+
     let stress = map.get("stress_level").and_then(Value::as_f64).filter(|stress| stress.is_finite() && *stress >= 0.0);
     // jitsi-autoscaler ranks an instance by `connections` if it reports no participants. A value of zero must not make
     // an instance with conferences appear idle.
@@ -174,9 +177,11 @@ fn stats(stats: &Value) -> Option<Report> {
         let all = number("participants").or_else(|| number("endpoints")).or(connections)?;
         Some(all.saturating_sub(number("octo_endpoints").unwrap_or(0)))
     });
+
     let status = map.get("status");
     let busy = status.and_then(|status| status.get("busyStatus")).and_then(Value::as_str);
     let health = status.and_then(|status| status.get("health")).and_then(|health| health.get("healthStatus"));
+
     let report = Report {
         at: None,
         stress: stress.map(|stress| stress.min(1000.0)),
@@ -219,6 +224,7 @@ fn should_store(before: Option<&Report>, after: &Report, now: Timestamp) -> bool
     if age >= REFRESH_INTERVAL || age.is_negative() {
         return true;
     }
+
     let stress_changed = match (before.stress, after.stress) {
         (Some(before), Some(after)) => (before - after).abs() >= MIN_STRESS_CHANGE,
         (before, after) => before.is_some() != after.is_some(),

@@ -62,6 +62,7 @@ pub(super) async fn read(body: Body) -> Result<Payload, Refusal> {
         Ok(Err(_)) => return Err(Refusal::TooLong),
         Ok(Ok(bytes)) => bytes,
     };
+
     let hook: RawPayload = serde_json::from_slice(&bytes).map_err(|_| Refusal::Malformed)?;
     Ok(Payload {
         report: hook.health.report(),

@@ -38,6 +38,7 @@ pub(super) async fn find(
         (Some(given), _) => Some(given),
         (None, managed) => managed,
     };
+
     let Some(namespace) = namespace else {
         // The path has no namespace, so find the pod by name and source address.
         let named = |pod: &Pod| {
@@ -48,19 +49,23 @@ pub(super) async fn find(
             .ok_or(Refusal::Address)
             .and_then(|pod| verify_source(hooks, pod, peer));
     };
+
     let key = ObjectRef::new(target.pod).within(namespace);
     let cached = stores(hooks).find_map(|store| store.get(&key));
     let from_cache = cached.map_or(Err(Refusal::NoPod), |pod| verify_source(hooks, pod, peer));
+
     // The cache may lag. Query the API server in case the pod was just created or just got its address.
     let Err(refusal @ (Refusal::NoPod | Refusal::Address)) = from_cache else { return from_cache };
     if !hooks.rest.door.limits.allow_lookup(peer) {
         return Err(refusal);
     }
+
     let api: Api<Pod> = Api::namespaced(rest.client.clone(), namespace);
     let found = read("get a recorder", api.get_opt(target.pod)).await.map_err(|error| {
         tracing::warn!(%error, "cannot look up the pod for a webhook report");
         Refusal::ApiError
     })?;
+
     let from_api = found.map_or(Err(Refusal::NoPod), |pod| verify_source(hooks, Arc::new(pod), peer));
     if from_api.is_err() {
         hooks.rest.door.limits.suspend_lookups(peer);
@@ -85,6 +90,7 @@ pub(crate) fn recorder_owner(pod: &Pod, adoption: Option<&Adoption>) -> Option<R
     let of_kind = kind.iter().any(|kind| view.component() == Some(kind.as_str()));
     let owned = pod.owner_references().iter().any(|owner| owner.controller == Some(true) && owner.kind == "JitsiShard");
     let managed = view.label("app.kubernetes.io/managed-by") == Some("roompin-controller");
+
     if of_kind && owned && managed && labels.contains_key(SHARD_LABEL) {
         return Some(RecorderOwner::Managed);
     }

@@ -35,6 +35,7 @@ pub(super) async fn apply_report(
     if PodView(pod).is_deleting() {
         return Ok("leaving");
     }
+
     match (received.busy, owner) {
         // The leader deletes such a pod once its outcome is known.
         (Some(Busy::Expired), _) if recorder(pod, None).reports_outcome => Ok("held"),
@@ -45,6 +46,7 @@ pub(super) async fn apply_report(
             if adopt::is_isolated(pod, adoption) && !mark::is_due(PodView(pod).report().as_ref(), &received, now) {
                 return Ok("same");
             }
+
             let newly_busy = !adopt::is_isolated(pod, adoption);
             let isolated = adopt::isolate(&hooks.rest.client, pod, adoption, &received);
             let written = write_outcome(read("isolate a recorder", isolated).await, "busy")?;
@@ -62,6 +64,7 @@ async fn note(hooks: &WebhookState, pod: &Pod, received: &Report) -> Result<&'st
     let (now, before) = (hooks.rest.now(), label(pod));
     let received = &received.clone().after(PodView(pod).report().as_ref());
     let busy = received.busy.unwrap_or(Busy::Idle);
+
     if busy == Busy::Idle && before.is_some_and(|before| before != Busy::Idle) {
         // Reports can arrive out of order, so ignore a change back to idle. Polling detects a real restart.
         return Ok("held");
@@ -70,6 +73,7 @@ async fn note(hooks: &WebhookState, pod: &Pod, received: &Report) -> Result<&'st
     if new_state.is_none() && !mark::is_due(PodView(pod).report().as_ref(), received, now) {
         return Ok("same");
     }
+
     let api: Api<Pod> = Api::namespaced(hooks.rest.client.clone(), &pod.namespace().unwrap_or_default());
     let params = patching(MANAGER);
     let version = pod.resource_version();
@@ -78,6 +82,7 @@ async fn note(hooks: &WebhookState, pod: &Pod, received: &Report) -> Result<&'st
     let outcome = if busy == Busy::Busy { "busy" } else { "idle" };
     let written =
         write_outcome(read("record a recorder's state", api.patch(&pod.name_any(), &params, &patch)).await, outcome)?;
+
     if written == "busy" && new_state.is_some() {
         publish_event(hooks, pod, Some(recorders::isolated_event(&pod.name_any()))).await;
     }
@@ -95,6 +100,7 @@ async fn delete(hooks: &WebhookState, pod: &Pod, owner: RecorderOwner) -> Result
     };
     let written =
         write_outcome(read("delete a finished recorder", api.delete(&pod.name_any(), &params)).await, "expired")?;
+
     if written == "expired" {
         // This is a no-op for an adopted pod, which has no shard and so no audit log.
         audit::record(&hooks.rest, pod, |instances| audit::Entry::Ended { instances }).await;
@@ -117,6 +123,7 @@ pub(super) async fn publish_event(hooks: &WebhookState, pod: &Pod, note: Option<
         },
         None => pod.object_ref(&()),
     };
+
     hooks.events.publish(&subject, note.as_slice()).await;
 }
 

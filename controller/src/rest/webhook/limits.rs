@@ -90,6 +90,7 @@ impl Limits {
     /// Counts a report against the rate limit of its source address.
     pub(super) fn check_rate(&self, peer: IpAddr) -> Result<(), Refusal> {
         let (mut sources, now) = (self.sources.lock(), Instant::now());
+
         if sources.known.len() >= MAX_ADDRESSES && !sources.known.contains_key(&peer) {
             if sources.swept.is_none_or(|at| now.saturating_duration_since(at) >= SWEEP_INTERVAL) {
                 sources.swept = Some(now);
@@ -102,6 +103,7 @@ impl Limits {
                 return Err(Refusal::Overloaded);
             }
         }
+
         let bucket = sources.known.entry(peer).or_insert_with(|| Bucket::full(SOURCE_RATE, now));
         if bucket.take(SOURCE_RATE, now) { Ok(()) } else { Err(Refusal::RateLimited) }
     }
@@ -118,12 +120,14 @@ impl Limits {
         if self.suspended.lock().get(&peer).is_some_and(recently) {
             return false;
         }
+
         self.lookups.lock().take(LOOKUP_RATE, now)
     }
 
     /// Suspends API server lookups for this source address, because a lookup showed that its report was invalid.
     pub(super) fn suspend_lookups(&self, peer: IpAddr) {
         let (mut all, now) = (self.suspended.lock(), Instant::now());
+
         if all.len() >= MAX_ADDRESSES {
             all.retain(|_, at| now.saturating_duration_since(*at) < LOOKUP_BACKOFF);
         }

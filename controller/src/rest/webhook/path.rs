@@ -31,6 +31,7 @@ pub(super) fn parse(path: &str) -> Option<Target<'_>> {
         }
         _ => return None,
     };
+
     let secret = |text: &str| !text.is_empty() && text.len() <= 128 && text.bytes().all(|c| c.is_ascii_alphanumeric());
     let valid = target.namespace.is_none_or(is_name) && is_name(target.pod) && target.secret.is_none_or(secret);
     valid.then_some(target)

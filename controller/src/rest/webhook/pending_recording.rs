@@ -28,11 +28,13 @@ pub(super) async fn note(hooks: &WebhookState, pod: &Pod, reason: WaitReason) ->
     if pod.annotations().contains_key(RECORDING_WAITS) {
         return Ok("same");
     }
+
     let api: Api<Pod> = Api::namespaced(hooks.rest.client.clone(), &pod.namespace().unwrap_or_default());
     let params = patching(MANAGER);
     let mut patch = mark::patch(&pod.uid().unwrap_or_default(), None, Some(Busy::Busy), None);
     mark::set_waiting_since(&mut patch, hooks.rest.now());
     let patch = Patch::Merge(patch);
+
     let patched = api.patch(&name, &params, &patch);
     let written = write_outcome(read("mark a pending recording", patched).await, "waits")?;
     if written == "waits" {

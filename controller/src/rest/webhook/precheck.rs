@@ -39,6 +39,7 @@ impl Precheck {
         if !request.uri().path().starts_with(PATH_PREFIX) {
             return None;
         }
+
         match self.check(peer.to_canonical(), request) {
             Ok(()) => {
                 request.extensions_mut().insert(Passed);

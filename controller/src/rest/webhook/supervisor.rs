@@ -19,6 +19,7 @@ pub(super) async fn store_outcome(hooks: &WebhookState, pod: &Pod, outcome: Outc
     let reported: String = outcome.cause.chars().filter(|c| !c.is_control()).take(MAX_CAUSE_CHARS).collect();
     let advice = site_advice(pod).filter(|_| outcome.result == SessionResult::Failed);
     let causes: Vec<_> = [reported].into_iter().chain(advice).filter(|text| !text.is_empty()).collect();
+
     let outcome = json!(Outcome { cause: causes.join("; "), ..outcome });
     annotate(hooks, pod, RECORDING_OUTCOME, Some(outcome.to_string()), "outcome").await
 }
@@ -37,6 +38,7 @@ async fn annotate(
     if pod.annotations().get(key) == value.as_ref() {
         return Ok("same");
     }
+
     let api: Api<Pod> = Api::namespaced(hooks.rest.client.clone(), &pod.namespace().unwrap_or_default());
     let patch = Patch::Merge(json!({"metadata": {"uid": pod.uid(), "annotations": {key: value}}}));
     write_outcome(

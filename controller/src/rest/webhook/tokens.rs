@@ -23,6 +23,7 @@ impl ReplayGuard {
     pub(super) fn check(&self, text: &str, rules: &TokenRules, uid: &str, now: Timestamp) -> Result<(), Refusal> {
         let token = Token::parse(text).map_err(Refusal::Token)?;
         let claims = token.verify(&rules.keys, &rules.rules, now).map_err(Refusal::Token)?;
+
         #[allow(
             clippy::cast_possible_truncation,
             reason = "an out-of-range value saturates and is rejected as too long-lived"
@@ -31,11 +32,13 @@ impl ReplayGuard {
         if expires.duration_since(now) > MAX_TOKEN_LIFETIME {
             return Err(Refusal::TokenLifetime);
         }
+
         let key = *blake3::hash(text.trim().as_bytes()).as_bytes();
         let mut all = self.0.lock();
         if let Some((first, _)) = all.get(&key) {
             return if first == uid { Ok(()) } else { Err(Refusal::Replay) };
         }
+
         if all.len() >= MAX_TOKENS {
             // Keep each entry for a minute after its token expires, which is longer than the allowed clock skew.
             all.retain(|_, (_, expires)| now.duration_since(*expires) < SignedDuration::from_mins(1));

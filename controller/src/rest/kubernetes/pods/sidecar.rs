@@ -33,10 +33,12 @@ pub(super) async fn receive(rest: &Rest, message: &SidecarMessage, caller: &Call
     let Some(pod) = identify(rest, message.details(), caller)? else {
         return Ok(SidecarReply::without_commands(SidecarOutcome::Unknown));
     };
+
     let mut command = match message {
         SidecarMessage::Report(report) => command(&pod, report.stats.as_ref()),
         _ => command(&pod, Instance(&pod).report().as_ref()),
     };
+
     let (reconfigured, written) = match message {
         SidecarMessage::Report(report) => store_report(rest, &pod, report).await,
         // A pod outlives its sidecar's shutdown, so the notification becomes a request to remove the pod.
@@ -49,6 +51,7 @@ pub(super) async fn receive(rest: &Rest, message: &SidecarMessage, caller: &Call
     if reconfigured {
         command.reconfigure.clear();
     }
+
     let outcome = match written {
         Ok(outcome) => outcome,
         // The pod was deleted in the meantime.
@@ -63,6 +66,7 @@ pub(super) async fn receive(rest: &Rest, message: &SidecarMessage, caller: &Call
             SidecarOutcome::Failed
         }
     };
+
     Ok(SidecarReply { command, outcome, reconfigured })
 }
 
@@ -76,6 +80,7 @@ fn identify(rest: &Rest, details: &Details, caller: &Caller) -> Result<Option<Ar
             candidates = pods.iter().filter(|pod| pod.metadata.name.as_deref() == Some(name)).collect();
         }
     }
+
     let is_source = |pod: &Pod| caller.address.is_some_and(|address| calls_from(pod, address));
     let pod = match candidates.as_slice() {
         // The sidecar may use an ID other than the pod's name, so fall back to its address.
@@ -85,6 +90,7 @@ fn identify(rest: &Rest, details: &Details, caller: &Caller) -> Result<Option<Ar
         several => several.iter().copied().find(|pod| is_source(pod)).or(several.first().copied()),
     };
     let Some(pod) = pod else { return Ok(None) };
+
     let authorized = caller.subject.as_deref() == pod.metadata.name.as_deref() || is_source(pod);
     if rest.settings.ownership && !authorized {
         return Err(Refusal::Forbidden(format!(
@@ -92,6 +98,7 @@ fn identify(rest: &Rest, details: &Details, caller: &Caller) -> Result<Option<Ar
             pod.name_any()
         )));
     }
+
     Ok(Some(pod.clone()))
 }
 
@@ -128,19 +135,23 @@ async fn store_report(
     let now = rest.now();
     let requested = instance.reconfigure();
     let done = requested.is_some_and(|requested| stats_report.reconfigured_since(requested));
+
     let mut changes = serde_json::Map::new();
     if let Some(report) = stats_report.report(instance.report().as_ref(), now) {
         changes.insert(REPORT.to_owned(), to_json_string(&report));
     }
+
     let before = instance.said();
     let after = stats_report.said(&before);
     if after != before {
         changes.insert(SIDECAR.to_owned(), to_json_string(&after));
     }
+
     let mut outcome = Ok(if changes.is_empty() { SidecarOutcome::Same } else { SidecarOutcome::Written });
     if !changes.is_empty() {
         outcome = annotate(rest, pod, Value::Object(changes)).await.map(|()| SidecarOutcome::Written);
     }
+
     if done && let Some(requested) = requested {
         // Clear the reconfiguration request only if it is unchanged, because a newer request may have arrived in the
         // meantime.
@@ -150,6 +161,7 @@ async fn store_report(
             Err(error) => outcome = outcome.and(Err(error)),
         }
     }
+
     (done, outcome)
 }
 
@@ -174,6 +186,7 @@ async fn clear_reconfigure_request(rest: &Rest, pod: &Pod, requested: &str) -> R
         {"op": "remove", "path": path},
     ]);
     let Ok(operations) = serde_json::from_value(operations) else { return Ok(()) };
+
     let params = apply::patching(MANAGER);
     let patch = Patch::<Pod>::Json(operations);
     match read("annotate the pod", api.patch(&pod.name_any(), &params, &patch)).await {

@@ -13,6 +13,7 @@ pub(super) fn groups(shard: &JitsiShard, manager: &str) -> Vec<GroupSpec> {
             && entry.subresource.is_none()
     });
     let Some(fields) = entry.and_then(|entry| entry.fields_v1.as_ref()) else { return Vec::new() };
+
     let Ok(live) = serde_json::to_value(shard) else { return Vec::new() };
     let Some(own) = select_fields(&fields.0, &live) else { return Vec::new() };
     let groups = own.pointer("/spec/groups").and_then(Value::as_array).cloned().unwrap_or_default();
@@ -24,6 +25,7 @@ fn read(mut group: Value) -> Option<GroupSpec> {
     if let Ok(whole) = serde_json::from_value(group.clone()) {
         return Some(whole);
     }
+
     group.as_object_mut()?.remove("desired");
     serde_json::from_value(group).ok()
 }
@@ -36,6 +38,7 @@ fn select_fields(fields: &Value, live: &Value) -> Option<Value> {
     if names.is_empty() {
         return Some(live.clone());
     }
+
     match live {
         Value::Object(map) => {
             let owned = names.into_iter().filter_map(|(name, children)| {
@@ -55,6 +58,7 @@ fn select_fields(fields: &Value, live: &Value) -> Option<Value> {
                     item.as_object_mut()?.extend(keys);
                     return Some(item);
                 }
+
                 let value: Value = serde_json::from_str(name.strip_prefix("v:")?).ok()?;
                 list.contains(&value).then_some(value)
             });
