@@ -84,7 +84,8 @@ pub(crate) fn desired(
     now: Timestamp,
 ) -> Result<GroupSpec, Refusal> {
     let mut fields = Fields::of(body)?;
-    let (min, max) = (fields.int("minDesired", COUNT_RANGE), fields.int("maxDesired", COUNT_RANGE));
+    let min = fields.int("minDesired", COUNT_RANGE);
+    let max = fields.int("maxDesired", COUNT_RANGE);
     let count = fields.int("desiredCount", COUNT_RANGE);
     fields.warn_of_others(&COUNT_FIELDS);
     fields.finish()?;
@@ -266,10 +267,10 @@ pub(crate) fn whole(
     };
     read_flags(&mut own, &mut fields, scheduled);
 
-    let times =
-        (fields.int("gracePeriodTTLSec", DURATION_SECS_RANGE), fields.int("protectedTTLSec", DURATION_SECS_RANGE));
-    scaling(&mut own).grace_period = times.0.map(duration_text);
-    scaling(&mut own).protected_time = times.1.map(duration_text);
+    let grace_period = fields.int("gracePeriodTTLSec", DURATION_SECS_RANGE);
+    let protected_time = fields.int("protectedTTLSec", DURATION_SECS_RANGE);
+    scaling(&mut own).grace_period = grace_period.map(duration_text);
+    scaling(&mut own).protected_time = protected_time.map(duration_text);
     own.tags = fields.texts("tags", 64).unwrap_or_default();
 
     for field in ["id", "region", "environment", "compartmentId", "instanceConfigurationId", "cloud", "seleniumGridUrl"]
@@ -282,9 +283,10 @@ pub(crate) fn whole(
         fields.wrong("scalingOptions", OUT_OF_BOUNDS_MESSAGE);
     }
     let mut count = None;
-    let outside = base_scaling_options(group, body);
-    if let Some(mut part) = fields.part_as("scalingOptions", outside.as_ref()) {
-        let (min, max) = (part.needed_int("minDesired", COUNT_RANGE), part.needed_int("maxDesired", COUNT_RANGE));
+    let base_options = base_scaling_options(group, body);
+    if let Some(mut part) = fields.part_as("scalingOptions", base_options.as_ref()) {
+        let min = part.needed_int("minDesired", COUNT_RANGE);
+        let max = part.needed_int("maxDesired", COUNT_RANGE);
         let requested = part.needed_int("desiredCount", COUNT_RANGE);
 
         // The desired count is checked against the minimum and maximum in the request, which include the overrides of
@@ -297,7 +299,9 @@ pub(crate) fn whole(
             part.wrong("desiredCount", OUT_OF_BOUNDS_MESSAGE);
         }
 
-        (own.min_desired, own.max_desired, count) = (Some(min), Some(max), Some(requested));
+        own.min_desired = Some(min);
+        own.max_desired = Some(max);
+        count = Some(requested);
         read_scaling_options(&mut own, &mut part);
 
         part.warn_of_others(&SCALING_OPTION_FIELDS);

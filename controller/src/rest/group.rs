@@ -44,7 +44,9 @@ pub(crate) struct Fallbacks {
 impl ScalingGroup {
     /// Returns the group as the REST API presents it.
     pub(crate) fn to_wire(&self) -> Group {
-        let (kept, model, fallbacks) = (self.kept(), &self.model, &self.fallbacks);
+        let kept = self.kept();
+        let model = &self.model;
+        let fallbacks = &self.fallbacks;
 
         let text = |field: &str, fallback: &str| kept.get(field).and_then(Value::as_str).unwrap_or(fallback).to_owned();
         let switch = |field: &str| kept.get(field).and_then(Value::as_bool);
@@ -129,7 +131,8 @@ impl ScalingGroup {
 
     /// Builds the response of `GET …/scheduled-scaling`.
     pub(crate) fn schedule_response(&self) -> ScheduleAnswer {
-        let (kept, shown) = (self.kept(), self.to_wire());
+        let kept = self.kept();
+        let shown = self.to_wire();
         let time_zone =
             |schedule: &ScheduleSpec| schedule.timezone.as_ref().unwrap_or(&self.fallbacks.time_zone).clone();
 

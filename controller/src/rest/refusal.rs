@@ -134,9 +134,8 @@ impl From<apply::Error> for Refusal {
         match &**source {
             kube::Error::Api(status) if status.is_not_found() => Self::NotFound(status.message.clone()),
             kube::Error::Api(status) if owners(status).is_some() => {
-                Self::Owned(format!("{}. Change it there, or leave that field to {}.", status.message, {
-                    owners(status).unwrap_or_default()
-                }))
+                let managers = owners(status).unwrap_or_default();
+                Self::Owned(format!("{}. Change it there, or leave that field to {}.", status.message, managers))
             }
             kube::Error::Api(status) if status.is_conflict() => {
                 Self::Unavailable("the object was modified concurrently; try again".to_owned())

@@ -111,7 +111,8 @@ pub fn iso(time: Timestamp) -> String {
 }
 
 fn scale_status(kind: GroupKind, instance: &InstanceState) -> &'static str {
-    let (report, sidecar) = (instance.report.as_ref(), instance.sidecar.as_ref());
+    let report = instance.report.as_ref();
+    let sidecar = instance.sidecar.as_ref();
     let is_graceful = report.is_some_and(|report| report.graceful_shutdown == Some(true));
     // A sidecar's ID is stored with its first report. Polls do not end the provisioning.
     let has_reported = report.is_some() || sidecar.is_some_and(|sidecar| sidecar.instance_id.is_some());

@@ -87,8 +87,8 @@ impl WebhookState {
     ) -> Result<(), Refusal> {
         let defaults = &self.rest.defaults;
         if let Some(secret) = target.secret {
-            let (namespace, name) = (pod.metadata.namespace.as_deref(), pod.metadata.name.as_deref());
-            let (namespace, name) = (namespace.unwrap_or_default(), name.unwrap_or_default());
+            let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
+            let name = pod.metadata.name.as_deref().unwrap_or_default();
             let valid = defaults.webhook.as_ref().is_some_and(|webhook| webhook.is_secret(namespace, name, secret));
             return if valid { Ok(()) } else { Err(Refusal::Secret) };
         }

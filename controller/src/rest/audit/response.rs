@@ -18,7 +18,6 @@ fn format_or_unknown(time: Option<Timestamp>) -> String {
 /// Builds the response of `GET …/group-audit`.
 #[must_use]
 pub fn group_audit(items: &[Item]) -> GroupAudit {
-    let newest = |predicate: fn(&Entry) -> bool| items.iter().rev().find(|item| predicate(&item.entry));
     let mut count_changes = Vec::new();
     let mut launches = Vec::new();
     for item in items.iter().rev() {
@@ -51,16 +50,15 @@ pub fn group_audit(items: &[Item]) -> GroupAudit {
         Entry::Scaled { periods, .. } if !periods.is_empty() => Some(periods.clone()),
         _ => None,
     });
+    let newest = |predicate: fn(&Entry) -> bool| items.iter().rev().find(|item| predicate(&item.entry));
     let launcher = newest(|entry| matches!(entry, Entry::Launched { .. } | Entry::Retired { .. }));
+    let scaler = newest(|entry| matches!(entry, Entry::Scaled { .. }));
+    let reconfigure_request = newest(|entry| matches!(entry, Entry::ReconfigureAsked { .. }));
 
     GroupAudit {
         last_launcher_run: format_or_unknown(launcher.map(|item| item.at)),
-        last_auto_scaler_run: format_or_unknown(
-            newest(|entry| matches!(entry, Entry::Scaled { .. })).map(|item| item.at),
-        ),
-        last_reconfigure_request: format_or_unknown(
-            newest(|entry| matches!(entry, Entry::ReconfigureAsked { .. })).map(|item| item.at),
-        ),
+        last_auto_scaler_run: format_or_unknown(scaler.map(|item| item.at)),
+        last_reconfigure_request: format_or_unknown(reconfigure_request.map(|item| item.at)),
         last_scale_metrics: by_load.unwrap_or_default(),
         auto_scaler_action_items: count_changes,
         launcher_action_items: launches,

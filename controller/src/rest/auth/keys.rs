@@ -105,12 +105,8 @@ impl KeyServer {
                 pending.clone()
             } else {
                 if cache.in_flight.len() >= MAX_PENDING_FETCHES {
-                    return cache.stale(
-                        kid,
-                        now,
-                        self.ttl,
-                        KeyError::Unreachable("too many pending key lookups".to_owned()),
-                    );
+                    let error = KeyError::Unreachable("too many pending key lookups".to_owned());
+                    return cache.stale(kid, now, self.ttl, error);
                 }
 
                 let pending = self.spawn_fetch(kid.to_owned(), now, metrics.clone());
@@ -258,9 +254,9 @@ impl KeyFile {
             return found.clone();
         }
 
-        let found = match std::fs::read(&self.path)
-            .map(|text| String::from_utf8_lossy(&common::text::utf8(text)).into_owned())
-        {
+        let text =
+            std::fs::read(&self.path).map(|text| String::from_utf8_lossy(&common::text::utf8(text)).into_owned());
+        let found = match text {
             Ok(text) if text.len() <= MAX_FILE_SIZE => PublicKey::all_of(&text)
                 .map(Arc::new)
                 .map_err(|error| KeyError::Unreachable(format!("{}: {error}", self.path.display()))),

@@ -89,7 +89,9 @@ async fn claims(
     if is_sidecar && scope != Scope::Sidecars {
         return Err(("scope", Refusal::Forbidden("a sidecar's token is valid only for /sidecar/*".to_owned())));
     }
-    if !is_sidecar && scope == Scope::Sidecars && access.is_some_and(|access| !access.exclusive_issuers.is_empty()) {
+    let admits_only_sidecars =
+        scope == Scope::Sidecars && access.is_some_and(|access| !access.exclusive_issuers.is_empty());
+    if !is_sidecar && admits_only_sidecars {
         return Err(("scope", Refusal::Forbidden("the issuer is not in ASAP_JWT_SIDECAR_ISS".to_owned())));
     }
 

@@ -44,7 +44,8 @@ pub(super) async fn full_scaling(State(backend): Api, body: Body) -> Result<impl
     }
 
     let all_updated = response.groups_updated == response.groups_to_be_updated;
-    Ok((if all_updated { StatusCode::OK } else { StatusCode::PARTIAL_CONTENT }, Json(response)))
+    let status = if all_updated { StatusCode::OK } else { StatusCode::PARTIAL_CONTENT };
+    Ok((status, Json(response)))
 }
 
 fn full_group(group: &ScalingGroup) -> FullGroup {

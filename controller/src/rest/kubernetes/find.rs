@@ -184,7 +184,8 @@ pub fn of_shard(rest: &Rest, shard: &JitsiShard) -> Result<Vec<GroupModel>, Refu
 async fn shards_named(rest: &Rest, namespace: Option<&str>, name: &str) -> Result<Vec<JitsiShard>, Refusal> {
     // A controller that manages one namespace must not expose the others.
     let own = rest.namespace.as_deref();
-    if own.is_some() && namespace.is_some() && own != namespace {
+    let is_foreign = own.is_some() && namespace.is_some() && own != namespace;
+    if is_foreign {
         return Ok(Vec::new());
     }
 

@@ -54,7 +54,8 @@ impl Rest {
         }
 
         let shards = self.shards.state().into_iter().filter_map(|shard| {
-            let (key, status) = (key(&*shard), shard.0.as_ref().ok()?.status.as_ref()?);
+            let key = key(&*shard);
+            let status = shard.0.as_ref().ok()?.status.as_ref()?;
             let calls = calls.get(&key).copied().unwrap_or(0).try_into().ok();
             Some((key, [status.people, status.conferences, calls]))
         });

@@ -87,7 +87,8 @@ pub async fn change_shard(
 
 /// Applies `own` to the shard. Returns `None` if the shard has changed since it was read.
 async fn put(rest: &Rest, shard: &JitsiShard, own: &[GroupSpec]) -> Result<Option<JitsiShard>, Refusal> {
-    let (name, namespace) = (shard.name_any(), shard.namespace().unwrap_or_default());
+    let name = shard.name_any();
+    let namespace = shard.namespace().unwrap_or_default();
 
     // Omit groups that have no fields set.
     let groups: Vec<Value> = own
@@ -108,11 +109,8 @@ async fn put(rest: &Rest, shard: &JitsiShard, own: &[GroupSpec]) -> Result<Optio
     let params = PatchParams { field_validation: Some(ValidationDirective::Strict), ..PatchParams::apply(MANAGER) };
     // Validate the result of a dry run first, because the controller stops reconciling a shard whose spec is invalid.
     let dry = PatchParams { dry_run: true, ..params.clone() };
-    let Some(dry_run_result) =
-        none_if_outdated(read("validate the change", api.patch(&name, &dry, &Patch::Apply(&document))).await)?
-    else {
-        return Ok(None);
-    };
+    let dry_run = read("validate the change", api.patch(&name, &dry, &Patch::Apply(&document))).await;
+    let Some(dry_run_result) = none_if_outdated(dry_run)? else { return Ok(None) };
 
     let validate_shard = |shard: &JitsiShard| validate::shard(shard, &rest.defaults, None);
     if let Err(invalid) = validate_shard(&dry_run_result)

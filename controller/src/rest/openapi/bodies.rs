@@ -116,10 +116,8 @@ pub(super) fn configuration() -> Value {
 
 /// Body of `PUT …/scheduled-scaling`.
 pub(super) fn schedule() -> Value {
-    let (hour, minute) = (
-        json!({"type": "integer", "minimum": 0, "maximum": 23}),
-        json!({"type": "integer", "minimum": 0, "maximum": 59}),
-    );
+    let hour = json!({"type": "integer", "minimum": 0, "maximum": 23});
+    let minute = json!({"type": "integer", "minimum": 0, "maximum": 59});
     let period = object(
         &["name", "dayOfWeek", "startHour", "endHour", "priority"],
         json!({

@@ -14,7 +14,9 @@ pub(super) const MAX_HEADERS: usize = 100;
 pub(super) fn check<B>(request: &Request<B>) -> Option<Response> {
     let headers = request.headers();
     let bytes: usize = headers.iter().map(|(name, value)| name.as_str().len() + value.len()).sum();
-    (bytes > MAX_BYTES || headers.len() > MAX_HEADERS).then(|| {
+    let exceeds_limit = bytes > MAX_BYTES || headers.len() > MAX_HEADERS;
+
+    exceeds_limit.then(|| {
         let message = format!("the limit is {MAX_HEADERS} headers with {MAX_BYTES} bytes in total");
         (StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, [(CONNECTION, "close")], message).into_response()
     })

@@ -230,11 +230,11 @@ fn should_store(before: Option<&Report>, after: &Report, now: Timestamp) -> bool
         (before, after) => before.is_some() != after.is_some(),
     };
     let empty = |report: &Report| report.endpoints.map(|number| number == 0);
-    stress_changed
-        || empty(before) != empty(after)
-        || (before.drain, before.graceful_shutdown, before.shutting_down)
-            != (after.drain, after.graceful_shutdown, after.shutting_down)
-        || (before.busy, before.healthy, &before.version) != (after.busy, after.healthy, &after.version)
+    let lifecycle_changed = (before.drain, before.graceful_shutdown, before.shutting_down)
+        != (after.drain, after.graceful_shutdown, after.shutting_down);
+    let status_changed = (before.busy, before.healthy, &before.version) != (after.busy, after.healthy, &after.version);
+
+    stress_changed || empty(before) != empty(after) || lifecycle_changed || status_changed
 }
 
 // Aliases that keep the names from earlier releases available.

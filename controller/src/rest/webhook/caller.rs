@@ -86,12 +86,13 @@ fn verify_source(hooks: &WebhookState, pod: Arc<Pod>, peer: IpAddr) -> Result<(A
 pub(crate) fn recorder_owner(pod: &Pod, adoption: Option<&Adoption>) -> Option<RecorderOwner> {
     let labels = pod.labels();
     let view = PodView(pod);
-    let kind = [GroupKind::Jibri, GroupKind::SipJibri];
-    let of_kind = kind.iter().any(|kind| view.component() == Some(kind.as_str()));
+    let recorder_kinds = [GroupKind::Jibri, GroupKind::SipJibri];
+    let of_kind = recorder_kinds.iter().any(|kind| view.component() == Some(kind.as_str()));
     let owned = pod.owner_references().iter().any(|owner| owner.controller == Some(true) && owner.kind == "JitsiShard");
     let managed = view.label("app.kubernetes.io/managed-by") == Some("roompin-controller");
 
-    if of_kind && owned && managed && labels.contains_key(SHARD_LABEL) {
+    let is_own_recorder = of_kind && owned && managed && labels.contains_key(SHARD_LABEL);
+    if is_own_recorder {
         return Some(RecorderOwner::Managed);
     }
     adoption.filter(|adoption| adoption.selector.matches(labels)).map(|_| RecorderOwner::Adopted)

@@ -61,7 +61,8 @@ pub(super) async fn apply_report(
 }
 
 async fn note(hooks: &WebhookState, pod: &Pod, received: &Report) -> Result<&'static str, Refusal> {
-    let (now, before) = (hooks.rest.now(), label(pod));
+    let now = hooks.rest.now();
+    let before = label(pod);
     let received = &received.clone().after(PodView(pod).report().as_ref());
     let busy = received.busy.unwrap_or(Busy::Idle);
 
@@ -80,8 +81,8 @@ async fn note(hooks: &WebhookState, pod: &Pod, received: &Report) -> Result<&'st
     let patch =
         Patch::Merge(mark::patch(&pod.uid().unwrap_or_default(), version.as_deref(), new_state, Some(received)));
     let outcome = if busy == Busy::Busy { "busy" } else { "idle" };
-    let written =
-        write_outcome(read("record a recorder's state", api.patch(&pod.name_any(), &params, &patch)).await, outcome)?;
+    let result = read("record a recorder's state", api.patch(&pod.name_any(), &params, &patch)).await;
+    let written = write_outcome(result, outcome)?;
 
     if written == "busy" && new_state.is_some() {
         publish_event(hooks, pod, Some(recorders::isolated_event(&pod.name_any()))).await;
@@ -98,8 +99,8 @@ async fn delete(hooks: &WebhookState, pod: &Pod, owner: RecorderOwner) -> Result
         grace_period_seconds: DeleteReason::Expired.grace().filter(|_| owner == RecorderOwner::Managed),
         ..DeleteParams::default()
     };
-    let written =
-        write_outcome(read("delete a finished recorder", api.delete(&pod.name_any(), &params)).await, "expired")?;
+    let result = read("delete a finished recorder", api.delete(&pod.name_any(), &params)).await;
+    let written = write_outcome(result, "expired")?;
 
     if written == "expired" {
         // This is a no-op for an adopted pod, which has no shard and so no audit log.

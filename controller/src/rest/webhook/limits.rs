@@ -89,7 +89,8 @@ impl Default for Limits {
 impl Limits {
     /// Counts a report against the rate limit of its source address.
     pub(super) fn check_rate(&self, peer: IpAddr) -> Result<(), Refusal> {
-        let (mut sources, now) = (self.sources.lock(), Instant::now());
+        let mut sources = self.sources.lock();
+        let now = Instant::now();
 
         if sources.known.len() >= MAX_ADDRESSES && !sources.known.contains_key(&peer) {
             if sources.swept.is_none_or(|at| now.saturating_duration_since(at) >= SWEEP_INTERVAL) {
@@ -126,7 +127,8 @@ impl Limits {
 
     /// Suspends API server lookups for this source address, because a lookup showed that its report was invalid.
     pub(super) fn suspend_lookups(&self, peer: IpAddr) {
-        let (mut all, now) = (self.suspended.lock(), Instant::now());
+        let mut all = self.suspended.lock();
+        let now = Instant::now();
 
         if all.len() >= MAX_ADDRESSES {
             all.retain(|_, at| now.saturating_duration_since(*at) < LOOKUP_BACKOFF);

@@ -32,8 +32,9 @@ pub(super) fn parse(path: &str) -> Option<Target<'_>> {
         _ => return None,
     };
 
-    let secret = |text: &str| !text.is_empty() && text.len() <= 128 && text.bytes().all(|c| c.is_ascii_alphanumeric());
-    let valid = target.namespace.is_none_or(is_name) && is_name(target.pod) && target.secret.is_none_or(secret);
+    let is_secret =
+        |text: &str| !text.is_empty() && text.len() <= 128 && text.bytes().all(|c| c.is_ascii_alphanumeric());
+    let valid = target.namespace.is_none_or(is_name) && is_name(target.pod) && target.secret.is_none_or(is_secret);
     valid.then_some(target)
 }
 

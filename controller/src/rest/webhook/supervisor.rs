@@ -41,8 +41,6 @@ async fn annotate(
 
     let api: Api<Pod> = Api::namespaced(hooks.rest.client.clone(), &pod.namespace().unwrap_or_default());
     let patch = Patch::Merge(json!({"metadata": {"uid": pod.uid(), "annotations": {key: value}}}));
-    write_outcome(
-        read("store a recorder's report", api.patch(&pod.name_any(), &patching(MANAGER), &patch)).await,
-        label,
-    )
+    let result = read("store a recorder's report", api.patch(&pod.name_any(), &patching(MANAGER), &patch)).await;
+    write_outcome(result, label)
 }
