@@ -82,9 +82,11 @@ pub async fn run(
 ) -> anyhow::Result<()> {
     let lease_config = kube_api::client_config(&config, Timing::default());
     let api = kube_client::new(config).context("failed to create the Kubernetes client")?;
+
     let (lease_runtime, _stop) = start_lease_thread().context("failed to start the thread for the lease")?;
     let lease = lease_runtime.spawn(async { kube_client::new(lease_config) }).await?;
     let lease = lease.context("failed to create the Kubernetes client for the lease")?;
+
     serve(options, guard, Clients { api, lease }, &lease_runtime, shutdown).await
 }
 
@@ -92,6 +94,7 @@ pub async fn run(
 fn start_lease_thread() -> std::io::Result<(Handle, oneshot::Sender<()>)> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel());
+
     std::thread::Builder::new().name("lease".to_owned()).spawn(move || runtime.block_on(stopped))?;
     Ok((handle, stop))
 }
@@ -134,6 +137,7 @@ async fn serve(
     let http =
         http::serve(listener, metrics.clone(), page.clone(), supervisor.clone(), signalled(stop_serving.subscribe()));
     let http = supervisor.spawn("health and metrics server", http);
+
     // Both the reconciler that creates recorders and the webhook handler need the webhook key.
     let mut defaults = options.defaults.clone();
     let mut loading_key = None;
@@ -142,6 +146,7 @@ async fn serve(
         let webhook = defaults.webhook.insert(Webhook::without_key(url));
         loading_key = Some(secret::load(&supervisor, &client, &options.lease_namespace, name, webhook.clone()).await);
     }
+
     rest::auth::announce(&guard);
     let (rest, update_caches) = Rest::new(rest::Parts {
         client: client.clone(),
@@ -153,15 +158,19 @@ async fn serve(
         clock: Box::new(Timestamp::now),
     });
     let caches = supervisor.spawn("caches", update_caches);
+
     page.know(rest.clone());
     let known = Arc::downgrade(&rest);
     metrics.know_groups(move || known.upgrade().map(|rest| (rest.seen(), rest.load())).unwrap_or_default());
+
     let serving = rest::serve::serve_all(rest_listener, rest.clone(), signalled(stop_serving.subscribe()));
     let serving = supervisor.spawn("REST server", serving);
+
     let electing = {
         let _runtime = lease_runtime.enter();
         supervisor.spawn("leader election", elect(elector, leadership.clone(), release_lease.subscribe()))
     };
+
     let context = Arc::new(Context {
         events: Events::new(client.clone(), Some(options.identity.clone()), leadership.clone(), metrics.clone()),
         media: Box::new(HttpPodClient::new().context("failed to create the HTTP client")?),
@@ -181,6 +190,7 @@ async fn serve(
         () = &mut shutdown => true,
         () = supervisor.failed() => false,
     };
+
     supervisor.stop();
     let failure = supervisor.failure();
     if let Some(reason) = &failure {
@@ -189,27 +199,32 @@ async fn serve(
         tracing::info!("shutting down: finishing writes, then releasing the lease");
         stop_serving.send_replace(true);
     }
+
     rest.leave();
     stop_leading.send_replace(true);
     let _ = leading.await;
     metrics.leads(false);
+
     // Only this namespace needs the finalizers removed now. The controller outlives other namespaces, and handles their
     // deletion normally.
     let home = options.namespace.as_ref().unwrap_or(&options.lease_namespace);
     if let Err(error) = reconcile::release_shards_if_terminating(&context, home).await {
         tracing::warn!(%error, "failed to remove shard finalizers, which may block namespace deletion");
     }
+
     release_lease.send_replace(true);
     let _ = electing.await;
     if !shutdown_requested {
         let _ = tokio::time::timeout(FAILURE_EXIT_DELAY, shutdown).await;
     }
+
     stop_serving.send_replace(true);
     // Finish the requests in flight. Another replica may already be the leader.
     let _ = serving.await;
     caches.abort();
     loading_key.inspect(JoinHandle::abort);
     let _ = http.await;
+
     failure.map_or(Ok(()), |reason| Err(anyhow::Error::msg(reason)))
 }
 
@@ -237,14 +252,17 @@ pub async fn lead(context: Arc<Context>, namespace: Option<String>, ended: watch
             () = signalled(ended.clone()) => return,
             () = leadership.gained() => {}
         }
+
         context.metrics.leads(true);
         // Reports from an earlier term as leader are stale.
         context.fleet.clear();
+
         let end = tokio::select! {
             end = control::run(&context, namespace.as_deref(), leadership, ended.clone()) => end,
             never = adopt::sweep(&context, namespace.as_deref()) => match never {},
         };
         context.metrics.leads(false);
+
         match end {
             control::End::Stopped => {}
             // Pause, so that an overloaded API server does not receive lists in a tight loop.

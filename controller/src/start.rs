@@ -59,6 +59,7 @@ fn start_machines(args: &Machines) -> ExitCode {
             guard: args.rest.guard().map_err(usage)?,
             sidecars: args.sidecars.access().map_err(usage)?,
         };
+
         let (settings, clouds) = (args.settings().map_err(usage)?, args.clouds.clouds(&args.name).map_err(usage)?);
         let metrics = MachineMetrics::new(args.rest.autoscaler_metrics, &Reason::ALL.map(Reason::label));
         let groups = Groups::open(settings, clouds, metrics, Box::new(jiff::Timestamp::now)).map_err(|error| {
@@ -67,6 +68,7 @@ fn start_machines(args: &Machines) -> ExitCode {
                 error.to_string(),
             )
         })?;
+
         let served = until_signal(async |shutdown| server::machines::run(options, groups, shutdown).await);
         served.await.map_err(|error| unavailable(&error))
     })
@@ -90,12 +92,14 @@ fn run_process(log_level: &str, log_format: LogFormat, work: impl Future<Output 
             return ExitCode::from(EXIT_USAGE);
         }
     };
+
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false);
     let repeats = Repeats::default();
     match log_format {
         LogFormat::Text => lines.finish().with(repeats.clone()).init(),
         LogFormat::Json => lines.json().flatten_event(true).finish().with(repeats.clone()).init(),
     }
+
     let runtime = match tokio::runtime::Builder::new_multi_thread().thread_stack_size(STACK_SIZE).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
@@ -103,15 +107,18 @@ fn run_process(log_level: &str, log_format: LogFormat, work: impl Future<Output 
             return ExitCode::from(EXIT_UNAVAILABLE);
         }
     };
+
     let outcome = runtime.block_on(async {
         tokio::select! {
             outcome = work => outcome,
             never = repeats.clone().run() => match never {},
         }
     });
+
     repeats.summarise();
     // A stuck task must not keep the process from terminating.
     runtime.shutdown_timeout(std::time::Duration::from_secs(1));
+
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err((code, message)) => {
@@ -140,6 +147,7 @@ async fn serve(run: Run, guard: Guard, defaults: Defaults) -> anyhow::Result<()>
     let config = Config::infer().await.context("found neither a kubeconfig nor a service account")?;
     let home = config.default_namespace.clone();
     let given = run.namespace.or(run.old_namespace);
+
     let options = Options {
         namespace: if run.all_namespaces { None } else { Some(given.unwrap_or_else(|| home.clone())) },
         webhook_url: run.recorders.url(run.pod_namespace.as_deref().unwrap_or(&home), run.rest.address().port()),
@@ -153,12 +161,14 @@ async fn serve(run: Run, guard: Guard, defaults: Defaults) -> anyhow::Result<()>
         autoscaler_metrics: run.rest.autoscaler_metrics,
         defaults,
     };
+
     until_signal(async |shutdown| server::run(options, guard, config, shutdown).await).await
 }
 
 /// Runs a server with a future that completes at SIGTERM or SIGINT, and limits the duration of its shutdown.
 async fn until_signal(run: impl AsyncFnOnce(BoxFuture<'static, ()>) -> anyhow::Result<()>) -> anyhow::Result<()> {
     let (mut term, mut int) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+
     let (shutdown_tx, shutdown_rx) = tokio::sync::watch::channel(false);
     let signals = async move {
         tokio::select! {
@@ -167,11 +177,13 @@ async fn until_signal(run: impl AsyncFnOnce(BoxFuture<'static, ()>) -> anyhow::R
         }
         let _ = shutdown_tx.send(true);
     };
+
     let mut shutting_down = shutdown_rx;
     let shutdown_timeout = async move {
         let _ = shutting_down.wait_for(|shutting_down| *shutting_down).await;
         tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
     };
+
     tokio::select! {
         outcome = run(Box::pin(signals)) => outcome,
         () = shutdown_timeout => {

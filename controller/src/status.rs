@@ -57,10 +57,12 @@ pub fn conditions(old: &[Condition], facts: Vec<Fact>, generation: Option<i64>, 
                 Some(false) => "False",
                 None => "Unknown",
             };
+
             let before = old.iter().find(|condition| condition.type_ == fact.kind && condition.status == status);
             // Each generation has its own rollout.
             let before =
                 before.filter(|before| fact.kind != kinds::RECONCILING || before.observed_generation == generation);
+
             Condition {
                 type_: fact.kind.to_owned(),
                 status: status.to_owned(),

@@ -75,6 +75,7 @@ pub(super) async fn run(
     let (shards, shard_trigger) = setup.controller::<JitsiShard>();
     // A second controller for the shards manages the groups, whose pods change with the load.
     let (fleets, fleet_trigger) = setup.controller::<JitsiShard>();
+
     let watches = Watches {
         context,
         namespace,
@@ -83,10 +84,12 @@ pub(super) async fn run(
         shards: shard_trigger,
         fleets: fleet_trigger,
     };
+
     let polls = reconcile::changed_shards(context.clone()).for_each(|uids| {
         watches.shards.matching(|shard| shard.metadata.uid.as_ref().is_some_and(|uid| uids.contains(uid)));
         ready(())
     });
+
     let mut controllers = pin!(
         async {
             tokio::join!(
@@ -97,6 +100,7 @@ pub(super) async fn run(
         }
         .fuse()
     );
+
     // Leadership is observed here only. If each controller observed it, a short loss could stop just some of them.
     tokio::select! {
         biased;
@@ -107,6 +111,7 @@ pub(super) async fn run(
         () = watches.run() => {}
         () = polls => {}
     }
+
     let end = setup.stop(End::Stopped);
     if !controllers.is_terminated() && timeout(STOP_TIMEOUT, controllers).await.is_err() {
         tracing::warn!("aborting reconciles that did not finish in time");
@@ -117,6 +122,7 @@ pub(super) async fn run(
 /// Reconciles a shard and updates its metrics.
 async fn shard(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<Context>) -> Result<Action, Error> {
     let result = reconcile::reconcile_shard(object.clone(), context.clone()).await;
+
     let (namespace, name) = (object.meta().namespace.as_deref(), object.meta().name.as_deref());
     context.metrics.shard(namespace.unwrap_or_default(), name.unwrap_or_default(), shard_sample(&object));
     result
@@ -181,6 +187,7 @@ impl Setup<'_> {
         F: Future<Output = Result<Action, Error>> + Send + 'static,
     {
         let store = controller.store();
+
         // kube's graceful shutdown stops the watch, but keeps waiting for its first list, which then never arrives. No
         // reconcile runs before that list, so such a controller can be dropped.
         let never_listed = async {
@@ -189,6 +196,7 @@ impl Setup<'_> {
                 std::future::pending::<()>().await;
             }
         };
+
         let fresh_passes = Arc::new(Semaphore::new(MAX_FRESH_PASSES));
         let results = controller.run(
             |object, context| {
@@ -201,6 +209,7 @@ impl Setup<'_> {
             |object, error, context| context.retry(&failure_key::<T>(&object.meta().uid), error),
             self.context.clone(),
         );
+
         let watch_failures = self.context.metrics.watch_failures(T::NAME);
         let results = results.for_each(|result| {
             if matches!(&result, Err(controller::Error::QueueError(error)) if is_expired(error)) {
@@ -212,6 +221,7 @@ impl Setup<'_> {
             log_result(T::NAME, result);
             ready(())
         });
+
         let reason = tokio::select! {
             () = results => "the controller's stream ended".to_owned(),
             () = never_listed => format!("{} could not be listed within {FIRST_LIST_TIMEOUT:?}", K::plural(&())),
@@ -234,6 +244,7 @@ impl Kind for Fleet {
 fn shard_sample(object: &DeserializeGuard<JitsiShard>) -> Option<ShardSample> {
     let shard = object.0.as_ref().ok()?;
     let status = shard.status.clone().unwrap_or_default();
+
     // The final deletion triggers no reconcile, so the shard is removed from the metrics beforehand.
     let disappearing = shard.metadata.deletion_timestamp.is_some() && status.phase != Some(Phase::Draining);
     (!disappearing).then(|| ShardSample {
@@ -258,6 +269,7 @@ async fn timed<K: Kind, F: Future<Output = Result<Action, Error>> + Send + 'stat
     let result = isolated(work).await;
     let failure = result.as_ref().err().map(Error::label);
     context.metrics.reconciled(K::NAME, start.elapsed(), failure);
+
     if let Err(Error::Apply(error)) = &result
         && let Some(message) = error.refusal()
     {
@@ -265,6 +277,7 @@ async fn timed<K: Kind, F: Future<Output = Result<Action, Error>> + Send + 'stat
         let note = Note::warning("Refused", format!("{message}. Retrying."));
         context.events.publish(&about, &[note]).await;
     }
+
     context.count(failure_key::<K>(&about.uid), result.is_err());
     result
 }

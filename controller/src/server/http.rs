@@ -58,6 +58,7 @@ pub(super) async fn serve_routes(
         work.abort();
         page_updater.end();
     };
+
     Server::new("health", LIMITS, router).serve(listener, shutdown).await;
 }
 
@@ -72,6 +73,7 @@ pub(super) async fn healthy(State(supervisor): State<Supervisor>) -> Result<&'st
 async fn ready(State((source, supervisor)): State<(page::Source, Supervisor)>) -> Result<String, (StatusCode, String)> {
     healthy(State(supervisor)).await?;
     source.in_sync().map_err(|why| (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")))?;
+
     Ok(match source.leadership.state() {
         lease::State::Leading { .. } => "leading\n".to_owned(),
         lease::State::Following { holder: Some(holder) } => format!("following {holder}\n"),

@@ -42,6 +42,7 @@ pub(crate) async fn run(
     let listener = common::net::listen(listen).with_context(|| format!("failed to listen on {listen}"))?;
     let rest_listener = common::net::listen(rest_listen)
         .with_context(|| format!("failed to listen on {rest_listen} for the REST API"))?;
+
     rest::auth::announce(&guard);
     if sidecars.locks_out_operators(&guard, groups.now()) {
         tracing::warn!("--asap-pub-key-file has only keys of --sidecar-key-file, so operators get 403; use two keys");
@@ -55,6 +56,7 @@ pub(crate) async fn run(
         initial_wait = ?groups.settings.timeouts.initial_wait,
         "managing machines"
     );
+
     let supervisor = Supervisor::default();
     let [stop_control, stop_serving] = [false; 2].map(watch::Sender::new);
     let shutting_down = Arc::new(AtomicBool::new(false));
@@ -66,9 +68,11 @@ pub(crate) async fn run(
         .route("/readyz", get(http::healthy).with_state(for_readiness))
         .route("/metrics", get(move || std::future::ready(http::metrics_response(for_metrics.metrics_text()))))
         .merge(machines::bridges::routes(Arc::new(move || for_bridges.bridges())));
+
     let page = page::start_for_machines(name, groups.clone());
     let health = http::serve_routes(listener, routes, page, supervisor.clone(), signalled(stop_serving.subscribe()));
     let health = supervisor.spawn("health and metrics server", health);
+
     let api = machines::rest::routes(groups.clone(), guard, sidecars, shutting_down.clone());
     let api =
         supervisor.spawn("REST server", rest::serve::serve(rest_listener, api, signalled(stop_serving.subscribe())));
@@ -78,11 +82,13 @@ pub(crate) async fn run(
         () = shutdown => tracing::info!("shutting down: waiting for calls to the clouds"),
         () = supervisor.failed() => {}
     }
+
     supervisor.stop();
     shutting_down.store(true, Relaxed);
     stop_control.send_replace(true);
     let _ = control.await;
     stop_serving.send_replace(true);
     let _ = tokio::join!(api, health);
+
     supervisor.failure().map_or(Ok(()), |reason| Err(anyhow::Error::msg(reason)))
 }

@@ -31,6 +31,7 @@ pub(super) async fn load(
 ) -> JoinHandle<()> {
     let api: Api<Secret> = Api::namespaced(client.clone(), namespace);
     let (loaded, on_loaded) = oneshot::channel();
+
     let task = supervisor.spawn("webhook key", async move {
         webhook.set_key(&retry_key(&api, &name).await);
         if loaded.send(()).is_err() {
@@ -39,6 +40,7 @@ pub(super) async fn load(
         // The supervisor treats a task that ends as a failure.
         std::future::pending::<()>().await;
     });
+
     let _ = tokio::time::timeout(START_TIMEOUT, on_loaded).await;
     task
 }
@@ -50,6 +52,7 @@ async fn retry_key(api: &Api<Secret>, name: &str) -> Vec<u8> {
             Ok(None) => format!("the Secret has no '{KEY}' of at least 16 bytes"),
             Err(error) => error.to_string(),
         };
+
         tracing::warn!(
             error,
             secret = name,
@@ -64,6 +67,7 @@ async fn key(api: &Api<Secret>, name: &str) -> Result<Option<Vec<u8>>, crate::ap
     if let Some(existing) = read("get the webhook Secret", api.get_opt(name)).await? {
         return Ok(of(existing).filter(|key| key.len() >= 16));
     }
+
     let key: Vec<u8> = crate::random::generator().random::<[u8; 32]>().to_vec();
     let labels = [("app.kubernetes.io/name", "roompin"), ("app.kubernetes.io/component", "controller")];
     let secret = Secret {
@@ -75,6 +79,7 @@ async fn key(api: &Api<Secret>, name: &str) -> Result<Option<Vec<u8>>, crate::ap
         data: Some([(KEY.to_owned(), ByteString(key.clone()))].into()),
         ..Secret::default()
     };
+
     match read("create the webhook Secret", api.create(&PostParams::default(), &secret)).await {
         Ok(_) => Ok(Some(key)),
         // Another replica created the Secret first.

@@ -40,6 +40,7 @@ impl Supervisor {
         tokio::spawn(async move {
             let polled = Arc::new(AtomicBool::new(false));
             let heartbeat = heartbeat(polled.clone());
+
             // A `JoinSet` aborts the task when the caller aborts the returned handle.
             let mut running = JoinSet::new();
             running.spawn(async {
@@ -48,6 +49,7 @@ impl Supervisor {
                     never = heartbeat => match never {},
                 }
             });
+
             let outcome = tokio::select! {
                 result = running.join_next() => match result {
                     Some(Err(error)) => format!("failed: {error}"),

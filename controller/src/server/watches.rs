@@ -76,12 +76,14 @@ impl Watches<'_> {
     /// Keeps the cache up to date. Never completes.
     pub(super) async fn run(&self) {
         let client = &self.context.client;
+
         let managed = watcher::Config::default().labels(&build::controller_selector());
         let owned = apply::owned_kinds(build::Kinds { pod_monitor: true, http_route: true });
         let owned = owned.iter().filter(|gvk| !matches!(&*gvk.kind, "ConfigMap" | "Secret")).map(ApiResource::from_gvk);
         let owned = owned.chain([ApiResource::erase::<Pod>(&())]).map(|resource| (resource, managed.clone()));
         let others =
             [ApiResource::erase::<Jitsi>(&()), ApiResource::erase::<JitsiShard>(&()), ApiResource::erase::<Node>(&())];
+
         let complete =
             owned.chain(others.map(|resource| (resource, watcher::Config::default()))).map(|(resource, config)| {
                 let api = match self.namespace.filter(|_| resource.kind != "Node") {
@@ -91,6 +93,7 @@ impl Watches<'_> {
                 self.watch(api, config, move |object| content(object, &resource)).boxed()
             });
         let mut all: Vec<_> = complete.collect();
+
         // A spec can name any Secret or ConfigMap, but other applications' data must not be transferred or stored.
         all.push(
             self.watch(scoped::<PartialObjectMeta<Secret>>(client, self.namespace), watcher::Config::default(), |_| {
@@ -106,6 +109,7 @@ impl Watches<'_> {
             )
             .boxed(),
         );
+
         join_all(all).await;
     }
 
@@ -115,12 +119,14 @@ impl Watches<'_> {
     {
         let (resource, (mut delay, longest_delay)) = (plural(&api), RETRY_BACKOFF);
         let failures = self.context.metrics.watch_failures(if resource == "pods" { "Fleet" } else { "JitsiShard" });
+
         loop {
             let started = Instant::now();
             let result = self.cache.watch(&api, config.clone(), &content, |meta| self.changed(resource, meta)).await;
             if started.elapsed() > longest_delay {
                 delay = RETRY_BACKOFF.0;
             }
+
             match result {
                 Err(watcher::Error::InitialListFailed(kube::Error::Api(status)))
                     if matches!(status.code, 403 | 404)
@@ -135,6 +141,7 @@ impl Watches<'_> {
                 }
                 Ok(()) => {}
             }
+
             tokio::time::sleep(delay).await;
             delay = (2 * delay).min(longest_delay);
         }
@@ -142,6 +149,7 @@ impl Watches<'_> {
 
     fn changed(&self, resource: &str, meta: &ObjectMeta) {
         let (jitsi, shard) = (owner(meta, "Jitsi", JITSI_LABEL), owner(meta, "JitsiShard", SHARD_LABEL));
+
         match resource {
             "jitsis" => self.jitsis.named(meta.name.as_ref(), meta),
             "jitsishards" => {
@@ -155,6 +163,7 @@ impl Watches<'_> {
                 self.shards.named(shard, meta);
             }
         }
+
         // A generated object that a spec names is released from its owner.
         if matches!(resource, "secrets" | "configmaps") && (shard.is_none() || ownership::is_orphan(meta)) {
             let name = meta.name.as_deref().unwrap_or_default();

@@ -39,6 +39,7 @@ impl Repeats {
             counts.retain(|_, count| *count > 0);
             counts.iter_mut().map(|(line, count)| (line.clone(), std::mem::take(count))).collect()
         };
+
         for ((level, line), count) in repeated {
             if level == Level::ERROR {
                 tracing::error!(count, "repeated: {line}");
@@ -62,6 +63,7 @@ impl<S: Subscriber> Layer<S> for Repeats {
         if target == KUBE_REQUESTS {
             return false;
         }
+
         let mut line = String::new();
         event.record(&mut |field: &Field, value: &dyn Debug| {
             let _ = match field.name() {
@@ -69,12 +71,14 @@ impl<S: Subscriber> Layer<S> for Repeats {
                 name => write!(line, " {name}={value:?}"),
             };
         });
+
         let key = (level, line);
         let mut counts = self.counts();
         if let Some(count) = counts.get_mut(&key) {
             *count += 1;
             return false;
         }
+
         if counts.len() < MAX_LINES {
             counts.insert(key, 0);
         }

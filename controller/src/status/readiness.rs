@@ -67,6 +67,7 @@ impl Readiness<'_> {
             .iter()
             .filter(|fact| fact.kind == kinds::AVAILABLE)
             .map(|fact| Fact { kind: kinds::READY, ..fact.clone() });
+
         let mut facts: Vec<_> = match (self.rejection, &self.pending) {
             (Some(rejection), _) => rejection.facts(),
             (None, None) => ready.collect(),
@@ -80,6 +81,7 @@ impl Readiness<'_> {
                 } else {
                     (kinds::RECONCILING, "RollingOut")
                 };
+
                 let text = format!("Waiting for {pending}.");
                 let ready = ready.map(|fact| {
                     if fact.holds == Some(true) { Fact::new(kinds::READY, false, reason, &text) } else { fact }
@@ -87,6 +89,7 @@ impl Readiness<'_> {
                 ready.chain([Fact::new(kind, true, reason, &text)]).collect()
             }
         };
+
         facts.extend(others);
         super::conditions(old, facts, generation, now)
     }

@@ -11,6 +11,7 @@ use crate::{
 /// Rejects each field that names the controller's ServiceAccount.
 pub(super) fn check(spec: &impl Serialize, namespace: &str, defaults: &Defaults, problems: &mut Problems) {
     let Some((_, account)) = defaults.service_account.as_ref().filter(|(home, _)| home == namespace) else { return };
+
     let resource = json!({ "spec": spec });
     for section in components::ALL.iter().map(|one| one.descriptor().spec_path).chain(["spec"]) {
         for field in ["serviceAccountName", "podTemplate.spec.serviceAccountName"] {

@@ -15,11 +15,13 @@ const DEFAULT_CAPACITY: Load = Load { people: 1000, conferences: 500 };
 
 pub(super) fn autoscaling(spec: &AutoscalingSpec, problems: &mut Problems) -> Autoscaling {
     let (min, max, spares) = (spec.min_shards.unwrap_or(1), spec.max_shards, spec.spare_shards.unwrap_or(0));
+
     let mut scaling = spec.scaling.clone().unwrap_or_default();
     let up = *scaling.scale_up_threshold.get_or_insert(1.0);
     // The default scale-down threshold is high, so that scale-down depends mainly on whether the remaining shards can
     // carry the load.
     scaling.scale_down_threshold.get_or_insert(0.9 * up);
+
     problems.check(
         up > 0.0,
         &format!("{PATH}.scaling.scaleUpThreshold"),
@@ -32,6 +34,7 @@ pub(super) fn autoscaling(spec: &AutoscalingSpec, problems: &mut Problems) -> Au
     ] {
         problems.check(!is_set, &format!("{PATH}.scaling.{field}"), "does not apply to shards; remove it");
     }
+
     for period in scaling.scheduled_scaling.iter().flat_map(|schedule| &schedule.periods) {
         let options = &period.scaling_options;
         let numbers = [options.min_desired, options.max_desired, options.desired_count];
@@ -44,6 +47,7 @@ pub(super) fn autoscaling(spec: &AutoscalingSpec, problems: &mut Problems) -> Au
             ),
         );
     }
+
     let settings = GroupSettings {
         path: PATH,
         kind: GroupKind::Jvb,
@@ -53,6 +57,7 @@ pub(super) fn autoscaling(spec: &AutoscalingSpec, problems: &mut Problems) -> Au
         autoscale: true,
         scaling: Some(&scaling),
     };
+
     let or = |configured: Option<i32>, default| configured.map_or(default, |number| number.unsigned_abs().into());
     Autoscaling {
         rule: scaling::group(&settings, None, problems),

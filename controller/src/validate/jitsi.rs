@@ -31,6 +31,7 @@ pub fn jitsi(jitsi: &Jitsi, defaults: &Defaults, existing: Option<&Existing>) ->
     let mut problems = Problems::default();
     let spec = &jitsi.spec;
     let name = jitsi.name_any();
+
     problems.check(
         syntax::dns_label(&name, 40),
         "metadata.name",
@@ -46,10 +47,12 @@ pub fn jitsi(jitsi: &Jitsi, defaults: &Defaults, existing: Option<&Existing>) ->
             format!("'{region}' is not a valid region; use a label value such as 'europe' or 'eu-west-1'"),
         );
     }
+
     let (paused, graceful_upgrade, drain_deadline) = shard::reconcile_settings(&spec.conduct, &mut problems);
     let owner = Owner { kind: "Jitsi".to_owned(), name: name.clone(), uid: jitsi.uid().unwrap_or_default() };
     let namespace = jitsi.namespace().unwrap_or_else(|| "default".to_owned());
     account::check(spec, &namespace, defaults, &mut problems);
+
     let mut sample = shard::template(
         &SpecInput { spec: &spec.template, groups: &[], defaults, existing },
         ShardIdentity {
@@ -61,6 +64,7 @@ pub fn jitsi(jitsi: &Jitsi, defaults: &Defaults, existing: Option<&Existing>) ->
         &mut problems,
     );
     shard::node_settings(&spec.conduct, &mut sample, &mut problems);
+
     let regions = if spec.shard_regions.is_empty() {
         vec![spec.template.region.as_ref().map(ToString::to_string)]
     } else {
@@ -84,10 +88,12 @@ pub fn jitsi(jitsi: &Jitsi, defaults: &Defaults, existing: Option<&Existing>) ->
         owner,
         ..JitsiModel::default()
     };
+
     for component in components::ALL {
         component.validate_jitsi(spec, defaults, &mut model, &mut problems);
     }
     build::check_jitsi_pods(&model, &mut problems);
+
     model.warnings = problems.finish()?;
     Ok(model)
 }

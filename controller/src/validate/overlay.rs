@@ -35,6 +35,7 @@ pub(super) fn collect(spec: &impl Serialize, problems: &mut Problems) -> Overlay
     let resource = json!({ "spec": spec });
     let mut read = |path: String| {
         let value = lookup(&resource, &format!(".{path}"))?;
+
         let mut found = Problems::default();
         check(&path, value, &mut found);
         match found.finish() {
@@ -44,6 +45,7 @@ pub(super) fn collect(spec: &impl Serialize, problems: &mut Problems) -> Overlay
                 return None;
             }
         }
+
         let patch = value.as_object()?.clone();
         if let Err(error) = merged(&PodTemplateSpec::default(), &patch) {
             problems.add(path, format!("is not a pod template: {error}"));
@@ -51,6 +53,7 @@ pub(super) fn collect(spec: &impl Serialize, problems: &mut Problems) -> Overlay
         }
         Some(Overlay { path, patch })
     };
+
     let all_pods = read(ALL_PODS.to_owned());
     let descriptors = components::ALL.iter().map(|definition| definition.descriptor());
     let by_component =
@@ -69,6 +72,7 @@ fn items(list: &Value) -> &[Value] {
 
 fn check(path: &str, overlay: &Value, problems: &mut Problems) {
     schema::check(path, overlay, problems);
+
     for field in PROTECTED {
         let Some(value) = lookup(overlay, field) else { continue };
         problems.check(
@@ -78,10 +82,12 @@ fn check(path: &str, overlay: &Value, problems: &mut Problems) {
              instead",
         );
     }
+
     for (field, advice) in FORBIDDEN {
         problems.check(overlay["spec"].get(field).is_none(), &format!("{path}.spec.{field}"), advice);
     }
     check_metadata(path, &overlay["metadata"], problems);
+
     for container in items(&overlay["spec"]["containers"]) {
         let Some(name) = container["name"].as_str() else { continue };
         let container_path = format!("{path}.spec.containers[{name}]");
@@ -93,10 +99,12 @@ fn check(path: &str, overlay: &Value, problems: &mut Problems) {
             );
             problems.add(&container_path, advice);
         }
+
         for variable in items(&container["env"]) {
             let name = variable["name"].as_str().unwrap_or_default();
             variables::advise(&format!("{container_path}.env"), name, variable["value"].as_str(), problems);
         }
+
         let affects_media = |port: &Value| is_replacement(port) || port["protocol"] == "UDP";
         problems.check(
             name != Component::Jvb.as_str() || !items(&container["ports"]).iter().any(affects_media),
@@ -113,6 +121,7 @@ fn check_metadata(path: &str, metadata: &Value, problems: &mut Problems) {
             problems.add(path, "cannot be set; the metadata may have only 'labels' and 'annotations'");
             continue;
         }
+
         let entries = value.as_object().into_iter().flatten().filter(|(key, _)| *key != DIRECTIVE);
         let entries =
             entries.map(|(key, value)| (key.clone(), value.as_str().unwrap_or_default().to_owned())).collect();

@@ -32,6 +32,7 @@ pub fn dependencies(template: &ShardTemplate) -> Vec<Dependency> {
         let keys = unique_passwords(enabled().map(|component| component.descriptor()));
         dependency::secret("spec.existingSecret", name, &keys, dependency::UNSAFE_IN_SHELL)
     });
+
     passwords.into_iter().chain(enabled().flat_map(|component| component.dependencies(template))).collect()
 }
 
@@ -48,6 +49,7 @@ pub fn shard(shard: &JitsiShard, defaults: &Defaults, existing: Option<&Existing
         "metadata.name",
         "must be at most 44 characters from a-z, 0-9 and '-', starting with a letter, such as 'meet-0'",
     );
+
     let owner = Owner { kind: "JitsiShard".to_owned(), name: name.clone(), uid: shard.uid().unwrap_or_default() };
     let mut model = template(
         &SpecInput { spec: &shard.spec.template, groups: &shard.spec.groups, defaults, existing },
@@ -59,12 +61,14 @@ pub fn shard(shard: &JitsiShard, defaults: &Defaults, existing: Option<&Existing
         },
         &mut problems,
     );
+
     model.overlays.revisions.clone_from(&shard.spec.reference_revisions);
     model.drain = shard.spec.drain;
     model.retire = shard.spec.retire;
     (model.paused, model.graceful_upgrade, model.drain_deadline) =
         reconcile_settings(&shard.spec.conduct, &mut problems);
     node_settings(&shard.spec.conduct, &mut model, &mut problems);
+
     model.warnings = problems.finish()?;
     Ok(model)
 }
@@ -113,12 +117,14 @@ pub(super) fn template(input: &SpecInput<'_>, identity: ShardIdentity, problems:
             "must be a valid label value, such as 'europe' or 'eu-west-1'",
         );
     }
+
     let timezone = spec.timezone.clone().unwrap_or_else(|| "UTC".to_owned());
     problems.check(
         !timezone.is_empty() && timezone.chars().all(|c| c.is_ascii_alphanumeric() || "/_+-".contains(c)),
         "spec.timezone",
         "must be a time zone, such as 'Europe/Paris'",
     );
+
     variables::check(spec, problems);
     for (path, labels) in [("spec.monitorLabels", &spec.monitor_labels), ("spec.commonLabels", &spec.common_labels)] {
         pod::reject_reserved(path, labels, problems);
@@ -126,10 +132,12 @@ pub(super) fn template(input: &SpecInput<'_>, identity: ShardIdentity, problems:
             problems.add(path, format!("'{key}: {value}' is not a valid label; use the form 'release: prometheus'"));
         }
     }
+
     pod::reject_reserved("spec.commonAnnotations", &spec.common_annotations, problems);
     for key in spec.common_annotations.keys().filter(|key| !syntax::label(&key.to_lowercase(), "")) {
         problems.add("spec.commonAnnotations", format!("'{key}' is not a valid key; use the form 'example.org/team'"));
     }
+
     for network in spec.trusted_proxies.iter().filter(|text| !syntax::network(text)) {
         problems.add(
             "spec.trustedProxies",
@@ -170,12 +178,14 @@ pub(super) fn template(input: &SpecInput<'_>, identity: ShardIdentity, problems:
         jitsi: identity.jitsi,
         ..ShardModel::default()
     };
+
     for component in components::ALL {
         component.validate_shard(input, &mut model, problems);
     }
     components::prosody::login::check(input, &model, problems);
     problems.warnings.extend(components::prosody::with_shard_module(&components::wire(&model)).err());
     build::check_shard_pods(&model, problems);
+
     model
 }
 
@@ -203,6 +213,7 @@ fn peers(configured: &[NetworkPolicyPeer], default_labels: &[(&str, &str)]) -> V
     if !configured.is_empty() {
         return configured.to_vec();
     }
+
     let labels = default_labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     vec![NetworkPolicyPeer {
         namespace_selector: Some(LabelSelector::default()),

@@ -35,6 +35,7 @@ impl Node<'_> {
     fn check(mut self, value: &Value, problems: &mut Problems) {
         let reference = self.schema["$ref"].as_str().unwrap_or_default();
         self.schema = reference.strip_prefix('#').and_then(|pointer| SCHEMA.pointer(pointer)).unwrap_or(self.schema);
+
         let is_int32 = value.as_i64().is_some_and(|number| i32::try_from(number).is_ok());
         let (is_valid, expected) = match (self.schema["type"].as_str(), value) {
             (Some("object"), Value::Object(object)) => return self.check_object(object, problems),
@@ -52,6 +53,7 @@ impl Node<'_> {
             }
             _ => (is_int32 || value.is_string(), "a port's number or name"),
         };
+
         if !is_valid {
             problems.add(self.path, format!("must be {expected}"));
         }
@@ -66,12 +68,14 @@ impl Node<'_> {
                 problems.check(is_supported, &path, "is not supported; use '$patch: replace' or '$patch: delete'");
                 continue;
             }
+
             match self.schema["properties"].get(field).or_else(|| self.schema.get("additionalProperties")) {
                 None => problems.add(path, self.advice_for_unknown(field)),
                 Some(_) if is_deletion(value) => {}
                 Some(schema) => Node { path, field, schema, is_partial }.check(value, problems),
             }
         }
+
         let required = self.schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str);
         for field in required.filter(|field| !self.is_partial && object.get(*field).is_none_or(is_deletion)) {
             problems.add(format!("{}.{field}", self.path), "is required; add it");
@@ -102,6 +106,7 @@ impl Node<'_> {
                 );
                 continue;
             }
+
             match key {
                 Some(key) if item.is_object() && is_deletion(&item[key]) => {
                     problems.add(&path, format!("has no '{key}', which identifies the items of this list; add it"));
@@ -112,6 +117,7 @@ impl Node<'_> {
                 }
                 _ => {}
             }
+
             let is_partial = key.is_some();
             Node { path, field: self.field, schema: &self.schema["items"], is_partial }.check(item, problems);
         }
