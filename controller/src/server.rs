@@ -93,7 +93,8 @@ pub async fn run(
 /// Starts a runtime in which renewing the lease never waits behind reconciles. It stops when the sender is dropped.
 fn start_lease_thread() -> std::io::Result<(Handle, oneshot::Sender<()>)> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel());
+    let handle = runtime.handle().clone();
+    let (stop, stopped) = oneshot::channel();
 
     std::thread::Builder::new().name("lease".to_owned()).spawn(move || runtime.block_on(stopped))?;
     Ok((handle, stop))

@@ -60,13 +60,12 @@ fn start_machines(args: &Machines) -> ExitCode {
             sidecars: args.sidecars.access().map_err(usage)?,
         };
 
-        let (settings, clouds) = (args.settings().map_err(usage)?, args.clouds.clouds(&args.name).map_err(usage)?);
+        let settings = args.settings().map_err(usage)?;
+        let clouds = args.clouds.clouds(&args.name).map_err(usage)?;
         let metrics = MachineMetrics::new(args.rest.autoscaler_metrics, &Reason::ALL.map(Reason::label));
         let groups = Groups::open(settings, clouds, metrics, Box::new(jiff::Timestamp::now)).map_err(|error| {
-            (
-                if matches!(error, machines::Error::Invalid(_)) { EXIT_CONFIG } else { EXIT_UNAVAILABLE },
-                error.to_string(),
-            )
+            let code = if matches!(error, machines::Error::Invalid(_)) { EXIT_CONFIG } else { EXIT_UNAVAILABLE };
+            (code, error.to_string())
         })?;
 
         let served = until_signal(async |shutdown| server::machines::run(options, groups, shutdown).await);
@@ -146,10 +145,10 @@ fn defaults(run: &Run) -> Result<Defaults, String> {
 async fn serve(run: Run, guard: Guard, defaults: Defaults) -> anyhow::Result<()> {
     let config = Config::infer().await.context("found neither a kubeconfig nor a service account")?;
     let home = config.default_namespace.clone();
-    let given = run.namespace.or(run.old_namespace);
+    let given_namespace = run.namespace.or(run.old_namespace);
 
     let options = Options {
-        namespace: if run.all_namespaces { None } else { Some(given.unwrap_or_else(|| home.clone())) },
+        namespace: if run.all_namespaces { None } else { Some(given_namespace.unwrap_or_else(|| home.clone())) },
         webhook_url: run.recorders.url(run.pod_namespace.as_deref().unwrap_or(&home), run.rest.address().port()),
         lease_namespace: home,
         lease_name: run.lease_name,
@@ -167,7 +166,8 @@ async fn serve(run: Run, guard: Guard, defaults: Defaults) -> anyhow::Result<()>
 
 /// Runs a server with a future that completes at SIGTERM or SIGINT, and limits the duration of its shutdown.
 async fn until_signal(run: impl AsyncFnOnce(BoxFuture<'static, ()>) -> anyhow::Result<()>) -> anyhow::Result<()> {
-    let (mut term, mut int) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let mut term = signal(SignalKind::terminate())?;
+    let mut int = signal(SignalKind::interrupt())?;
 
     let (shutdown_tx, shutdown_rx) = tokio::sync::watch::channel(false);
     let signals = async move {

@@ -123,8 +123,9 @@ pub(super) async fn run(
 async fn shard(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<Context>) -> Result<Action, Error> {
     let result = reconcile::reconcile_shard(object.clone(), context.clone()).await;
 
-    let (namespace, name) = (object.meta().namespace.as_deref(), object.meta().name.as_deref());
-    context.metrics.shard(namespace.unwrap_or_default(), name.unwrap_or_default(), shard_sample(&object));
+    let namespace = object.meta().namespace.as_deref().unwrap_or_default();
+    let name = object.meta().name.as_deref().unwrap_or_default();
+    context.metrics.shard(namespace, name, shard_sample(&object));
     result
 }
 

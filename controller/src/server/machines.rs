@@ -61,7 +61,9 @@ pub(crate) async fn run(
     let [stop_control, stop_serving] = [false; 2].map(watch::Sender::new);
     let shutting_down = Arc::new(AtomicBool::new(false));
 
-    let (for_metrics, for_bridges, for_readiness) = (groups.clone(), groups.clone(), supervisor.clone());
+    let for_metrics = groups.clone();
+    let for_bridges = groups.clone();
+    let for_readiness = supervisor.clone();
     // Sidecars must reach the process during the initial wait, and a damaged file affects only one group. Readiness
     // therefore equals liveness.
     let routes = Router::new()
@@ -74,8 +76,8 @@ pub(crate) async fn run(
     let health = supervisor.spawn("health and metrics server", health);
 
     let api = machines::rest::routes(groups.clone(), guard, sidecars, shutting_down.clone());
-    let api =
-        supervisor.spawn("REST server", rest::serve::serve(rest_listener, api, signalled(stop_serving.subscribe())));
+    let api = rest::serve::serve(rest_listener, api, signalled(stop_serving.subscribe()));
+    let api = supervisor.spawn("REST server", api);
     let control = supervisor.spawn("control loop", machines::run(groups, signalled(stop_control.subscribe())));
 
     tokio::select! {

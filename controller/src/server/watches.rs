@@ -95,20 +95,10 @@ impl Watches<'_> {
         let mut all: Vec<_> = complete.collect();
 
         // A spec can name any Secret or ConfigMap, but other applications' data must not be transferred or stored.
-        all.push(
-            self.watch(scoped::<PartialObjectMeta<Secret>>(client, self.namespace), watcher::Config::default(), |_| {
-                None
-            })
-            .boxed(),
-        );
-        all.push(
-            self.watch(
-                scoped::<PartialObjectMeta<ConfigMap>>(client, self.namespace),
-                watcher::Config::default(),
-                |_| None,
-            )
-            .boxed(),
-        );
+        let secrets = scoped::<PartialObjectMeta<Secret>>(client, self.namespace);
+        all.push(self.watch(secrets, watcher::Config::default(), |_| None).boxed());
+        let config_maps = scoped::<PartialObjectMeta<ConfigMap>>(client, self.namespace);
+        all.push(self.watch(config_maps, watcher::Config::default(), |_| None).boxed());
 
         join_all(all).await;
     }
@@ -117,7 +107,8 @@ impl Watches<'_> {
     where
         K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
     {
-        let (resource, (mut delay, longest_delay)) = (plural(&api), RETRY_BACKOFF);
+        let resource = plural(&api);
+        let (mut delay, longest_delay) = RETRY_BACKOFF;
         let failures = self.context.metrics.watch_failures(if resource == "pods" { "Fleet" } else { "JitsiShard" });
 
         loop {
@@ -148,7 +139,8 @@ impl Watches<'_> {
     }
 
     fn changed(&self, resource: &str, meta: &ObjectMeta) {
-        let (jitsi, shard) = (owner(meta, "Jitsi", JITSI_LABEL), owner(meta, "JitsiShard", SHARD_LABEL));
+        let jitsi = owner(meta, "Jitsi", JITSI_LABEL);
+        let shard = owner(meta, "JitsiShard", SHARD_LABEL);
 
         match resource {
             "jitsis" => self.jitsis.named(meta.name.as_ref(), meta),
@@ -165,7 +157,9 @@ impl Watches<'_> {
         }
 
         // A generated object that a spec names is released from its owner.
-        if matches!(resource, "secrets" | "configmaps") && (shard.is_none() || ownership::is_orphan(meta)) {
+        let may_be_referenced =
+            matches!(resource, "secrets" | "configmaps") && (shard.is_none() || ownership::is_orphan(meta));
+        if may_be_referenced {
             let name = meta.name.as_deref().unwrap_or_default();
             self.jitsis.matching(|one| one.metadata.namespace == meta.namespace && mentions(&json!(one.spec), name));
             self.shards.matching(|one| one.metadata.namespace == meta.namespace && refers_to(one, name));

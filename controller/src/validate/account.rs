@@ -16,8 +16,9 @@ pub(super) fn check(spec: &impl Serialize, namespace: &str, defaults: &Defaults,
     for section in components::ALL.iter().map(|one| one.descriptor().spec_path).chain(["spec"]) {
         for field in ["serviceAccountName", "podTemplate.spec.serviceAccountName"] {
             let path = format!("{section}.{field}");
+            let value = resource.pointer(&format!("/{}", path.replace('.', "/")));
             problems.check(
-                resource.pointer(&format!("/{}", path.replace('.', "/"))).is_none_or(|name| name != account),
+                value.is_none_or(|name| name != account),
                 &path,
                 "is the controller's own ServiceAccount, which can read every Secret; create another one",
             );

@@ -14,7 +14,9 @@ const PATH: &str = "spec.autoscaling";
 const DEFAULT_CAPACITY: Load = Load { people: 1000, conferences: 500 };
 
 pub(super) fn autoscaling(spec: &AutoscalingSpec, problems: &mut Problems) -> Autoscaling {
-    let (min, max, spares) = (spec.min_shards.unwrap_or(1), spec.max_shards, spec.spare_shards.unwrap_or(0));
+    let min = spec.min_shards.unwrap_or(1);
+    let max = spec.max_shards;
+    let spares = spec.spare_shards.unwrap_or(0);
 
     let mut scaling = spec.scaling.clone().unwrap_or_default();
     let up = *scaling.scale_up_threshold.get_or_insert(1.0);

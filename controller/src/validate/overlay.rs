@@ -75,8 +75,10 @@ fn check(path: &str, overlay: &Value, problems: &mut Problems) {
 
     for field in PROTECTED {
         let Some(value) = lookup(overlay, field) else { continue };
+        let keeps_contents =
+            !is_deletion(value) && !is_replacement(value) && items(value).iter().all(|item| item[DIRECTIVE].is_null());
         problems.check(
-            !is_deletion(value) && !is_replacement(value) && items(value).iter().all(|item| item[DIRECTIVE].is_null()),
+            keeps_contents,
             &format!("{path}{field}"),
             "has contents that the controller needs, so they cannot be deleted or replaced; change single fields \
              instead",
@@ -106,8 +108,10 @@ fn check(path: &str, overlay: &Value, problems: &mut Problems) {
         }
 
         let affects_media = |port: &Value| is_replacement(port) || port["protocol"] == "UDP";
+        let changes_media_port =
+            name == Component::Jvb.as_str() && items(&container["ports"]).iter().any(affects_media);
         problems.check(
-            name != Component::Jvb.as_str() || !items(&container["ports"]).iter().any(affects_media),
+            !changes_media_port,
             &format!("{container_path}.ports"),
             "the controller chooses the UDP port of each bridge; use 'jvb.ports' and 'jvb.exposure'",
         );

@@ -119,11 +119,9 @@ pub(super) fn template(input: &SpecInput<'_>, identity: ShardIdentity, problems:
     }
 
     let timezone = spec.timezone.clone().unwrap_or_else(|| "UTC".to_owned());
-    problems.check(
-        !timezone.is_empty() && timezone.chars().all(|c| c.is_ascii_alphanumeric() || "/_+-".contains(c)),
-        "spec.timezone",
-        "must be a time zone, such as 'Europe/Paris'",
-    );
+    let is_valid_timezone =
+        !timezone.is_empty() && timezone.chars().all(|c| c.is_ascii_alphanumeric() || "/_+-".contains(c));
+    problems.check(is_valid_timezone, "spec.timezone", "must be a time zone, such as 'Europe/Paris'");
 
     variables::check(spec, problems);
     for (path, labels) in [("spec.monitorLabels", &spec.monitor_labels), ("spec.commonLabels", &spec.common_labels)] {
