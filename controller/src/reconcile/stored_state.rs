@@ -113,7 +113,8 @@ impl StoredState {
                 // Missing data does not count as a change, because new pods could not start without it.
                 if let Some(current) = current.filter(|current| current != known) {
                     pass::require_fresh().await;
-                    (*known, *revision) = (current, revision.saturating_add(1));
+                    *known = current;
+                    *revision = revision.saturating_add(1);
                     tracing::info!(namespace, %reference, "a referenced object has changed");
                 }
             }
