@@ -1,5 +1,6 @@
 //! Code that the proxy and the controller share.
 
+pub mod atomic_file;
 pub mod http_server;
 pub mod log_filter;
 pub mod metrics;

@@ -29,7 +29,6 @@ use tokio::{
     time::{Instant, MissedTickBehavior},
 };
 
-use self::file::Staged;
 pub use self::{
     file::LoadError,
     format::{Decoder, Encoder, FormatError, Header, Sealing, VERSION},
@@ -218,7 +217,7 @@ impl SnapshotWriter {
         let (staged, scanned) = std::thread::scope(|threads| {
             let scan = threads.spawn(|| scan::scan(&self.router, self.fingerprint, now, to_wall, sender));
             // This call returns when the scan has finished. If the write fails, dropping the receiver stops the scan.
-            let staged = Staged::write(&self.path, chunks);
+            let staged = file::stage(&self.path, chunks);
             (staged, scan.join().unwrap_or_else(|_| Err(io::Error::other("the pin table scan panicked"))))
         });
 

@@ -11,11 +11,12 @@ use std::{
     collections::BTreeMap,
     fmt::Write as _,
     fs::{self, DirBuilder, File, OpenOptions, TryLockError},
-    io::{self, Read, Write},
+    io::{self, Read},
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
 
+use common::atomic_file;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
@@ -108,9 +109,8 @@ impl Store {
             }
             create_directory(&staging)?;
             for group in groups {
-                write_file(&staging.join(file_name(&group.definition.name)), group)?;
+                self.write_file(&staging.join(file_name(&group.definition.name)), group)?;
             }
-            sync_directory(&staging)?;
 
             // A rename replaces only an empty directory, so keep files such as backups under another name.
             if fs::read_dir(&directory)?.next().is_some() {
@@ -118,7 +118,7 @@ impl Store {
                 fs::rename(&directory, unused.unwrap_or_default())?;
             }
             fs::rename(&staging, &directory)?;
-            sync_directory(&self.root)
+            atomic_file::sync_directory(&self.root)
         };
 
         import().map_err(|error| format!("cannot write {}: {error}", directory.display()))
@@ -159,11 +159,14 @@ impl Store {
 
     /// Replaces a file atomically. The caller must prevent concurrent calls.
     fn replace(&self, path: &Path, content: &impl Serialize) -> Result<(), String> {
-        let temporary = self.root.join("tmp/file");
-        let replaced = write_file(&temporary, content)
-            .and_then(|()| fs::rename(&temporary, path))
-            .and_then(|()| sync_directory(path.parent().unwrap_or(&self.root)));
-        replaced.map_err(|error| format!("cannot write {}: {error}", path.display()))
+        self.write_file(path, content).map_err(|error| format!("cannot write {}: {error}", path.display()))
+    }
+
+    fn write_file(&self, path: &Path, content: &impl Serialize) -> io::Result<()> {
+        let mut bytes = serde_json::to_vec_pretty(content)?;
+        bytes.push(b'\n');
+
+        atomic_file::replace(path, self.root.join("tmp/file"), &bytes)
     }
 }
 
@@ -226,21 +229,8 @@ fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     Ok(value)
 }
 
-fn write_file(path: &Path, content: &impl Serialize) -> io::Result<()> {
-    let mut bytes = serde_json::to_vec_pretty(content)?;
-    bytes.push(b'\n');
-
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
-    file.write_all(&bytes)?;
-    file.sync_all()
-}
-
 fn create_directory(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
-}
-
-fn sync_directory(path: &Path) -> io::Result<()> {
-    File::open(path)?.sync_all()
 }
 
 #[cfg(test)]

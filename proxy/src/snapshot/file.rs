@@ -1,78 +1,35 @@
 //! Snapshot file handling: atomic replacement, verification, and setting corrupt files aside.
 
 use std::{
-    fs::{self, File, OpenOptions},
+    fs::{self, File},
     io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write},
-    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
 };
 
+use common::atomic_file::{self, Staged};
 use router_core::time::Timestamp;
 
 use super::format::{Decoder, FormatError, Header, Sealing, max_len};
 
 const BUFFER: usize = 64 * 1024;
 
-/// A snapshot in a temporary file that has not replaced the previous snapshot yet.
-pub(super) struct Staged {
-    temporary: PathBuf,
-    path: PathBuf,
-}
-
-impl Staged {
-    /// Writes the chunks and their checksum to `<path>.tmp` and syncs the file. A leftover file from a killed process
-    /// is overwritten, so two processes must not share a path.
-    pub(super) fn write(path: &Path, chunks: impl IntoIterator<Item = Vec<u8>>) -> io::Result<(Self, u64)> {
-        Self::write_with(path, |file| write_and_sync(file, chunks))
-    }
-
-    fn write_with<T>(path: &Path, write: impl FnOnce(File) -> io::Result<T>) -> io::Result<(Self, T)> {
-        let staged = Self { temporary: with_suffix(path, "tmp"), path: path.into() };
-        let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&staged.temporary)?;
-
-        match write(file) {
-            Ok(written) => Ok((staged, written)),
-            Err(error) => {
-                staged.abandon();
-                Err(error)
-            }
+/// Writes the chunks and their checksum to `<path>.tmp`. Also returns the size of that file.
+pub(super) fn stage(path: &Path, chunks: impl IntoIterator<Item = Vec<u8>>) -> io::Result<(Staged, u64)> {
+    Staged::write(path, with_suffix(path, "tmp"), |file| {
+        let mut to = Sealing::new(BufWriter::with_capacity(BUFFER, file));
+        for chunk in chunks {
+            to.write_all(&chunk)?;
         }
-    }
 
-    /// Deletes the temporary file to free its space, since the disk may be full.
-    pub(super) fn abandon(self) {
-        drop(fs::remove_file(&self.temporary));
-    }
-
-    /// Atomically replaces the previous snapshot, so that readers see either the old or the new file in full.
-    pub(super) fn commit(self) -> io::Result<()> {
-        fs::rename(&self.temporary, &self.path)?;
-        sync_directory(&self.path)
-    }
+        let (mut writer, bytes) = to.seal()?;
+        writer.flush()?;
+        Ok(bytes)
+    })
 }
 
 /// Atomically and durably replaces the file at `path` with `content`.
 pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
-    let (staged, ()) = Staged::write_with(path, |mut file| file.write_all(content).and_then(|()| file.sync_all()))?;
-    staged.commit()
-}
-
-fn write_and_sync(file: File, chunks: impl IntoIterator<Item = Vec<u8>>) -> io::Result<u64> {
-    let mut to = Sealing::new(BufWriter::with_capacity(BUFFER, file));
-    for chunk in chunks {
-        to.write_all(&chunk)?;
-    }
-
-    let (mut writer, bytes) = to.seal()?;
-    writer.flush()?;
-    writer.get_ref().sync_all()?;
-    Ok(bytes)
-}
-
-/// Syncs the file's directory, so that a rename survives a power failure.
-fn sync_directory(path: &Path) -> io::Result<()> {
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
+    atomic_file::replace(path, with_suffix(path, "tmp"), content)
 }
 
 pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {

@@ -13,7 +13,7 @@ use router_core::{
 use tempfile::TempDir;
 use testkit::repository::{read, released};
 
-use super::{file::Staged, *};
+use super::*;
 use crate::{
     config::{Config, secret},
     events::Events,
@@ -227,7 +227,7 @@ fn kill_before_rename_keeps_old_snapshot() {
     let write = |key: u128| {
         let mut bytes = encode(KeyHasher::default().fingerprint(), &[(RoomKey(key), pin("a"))]);
         bytes.truncate(bytes.len() - 32);
-        Staged::write(&fixture.path(), [bytes])
+        file::stage(&fixture.path(), [bytes])
     };
     let (old, bytes) = write(1).unwrap();
     old.commit().unwrap();

@@ -1,0 +1,68 @@
+//! Replaces files atomically and durably. Only their owner may read them. All functions block.
+
+use std::{
+    fs::{self, File},
+    io::{self, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+};
+
+/// The new content of a file, in a temporary file that has not replaced it yet.
+#[derive(Debug)]
+pub struct Staged {
+    temporary: PathBuf,
+    path: PathBuf,
+}
+
+impl Staged {
+    /// Lets `write` fill `temporary`, and syncs that file. A leftover file from a killed process is overwritten, so two
+    /// writers must not share it.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be written.
+    pub fn write<T>(path: &Path, temporary: PathBuf, write: impl FnOnce(&File) -> io::Result<T>) -> io::Result<(Self, T)> {
+        let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
+        let staged = Self { temporary, path: path.into() };
+
+        match write(&file).and_then(|written| file.sync_all().map(|()| written)) {
+            Ok(written) => Ok((staged, written)),
+            Err(error) => {
+                staged.abandon();
+                Err(error)
+            }
+        }
+    }
+
+    /// Deletes the temporary file to free its space, since the disk may be full.
+    pub fn abandon(self) {
+        drop(fs::remove_file(&self.temporary));
+    }
+
+    /// Replaces the file, so that readers see either the old or the new content in full.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be renamed, or its directory cannot be synced.
+    pub fn commit(self) -> io::Result<()> {
+        fs::rename(&self.temporary, &self.path)?;
+
+        let parent = self.path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        sync_directory(parent.unwrap_or(Path::new(".")))
+    }
+}
+
+/// Replaces the file at `path` with `content`. `temporary` must be on the same file system.
+///
+/// # Errors
+/// Fails if the file cannot be written.
+pub fn replace(path: &Path, temporary: PathBuf, content: &[u8]) -> io::Result<()> {
+    let (staged, ()) = Staged::write(path, temporary, |mut file| file.write_all(content))?;
+    staged.commit()
+}
+
+/// Syncs a directory, so that a rename in it survives a power failure.
+///
+/// # Errors
+/// Fails if the directory cannot be opened or synced.
+pub fn sync_directory(path: &Path) -> io::Result<()> {
+    File::open(path)?.sync_all()
+}
