@@ -227,6 +227,16 @@ pub(crate) async fn write_report<T>(
     result
 }
 
+/// Sends a command to a pod, with the same guards as [`write()`]. Returns the pod's response.
+pub(crate) async fn command_pod<T>(
+    leadership: &Leadership,
+    what: &str,
+    request: impl Future<Output = T>,
+) -> Result<T, Error> {
+    pass::require_fresh().await;
+    leadership.write(TIMEOUT, request).await.map_err(|source| Error::Refused { what: what.to_owned(), source })
+}
+
 async fn send<T>(
     leadership: &Leadership,
     what: &str,

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     api::{GroupKind, JITSI_LABEL, SERVES, SHARD_LABEL, STATE_LABEL},
-    apply::{self, MANAGER, TIMEOUT, creating, patching, read, write},
+    apply::{self, MANAGER, creating, patching, read, write},
     audit::{self, Entry},
     build::{self, InstanceSettings},
     kube_client::pass,
@@ -175,9 +175,8 @@ pub(super) async fn move_participants(ctx: &GroupContext<'_>, pod: &Pod) -> Resu
 
     for ip in ips {
         let request = ctx.context.media.move_all(&ip, &address);
-        let response = ctx.context.leadership.write(TIMEOUT, request).await;
         let what = format!("move participants off {name}");
-        match response.map_err(|source| apply::Error::Refused { what, source })? {
+        match apply::command_pod(&ctx.context.leadership, &what, request).await? {
             Ok(number) => tracing::info!(pod = name, number, "moving participants off the bridge"),
             Err(why) => {
                 let note =
@@ -268,8 +267,7 @@ impl PlanExecutor<'_> {
 
         tracing::info!(pod = name, what, "sending command to pod");
         let what = format!("send {what} command to {name}");
-        let response = self.ctx.context.leadership.write(TIMEOUT, request).await;
-        let response = response.map_err(|source| apply::Error::Refused { what: what.clone(), source })?;
+        let response = apply::command_pod(&self.ctx.context.leadership, &what, request).await?;
         response.map_err(|why| Error::Untold { pod: name.to_owned(), why })
     }
 

@@ -8,8 +8,7 @@ use serde_json::json;
 use super::context::GroupContext;
 use crate::{
     api::DRAIN_SINCE,
-    apply::{self, TIMEOUT},
-    kube_client::pass,
+    apply,
     observe::PodView,
     plan::{Note, cordon::node_deadline},
     reconcile::{disruption, error::Error, nodes::NodeState},
@@ -54,10 +53,9 @@ async fn set_draining(ctx: &GroupContext<'_>, pod: PodView<'_>, node: &NodeState
         is_empty = report.is_idle() && report.drain == Some(true);
 
         if report.drain != Some(drain) {
-            pass::require_fresh().await;
             let what = format!("set the drain mode of {name}");
-            let response = context.leadership.write(TIMEOUT, context.media.drain(ip, drain)).await;
-            response.map_err(|source| apply::Error::Refused { what, source })?.map_err(failed)?;
+            let request = context.media.drain(ip, drain);
+            apply::command_pod(&context.leadership, &what, request).await?.map_err(failed)?;
         } else if drain && may_move && !is_empty && is_overdue(ctx, pod, node) {
             super::act::move_participants(ctx, pod.0).await?;
         }

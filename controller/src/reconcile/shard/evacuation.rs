@@ -6,7 +6,7 @@ use kube::{Api, Resource, ResourceExt};
 use super::reconciler::ShardReconciler;
 use crate::{
     api::JITSI_LABEL,
-    apply::{Error, TIMEOUT, read},
+    apply::{Error, command_pod, read},
     kube_client::pass,
     observe::{self, OwnerState, PodView},
     plan::Note,
@@ -34,9 +34,9 @@ impl ShardReconciler<'_> {
         for ip in proxies.iter().filter(|pod| PodView(pod).is_ready()).filter_map(|pod| PodView(pod).assigned_address())
         {
             let request = self.context.media.evacuate(ip, token.trim(), &shard, rate);
-            let response = self.context.leadership.write(TIMEOUT, request).await;
+            let response = command_pod(&self.context.leadership, &format!("evacuate {shard}"), request).await?;
 
-            match response.map_err(|source| Error::Refused { what: format!("evacuate {shard}"), source })? {
+            match response {
                 Ok(true) => return Ok(true),
                 Ok(false) => {
                     self.report_failed_evacuation("the proxy refused the request").await;
