@@ -209,7 +209,7 @@ pub async fn write<T>(
     what: &str,
     write: impl Future<Output = kube::Result<T>>,
 ) -> Result<T, Error> {
-    pass::require_fresh().await;
+    pass::restart_if_cached().await;
     send(leadership, what, write).await
 }
 
@@ -222,7 +222,7 @@ pub(crate) async fn write_report<T>(
 ) -> Result<T, Error> {
     let result = send(leadership, what, write).await;
     if result.as_ref().is_err_and(Error::is_gone) {
-        pass::require_fresh().await;
+        pass::restart_if_cached().await;
     }
     result
 }
@@ -233,7 +233,7 @@ pub(crate) async fn command_pod<T>(
     what: &str,
     request: impl Future<Output = T>,
 ) -> Result<T, Error> {
-    pass::require_fresh().await;
+    pass::restart_if_cached().await;
     leadership.write(TIMEOUT, request).await.map_err(|source| Error::Refused { what: what.to_owned(), source })
 }
 

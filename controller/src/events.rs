@@ -30,7 +30,7 @@ impl Events {
     /// Logs the notes and publishes them as events of one object.
     pub async fn publish(&self, about: &ObjectReference, notes: &[Note]) {
         for note in notes {
-            pass::require_fresh().await;
+            pass::restart_if_cached().await;
 
             tracing::info!(
                 object = format!("{}/{}", about.kind.as_deref().unwrap_or(""), about.name.as_deref().unwrap_or("")),

@@ -85,7 +85,7 @@ pub(super) async fn check_names(client: &Client, live: &LiveObjects, desired: &[
         let api: Api<DynamicObject> =
             Api::namespaced_with(client.clone(), object.meta().namespace.as_deref().unwrap_or_default(), &resource);
 
-        pass::require_fresh().await;
+        pass::restart_if_cached().await;
         // The Role allows `list` for every kind, but not `get`.
         let params = ListParams::default().fields(&format!("metadata.name={}", object.name()));
         let found = read(&format!("list {}", resource.plural), api.list(&params)).await?;

@@ -25,7 +25,7 @@ fn cache() -> Option<Arc<WatchCache>> {
     PASS.try_with(|pass| pass.cache.clone()).ok()
 }
 
-/// Runs `reconcile` as a cached pass, and once more with a permit of `fresh_passes` if that calls [`require_fresh`].
+/// Runs `reconcile` as a cached pass, and once more with a permit of `fresh_passes` if that calls [`restart_if_cached`].
 pub(crate) async fn run<F: Future>(
     cache: Arc<WatchCache>,
     fresh_passes: Arc<Semaphore>,
@@ -48,7 +48,7 @@ pub(crate) fn is_cached() -> bool {
 
 /// Ends a cached pass, and otherwise does nothing. Call this before anything that must not be based on stale data, or
 /// must not happen twice.
-pub(crate) async fn require_fresh() {
+pub(crate) async fn restart_if_cached() {
     if PASS.try_with(|pass| pass.needs_fresh_reads.notify_one()).is_ok() {
         std::future::pending::<()>().await;
     }

@@ -210,7 +210,7 @@ async fn update(
 ) -> Result<Option<Problem>, apply::Error> {
     let mut next = state.clone();
     next.spec = Some(spec.clone());
-    next.observe(context, namespace, references).await?;
+    next.sync_references(context, namespace, references).await?;
 
     if let Err(error) = next.save(context, namespace, owner).await {
         let advice = format!(

@@ -72,7 +72,7 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
 
     // A second pass would wait for Jicofo's timeout again, and so delay the reaction to a failure.
     if deleting || context.fleet.focus_watch.is_unresponsive(&shard.uid().unwrap_or_default()) {
-        pass::require_fresh().await;
+        pass::restart_if_cached().await;
     }
 
     let owner = observe::owner(&context.client, shard).await?;

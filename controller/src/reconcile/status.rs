@@ -90,7 +90,7 @@ where
     }
 
     if !only_counts {
-        pass::require_fresh().await;
+        pass::restart_if_cached().await;
     }
     let version = put::<K>(context, meta, status).await?;
     context.fleet.set_counts_written(uid, now);
@@ -125,7 +125,7 @@ where
     if new.as_object() == Some(&old) {
         return Ok(false);
     }
-    pass::require_fresh().await;
+    pass::restart_if_cached().await;
     put::<K>(context, meta, &new).await.map(|_| true)
 }
 

@@ -83,7 +83,7 @@ impl StoredState {
     }
 
     /// Reads the referenced objects and counts their changes. A generated object among them is released from its owner.
-    pub(super) async fn observe(
+    pub(super) async fn sync_references(
         &mut self,
         context: &Context,
         namespace: &str,
@@ -112,7 +112,7 @@ impl StoredState {
 
                 // Missing data does not count as a change, because new pods could not start without it.
                 if let Some(current) = current.filter(|current| current != known) {
-                    pass::require_fresh().await;
+                    pass::restart_if_cached().await;
                     *known = current;
                     *revision = revision.saturating_add(1);
                     tracing::info!(namespace, %reference, "a referenced object has changed");

@@ -63,7 +63,7 @@ pub(super) async fn execute(
     };
 
     if !group_plan.plan.actions.is_empty() {
-        pass::require_fresh().await;
+        pass::restart_if_cached().await;
     }
 
     let mut first_error: Option<Error> = None;
@@ -156,7 +156,7 @@ fn jicofo_addresses(pods: &[Pod], shard: &str, serves: &str) -> Vec<String> {
 /// the bridge. A failure is harmless: the drain then lasts until the participants leave or the drain deadline
 /// passes.
 pub(super) async fn move_participants(ctx: &GroupContext<'_>, pod: &Pod) -> Result<(), Error> {
-    pass::require_fresh().await;
+    pass::restart_if_cached().await;
 
     let name = &pod.name_any();
     // The brewery MUC has the same name on every XMPP server that the bridge connects to.
@@ -320,7 +320,7 @@ impl PlanExecutor<'_> {
 
         // The state also depends on other objects, such as the pod's node.
         if metadata["labels"].get(STATE_LABEL).is_some() {
-            pass::require_fresh().await;
+            pass::restart_if_cached().await;
         }
 
         let name = bridge.name.clone();

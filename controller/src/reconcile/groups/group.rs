@@ -159,7 +159,7 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>) ->
 
     let mut notes = decision.notes;
     if !plan.lasting.is_empty() {
-        pass::require_fresh().await;
+        pass::restart_if_cached().await;
     }
     notes.extend(ctx.context.fleet.newly_ongoing(shard_uid(ctx), group.kind, &plan.lasting));
 

@@ -17,7 +17,7 @@ impl ShardReconciler<'_> {
     /// Starts the evacuation, or restarts it if its proxy has ended. Returns `false` if waiting for it is pointless.
     pub(super) async fn request_evacuation(&self, rate: u64) -> Result<bool, Error> {
         let OwnerState::Alive(jitsi) = &self.owner else { return Ok(false) };
-        pass::require_fresh().await;
+        pass::restart_if_cached().await;
 
         let client = &self.context.client;
         let shard = self.shard.name_any();

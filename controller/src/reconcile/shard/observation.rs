@@ -72,7 +72,7 @@ pub(super) async fn observe_shard(
     // A shard that was never published to the proxies cannot have participants.
     let confirmed_empty = published_state.is_none() || (conferences == Ok(0) && shard_pods.steady);
     if confirmed_empty && !context.fleet.focus_watch.is_empty(&shard.uid().unwrap_or_default()) {
-        pass::require_fresh().await;
+        pass::restart_if_cached().await;
     }
     let known = context.fleet.focus_watch.record_reconcile(
         &shard.uid().unwrap_or_default(),

@@ -59,7 +59,7 @@ pub(super) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
     let mut first = [0; FIRST_MESSAGE_LEN];
     stream.read_exact(&mut first).await.map_err(|_| Outcome::Closed)?;
     let checked = noise::check(keys, &first).ok_or(Outcome::WrongKey)?;
-    if !recent.is_new(&first) {
+    if !recent.record(&first) {
         return Err(Outcome::Replayed);
     }
 

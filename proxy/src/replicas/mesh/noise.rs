@@ -162,7 +162,7 @@ struct Seen {
 
 impl ReplayCache {
     /// Records an authenticated first message. Returns false if it was seen before.
-    pub(super) fn is_new(&self, first: &[u8; FIRST_MESSAGE_LEN]) -> bool {
+    pub(super) fn record(&self, first: &[u8; FIRST_MESSAGE_LEN]) -> bool {
         let mut seen = self.0.lock();
         if !seen.set.insert(*first) {
             return false;
@@ -241,8 +241,8 @@ mod tests {
     fn replayed_first_message_is_detected_and_yields_no_session() {
         let (initiated, first) = initiate(&key(1)).unwrap();
         let recent = ReplayCache::default();
-        assert!(recent.is_new(&first));
-        assert!(!recent.is_new(&first));
+        assert!(recent.record(&first));
+        assert!(!recent.record(&first));
         let (second, _) = check(&keys(1, None), &first).unwrap().respond(b"").unwrap();
         let (_, mut real) = initiated.finish(&second).unwrap();
         let mut third = Vec::new();
@@ -259,8 +259,8 @@ mod tests {
             first[..8].copy_from_slice(&n.to_be_bytes());
             first
         };
-        assert!((0..REPLAY_CACHE_SIZE + 10).all(|n| recent.is_new(&message(n))));
+        assert!((0..REPLAY_CACHE_SIZE + 10).all(|n| recent.record(&message(n))));
         assert_eq!(recent.0.lock().set.len(), REPLAY_CACHE_SIZE);
-        assert!(!recent.is_new(&message(REPLAY_CACHE_SIZE)) && recent.is_new(&message(0)));
+        assert!(!recent.record(&message(REPLAY_CACHE_SIZE)) && recent.record(&message(0)));
     }
 }
