@@ -67,7 +67,7 @@ impl Store {
         }
 
         create_directory(&root.join("tmp")).map_err(failed)?;
-        sync_directory(root).map_err(failed)?;
+        atomic_file::sync_directory(root).map_err(failed)?;
         Ok(Self { root: root.to_owned(), _lock: lock })
     }
 
@@ -129,7 +129,7 @@ impl Store {
         let path = self.path(name);
         let removed = match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => sync_directory(&self.root.join("groups")),
+            _ => atomic_file::sync_directory(&self.root.join("groups")),
         };
         removed.map_err(|error| format!("cannot delete {}: {error}", path.display()))
     }
