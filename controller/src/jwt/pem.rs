@@ -1,14 +1,11 @@
 //! Parsing of PEM public keys: `PUBLIC KEY` (SubjectPublicKeyInfo) and `RSA PUBLIC KEY` (PKCS#1).
 
 use base64::{Engine, engine::general_purpose::STANDARD};
+use pkcs8::spki::{ObjectIdentifier, SubjectPublicKeyInfoRef};
 
 use super::Error;
 
-/// rsaEncryption, 1.2.840.113549.1.1.1.
-const RSA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x01];
-const SEQUENCE: u8 = 0x30;
-const BIT_STRING: u8 = 0x03;
-const OBJECT: u8 = 0x06;
+const RSA_ENCRYPTION: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");
 /// Maximum number of keys in one file.
 const MAX_KEYS: usize = 16;
 
@@ -54,29 +51,6 @@ impl PublicKey {
 
 /// Extracts the PKCS#1 key from a SubjectPublicKeyInfo. Returns `None` if it is not an RSA key.
 fn rsa_key_from_spki(der: &[u8]) -> Option<&[u8]> {
-    let (info, _) = read_element(der, SEQUENCE)?;
-    let (algorithm, rest) = read_element(info, SEQUENCE)?;
-    let (object, _) = read_element(algorithm, OBJECT)?;
-    let (bits, _) = read_element(rest, BIT_STRING)?;
-
-    // The first byte of a BIT STRING is the number of unused bits in its last byte.
-    (object == RSA && bits.first() == Some(&0)).then(|| &bits[1..])
-}
-
-/// Returns the content of the first DER element and the remaining input, if the element has this tag.
-fn read_element(der: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
-    let (&first, rest) = der.split_first()?;
-    let (&short, rest) = rest.split_first()?;
-    let (length, rest) = if short < 0x80 {
-        (usize::from(short), rest)
-    } else {
-        let count = usize::from(short & 0x7f);
-        if count == 0 || count > 3 || rest.len() < count {
-            return None;
-        }
-        let (digits, rest) = rest.split_at(count);
-        (digits.iter().fold(0, |length, digit| length << 8 | usize::from(*digit)), rest)
-    };
-
-    (first == tag && rest.len() >= length).then(|| rest.split_at(length))
+    let info = SubjectPublicKeyInfoRef::try_from(der).ok()?;
+    info.subject_public_key.as_bytes().filter(|_| info.algorithm.oid == RSA_ENCRYPTION)
 }

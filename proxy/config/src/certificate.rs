@@ -182,8 +182,8 @@ impl Certificate {
             )));
         }
 
-        let validity = x509::not_before(first).zip(x509::not_after(first));
-        let (not_before, not_after) = validity.ok_or_else(|| unusable("its validity period cannot be parsed"))?;
+        let (not_before, not_after) =
+            x509::validity(first).ok_or_else(|| unusable("its validity period cannot be parsed"))?;
         let parsed = webpki::EndEntityCert::try_from(first)
             .map_err(|error| CertificateError::Certificate(Error::General(error.to_string())))?;
         let names: Vec<_> = parsed.valid_dns_names().map(str::to_ascii_lowercase).collect();
