@@ -19,13 +19,13 @@ fn committed_crds_match_code() {
         let bytes = serde_json::to_string(&crd).unwrap().len();
         assert!(bytes < 200_000, "{file}: {bytes} bytes; kubectl apply's annotation is limited to 262144");
         let path = crd_directory().join(&file);
-        if env::var_os("ROOMPIN_WRITE_CRDS").is_some() {
+        if env::var_os("ROOMPIN_WRITE_EXPECTED").is_some() {
             fs::write(&path, &generated).unwrap();
         }
         let committed = fs::read_to_string(&path).unwrap_or_default();
         assert!(
             generated == committed,
-            "{} does not match the code; run\n    ROOMPIN_WRITE_CRDS=1 cargo test --workspace --test controller crds\nand commit the difference",
+            "{} does not match the code; run\n    ROOMPIN_WRITE_EXPECTED=1 cargo test --workspace --test controller crds\nand commit the difference",
             path.display()
         );
     }

@@ -114,7 +114,7 @@ fn built_objects_match_the_recorded_checksums() {
         actual += &format!("{} {case}\n", checksum(&lines));
         actual.extend(lines.into_iter().filter(|line| listed.insert(line.clone())));
     }
-    if std::env::var_os("RECORD_CHECKSUMS").is_some() {
+    if std::env::var_os("ROOMPIN_WRITE_EXPECTED").is_some() {
         fs::write(FILE, &actual).unwrap();
     }
     let recorded = fs::read_to_string(FILE).unwrap();
@@ -124,6 +124,6 @@ fn built_objects_match_the_recorded_checksums() {
         changed.is_empty(),
         "Built objects differ from checksums.txt. A changed pod template restarts pods on an update.\n\
          If the change is intended, or if you added a case, record new checksums and review the diff:\n\
-         RECORD_CHECKSUMS=1 cargo test --workspace --lib recorded_checksums\n{changed:#?}"
+         ROOMPIN_WRITE_EXPECTED=1 cargo test --workspace --lib recorded_checksums\n{changed:#?}"
     );
 }
