@@ -13,6 +13,19 @@ const LEVELS: [(&str, &[&str]); 6] = [
 /// Modules that may be named without a level. Other module names are recognised by an underscore or a path separator.
 const MODULES: [&str; 8] = ["common", "controller", "h2", "hyper", "kube", "pingora", "proxy", "rustls"];
 
+/// Log targets of earlier releases, and the modules that write their messages now.
+const MOVED_TARGETS: [(&str, &str); 9] = [
+    ("controller::reconcile::fleet", "controller::reconcile::groups"),
+    ("controller::reconcile::fleet::nodes", "controller::reconcile::nodes"),
+    ("controller::reconcile::jitsi::surroundings", "controller::reconcile::jitsi::shared_objects"),
+    ("proxy::app::files", "proxy::app::capacity"),
+    ("proxy::app::upkeep", "proxy::app::housekeeping"),
+    ("proxy::front", "proxy::request"),
+    ("proxy::request::forward::hooks", "proxy::request::forward::general::hooks"),
+    ("proxy::request::tls::keeper", "proxy::request::tls::cert_store"),
+    ("proxy::upgrade::take", "proxy::upgrade::predecessor"),
+];
+
 /// Converts a user's log filter to a `tracing` filter, such as `info` or `warn,proxy=debug`.
 ///
 /// # Errors
@@ -44,7 +57,20 @@ pub fn parse(text: &str) -> Result<String, String> {
         }
     };
 
-    Ok(text.split(',').map(directive).collect::<Result<Vec<_>, _>>()?.join(","))
+    let directives = text.split(',').map(directive).collect::<Result<Vec<_>, _>>()?;
+
+    // The user's own directives come last, so that they take precedence.
+    let mut all: Vec<_> = directives.iter().flat_map(|directive| for_moved_targets(directive)).collect();
+    all.extend(directives);
+    Ok(all.join(","))
+}
+
+/// Returns the directives that apply `directive` to messages that have moved out of its module.
+fn for_moved_targets(directive: &str) -> impl Iterator<Item = String> {
+    let (module, rest) = directive.split_at(directive.find(['=', '[']).unwrap_or(directive.len()));
+    let has_left = move |(old, new): &(&str, &str)| old.starts_with(module) && !new.starts_with(module);
+
+    MOVED_TARGETS.into_iter().filter(has_left).map(move |(_, new)| format!("{new}{rest}"))
 }
 
 #[cfg(test)]
@@ -61,6 +87,8 @@ mod tests {
             ("warn,proxy=debug,hyper_util::client", "warn,proxy=debug,hyper_util::client"),
             ("proxy[{room=1}]=debug", "proxy[{room=1}]=debug"),
             ("proxy", "proxy"),
+            ("info,proxy::app::files=off", "proxy::app::capacity=off,info,proxy::app::files=off"),
+            ("proxy::app=off", "proxy::app=off"),
             ("3", "3"),
             ("", ""),
         ] {
