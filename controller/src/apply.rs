@@ -73,7 +73,7 @@ pub enum Error {
     /// A read timed out.
     #[error("{0}: request timed out")]
     Slow(String),
-    /// An object was not created, because somebody else's object has its name.
+    /// An object was not created, because another application's object has its name.
     #[error("{0}: another application's object has this name; remove that object or rename this resource")]
     Foreign(String),
 }
@@ -123,6 +123,7 @@ impl Error {
         if matches!(self, Self::Foreign(_)) {
             return Some(self.to_string());
         }
+
         let (Self::Api { what, .. }, status) = (self, self.answer()?) else { return None };
         let lasting = matches!(status.code, 400 | 403 | 404 | 413 | 422 | 500);
         lasting.then(|| format!("{what}: {}", status.message.trim_end_matches('.')))
@@ -208,7 +209,7 @@ pub async fn write<T>(
     what: &str,
     write: impl Future<Output = kube::Result<T>>,
 ) -> Result<T, Error> {
-    pass::require_fresh().await;
+    pass::restart_if_cached().await;
     send(leadership, what, write).await
 }
 
@@ -221,9 +222,19 @@ pub(crate) async fn write_report<T>(
 ) -> Result<T, Error> {
     let result = send(leadership, what, write).await;
     if result.as_ref().is_err_and(Error::is_gone) {
-        pass::require_fresh().await;
+        pass::restart_if_cached().await;
     }
     result
+}
+
+/// Sends a command to a pod, with the same guards as [`write()`]. Returns the pod's response.
+pub(crate) async fn command_pod<T>(
+    leadership: &Leadership,
+    what: &str,
+    request: impl Future<Output = T>,
+) -> Result<T, Error> {
+    pass::restart_if_cached().await;
+    leadership.write(TIMEOUT, request).await.map_err(|source| Error::Refused { what: what.to_owned(), source })
 }
 
 async fn send<T>(
@@ -257,6 +268,7 @@ pub fn owned_kinds(kinds: build::Kinds) -> Vec<GroupVersionKind> {
     .iter()
     .map(|(group, kind)| GroupVersionKind::gvk(group, "v1", kind))
     .collect();
+
     if kinds.pod_monitor {
         all.push(GroupVersionKind::gvk("monitoring.coreos.com", "v1", "PodMonitor"));
     }
@@ -278,6 +290,7 @@ pub(crate) fn shard_kinds(kinds: build::Kinds) -> Vec<GroupVersionKind> {
 pub fn stamped(object: &Object) -> Value {
     let mut document = object.document();
     let checksum = build::checksum(&document);
+
     if let Some(annotations) = document["metadata"]
         .as_object_mut()
         .map(|meta| meta.entry("annotations").or_insert_with(|| json!({})))
@@ -331,11 +344,15 @@ pub async fn apply(
     live: &LiveObjects,
     objects: &[&Object],
 ) -> Result<usize, Error> {
-    let (mut written, mut refusals) = (0, Refusals::default());
+    let mut written = 0;
+    let mut refusals = Refusals::default();
+
     // After a name conflict nothing is created, because a new pod or RoleBinding could refer to the foreign object.
     let may_create = refusals.keep(ownership::check_names(client, live, objects).await)?.is_some();
+
     for object in objects {
-        let (kind, name) = (object.gvk(), object.name());
+        let kind = object.gvk();
+        let name = object.name();
         let Some(change) = Change::of(object, live).filter(|change| may_create || !change.live.is_null()) else {
             continue;
         };
@@ -368,6 +385,7 @@ pub async fn apply(
         written += 1;
         refusals.keep(drift::accept(&api, leadership, &response, &change.desired).await)?;
     }
+
     refusals.end().map(|()| written)
 }
 
@@ -390,6 +408,7 @@ pub async fn prune(
         if kept || !ours || object.metadata.deletion_timestamp.is_some() {
             continue;
         }
+
         let Some(resource) = resource_of(object) else { continue };
         let api: Api<DynamicObject> =
             Api::namespaced_with(client.clone(), &object.namespace().unwrap_or_default(), &resource);
@@ -398,12 +417,14 @@ pub async fn prune(
             preconditions: Some(Preconditions { uid: object.uid(), resource_version: None }),
             ..DeleteParams::background()
         };
+
         match write(leadership, &format!("delete {kind} {name}"), api.delete(name, &params)).await {
             Ok(_) => deleted += 1,
             Err(error) if error.is_not_found() => {}
             Err(error) => return Err(error),
         }
     }
+
     Ok(deleted)
 }
 
@@ -413,9 +434,11 @@ fn resource_of(object: &DynamicObject) -> Option<ApiResource> {
 
 /// Deletes a pod with its own grace period, unless it has changed since it was read.
 pub(crate) async fn delete_pod(client: &Client, leadership: &Leadership, pod: &Pod) -> Result<(), Error> {
-    let (api, name) = (Api::<Pod>::namespaced(client.clone(), &pod.namespace().unwrap_or_default()), pod.name_any());
+    let api = Api::<Pod>::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
+    let name = pod.name_any();
     let params = DeleteParams::default()
         .preconditions(Preconditions { uid: pod.uid(), resource_version: pod.resource_version() });
+
     match write(leadership, &format!("delete Pod {name}"), api.delete(&name, &params)).await {
         Err(error) if !error.is_gone() => Err(error),
         _ => Ok(()),

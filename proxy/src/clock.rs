@@ -113,10 +113,13 @@ impl Clock {
     }
 
     fn slew_towards(&self, wall: Timestamp) {
-        let (pace, since) = (self.pace.load(), Instant::now());
+        let pace = self.pace.load();
+        let since = Instant::now();
         let from = pace.at(since);
         let now = Timestamp(0) + from;
-        let (behind, ahead) = (wall.since(now), now.since(wall));
+
+        let behind = wall.since(now);
+        let ahead = now.since(wall);
         let percent = match () {
             () if behind > MAX_OFFSET => FAST_RATE,
             () if ahead > MAX_OFFSET => SLOW_RATE,
@@ -125,6 +128,7 @@ impl Clock {
         if percent == pace.percent {
             return;
         }
+
         if percent != NORMAL_RATE {
             tracing::warn!(
                 behind_s = behind.as_secs(),
@@ -132,6 +136,7 @@ impl Clock {
                 "the wall clock jumped or this machine was suspended; adjusting gradually (a restart adjusts at once)"
             );
         }
+
         self.pace.store(Pace { from, since, percent }.into());
     }
 }

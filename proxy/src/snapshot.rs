@@ -29,7 +29,6 @@ use tokio::{
     time::{Instant, MissedTickBehavior},
 };
 
-use self::file::Staged;
 pub use self::{
     file::LoadError,
     format::{Decoder, Encoder, FormatError, Header, Sealing, VERSION},
@@ -92,6 +91,7 @@ pub fn restore(
         Ok(outcome) => outcome,
         Err(error) => set_aside(path, error, clock),
     };
+
     if let Restore::Restored { restored, .. } = outcome {
         metrics.snapshot.restored_pins.set(i64::try_from(restored).unwrap_or(i64::MAX));
     }
@@ -109,8 +109,11 @@ fn try_restore(
         tracing::info!(path = %path.display(), "no pin snapshot found");
         return Ok(Restore::Fresh);
     };
+
     let now = clock.now();
-    let (pins, written_at) = (snapshot.pins, snapshot.written_at);
+    let pins = snapshot.pins;
+    let written_at = snapshot.written_at;
+
     let mut read_error = None;
     let records = snapshot.pins()?.map_while(|record| record.map_err(|error| read_error = Some(error)).ok());
     let counts = router.restore(records, now);
@@ -186,6 +189,7 @@ impl SnapshotWriter {
     pub async fn run(self: Arc<Self>, interval: Duration) {
         let mut ticks = tokio::time::interval_at(Instant::now() + interval, interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             ticks.tick().await;
             // The failure is already logged and counted, and the next write may succeed.
@@ -206,14 +210,17 @@ impl SnapshotWriter {
         }
 
         // Read the clock here, because it belongs to the tokio runtime and the scan thread runs outside it.
-        let (now, to_wall) = (self.clock.now(), self.clock.to_wall());
+        let now = self.clock.now();
+        let to_wall = self.clock.to_wall();
+
         let (sender, chunks) = std::sync::mpsc::sync_channel(scan::MAX_QUEUED_CHUNKS);
         let (staged, scanned) = std::thread::scope(|threads| {
             let scan = threads.spawn(|| scan::scan(&self.router, self.fingerprint, now, to_wall, sender));
             // This call returns when the scan has finished. If the write fails, dropping the receiver stops the scan.
-            let staged = Staged::write(&self.path, chunks);
+            let staged = file::stage(&self.path, chunks);
             (staged, scan.join().unwrap_or_else(|_| Err(io::Error::other("the pin table scan panicked"))))
         });
+
         let (staged, bytes) = staged?;
         match scanned {
             Ok(pins) => {
@@ -246,6 +253,7 @@ impl SnapshotWriter {
             this.write()
         };
         let result = TASKS.file_io("snapshot", write).await.unwrap_or_else(Err);
+
         let metrics = &self.metrics.snapshot;
         metrics.writes.inc(result.is_ok().into());
         match &result {

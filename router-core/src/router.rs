@@ -242,14 +242,15 @@ impl Router {
         preference.missed(self.set.load().get(decision.shard)?)
     }
 
-    /// Returns whether the table has the pins of all recent rooms. Until it has, a room that looks new may have come from
-    /// another shard.
+    /// Returns whether the table has the pins of all recent rooms. Until it has, a room that looks new may have come
+    /// from another shard.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.is_complete.load(Relaxed)
     }
 
-    /// Notes that the table has the pins of all recent rooms, because it is old enough or was copied from a complete one.
+    /// Records that the table has the pins of all recent rooms, because it is old enough or was copied from a complete
+    /// table.
     pub fn set_complete(&self) {
         self.is_complete.store(true, Relaxed);
     }
@@ -278,6 +279,7 @@ impl Router {
             if slot.is_inactive(now, self.ttl()) {
                 return Route::Unknown;
             }
+
             let shard = slot.shard();
             match self.availability(key, self.set.load().get(shard), now) {
                 Availability::Usable => {
@@ -383,10 +385,12 @@ impl Router {
 
     /// Publishes the registry's view to requests. The registry must be locked, so that views are published in order.
     fn publish(&self, registry: &Registry) {
-        let (old, new) = (self.set.load(), registry.view());
+        let old = self.set.load();
+        let new = registry.view();
         if Arc::ptr_eq(&old, &new) {
             return;
         }
+
         if !Arc::ptr_eq(old.names(), new.names()) {
             let changed = (0..).map(ShardId).zip(new.names().iter()).filter(|(id, name)| old.name(*id) != Some(name));
             changed.for_each(|(id, name)| self.table.set_name_hash(id, placement::seed(name)));

@@ -38,6 +38,7 @@ impl ShardName {
         if name.is_empty() || name.len() > Self::MAX_LEN {
             return Err(ShardNameError::Length(name.len()));
         }
+
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
         match name.chars().find(|&c| !is_allowed(c)) {
             Some(c) => Err(ShardNameError::Character(c)),
@@ -122,7 +123,13 @@ impl ShardSpec {
     /// Creates the specification of a ready shard with weight 1 and no agent or labels.
     #[must_use]
     pub fn new(name: ShardName, address: SocketAddr) -> Self {
-        let (state, labels) = (ShardState::Ready, Labels::default());
-        Self { name, addresses: vec![address], weight: 1, state, agent_port: None, labels }
+        Self {
+            name,
+            addresses: vec![address],
+            weight: 1,
+            state: ShardState::Ready,
+            agent_port: None,
+            labels: Labels::default(),
+        }
     }
 }

@@ -107,6 +107,7 @@ impl Draft {
             }
             &mut parent[key]
         });
+
         let field = format!("spec.{}", field.join("."));
         if let Some(earlier) = self.origins.insert(field.clone(), origin.clone()) {
             self.report.push((earlier, if *slot == value { Verdict::Carried(field) } else { OVERRIDDEN }));
@@ -180,7 +181,8 @@ impl Draft {
             self.report.extend(unused.map(|(_, (_, origin))| (origin, verdict.clone())));
         }
 
-        let (Some(guests), false) = (guests, has_own_variables || may_replace_login || has_unread_variables) else {
+        let must_keep_variables = has_own_variables || may_replace_login || has_unread_variables;
+        let (Some(guests), false) = (guests, must_keep_variables) else {
             let advice = "registered users are not imported; if you have any, use 'accounts' instead of the variables";
             return self.note(&origin, Verdict::decision(advice));
         };
@@ -198,6 +200,7 @@ impl Draft {
     fn environment(&mut self) -> Map<String, Value> {
         let mut secrets = Map::new();
         let mut lists = BTreeMap::<&str, BTreeMap<String, Value>>::new();
+
         // Shared variables sort first, so a component's own variables replace them.
         for ((scope, name), (content, origin)) in std::mem::take(&mut self.variables) {
             let key = secret_key(scope, &name);
@@ -265,7 +268,7 @@ impl Draft {
         report.extend(origins.into_iter().map(|(field, origin)| (origin, Verdict::Carried(field))));
         report.sort();
 
-        // A section takes one line.
+        // The settings of a section share one name, so remove duplicates to report the section in one line.
         let mut seen = BTreeSet::new();
         report.retain(|(origin, verdict)| {
             origin.name.is_empty() || seen.insert((origin.file.clone(), origin.name.clone(), verdict.clone()))

@@ -167,6 +167,7 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
             closed: false,
         };
     }
+
     let mut notes = Vec::new();
     let started = memory.started.unwrap_or_else(|| {
         notes.push(Note::normal(
@@ -180,7 +181,8 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
     });
     let deadline_at = deadline_at(started, input.deadline);
 
-    let (mut quiet_since, mut closed) = (None, false);
+    let mut quiet_since = None;
+    let mut closed = false;
     let progress = if !input.announced && input.told.is_none() {
         // The shard was never announced to a proxy, so it never had participants.
         Progress::Drained
@@ -190,9 +192,11 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
                 let since = memory.quiet_since.filter(|since| *since <= input.now).unwrap_or(input.now);
                 quiet_since = Some(since);
                 let quiet = elapsed(since, input.now);
+
                 let pinned = idle_pins(input) > 0 && input.now < deadline_at;
                 let required = if pinned { IDLE_PIN_TIMEOUT } else { QUIET_PERIOD };
                 closed = quiet >= required && (pinned || input.told == Some(ShardState::Down));
+
                 if quiet < required {
                     Progress::Waiting(format!(
                         "the shard to stay empty for another {}",
@@ -208,6 +212,7 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
             Some(obstacle) => Progress::Waiting(obstacle.waiting),
         }
     };
+
     let mut over = memory.over;
     if !over && progress.is_over() {
         over = true;
@@ -225,6 +230,7 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
     // A drained shard can get participants again, for example through an operator's pin. Reset the flag so that the
     // event is published again.
     over &= progress.is_over();
+
     Outcome {
         memory: DrainState { started: Some(started), quiet_since, over },
         progress,
@@ -239,11 +245,11 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
 #[must_use]
 pub fn evacuation(overdue: &Outcome, input: &DrainInput<'_>) -> Option<(u64, Outcome)> {
     let tunnels = proxy_views(input).map(|shard| shard.tunnels).max().filter(|tunnels| *tunnels > 0)?;
-    if !matches!(overdue.progress, Progress::Overdue(_))
-        || elapsed(overdue.deadline_at?, input.now) >= EVACUATION_TIMEOUT
-    {
+    let is_overdue = matches!(overdue.progress, Progress::Overdue(_));
+    if !is_overdue || elapsed(overdue.deadline_at?, input.now) >= EVACUATION_TIMEOUT {
         return None;
     }
+
     let outcome = Outcome {
         memory: DrainState { over: false, ..overdue.memory },
         progress: Progress::Waiting(format!("{} to move to other shards", count(tunnels, "participant"))),
@@ -254,7 +260,9 @@ pub fn evacuation(overdue: &Outcome, input: &DrainInput<'_>) -> Option<(u64, Out
         )],
         ..*overdue
     };
-    Some(((2 * tunnels / EVACUATION_TIMEOUT.as_secs()).max(MIN_EVACUATION_RATE), outcome))
+
+    let rate = (2 * tunnels / EVACUATION_TIMEOUT.as_secs()).max(MIN_EVACUATION_RATE);
+    Some((rate, outcome))
 }
 
 /// Returns the outcome for a paused shard, whose drain is suspended. The deadline is kept, but the quiet period
@@ -323,7 +331,9 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
             interrupted: "an unknown number of conferences".to_owned(),
         });
     };
-    let (mut waiting, mut interrupted) = (Vec::new(), Vec::new());
+
+    let mut waiting = Vec::new();
+    let mut interrupted = Vec::new();
     match &reports.conferences {
         Ok(0) => {}
         Ok(number) => {
@@ -337,8 +347,11 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
             interrupted.push("an unknown number of conferences, as jicofo does not respond".to_owned());
         }
     }
-    let (mut unresponsive, mut unaware) = (Vec::new(), Vec::new());
-    let (mut rooms, mut tunnels) = (0, 0);
+
+    let mut unresponsive = Vec::new();
+    let mut unaware = Vec::new();
+    let mut rooms = 0;
+    let mut tunnels = 0;
     for proxy in &reports.proxies {
         match &proxy.answer {
             Err(why) if proxy.ready => unresponsive.push(format!("{} ({why})", proxy.pod)),
@@ -353,13 +366,15 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
             }
         }
     }
+
     if !unresponsive.is_empty() {
         waiting.push(format!("proxies to respond: {}", unresponsive.join(", ")));
         let noun = if unresponsive.len() == 1 { "proxy" } else { "proxies" };
         interrupted.push(format!("{} {noun} that did not respond", unresponsive.len()));
     }
-    if reports.proxies_expected && !reports.proxies.iter().any(|proxy| proxy.answer.is_ok()) && unresponsive.is_empty()
-    {
+
+    let lacks_confirmation = reports.proxies_expected && !reports.proxies.iter().any(|proxy| proxy.answer.is_ok());
+    if lacks_confirmation && unresponsive.is_empty() {
         waiting.push("a proxy to confirm that it no longer routes to the shard".to_owned());
         interrupted.push("no confirmation from any proxy".to_owned());
     }
@@ -370,6 +385,7 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
         waiting.push(format!("{} and {} at the proxies to end", count(rooms, "room"), count(tunnels, "tunnel")));
         interrupted.push(format!("{} and {} at the proxies", count(rooms, "room"), count(tunnels, "tunnel")));
     }
+
     if waiting.is_empty() {
         return None;
     }

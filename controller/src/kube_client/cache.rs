@@ -59,11 +59,14 @@ fn matches(meta: &ObjectMeta, selector: &str) -> bool {
 impl WatchCache {
     /// Returns the objects that match a label selector, or `None` if the cache cannot tell.
     pub(super) fn list<K: Resource + DeserializeOwned>(&self, api: &Api<K>, selector: &str) -> Option<Vec<K>> {
-        if selector.contains(['(', ' ']) || selector.contains("!=") || selector.contains("==") {
+        let is_unsupported = selector.contains(['(', ' ']) || selector.contains("!=") || selector.contains("==");
+        if is_unsupported {
             return None;
         }
+
         let contents: Vec<_> = {
-            let (kinds, namespace) = (self.0.lock(), api.namespace()?);
+            let kinds = self.0.lock();
+            let namespace = api.namespace()?;
             let objects = kinds
                 .get(plural(api))
                 .filter(|kind| kind.is_current)?
@@ -72,6 +75,7 @@ impl WatchCache {
             let entries = objects.take_while(|(key, _)| key.0 == namespace).map(|(_, entry)| entry);
             entries.filter(|entry| matches(&entry.meta, selector)).map(|entry| entry.content.clone()).collect()
         };
+
         contents.into_iter().map(|content| serde_json::from_str(&content?).ok()).collect()
     }
 
@@ -86,9 +90,9 @@ impl WatchCache {
     pub(super) fn complete<K: Resource + Serialize>(&self, api: &Api<K>, object: &K) {
         let mut kinds = self.0.lock();
         let entry = kinds.get_mut(plural(api)).and_then(|kind| kind.objects.get_mut(&key(object.meta())));
-        if let Some(entry) =
-            entry.filter(|one| one.content.is_none() && one.meta.resource_version == object.resource_version())
-        {
+        let incomplete =
+            entry.filter(|one| one.content.is_none() && one.meta.resource_version == object.resource_version());
+        if let Some(entry) = incomplete {
             entry.content = serde_json::to_string(object).ok().map(Arc::from);
         }
     }
@@ -109,13 +113,17 @@ impl WatchCache {
             let meta = ObjectMeta { annotations: None, managed_fields: None, ..object.meta().clone() };
             (key(&meta), Entry { meta, content: content(object).map(Arc::from) })
         };
-        let (mut events, mut listed) = (pin!(watcher(api.clone(), config.page_size(PAGE_SIZE))), Objects::new());
+        let mut events = pin!(watcher(api.clone(), config.page_size(PAGE_SIZE)));
+        let mut listed = Objects::new();
+
         loop {
             let event = events.try_next().await;
+
             // Readers wait for this lock, so they cannot react to a change before it is stored.
             let mut kinds = self.0.lock();
             let kind = kinds.entry(plural(api).to_owned()).or_default();
             kind.is_current &= matches!(event, Ok(Some(Event::Apply(_) | Event::Delete(_))));
+
             match event? {
                 None => return Ok(()),
                 Some(Event::Init) => listed.clear(),
@@ -123,6 +131,7 @@ impl WatchCache {
                 Some(Event::InitDone) => {
                     let mut before = std::mem::replace(&mut kind.objects, std::mem::take(&mut listed));
                     kind.is_current = true;
+
                     for (key, entry) in &kind.objects {
                         if before.remove(key).is_none_or(|old| old.meta != entry.meta) {
                             changed(&entry.meta);

@@ -11,11 +11,12 @@ use std::{
     collections::BTreeMap,
     fmt::Write as _,
     fs::{self, DirBuilder, File, OpenOptions, TryLockError},
-    io::{self, Read, Write},
+    io::{self, Read},
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
 
+use common::atomic_file;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
@@ -55,6 +56,7 @@ impl Store {
     pub(super) fn open(root: &Path) -> Result<Self, String> {
         let failed = |error: io::Error| format!("cannot use the state directory {}: {error}", root.display());
         create_directory(&root.join("groups")).map_err(failed)?;
+
         let lock = OpenOptions::new().create(true).append(true).mode(0o600).open(root.join("lock")).map_err(failed)?;
         match lock.try_lock() {
             Ok(()) => {}
@@ -63,8 +65,9 @@ impl Store {
             }
             Err(TryLockError::Error(error)) => return Err(failed(error)),
         }
+
         create_directory(&root.join("tmp")).map_err(failed)?;
-        sync_directory(root).map_err(failed)?;
+        atomic_file::sync_directory(root).map_err(failed)?;
         Ok(Self { root: root.to_owned(), _lock: lock })
     }
 
@@ -72,6 +75,7 @@ impl Store {
     pub(super) fn load(&self) -> Result<Contents, String> {
         let directory = self.root.join("groups");
         let failed = |error: io::Error| format!("cannot read {}: {error}", directory.display());
+
         let mut contents = Contents::default();
         for entry in fs::read_dir(&directory).map_err(failed)? {
             let entry = entry.map_err(failed)?;
@@ -79,6 +83,7 @@ impl Store {
             if !name.ends_with(".json") || name.starts_with('.') {
                 continue;
             }
+
             match read_group(&entry.path(), &name) {
                 Ok(group) => contents.groups.push(group),
                 Err(error) => drop(contents.damaged.insert(name, format!("{}: {error}", entry.path().display()))),
@@ -95,24 +100,27 @@ impl Store {
     /// Writes the first groups. After a crash either all or none of them exist; otherwise the directory would no longer
     /// be empty, and the remaining groups would never be loaded.
     pub(super) fn import(&self, groups: &[StoredGroup]) -> Result<(), String> {
-        let (staging, directory) = (self.root.join("tmp/groups"), self.root.join("groups"));
+        let staging = self.root.join("tmp/groups");
+        let directory = self.root.join("groups");
+
         let import = || {
             if staging.exists() {
                 fs::remove_dir_all(&staging)?;
             }
             create_directory(&staging)?;
             for group in groups {
-                write_file(&staging.join(file_name(&group.definition.name)), group)?;
+                self.write_file(&staging.join(file_name(&group.definition.name)), group)?;
             }
-            sync_directory(&staging)?;
+
             // A rename replaces only an empty directory, so keep files such as backups under another name.
             if fs::read_dir(&directory)?.next().is_some() {
                 let unused = (1..).map(|number| self.root.join(format!("groups.{number}"))).find(|path| !path.exists());
                 fs::rename(&directory, unused.unwrap_or_default())?;
             }
             fs::rename(&staging, &directory)?;
-            sync_directory(&self.root)
+            atomic_file::sync_directory(&self.root)
         };
+
         import().map_err(|error| format!("cannot write {}: {error}", directory.display()))
     }
 
@@ -121,7 +129,7 @@ impl Store {
         let path = self.path(name);
         let removed = match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => sync_directory(&self.root.join("groups")),
+            _ => atomic_file::sync_directory(&self.root.join("groups")),
         };
         removed.map_err(|error| format!("cannot delete {}: {error}", path.display()))
     }
@@ -131,6 +139,7 @@ impl Store {
         if !path.exists() {
             return Ok(Vec::new());
         }
+
         let locations = read(&path).and_then(|bytes| parse(&common::text::utf8(bytes)));
         locations.map_err(|error| format!("{}: {error}", path.display()))
     }
@@ -150,11 +159,14 @@ impl Store {
 
     /// Replaces a file atomically. The caller must prevent concurrent calls.
     fn replace(&self, path: &Path, content: &impl Serialize) -> Result<(), String> {
-        let temporary = self.root.join("tmp/file");
-        let replaced = write_file(&temporary, content)
-            .and_then(|()| fs::rename(&temporary, path))
-            .and_then(|()| sync_directory(path.parent().unwrap_or(&self.root)));
-        replaced.map_err(|error| format!("cannot write {}: {error}", path.display()))
+        self.write_file(path, content).map_err(|error| format!("cannot write {}: {error}", path.display()))
+    }
+
+    fn write_file(&self, path: &Path, content: &impl Serialize) -> io::Result<()> {
+        let mut bytes = serde_json::to_vec_pretty(content)?;
+        bytes.push(b'\n');
+
+        atomic_file::replace(path, self.root.join("tmp/file"), &bytes)
     }
 }
 
@@ -162,12 +174,14 @@ impl Store {
 pub(super) fn file_name(group: &str) -> String {
     let mut stem = String::new();
     for (index, byte) in group.bytes().enumerate() {
-        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_') || (byte == b'.' && index > 0) {
+        let is_safe = byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_') || (byte == b'.' && index > 0);
+        if is_safe {
             stem.push(char::from(byte));
         } else {
             let _ = write!(stem, "%{byte:02X}");
         }
     }
+
     if stem.len() > MAX_STEM_LEN {
         stem.truncate(MAX_STEM_LEN);
         let _ = write!(stem, "~{}", &blake3::hash(group.as_bytes()).to_hex()[..32]);
@@ -190,6 +204,7 @@ fn read_group(path: &Path, name: &str) -> Result<StoredGroup, String> {
     struct Header {
         format: u32,
     }
+
     let bytes = common::text::utf8(read(path)?);
     // A later format may have other fields, and errors about those would be misleading.
     if let Ok(Header { format }) = serde_json::from_slice(&bytes)
@@ -197,6 +212,7 @@ fn read_group(path: &Path, name: &str) -> Result<StoredGroup, String> {
     {
         return Err(format!("format: this release reads format {FORMAT}, but the file has format {format}"));
     }
+
     let group: StoredGroup = parse(&bytes)?;
     let expected = file_name(&group.definition.name);
     if expected != name {
@@ -213,20 +229,8 @@ fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     Ok(value)
 }
 
-fn write_file(path: &Path, content: &impl Serialize) -> io::Result<()> {
-    let mut bytes = serde_json::to_vec_pretty(content)?;
-    bytes.push(b'\n');
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
-    file.write_all(&bytes)?;
-    file.sync_all()
-}
-
 fn create_directory(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
-}
-
-fn sync_directory(path: &Path) -> io::Result<()> {
-    File::open(path)?.sync_all()
 }
 
 #[cfg(test)]

@@ -16,7 +16,8 @@ use crate::{
 
 /// Time for which a pod may fail to pull its image or to start before the rollout counts as blocked.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The same for a pod that waits for a node or reports no error. It equals a Deployment's progress deadline.
+/// Time for which a pod may wait for a node, or stay unready without an error, before the rollout counts as blocked. It
+/// equals a Deployment's progress deadline.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The steps that remain until the desired state is in effect.
@@ -43,11 +44,13 @@ impl Rollout {
     /// Adds a step for each object that has not been applied, and for each workload with outdated or unready pods.
     pub(crate) fn add_objects(&mut self, live: &LiveObjects, desired: &[&Object], pods: &[Pod], now: Timestamp) {
         for object in desired {
-            let (kind, name) = (object.kind(), object.name());
+            let kind = object.kind();
+            let name = object.name();
             let Some(existing) = live.get(&kind, name).filter(|_| live.is_applied(object)) else {
                 self.add("its objects to be applied".to_owned(), false);
                 continue;
             };
+
             if object.pod_template().is_some() && !is_rolled_out(&kind, existing) {
                 let selector = existing.data["spec"]["selector"]["matchLabels"].as_object();
                 let own = pods.iter().filter(|pod| {
@@ -77,20 +80,23 @@ impl Rollout {
         };
         let (current, outdated): (Vec<_>, Vec<_>) =
             members().partition(|pod| pod.annotation(TEMPLATE_REVISION) == Some(revision));
+
         // These pods take no new work, and can stay for days.
         let is_out_of_service =
             |pod: &&PodView<'_>| holds_recording(pod.0) || pod.annotation(DRAIN_REQUESTED) == Some("true");
         let outdated = outdated.iter().filter(|pod| !is_out_of_service(pod)).count() as u64;
         let is_untested = !current.is_empty() && !current.iter().any(|pod| pod.is_ready());
+        let has_too_few =
+            || members().filter(|pod| pod.is_ready()).count() < usize::try_from(minimum).unwrap_or_default();
+
         let what = if outdated > 0 {
             format!("{} to be replaced", count(outdated, &format!("outdated {} pod", kind.as_str())))
-        } else if is_untested
-            || members().filter(|pod| pod.is_ready()).count() < usize::try_from(minimum).unwrap_or_default()
-        {
+        } else if is_untested || has_too_few() {
             format!("the {} pods to be ready", kind.as_str())
         } else {
             return;
         };
+
         self.add_pods(what, current.iter().map(|pod| pod.0), refusal, now);
     }
 
@@ -101,7 +107,8 @@ impl Rollout {
         failure: Option<String>,
         now: Timestamp,
     ) {
-        let (mut cause, mut is_blocked) = (None, failure.is_some());
+        let mut cause = None;
+        let mut is_blocked = failure.is_some();
         for pod in pods.map(PodView).filter(|pod| !pod.is_ready() && !pod.is_deleting() && !pod.has_terminated()) {
             let trouble = trouble(pod);
             let timeout = if trouble.is_some() && !pod.is_unschedulable() { FAILURE_TIMEOUT } else { PROGRESS_TIMEOUT };
@@ -109,13 +116,12 @@ impl Rollout {
             is_blocked |= since.is_some_and(|since| elapsed(since, now) >= timeout);
             cause = cause.or(trouble);
         }
-        self.add(
-            match cause.or(failure) {
-                Some(cause) => format!("{what} ({cause})"),
-                None => what,
-            },
-            is_blocked,
-        );
+
+        let description = match cause.or(failure) {
+            Some(cause) => format!("{what} ({cause})"),
+            None => what,
+        };
+        self.add(description, is_blocked);
     }
 }
 
@@ -132,6 +138,7 @@ pub(crate) fn is_rolled_out(kind: &str, workload: &DynamicObject) -> bool {
             ["replicas", "updatedReplicas", "readyReplicas"].map(status),
         ),
     };
+
     Some(status("observedGeneration")) >= workload.metadata.generation
         && updated >= desired.max(all)
         && ready >= desired
@@ -154,6 +161,7 @@ pub(crate) fn blocking_pods<'a>(live: &LiveObjects, pods: &'a [Pod]) -> Vec<&'a 
         let desired = owner.and_then(|set| set.data["status"]["updateRevision"].as_str());
         desired.is_some_and(|desired| pod.label("controller-revision-hash") != Some(desired))
     };
+
     let stopped = pods.iter().map(PodView).filter(|pod| !pod.is_deleting() && pod.main_started_at().is_none());
     stopped
         .filter(|pod| (pod.phase() == "Pending" || pod.is_main_crash_looping()) && is_outdated(*pod))

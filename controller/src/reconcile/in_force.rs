@@ -114,12 +114,14 @@ pub(super) async fn read<K: Specified>(
     meta: &ObjectMeta,
     access: Access,
 ) -> Result<Option<InForce<K>>, Error> {
-    let (name, namespace) = (meta.name.as_deref().unwrap_or_default(), meta.namespace.as_deref().unwrap_or_default());
+    let name = meta.name.as_deref().unwrap_or_default();
+    let namespace = meta.namespace.as_deref().unwrap_or_default();
     let api: Api<DynamicObject> =
         Api::namespaced_with(context.client.clone(), namespace, &ApiResource::erase::<K>(&()));
     let Some(object) = apply::read(&format!("get the {}", K::kind(&())), pass::get(&api, name)).await? else {
         return Ok(None);
     };
+
     let owner = Owner { kind: K::kind(&()).into_owned(), name: name.to_owned(), uid: object.uid().unwrap_or_default() };
     // A Jitsi stores the state for its shards, and gives them only valid specs.
     let is_of_jitsi = owner.kind == "JitsiShard"
@@ -134,10 +136,10 @@ pub(super) async fn read<K: Specified>(
         Ok(resource) => {
             let mut existing = None;
             if access == Access::ReadWrite || !is_of_jitsi {
-                existing = Some(
-                    observe::existing(&context.client, namespace, &validate::dependencies(resource.template())).await?,
-                );
+                let dependencies = validate::dependencies(resource.template());
+                existing = Some(observe::existing(&context.client, namespace, &dependencies).await?);
             }
+
             resource
                 .validate(&context.defaults, existing.as_ref())
                 .map(Box::new)
@@ -145,7 +147,9 @@ pub(super) async fn read<K: Specified>(
         }
         Err(error) => Err(Rejection::malformed(error)),
     };
-    let (mut rejection, mut model) = (validated.as_ref().err().cloned(), validated.ok());
+
+    let mut rejection = validated.as_ref().err().cloned();
+    let mut model = validated.ok();
     let mut has_usable_references = true;
     if let Some(rejection) = &mut rejection {
         // A shard in service keeps running if one of its Secrets is deleted.
@@ -160,10 +164,13 @@ pub(super) async fn read<K: Specified>(
             has_usable_references = problems.is_empty();
             rejection.breaks_login = problems.iter().any(|problem| LOGIN_PATHS.contains(&problem.path.as_str()));
 
-            (spec, resource, model) = (earlier, Ok(parsed), Some(Box::new(valid)));
+            spec = earlier;
+            resource = Ok(parsed);
+            model = Some(Box::new(valid));
             rejection.text.push_str(" (the last valid spec stays in force)");
         }
     }
+
     let resource = match resource {
         Ok(resource) => resource,
         Err(error) if access == Access::ReadOnly => return Err(Error::Malformed(error)),
@@ -176,12 +183,14 @@ pub(super) async fn read<K: Specified>(
     if let Some(model) = model.as_mut().filter(|_| !is_of_jitsi) {
         let references: Vec<_> = K::references(model).into_iter().collect();
         let mut warning = None;
-        if access == Access::ReadWrite && is_active && has_usable_references {
+        let may_store = access == Access::ReadWrite && is_active && has_usable_references;
+        if may_store {
             warning = update(context, namespace, &owner, &mut state, &settings, &references).await?;
         }
         revisions = state.revisions(&references);
         K::complete(model, &revisions, warning);
     }
+
     // Overrides of a group's size are scaling, not a rollout.
     settings.as_object_mut().map(|settings| settings.remove("groups"));
     let Defaults { registry, tag, proxy_image, .. } = &context.defaults;
@@ -201,7 +210,8 @@ async fn update(
 ) -> Result<Option<Problem>, apply::Error> {
     let mut next = state.clone();
     next.spec = Some(spec.clone());
-    next.observe(context, namespace, references).await?;
+    next.sync_references(context, namespace, references).await?;
+
     if let Err(error) = next.save(context, namespace, owner).await {
         let advice = format!(
             "changed Secrets and ConfigMaps are not rolled out; waiting for {}",
@@ -209,6 +219,7 @@ async fn update(
         );
         return Ok(Some(Problem { path: "spec".to_owned(), advice }));
     }
+
     *state = next;
     Ok(None)
 }

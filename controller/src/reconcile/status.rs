@@ -79,15 +79,18 @@ where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
     S: WithCounts,
 {
-    let (meta, now) = (object.meta(), context.now());
+    let meta = object.meta();
+    let now = context.now();
     let uid = meta.uid.as_deref().unwrap_or_default();
+
     let old_enough = || context.fleet.counts_written(uid, now).is_none_or(|age| age >= status.counts_interval());
     let only_counts = old.is_some_and(|old| old.without_counts() == status.without_counts());
     if old == Some(status) || (only_counts && !old_enough()) {
         return Ok(meta.resource_version.clone());
     }
+
     if !only_counts {
-        pass::require_fresh().await;
+        pass::restart_if_cached().await;
     }
     let version = put::<K>(context, meta, status).await?;
     context.fleet.set_counts_written(uid, now);
@@ -107,6 +110,7 @@ where
     let mut old = resource["status"].as_object().cloned().unwrap_or_default();
     // The group reconciler owns `groups`.
     old.remove("groups");
+
     let mut new = json!(old);
     let before: Vec<Condition> = serde_json::from_value(new["conditions"].take()).unwrap_or_default();
     // The other conditions are dropped, because nothing keeps them up to date.
@@ -117,10 +121,11 @@ where
     if let (Some(shards), None) = (resource["spec"].get("shards"), old.get("autoscaling")) {
         new["desiredShards"] = shards.clone();
     }
+
     if new.as_object() == Some(&old) {
         return Ok(false);
     }
-    pass::require_fresh().await;
+    pass::restart_if_cached().await;
     put::<K>(context, meta, &new).await.map(|_| true)
 }
 
@@ -134,15 +139,18 @@ pub(super) async fn put<K>(
 where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
 {
-    let (name, namespace) = (meta.name.as_deref().unwrap_or_default(), meta.namespace.as_deref().unwrap_or_default());
+    let name = meta.name.as_deref().unwrap_or_default();
+    let namespace = meta.namespace.as_deref().unwrap_or_default();
     let api: Api<DynamicObject> =
         Api::namespaced_with(context.client.clone(), namespace, &ApiResource::erase::<K>(&()));
+
     let document = json!({
         "apiVersion": K::api_version(&()),
         "kind": K::kind(&()),
         "metadata": {"name": name, "resourceVersion": meta.resource_version},
         "status": status,
     });
+
     let what = format!("write the status of {} {name}", K::kind(&()));
     let params = PatchParams::apply(STATUS_MANAGER).force();
     let patch = Patch::Apply(&document);

@@ -25,8 +25,8 @@ use crate::{
 };
 
 const KEY: &str = "state.json";
-/// Number of references above which those that the spec no longer has are forgotten. They are remembered at all because
-/// an earlier spec can return while its shards still run.
+/// Number of stored references above which those that the spec no longer has are dropped. Below it they are kept,
+/// because an earlier spec can return while its shards still run.
 const MAX_REFERENCES: usize = 1000;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -52,6 +52,7 @@ impl StoredState {
         let mut live = LiveObjects::default();
         live.look_for(&context.client, namespace, &[(GroupVersionKind::gvk("", "v1", "Secret"), name(owner))]).await?;
         live.retain_own(owner);
+
         // The state of a deleted resource of the same name may still await garbage collection.
         let secret = live.typed::<Secret>("Secret", &name(owner)).filter(|secret| {
             ownership::is_orphan(&secret.metadata) || secret.owner_references().iter().any(|one| one.uid == owner.uid)
@@ -71,16 +72,18 @@ impl StoredState {
             owner_references: Some(vec![owner.weak_reference()]),
             ..ObjectMeta::default()
         };
+
         let common = |field| self.spec.as_ref().and_then(|spec| serde_json::from_value(spec[field].clone()).ok());
         let [labels, annotations] =
             ["commonLabels", "commonAnnotations"].map(|field| common(field).unwrap_or_default());
         let metadata = labels::with_defaults(metadata, &labels, &annotations);
+
         let secret = opaque(metadata, [(KEY, json!(self).to_string().as_str())]);
         apply::apply(&context.client, &context.leadership, &self.live, &[&secret]).await.map(drop)
     }
 
     /// Reads the referenced objects and counts their changes. A generated object among them is released from its owner.
-    pub(super) async fn observe(
+    pub(super) async fn sync_references(
         &mut self,
         context: &Context,
         namespace: &str,
@@ -96,6 +99,7 @@ impl StoredState {
             if let Some((meta, _)) = &found {
                 ownership::release(&context.client, &context.leadership, &resource, meta).await?;
             }
+
             for reference in keys {
                 let current = found.as_ref().and_then(|(_, data)| match &reference.key {
                     Some(key) => data.get(key).map(checksum),
@@ -105,14 +109,17 @@ impl StoredState {
                     .references
                     .entry(reference.to_string())
                     .or_insert_with(|| (current.clone().unwrap_or_default(), 0));
-                // Missing data is no change, because new pods could not start.
+
+                // Missing data does not count as a change, because new pods could not start without it.
                 if let Some(current) = current.filter(|current| current != known) {
-                    pass::require_fresh().await;
-                    (*known, *revision) = (current, revision.saturating_add(1));
+                    pass::restart_if_cached().await;
+                    *known = current;
+                    *revision = revision.saturating_add(1);
                     tracing::info!(namespace, %reference, "a referenced object has changed");
                 }
             }
         }
+
         if self.references.len() > MAX_REFERENCES {
             self.references.retain(|known, _| references.iter().any(|reference| reference.to_string() == *known));
         }

@@ -39,6 +39,7 @@ impl Repeats {
             counts.retain(|_, count| *count > 0);
             counts.iter_mut().map(|(line, count)| (line.clone(), std::mem::take(count))).collect()
         };
+
         for ((level, line), count) in repeated {
             if level == Level::ERROR {
                 tracing::error!(count, "repeated: {line}");
@@ -55,13 +56,15 @@ impl Repeats {
 
 impl<S: Subscriber> Layer<S> for Repeats {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
-        let (level, target) = (*event.metadata().level(), event.metadata().target());
+        let level = *event.metadata().level();
+        let target = event.metadata().target();
         if level > Level::WARN || target == module_path!() {
             return true;
         }
         if target == KUBE_REQUESTS {
             return false;
         }
+
         let mut line = String::new();
         event.record(&mut |field: &Field, value: &dyn Debug| {
             let _ = match field.name() {
@@ -69,12 +72,14 @@ impl<S: Subscriber> Layer<S> for Repeats {
                 name => write!(line, " {name}={value:?}"),
             };
         });
+
         let key = (level, line);
         let mut counts = self.counts();
         if let Some(count) = counts.get_mut(&key) {
             *count += 1;
             return false;
         }
+
         if counts.len() < MAX_LINES {
             counts.insert(key, 0);
         }

@@ -35,6 +35,7 @@ pub(super) fn collect(spec: &impl Serialize, problems: &mut Problems) -> Overlay
     let resource = json!({ "spec": spec });
     let mut read = |path: String| {
         let value = lookup(&resource, &format!(".{path}"))?;
+
         let mut found = Problems::default();
         check(&path, value, &mut found);
         match found.finish() {
@@ -44,6 +45,7 @@ pub(super) fn collect(spec: &impl Serialize, problems: &mut Problems) -> Overlay
                 return None;
             }
         }
+
         let patch = value.as_object()?.clone();
         if let Err(error) = merged(&PodTemplateSpec::default(), &patch) {
             problems.add(path, format!("is not a pod template: {error}"));
@@ -51,6 +53,7 @@ pub(super) fn collect(spec: &impl Serialize, problems: &mut Problems) -> Overlay
         }
         Some(Overlay { path, patch })
     };
+
     let all_pods = read(ALL_PODS.to_owned());
     let descriptors = components::ALL.iter().map(|definition| definition.descriptor());
     let by_component =
@@ -69,19 +72,24 @@ fn items(list: &Value) -> &[Value] {
 
 fn check(path: &str, overlay: &Value, problems: &mut Problems) {
     schema::check(path, overlay, problems);
+
     for field in PROTECTED {
         let Some(value) = lookup(overlay, field) else { continue };
+        let keeps_contents =
+            !is_deletion(value) && !is_replacement(value) && items(value).iter().all(|item| item[DIRECTIVE].is_null());
         problems.check(
-            !is_deletion(value) && !is_replacement(value) && items(value).iter().all(|item| item[DIRECTIVE].is_null()),
+            keeps_contents,
             &format!("{path}{field}"),
             "has contents that the controller needs, so they cannot be deleted or replaced; change single fields \
              instead",
         );
     }
+
     for (field, advice) in FORBIDDEN {
         problems.check(overlay["spec"].get(field).is_none(), &format!("{path}.spec.{field}"), advice);
     }
     check_metadata(path, &overlay["metadata"], problems);
+
     for container in items(&overlay["spec"]["containers"]) {
         let Some(name) = container["name"].as_str() else { continue };
         let container_path = format!("{path}.spec.containers[{name}]");
@@ -93,13 +101,17 @@ fn check(path: &str, overlay: &Value, problems: &mut Problems) {
             );
             problems.add(&container_path, advice);
         }
+
         for variable in items(&container["env"]) {
             let name = variable["name"].as_str().unwrap_or_default();
             variables::advise(&format!("{container_path}.env"), name, variable["value"].as_str(), problems);
         }
+
         let affects_media = |port: &Value| is_replacement(port) || port["protocol"] == "UDP";
+        let changes_media_port =
+            name == Component::Jvb.as_str() && items(&container["ports"]).iter().any(affects_media);
         problems.check(
-            name != Component::Jvb.as_str() || !items(&container["ports"]).iter().any(affects_media),
+            !changes_media_port,
             &format!("{container_path}.ports"),
             "the controller chooses the UDP port of each bridge; use 'jvb.ports' and 'jvb.exposure'",
         );
@@ -113,6 +125,7 @@ fn check_metadata(path: &str, metadata: &Value, problems: &mut Problems) {
             problems.add(path, "cannot be set; the metadata may have only 'labels' and 'annotations'");
             continue;
         }
+
         let entries = value.as_object().into_iter().flatten().filter(|(key, _)| *key != DIRECTIVE);
         let entries =
             entries.map(|(key, value)| (key.clone(), value.as_str().unwrap_or_default().to_owned())).collect();

@@ -59,9 +59,11 @@ impl AccountKey {
             Err(error) => return Err(AccountKeyError::File(error)),
         };
         let pkcs8 = pkcs8.ok_or(AccountKeyError::Unsupported)?;
+
         let pair =
             EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, pkcs8.secret_pkcs8_der(), &SystemRandom::new())
                 .map_err(|_| AccountKeyError::Unsupported)?;
+
         // The public key is the byte 4, followed by both coordinates.
         let (x, y) = pair.public_key().as_ref()[1..].split_at(32);
         let [x, y] = [x, y].map(|coordinate| URL_SAFE_NO_PAD.encode(coordinate));
@@ -88,8 +90,11 @@ fn sec1_to_pkcs8(sec1: &[u8]) -> Option<PrivatePkcs8KeyDer<'static>> {
         let header: &[u8] = if length < 0x80 { &[tag, length] } else { &[tag, 0x81, length] };
         Some([header, content].concat())
     };
-    let (sequence, octet_string) = (0x30, 0x04);
-    Some(element(sequence, &[PKCS8_P256_FIELDS, &element(octet_string, sec1)?].concat())?.into())
+
+    let sequence = 0x30;
+    let octet_string = 0x04;
+    let key = element(octet_string, sec1)?;
+    Some(element(sequence, &[PKCS8_P256_FIELDS, &key].concat())?.into())
 }
 
 #[cfg(test)]

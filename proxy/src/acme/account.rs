@@ -32,6 +32,7 @@ pub(super) async fn open(
     let Some(external) = &settings.external_account else {
         return Ok(builder().create_from_key(pair, directory.into()).await?.0);
     };
+
     // An existing account is not bound again, because some authorities accept the credentials only once.
     match builder().from_key(pair, directory.into()).await {
         Err(Error::Api(_)) if https.retry_after().is_none() => {
@@ -53,9 +54,11 @@ async fn register(
 ) -> Result<String, Error> {
     let path = external.key_file.clone();
     let secret = file_io(move || read_hmac_key(&path)).await.map_err(|error| Error::Other(error.into()))?;
+
     let Directory { new_nonce, new_account: url, .. } = https.get(directory).await?;
     let response = https.request(Request::head(new_nonce).body(BodyWrapper::default())?).await?;
-    let (nonce, jwk) = (required_header(&response, "replay-nonce")?, serde_json::from_str::<Value>(&key.jwk)?);
+    let nonce = required_header(&response, "replay-nonce")?;
+    let jwk = serde_json::from_str::<Value>(&key.jwk)?;
 
     let binding = jws(&json!({"alg": "HS256", "kid": external.key_id, "url": url}), &jwk, |input| {
         Some(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &secret), input))

@@ -49,6 +49,7 @@ impl Issued {
             CertificateError::Mismatch => OTHER_KEY.to_owned(),
             other => format!("the response {other}"),
         })?;
+
         let Certificate { not_before, not_after, key, .. } = &*issued.certificate;
         if let Some(domain) = issued.missing_domain(subject) {
             return Err(format!("it is not valid for {domain}"));
@@ -59,6 +60,7 @@ impl Issued {
         if let [leaf, issuer, ..] = key.cert.as_slice() {
             verify(leaf, issuer, now.max(*not_before)).map_err(|error| format!("its chain is invalid: {error}"))?;
         }
+
         Ok(issued)
     }
 
@@ -120,7 +122,8 @@ impl Issued {
 fn verify(leaf: &CertificateDer<'_>, issuer: &CertificateDer<'_>, time: i64) -> Result<(), webpki::Error> {
     let anchors = [webpki::anchor_from_trusted_cert(issuer)?];
     let time = UnixTime::since_unix_epoch(Duration::from_secs(time.unsigned_abs()));
-    let (leaf, usage) = (webpki::EndEntityCert::try_from(leaf)?, webpki::KeyUsage::server_auth());
+    let leaf = webpki::EndEntityCert::try_from(leaf)?;
+    let usage = webpki::KeyUsage::server_auth();
     match leaf.verify_for_usage(webpki::ALL_VERIFICATION_ALGS, &anchors, &[], time, usage, None, None) {
         // Clients may support algorithms that ring lacks, such as P-521.
         Ok(_)

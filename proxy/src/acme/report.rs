@@ -79,15 +79,20 @@ impl Reporter {
     /// Serves the certificates and publishes their status.
     pub(super) fn publish(&mut self, domains: &[Domain], history: &History, storage_error: Option<String>) {
         let storage_error = storage_error.map(|error| format!("The state cannot be stored: {error}"));
-        let (now, mut managed, mut errors) = (Clock::unix_seconds(), Vec::new(), HashMap::new());
+        let now = Clock::unix_seconds();
+
+        let mut managed = Vec::new();
+        let mut errors = HashMap::new();
         for domain in domains {
-            let (name, issued) = (domain.subject.name(), domain.certificate.as_deref());
+            let name = domain.subject.name();
+            let issued = domain.certificate.as_deref();
             let error = storage_error.clone().or_else(|| self.order_error(domain, history, now));
             if let Some(error) = error.as_ref().filter(|error| Some(*error) != self.errors.get(&name)) {
                 tracing::error!(domains = %name, "ACME: {error}");
                 let severity = if issued.is_some() { Severity::Warn } else { Severity::Bad };
                 self.shared.routing.events.record(Category::Proxy, severity, None, format!("ACME: {name}: {error}"));
             }
+
             errors.extend(error.clone().map(|error| (name.clone(), error)));
             managed.push(ManagedCertificate {
                 domain: name,
@@ -97,6 +102,7 @@ impl Reporter {
                 error,
             });
         }
+
         self.tls.set_managed(managed);
         self.metrics.failing.set((!errors.is_empty()).into());
         let next_order = domains.iter().map(|domain| domain.next_order(history, self.replicas()).max(now)).min();
@@ -106,12 +112,14 @@ impl Reporter {
 
     /// Explains why a certificate that is due has not been obtained.
     fn order_error(&self, domain: &Domain, history: &History, now: i64) -> Option<String> {
-        let (subject, next) = (&domain.subject, domain.next_order(history, self.replicas()));
+        let subject = &domain.subject;
+        let next = domain.next_order(history, self.replicas());
         let limited_until = history.limited_until(subject, self.replicas());
         let retry = match format_time(next.max(now)) {
             time if next > now && next == limited_until => format!("rate limits delay the next attempt until {time}"),
             time => format!("next attempt at {time}; reload the configuration to retry earlier"),
         };
+
         match (history.error(subject), self.errors.get(&subject.name())) {
             _ if domain.due() > now => None,
             // The text stays the same during the retry, so that the error is not reported twice.
@@ -123,8 +131,10 @@ impl Reporter {
 
     pub(super) fn order_succeeded(&self, issued: &Issued) {
         self.metrics.orders.inc(Success::Ok);
-        let (domains, expires) = (issued.certificate.names.join(", "), format_time(issued.certificate.not_after));
+        let domains = issued.certificate.names.join(", ");
+        let expires = format_time(issued.certificate.not_after);
         tracing::info!(domains, %expires, renewal = %format_time(issued.renew_at()), "certificate issued");
+
         let text = format!("a certificate valid until {expires} was issued for {domains}");
         self.shared.routing.events.record(Category::Proxy, Severity::Good, None, text);
     }

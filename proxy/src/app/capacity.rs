@@ -21,8 +21,8 @@ const PIN_BYTES: u64 = 58;
 /// Memory that a new process needs before it has pins or clients.
 const PROCESS_BYTES: u64 = 16 << 20;
 
-/// Checks that the cgroup has room for a second process with this many pins. Otherwise, the kernel would kill the larger
-/// process, which carries the calls. Each process has its own budgets, so a third one needs much more room.
+/// Checks that the cgroup has room for a second process with this many pins. Otherwise, the kernel would kill the
+/// larger process, which carries the calls. Each process has its own budgets, so a third one needs much more room.
 pub(super) fn check_room_for_upgrade(pins: usize, has_old_process: bool) -> Result<(), String> {
     let Some((used, limit)) = memory::Meter::new().cgroup_use() else { return Ok(()) };
     let needed = PROCESS_BYTES + PIN_BYTES * pins as u64 + if has_old_process { limit / 3 } else { 0 };
@@ -46,12 +46,16 @@ pub(super) fn raise_file_limit() {
 /// Checks the configured maximums against the machine's limits, and lowers defaults that do not fit. Returns the
 /// resources that remain for clients.
 pub(super) fn fit(config: &mut Config) -> Capacity {
-    let (files, ports) = (getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX), local_ports());
-    let (configured, max_pool) = (config.upstream.pool_size, usize::try_from(files.min(ports) / 4).unwrap_or(0));
+    let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let ports = local_ports();
+
+    let configured = config.upstream.pool_size;
+    let max_pool = usize::try_from(files.min(ports) / 4).unwrap_or(0);
     if configured > max_pool {
         tracing::warn!("upstream.pool_size reduced to {max_pool}, a quarter of the open files or of the local ports");
         config.upstream.pool_size = max_pool;
     }
+
     Capacity {
         files: fit_files(config, files),
         connections: config.front.max_connections as u64,
@@ -74,6 +78,7 @@ fn fit_memory(config: &mut Config, available: u64) -> u64 {
         tracing::warn!("front.memory has no effect, because the process is limited to {} MiB", available >> 20);
     }
     let memory = configured.min(available);
+
     let max_pins = usize::try_from(memory / 4 / PIN_BYTES).unwrap_or(usize::MAX);
     if config.rooms.max_pins > max_pins && !config.shards.is_empty() {
         if config.rooms.max_pins == defaults::MAX_PINS {
@@ -83,6 +88,7 @@ fn fit_memory(config: &mut Config, available: u64) -> u64 {
             tracing::warn!("rooms.max_pins may require more than a quarter of the process's {} MiB", memory >> 20);
         }
     }
+
     memory
 }
 
@@ -97,6 +103,7 @@ fn fit_files(config: &mut Config, file_limit: u64) -> u64 {
             flows + RESERVED_FILES
         );
     }
+
     let others = flows.min(file_limit / 3) + config.upstream.pool_size.saturating_sub(defaults::POOL_SIZE) as u64;
     if !config.listen.is_empty() {
         fit_front(&mut config.front, file_limit, others);
@@ -117,6 +124,7 @@ fn fit_front(front: &mut Front, file_limit: u64, others: u64) {
     if file_limit >= need {
         return;
     }
+
     if wanted == defaults::MAX_CONNECTIONS {
         let fitting = client_files(file_limit, others) / 2;
         front.max_connections = usize::try_from(fitting).unwrap_or(wanted).max(1);

@@ -198,6 +198,7 @@ impl PeerTable {
         // For an entry from a resync, derive the time of last use from the remaining lifetime.
         let touched = Timestamp(now.0.saturating_sub(millis(self.expire.saturating_sub(left))));
         let mut entry = self.entries.remove(&key).unwrap_or_else(|| RoomRecord::new(shard.clone()));
+
         let outcome = match self.router.get(key, now) {
             None => {
                 self.learn(key, &shard, now);
@@ -230,12 +231,14 @@ impl PeerTable {
                 }
             }
         };
+
         entry.record_report(&update.key, &shard);
         entry.touched = entry.touched.max(touched);
         entry.expires = entry.expires.max(now + left);
         if matches!(outcome, UpdateOutcome::New | UpdateOutcome::Same | UpdateOutcome::Followed) {
             entry.shard = shard;
         }
+
         self.entries.insert(key, entry);
         outcome
     }
@@ -245,9 +248,13 @@ impl PeerTable {
     /// The notification was queued, so an update from HAProxy may have moved the room in the meantime.
     pub(super) fn used(&mut self, key: RoomKey, name: &RoomName, shard: &ShardName, now: Timestamp) {
         let keys = spelling::keys(self.key_format, name);
-        if keys.is_empty() || (!self.entries.contains_key(&key) && self.entries.len() >= self.max_entries) {
+        if keys.is_empty() {
             return;
         }
+        if !self.entries.contains_key(&key) && self.entries.len() >= self.max_entries {
+            return;
+        }
+
         self.known.insert(key, ());
         let pin = self.router.get(key, now).filter(|(pin, ..)| !pin.ended);
         let shard = pin.as_ref().map_or(shard, |(pin, ..)| &pin.shard);
@@ -255,15 +262,18 @@ impl PeerTable {
             Some(entry) => entry.shard != *shard || entry.expires <= now,
             None => true,
         };
+
         let mut entry = self.entries.remove(&key).unwrap_or_else(|| RoomRecord::new(shard.clone()));
         for key in keys {
             entry.add(key);
         }
+
         let raced = pin.as_ref().is_some_and(|(pin, at, _)| self.resolve_race(key, &mut entry, pin, *at, now));
         if changed && !raced {
             entry.shard = shard.clone();
             self.send_placement(&mut entry, now);
         }
+
         self.entries.insert(key, entry);
     }
 
@@ -287,8 +297,8 @@ impl PeerTable {
     }
 
     fn learn(&mut self, key: RoomKey, shard: &ShardName, now: Timestamp) {
-        let (epoch, decider) = (0, self.decider);
-        let pin = Pin { shard: shard.clone(), epoch, ended: false, created: now, decider, last_seen: now };
+        let pin =
+            Pin { shard: shard.clone(), epoch: 0, ended: false, created: now, decider: self.decider, last_seen: now };
         self.effects.push(Effect::Learn(key, pin));
     }
 
@@ -303,9 +313,11 @@ impl PeerTable {
         if self.router.pin(key, shard, now).is_err() {
             return UpdateOutcome::Full;
         }
+
         let to = self.router.shards().by_name(shard.as_str()).map_or(from, |shard| shard.id);
         self.effects.push(Effect::Moved { key, from, to });
         entry.refreshed_at = now;
+
         if entry.is_unconfirmed() {
             // This replica's conflicting update may have reached HAProxy after HAProxy sent the current update, so send
             // the agreed shard again.

@@ -33,7 +33,8 @@ const PUBLIC_TOKEN: u64 = 1 << 16;
 const STOP_TOKEN: u64 = PUBLIC_TOKEN + 1;
 /// Maximum number of packets read from one flow before the next flow is served.
 const MAX_PACKETS_PER_TURN: usize = 16;
-/// The sockets of flows are edge-triggered. Otherwise epoll would poll each socket a second time, only to find it empty.
+/// The sockets of flows are edge-triggered. Otherwise epoll would poll each socket a second time, only to find it
+/// empty.
 const FLOW_EVENTS: epoll::EventFlags = epoll::EventFlags::IN.union(epoll::EventFlags::ET);
 
 pub(super) type SharedFlows = Arc<Flows<Arc<UdpSocket>>>;
@@ -96,6 +97,7 @@ impl BridgeSockets {
         {
             tracing::error!(%bridge, times, "media: cannot create a socket for a flow: {error}");
         }
+
         let socket = Arc::new(socket?);
         self.by_port.insert(port, (client, Arc::downgrade(&socket)));
         Ok(socket)
@@ -125,6 +127,7 @@ impl Relay {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let bridge_sockets = BridgeSockets { epoll, by_port: HashMap::new(), failures: LogThrottle::default() };
         bridge_sockets.register(&public, PUBLIC_TOKEN)?;
+
         Ok(Self {
             public,
             bridge_sockets,
@@ -139,6 +142,7 @@ impl Relay {
     fn run(mut self, monitor: &Monitor) {
         let mut batches = Batches::new(&self.public);
         let mut events = Vec::with_capacity(BATCH_SIZE);
+
         loop {
             // The wait only fails when a signal interrupts it.
             let _ = epoll::wait(&self.bridge_sockets.epoll, spare_capacity(&mut events), None);
@@ -152,51 +156,60 @@ impl Relay {
     /// Gives each reported socket one turn. Returns `Break` if the thread must stop.
     fn serve(&mut self, batches: &mut Batches, events: impl Iterator<Item = epoll::Event>) -> ControlFlow<()> {
         let now = self.clock.now();
+
         for event in events {
             match event.data.u64() {
                 STOP_TOKEN => {
                     self.flush(batches);
                     return ControlFlow::Break(());
                 }
-                name => match u16::try_from(name) {
+                token => match u16::try_from(token) {
                     Ok(port) => self.read_bridge(batches, port, now),
                     Err(_) => self.read_clients(batches, now),
                 },
             }
+
             // The public socket is only one of thousands of polled sockets, but it receives the packets of all clients,
             // so read it once per batch.
             if self.waiting.len() + MAX_PACKETS_PER_TURN > BATCH_SIZE {
                 self.read_clients(batches, now);
             }
         }
+
         self.flush(batches);
         ControlFlow::Continue(())
     }
 
     fn read_clients(&mut self, batches: &mut Batches, now: Timestamp) {
         self.flush(batches);
+
         let mut packets = Vec::new();
         for ((client, len), slot) in batches.receive(&self.public, &mut self.slots).into_iter().zip(&self.slots) {
             let mut pass = || {
-                let (client, bytes) = (client.ok_or(DropReason::NoFlow)?, untruncated(slot, len)?);
+                let client = client.ok_or(DropReason::NoFlow)?;
+                let bytes = untruncated(slot, len)?;
                 let connect = |port, bridge| self.bridge_sockets.connect(client, port, bridge);
                 Ok((self.flows.from_client(client, bytes, now, connect)?, bytes))
             };
             packets.extend(pass().map_err(|reason| self.metrics.drops.inc(reason)));
         }
+
         self.count_lost(batches.send_to_bridges(&mut packets));
     }
 
     fn read_bridge(&mut self, batches: &mut Batches, port: u16, now: Timestamp) {
         let Some((client, socket)) = self.bridge_sockets.by_port.get(&port) else { return };
         let Some(socket) = socket.upgrade() else { return };
+
         let slots = &mut self.slots[self.waiting.len()..][..MAX_PACKETS_PER_TURN];
         let lengths = batches.receive_from_bridge(&socket, slots);
+
         // Packets may remain after a full turn, or behind an error that was returned in their place. Any other read has
         // emptied the socket, or was cut short by a new error, which raises an event of its own.
         if matches!(lengths.len(), 0 | MAX_PACKETS_PER_TURN) {
             self.bridge_sockets.rearm(&socket, port);
         }
+
         for (len, slot) in lengths.into_iter().zip(slots) {
             let passes =
                 untruncated(slot, len).and_then(|bytes| Ok(self.flows.from_bridge(*client, port, bytes, now)?));

@@ -74,7 +74,8 @@ impl OverrideStore {
             Ok(overrides) => {
                 for stored in overrides {
                     if stored.state.is_some() || stored.weight.is_some() {
-                        let (state, weight) = (stored.state.map(ShardState::as_str), stored.weight);
+                        let state = stored.state.map(ShardState::as_str);
+                        let weight = stored.weight;
                         tracing::info!(shard = %stored.shard, state, weight, "operator override restored");
                     }
                     // No shard has been discovered yet, so there are no events to publish.
@@ -91,6 +92,7 @@ impl OverrideStore {
                 self.events.record(Category::Proxy, Severity::Bad, None, text);
             }
         }
+
         self.state.lock().await.saved = Some(self.router.orders());
     }
 
@@ -125,6 +127,7 @@ impl OverrideStore {
         if !self.is_enabled() || state.saved.as_ref() == Some(&content.overrides) {
             return;
         }
+
         let this = Arc::clone(self);
         // The write holds the lock itself, because it continues even if the awaiting future is dropped.
         let work = move || match write(&this.path, &content) {
@@ -138,6 +141,7 @@ impl OverrideStore {
                 }
             }
         };
+
         // A panic is logged, and the next call tries again.
         let _ = TASKS.file_io("snapshot", work).await;
     }

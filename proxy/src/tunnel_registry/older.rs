@@ -151,12 +151,14 @@ impl OlderTunnels {
     pub(crate) fn close_shard(&self, shard: ShardId) -> usize {
         let mut closed = 0;
         for process in self.lock().values() {
-            let there = process.rooms.values().flatten().filter(|held| held.id == shard);
-            let (mut count, mut name) = (0, None);
-            for held in there {
+            let on_shard = process.rooms.values().flatten().filter(|held| held.id == shard);
+            let mut count = 0;
+            let mut name = None;
+            for held in on_shard {
                 count += held.tunnels as usize;
                 name = Some(&held.shard);
             }
+
             if let Some(name) = name {
                 let _ = process.close_requests.send(RemoteClose::Shard(name.clone()));
             }
@@ -173,6 +175,7 @@ impl OldProcess {
         if !self.rooms.contains_key(&key) && self.rooms.len() >= MAX_ROOMS {
             return;
         }
+
         let held = self.rooms.entry(key).or_default();
         let before = match held.iter_mut().find(|held| held.id == id) {
             Some(known) => std::mem::replace(&mut known.tunnels, tunnels),
@@ -181,11 +184,13 @@ impl OldProcess {
                 0
             }
         };
+
         held.retain(|held| held.tunnels > 0);
         if held.is_empty() {
             self.rooms.remove(&key);
         }
         self.tunnels = self.tunnels + tunnels as usize - before as usize;
+
         let mut on_pinned_shard = true;
         for _ in before..tunnels {
             on_pinned_shard &= router.tunnel_opened(key, id, now);
@@ -193,6 +198,7 @@ impl OldProcess {
         for _ in tunnels..before {
             router.tunnel_closed(key, id, now);
         }
+
         if !on_pinned_shard {
             let at = router.lookup(key, now).filter(|view| !view.pin.ended).map(|view| view.shard);
             self.close_room(key, at);
@@ -201,11 +207,13 @@ impl OldProcess {
 
     fn close_room(&self, key: RoomKey, except: Option<ShardId>) -> usize {
         let elsewhere = self.rooms.get(&key).into_iter().flatten().filter(|held| Some(held.id) != except);
-        let (mut count, mut shards) = (0, Vec::new());
+        let mut count = 0;
+        let mut shards = Vec::new();
         for held in elsewhere {
             count += held.tunnels as usize;
             shards.push(held.shard.clone());
         }
+
         if !shards.is_empty() {
             // A closed channel means that the link is down. The process sends a full report on its next link.
             let _ = self.close_requests.send(RemoteClose::Room { key, shards });

@@ -49,8 +49,14 @@ pub(super) struct FlowAllocator {
 
 impl FlowAllocator {
     pub(super) fn new(bounds: Bounds) -> Self {
-        let (ports, quarantined, pending_by_source) = Default::default();
-        Self { bounds, ports, quarantined, pending: 0, pending_by_source, changes: 0 }
+        Self {
+            bounds,
+            ports: BTreeSet::new(),
+            quarantined: BTreeMap::new(),
+            pending: 0,
+            pending_by_source: BTreeMap::new(),
+            changes: 0,
+        }
     }
 
     fn max_pending(&self) -> usize {
@@ -81,12 +87,14 @@ impl FlowAllocator {
         if self.pending >= self.max_pending() {
             return Err(Dropped::AskingFull);
         }
+
         for port in ports_for(client, ufrag) {
-            if self.ports.contains(&port)
-                || self.quarantined.get(&bridge).is_some_and(|ports| ports.contains_key(&port))
-            {
+            let is_unavailable = self.ports.contains(&port)
+                || self.quarantined.get(&bridge).is_some_and(|ports| ports.contains_key(&port));
+            if is_unavailable {
                 continue;
             }
+
             match connect(port, bridge) {
                 Ok(socket) => {
                     self.register(client, port, true);
@@ -96,6 +104,7 @@ impl FlowAllocator {
                 Err(_) => break,
             }
         }
+
         Err(Dropped::NoPort)
     }
 
@@ -133,6 +142,7 @@ impl FlowAllocator {
         if flow.is_pending() {
             self.remove_pending(client, flow);
         }
+
         // Quarantine only ports that the bridge has responded to. Otherwise a flood of forged ufrags would use up a
         // bridge's ports within a minute.
         if flow.heard {

@@ -126,9 +126,8 @@ impl Flow {
         request_len: usize,
         now: Timestamp,
     ) -> Self {
-        let (ufrag, checks, traffic) = (ufrag.to_owned(), VecDeque::new(), Default::default());
         Self {
-            ufrag,
+            ufrag: ufrag.to_owned(),
             bridge,
             address,
             port,
@@ -139,12 +138,12 @@ impl Flow {
             accepted: false,
             source_released: false,
             waits_for_client: false,
-            checks,
+            checks: VecDeque::new(),
             missed_since: None,
             held: None,
             credit: 0,
             check_credit: CHECK_AMPLIFICATION * request_len,
-            traffic,
+            traffic: Default::default(),
         }
     }
 
@@ -162,17 +161,23 @@ impl Flow {
         if self.is_pending() {
             self.credit = self.credit.saturating_add(AMPLIFICATION * len);
         }
+
         self.held = self.held.filter(|&(since, time)| now.since(since) < time);
         if self.missed_since.take().is_some_and(|since| now.since(since) >= ABSENCE_TIMEOUT) {
             self.held = Some((now, MAX_HOLD_TIME));
         }
-        if matches!(packet, Packet::Response { id, success: true } if self.checks.contains(&id)) {
+
+        let answers_check = matches!(packet, Packet::Response { id, success: true } if self.checks.contains(&id));
+        if answers_check {
             self.answered.get_or_insert(now);
             self.held = self.held.and(Some((now, MEDIA_START_DELAY)));
         }
-        if !self.may_forward(packet, now) || (packet == Packet::Media && self.held.is_some()) {
+
+        let is_held = packet == Packet::Media && self.held.is_some();
+        if !self.may_forward(packet, now) || is_held {
             return Err(Dropped::Early);
         }
+
         self.traffic[0].add(1, len as u64);
         Ok(())
     }
@@ -183,11 +188,13 @@ impl Flow {
         if self.waits_for_client || !self.may_forward(packet, now) {
             return Err(Dropped::Early);
         }
+
         if self.is_pending() {
             let reserved = if matches!(packet, Packet::Request { .. }) { self.check_credit.min(len) } else { 0 };
             self.credit = self.credit.checked_sub(len - reserved).ok_or(Dropped::Amplification)?;
             self.check_credit -= reserved;
         }
+
         if let Packet::Request { id, .. } = packet
             && !self.checks.contains(&id)
         {
@@ -195,6 +202,7 @@ impl Flow {
             self.checks.push_front(id);
             self.missed_since.get_or_insert(now);
         }
+
         self.traffic[1].add(1, len as u64);
         Ok(())
     }

@@ -2,8 +2,8 @@
 //!
 //! The URL layout is that of jitsi-meet. Every conference request has `room=` in its query, and the tenant in the path
 //! segment before the endpoint. A page load names the room only in its path. Pages are distinguished from files as in a
-//! shard's nginx configuration (`meet.conf` of docker-jitsi-meet, and Debian's). `docs/reference/configuration.md` lists the
-//! rules.
+//! shard's nginx configuration (`meet.conf` of docker-jitsi-meet, and Debian's). `docs/reference/configuration.md`
+//! lists the rules.
 
 use std::borrow::Cow;
 
@@ -173,11 +173,13 @@ fn classify_url(request: &Request<'_>, parameters: &[impl AsRef<str>]) -> Result
     // An empty room parameter is treated as missing.
     let Some(room) = request.query.and_then(name_in) else { return page(request.path) };
     check_length(room)?;
+
     let tenant = match last_segment(before_endpoint(request.path)) {
         b"" => request.query.and_then(|query| value(query, TENANT_PARAMETER)).unwrap_or_default(),
         in_path => in_path,
     };
     check_length(tenant)?;
+
     Ok(Target::Room(RoomName { tenant: normal::tenant(tenant), room: normal::name(room, Plus::Space) }))
 }
 
@@ -215,7 +217,8 @@ pub(crate) fn first_segment(path: &[u8]) -> Option<String> {
 fn before_endpoint(path: &[u8]) -> &[u8] {
     let mut start = 0;
     for segment in path.split(|&b| b == b'/') {
-        if LONG_ENDPOINTS.contains(&segment) || (DIRECTORIES.contains(&segment) && path.ends_with(b".html")) {
+        let is_static_directory = || DIRECTORIES.contains(&segment) && path.ends_with(b".html");
+        if LONG_ENDPOINTS.contains(&segment) || is_static_directory() {
             return &path[..start];
         }
         start += segment.len() + 1;
@@ -239,10 +242,12 @@ fn page(path: &[u8]) -> Result<Target, NameTooLong> {
     if let Some(id) = bridge(path) {
         return Ok(Target::Bridge(id));
     }
+
     // `/tenant/` is the tenant's welcome page.
     if path.last().is_none_or(|&b| b == b'/') || path == HEALTH_PATH {
         return Ok(Target::Roomless);
     }
+
     let (prefix, room) = split_last(path);
     // An Etherpad page names its pad in the path. Etherpad's other requests use a query parameter.
     let is_pad = prefix.ends_with(b"/etherpad/p/");
@@ -252,9 +257,11 @@ fn page(path: &[u8]) -> Result<Target, NameTooLong> {
     if is_file && !is_pad {
         return Ok(Target::Roomless);
     }
+
     let tenant = if is_pad { b"" } else { last_segment(prefix) };
     check_length(room)?;
     check_length(tenant)?;
+
     let room = normal::name(&stripped(room), Plus::Literal);
     if room.is_empty() {
         return Ok(Target::Roomless);

@@ -15,8 +15,8 @@ impl Router {
     /// [`Router::tunnel_closed`].
     ///
     /// Returns whether the tunnel may stay open. If the room was moved or unpinned after the request was routed, the
-    /// caller should close the tunnel. After an automatic move in a cluster, the cluster decides that later, because the
-    /// tunnel may belong to the larger part of the room.
+    /// caller should close the tunnel. After an automatic move in a cluster, the cluster decides that later, because
+    /// the tunnel may belong to the larger part of the room.
     ///
     /// If the room has no pin any more, it is pinned to the shard again, because a participant is connected there. Such
     /// pins may exceed the table's limit by the number of tunnels being opened.
@@ -72,6 +72,7 @@ impl Router {
         }
         // Mark the pin as shared, so that `decide_again` cannot undo the operator's choice.
         entry.slot().inspect(|slot| slot.touch(now));
+
         Ok(match live {
             None => Outcome::Made,
             Some(at) if at == shard => Outcome::Found,
@@ -89,7 +90,9 @@ impl Router {
         let Some(slot) = entry.slot() else {
             return false;
         };
-        let (was_live, has_tunnels) = (!slot.is_inactive(now, self.ttl()), slot.tunnels() > 0);
+
+        let was_live = !slot.is_inactive(now, self.ttl());
+        let has_tunnels = slot.tunnels() > 0;
         if has_tunnels {
             entry.end(now, false);
         } else {
@@ -106,8 +109,10 @@ impl Router {
     pub fn end(&self, key: RoomKey, now: Timestamp) -> Option<Pin> {
         let mut entry = self.table.lock_slot(key);
         entry.slot().filter(|slot| !slot.is_inactive(now, self.ttl()))?;
+
         entry.end(now, true);
         self.allow_sweep();
+
         let slot = entry.slot()?;
         Some(slot.pin(self.set.load().name(slot.shard())?))
     }
@@ -128,9 +133,11 @@ impl Router {
 
     /// Like [`Router::for_each_pin`], but for one group, so that the caller can yield between groups.
     pub fn for_each_pin_of(&self, group: u8, now: Timestamp, mut f: impl FnMut(RoomKey, PinView)) {
-        let (guard, ttl) = (self.table.group(group), self.ttl());
+        let guard = self.table.group(group);
+        let ttl = self.ttl();
         // Load the shards under the lock. A shard is published before any pin refers to it, so none can be missing.
         let set = self.set.load();
+
         let live = guard.iter().filter(|(_, slot)| !slot.is_inactive(now, ttl));
         live.filter_map(|(key, slot)| Some((key, view(slot, &set)?))).for_each(|(key, view)| f(key, view));
     }

@@ -70,7 +70,8 @@ impl Index {
     /// position, for resizing.
     pub(super) fn add(&mut self, key: RoomKey, position: usize, key_of: impl Fn(usize) -> RoomKey) -> bool {
         if u32::try_from(position).is_ok_and(|position| position < POSITION_MASK) {
-            if (self.len + 1) * 4 > self.buckets.len() * 3 {
+            let is_crowded = (self.len + 1) * 4 > self.buckets.len() * 3;
+            if is_crowded {
                 self.resize((self.buckets.len() + self.buckets.len() / 2).max(MIN_BUCKETS), key_of);
             }
             self.insert(key, position);
@@ -90,6 +91,7 @@ impl Index {
     pub(super) fn remove(&mut self, key: RoomKey, position: usize, key_of: impl Fn(usize) -> RoomKey) {
         let Some(mut gap) = self.find_bucket(key, position) else { return };
         self.len -= 1;
+
         let mut at = gap;
         loop {
             at = self.next(at);
@@ -97,12 +99,14 @@ impl Index {
             let Some(home) = (bucket != FREE).then(|| self.home(key_of(self::position(bucket)))).flatten() else {
                 break;
             };
+
             // Shift the entry back into the gap, unless its home bucket comes after the gap.
             if self.distance(home, at) >= self.distance(gap, at) {
                 self.buckets[gap] = bucket;
                 gap = at;
             }
         }
+
         self.buckets[gap] = FREE;
     }
 

@@ -162,7 +162,8 @@ impl Observed {
 
     /// Discards the lists, because the group has moved to another part of the cloud.
     pub fn discard_lists(&mut self) {
-        (self.lists, self.list_failed) = ([None, None], false);
+        self.lists = [None, None];
+        self.list_failed = false;
     }
 
     /// Records a request from a sidecar. `id` is the result of [`GroupState::machine_id`] for `identity`. Returns
@@ -213,14 +214,18 @@ impl Observed {
         }
     }
 
-    /// Restarts all timeouts if the process was suspended or its clock has jumped. Silence means nothing while nobody
-    /// listens.
+    /// Restarts all timeouts if the process was suspended or its clock has jumped. The process received no reports in
+    /// that time, so a sidecar's silence proves nothing.
     pub(super) fn detect_pause(&mut self, timeouts: &Timeouts, now: Timestamp) -> bool {
         let previous = std::mem::replace(&mut self.planned, now);
         let paused = now.duration_since(previous).unsigned_abs() > timeouts.pause;
+
         if paused {
-            (self.since, self.waiting_since, self.healthy_since) = (now, now, now);
+            self.since = now;
+            self.waiting_since = now;
+            self.healthy_since = now;
             self.discard_lists();
+
             // Setting the clock back must not make old reports appear recent.
             for time in self.sidecars.values_mut().flat_map(Sidecar::times) {
                 *time = time.checked_sub(elapsed(now, previous)).unwrap_or(*time);
@@ -243,12 +248,14 @@ impl Observed {
     pub fn launch_finished(&mut self, name: &str, outcome: Outcome, now: Timestamp) {
         let Some(call) = self.launches.get_mut(name) else { return };
         let Call::Running { repeated, round } = *call else { return };
+
         self.failed_calls = match outcome {
             Outcome::Done(_) => (0, now),
             _ => (self.failed_calls.0.max(round.saturating_add(1)), now),
         };
         self.lacks_capacity = outcome == Outcome::NoCapacity;
         let outcome = if self.lacks_capacity { Outcome::Refused } else { outcome };
+
         // The refusal of a repeated call does not prove that the first call failed.
         *call = Call::Finished(if repeated && outcome == Outcome::Refused { Outcome::Uncertain } else { outcome }, now);
     }
@@ -287,6 +294,7 @@ impl Observed {
             let is_unmatched = || state.machine_id(id, sidecar.name.as_deref()) == id;
             state.machines.contains_key(id) || (elapsed(sidecar.last_seen, now) < timeouts.silence && is_unmatched())
         });
+
         // If the clock was set back, these periods start again instead of lasting until the clock has caught up.
         let calls = self.launches.values_mut().chain(self.deletions.values_mut()).filter_map(|call| match call {
             Call::Finished(_, at) => Some(at),

@@ -16,8 +16,10 @@ pub const REFRESH_INTERVAL: Duration = Duration::from_secs(45);
 /// soon be too old to use.
 #[must_use]
 pub fn is_due(before: Option<&Report>, report: &Report, now: Timestamp) -> bool {
-    before
-        .is_none_or(|before| differs(before, report) || before.at.is_none_or(|at| elapsed(at, now) >= REFRESH_INTERVAL))
+    before.is_none_or(|before| {
+        let needs_refresh = || before.at.is_none_or(|at| elapsed(at, now) >= REFRESH_INTERVAL);
+        differs(before, report) || needs_refresh()
+    })
 }
 
 /// Returns whether two reports differ in anything but their time.
@@ -38,6 +40,7 @@ pub fn patch(uid: &str, version: Option<&str>, busy: Option<Busy>, report: Optio
     if let Some(version) = version.filter(|_| !is_recording) {
         metadata["resourceVersion"] = json!(version);
     }
+
     if let Some(busy) = busy {
         metadata["labels"] = json!({
             STATE_LABEL: match busy { Busy::Idle => "idle", Busy::Busy => "busy", Busy::Expired => "expired" },
@@ -45,10 +48,12 @@ pub fn patch(uid: &str, version: Option<&str>, busy: Option<Busy>, report: Optio
         });
         metadata["annotations"] = eviction(busy).into_iter().collect();
     }
+
     if let Some(report) = report {
         // A report has only a few short fields. If serialisation fails, the empty value is read as no report.
         metadata["annotations"][REPORT] = json!(serde_json::to_string(report).unwrap_or_default());
     }
+
     json!({"metadata": metadata})
 }
 

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::{Recorder, RecorderState};
 use crate::{Note, report::Busy};
 
-/// Returns the names of the recorders whose outcome is pending, by UID, and the events for pods that somebody else has
-/// deleted. `before` is the previous result. A pod that the controller deletes is reported with that deletion.
+/// Returns the names of the recorders whose outcome is pending, by UID, and the events for pods that the controller did
+/// not delete. `before` is the previous result. A pod that the controller deletes is reported with that deletion.
 #[must_use]
 pub fn track(
     before: &BTreeMap<String, String>,
@@ -21,6 +21,7 @@ pub fn track(
         )
     };
     let mut notes: Vec<_> = gone.map(|(_, name)| lost(name)).collect();
+
     let mut pending = BTreeMap::new();
     for (recorder, state) in recorders.iter().zip(states) {
         let was_pending = before.contains_key(&recorder.uid);
@@ -36,9 +37,11 @@ pub fn track(
             // A recording can start just as its pod is deleted.
             (None, answer) => was_pending || answer.as_ref().is_some_and(|answer| answer.session == Some(true)),
         };
+
         if is_pending {
             pending.insert(recorder.uid.clone(), recorder.name.clone());
         }
     }
+
     (pending, notes)
 }

@@ -53,7 +53,9 @@ pub(super) struct Step {
 
 /// Plans a group and records the result in `stored`.
 pub(super) fn plan(groups: &Groups, stored: &mut StoredGroup, group: &mut Group, allowance: Allowance) -> Step {
-    let (settings, now) = (&groups.settings, groups.now());
+    let settings = &groups.settings;
+    let now = groups.now();
+
     let cloud = stored.definition.cloud().to_owned();
     let provider = match groups.clouds.get(&cloud) {
         Ok(provider) => provider.clone(),
@@ -66,6 +68,7 @@ pub(super) fn plan(groups: &Groups, stored: &mut StoredGroup, group: &mut Group,
             return step;
         }
     };
+
     let mut model = stored.definition.model(&settings.defaults);
     model.scheduler &= settings.scheduled_scaling;
     let target = target(&stored.definition, &settings.defaults);
@@ -83,6 +86,7 @@ pub(super) fn plan(groups: &Groups, stored: &mut StoredGroup, group: &mut Group,
         dry_run: settings.dry_run,
         now,
     };
+
     let plan = machines::plan(&input, &mut stored.state, &mut group.observed);
     group.details.retain(|id, _| group.observed.sidecar(id).is_some());
     stored.launch_requests.retain(|request| stored.state.launches.contains_key(&request.name));
@@ -102,9 +106,11 @@ pub(super) fn plan(groups: &Groups, stored: &mut StoredGroup, group: &mut Group,
         stored.launch_requests.push(launch.clone());
         launches.push(launch);
     }
+
     for entry in audit_entries(&plan, stored.state.scaling.desired.unwrap_or_default()) {
         stored.record(entry, now);
     }
+
     Step {
         size_before: group.stored.state.size(),
         size_after: stored.state.size(),
@@ -125,7 +131,9 @@ fn protected_until(model: &GroupModel, now: Timestamp) -> Option<Timestamp> {
 }
 
 fn audit_entries(plan: &Plan, desired: i32) -> Vec<Entry> {
-    let (mut launched, mut retired, mut ended) = (Vec::new(), Vec::new(), Vec::new());
+    let mut launched = Vec::new();
+    let mut retired = Vec::new();
+    let mut ended = Vec::new();
     for event in &plan.events {
         match event {
             Event::Launched { id } => launched.push(id.clone()),
@@ -134,6 +142,7 @@ fn audit_entries(plan: &Plan, desired: i32) -> Vec<Entry> {
             Event::Adopted { .. } | Event::LaunchExpired { .. } | Event::Recovered { .. } | Event::Paused => {}
         }
     }
+
     let count = plan.summary.count;
     // The launched machines are part of the count already.
     let before_launch = (count - i32::try_from(launched.len()).unwrap_or(count)).max(0);
@@ -143,6 +152,7 @@ fn audit_entries(plan: &Plan, desired: i32) -> Vec<Entry> {
         Entry::Retired { instances: retired, count, desired },
     ];
     entries.retain(|entry| !entry.instances().is_empty());
+
     plan.change.iter().map(|change| Entry::scaled(change, count, &plan.summary.why)).chain(entries).collect()
 }
 
@@ -152,6 +162,7 @@ impl Step {
         let shared = groups.get(name)?;
         let mut group = shared.lock();
         let Plan { events, change, summary, repeat, cut, .. } = self.plan;
+
         if let Some(change) = change {
             tracing::info!(
                 group = name,
@@ -161,6 +172,7 @@ impl Step {
                 "changed desired count"
             );
         }
+
         let mut counts = ScalingCounts { edges: self.period_changed.into(), ..ScalingCounts::default() };
         for event in &events {
             log(name, event);
@@ -175,6 +187,7 @@ impl Step {
             }
         }
         groups.metrics.count_scaling(name, group.stored.definition.kind(), counts);
+
         match &summary.limit {
             limit if *limit == group.summary.limit => {}
             None => {}
@@ -187,14 +200,17 @@ impl Step {
             tracing::warn!(group = name, "fewer than half of the sidecars report; silent machines are kept");
         }
         log_new_problems(name, &group.summary, &summary);
+
         group.observed.plan_stored(&summary);
         group.summary = summary;
+
         let calls = self.calls?;
         for launch in &calls.launches {
             let repeated = repeat.contains(&launch.name);
             tracing::info!(group = name, machine = launch.name, repeated, "launching machine");
             group.observed.launch_started(&launch.name, repeated);
         }
+
         for id in &cut {
             let last = group.observed.sidecar(id).and_then(|sidecar| sidecar.last_statistics.as_ref());
             let participants = last.and_then(|last| last.endpoints);
@@ -205,14 +221,15 @@ impl Step {
                 participants,
                 "the drain deadline has passed; deleting a machine that may be in use"
             );
-            groups
-                .metrics
-                .count_cut(group.stored.definition.kind().is_recorder() && last.is_none_or(|last| !last.is_idle()));
+            let may_record = group.stored.definition.kind().is_recorder() && last.is_none_or(|last| !last.is_idle());
+            groups.metrics.count_cut(may_record);
         }
+
         for id in &calls.deletions {
             tracing::info!(group = name, id, "deleting machine");
             group.observed.deletion_started(id);
         }
+
         Some(calls)
     }
 }

@@ -22,6 +22,7 @@ pub(super) fn all(group: &Group, settings: &Settings, now: Timestamp) -> Vec<Ins
         protected: launch.protected_until.is_some_and(|until| until > now),
         ..InstanceState::default()
     });
+
     group
         .snapshot(&settings.timeouts, now)
         .machines
@@ -32,11 +33,13 @@ pub(super) fn all(group: &Group, settings: &Settings, now: Timestamp) -> Vec<Ins
 }
 
 pub(super) fn one(group: &Group, machine: &Machine<'_>, settings: &Settings, now: Timestamp) -> InstanceState {
-    let (record, details) = (machine.record, group.details.get(machine.id));
+    let record = machine.record;
+    let details = group.details.get(machine.id);
     let timed_out = record.shutdown.is_some_and(|shutdown| shutdown.reason == Reason::NeverReported);
     let sidecar = details.map(|details| &details.state);
     let sidecar = sidecar.filter(|sidecar| machine.reporting || sidecar.shutdown_status);
     let only_polls = sidecar.is_some_and(|sidecar| sidecar.instance_id.is_none());
+
     InstanceState {
         id: machine.id.to_owned(),
         name: record.name.clone(),

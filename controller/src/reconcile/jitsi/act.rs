@@ -23,38 +23,37 @@ impl JitsiReconciler<'_> {
     /// Adopts the shards that have lost their owner, as in a restore. A shard of which only the objects remain is
     /// created again, because the proxies still route to its Service. Returns whether anything was written.
     pub(super) async fn adopt_shards(&self) -> Result<bool, apply::Error> {
-        let (client, model) = (&self.context.client, &self.model);
+        let client = &self.context.client;
+        let model = &self.model;
         let mut written = false;
+
         for shard in self.shards_in_namespace.iter().filter(|shard| ownership::is_orphan(&shard.metadata)) {
             if shard.labels().get(JITSI_LABEL) == Some(&model.name) {
                 let resource = ApiResource::erase::<JitsiShard>(&());
-                ownership::adopt(
-                    client,
-                    &self.context.leadership,
-                    &resource,
-                    &shard.metadata,
-                    &model.owner.reference(),
-                )
-                .await?;
+                let owner = model.owner.reference();
+                ownership::adopt(client, &self.context.leadership, &resource, &shard.metadata, &owner).await?;
                 written = true;
             }
         }
+
         let services: Api<PartialObjectMeta<Service>> = Api::namespaced(client.clone(), &model.namespace);
         let selector = format!("{JITSI_LABEL}={},{SHARD_STATE_LABEL}", model.name);
         for service in apply::read("list the web Services", pass::list(&services, &selector)).await? {
             let Some(name) = service.labels().get(SHARD_LABEL) else { continue };
             let exists = self.reserved_names.contains(name)
                 || self.shards_in_namespace.iter().any(|shard| shard.name_any() == *name);
-            if !exists
+            let is_left_over = !exists
                 && ownership::is_orphan(&service.metadata)
-                && service.name_any() == build::name(name, build::Component::Web)
-            {
+                && service.name_any() == build::name(name, build::Component::Web);
+
+            if is_left_over {
                 let mut regions = model.regions.iter().flatten();
                 let region = regions.find(|region| service.labels().get(REGION_LABEL) == Some(region));
                 self.apply_shard(name, None, region.map(String::as_str).or(model.region(0))).await?;
                 written = true;
             }
         }
+
         Ok(written)
     }
 
@@ -76,8 +75,8 @@ impl JitsiReconciler<'_> {
         let mut refusals = Refusals::default();
         for (number, action) in (1..).zip(&plan.actions) {
             if refusals.keep(self.act(action, &mut present).await)?.is_some() {
-                notes_to_publish
-                    .extend(plan.notes.iter().filter(|(after, _)| *after == number).map(|(_, note)| note.clone()));
+                let notes = plan.notes.iter().filter(|(after, _)| *after == number).map(|(_, note)| note.clone());
+                notes_to_publish.extend(notes);
             }
         }
         refusals.end()
@@ -105,6 +104,7 @@ impl JitsiReconciler<'_> {
                     "metadata": {"resourceVersion": shard.resource_version()},
                     "spec": {"drain": drain, "standby": matches!(action, Action::StandBy(_)).then_some(true)},
                 });
+
                 let params = patching(MANAGER);
                 let what = format!("set spec.drain of {name} to {drain}");
                 let patch = Patch::Merge(&patch);
@@ -133,6 +133,7 @@ impl JitsiReconciler<'_> {
         let mut spec = serde_json::to_value(spec).unwrap_or_default();
         // `paused` is patched separately, like `drain`.
         spec.as_object_mut().map(|spec| spec.remove("paused"));
+
         let mut document: Value = json!({
             "apiVersion": JitsiShard::api_version(&()),
             "kind": JitsiShard::kind(&()),
@@ -152,10 +153,12 @@ impl JitsiReconciler<'_> {
             },
             "spec": spec,
         });
+
         let template = &self.model.template;
         for (field, entries) in [("labels", &template.common_labels), ("annotations", &template.common_annotations)] {
             entries.iter().for_each(|(key, value)| document["metadata"][field][key] = json!(value));
         }
+
         document["metadata"]["annotations"][apply::CHECKSUM] = json!(build::checksum(&document));
         document
     }
@@ -172,6 +175,7 @@ impl JitsiReconciler<'_> {
         if let Some(old) = old {
             document["metadata"]["resourceVersion"] = json!(old.resource_version());
         }
+
         let params = PatchParams::apply(MANAGER).force();
         let what = format!("apply JitsiShard {name}");
         let patch = Patch::Apply(&document);

@@ -6,7 +6,7 @@ use kube::{Api, Resource, ResourceExt};
 use super::reconciler::ShardReconciler;
 use crate::{
     api::JITSI_LABEL,
-    apply::{Error, TIMEOUT, read},
+    apply::{Error, command_pod, read},
     kube_client::pass,
     observe::{self, OwnerState, PodView},
     plan::Note,
@@ -17,22 +17,26 @@ impl ShardReconciler<'_> {
     /// Starts the evacuation, or restarts it if its proxy has ended. Returns `false` if waiting for it is pointless.
     pub(super) async fn request_evacuation(&self, rate: u64) -> Result<bool, Error> {
         let OwnerState::Alive(jitsi) = &self.owner else { return Ok(false) };
-        pass::require_fresh().await;
-        let (client, shard, namespace) =
-            (&self.context.client, self.shard.name_any(), self.shard.namespace().unwrap_or_default());
+        pass::restart_if_cached().await;
+
+        let client = &self.context.client;
+        let shard = self.shard.name_any();
+        let namespace = self.shard.namespace().unwrap_or_default();
+
         let secrets: Api<Secret> = Api::namespaced(client.clone(), &namespace);
         let secret = read("get the admin token", secrets.get_opt(&admin_secret_name(&jitsi.name))).await?;
         let token = secret.and_then(|secret| secret.data?.remove(ADMIN_TOKEN_KEY)).unwrap_or_default();
         let token = String::from_utf8_lossy(&token.0);
+
         let selector = format!("{JITSI_LABEL}={},app.kubernetes.io/component=proxy", jitsi.name);
         // The list is sorted by name, so each reconcile asks the same proxy.
         let proxies = observe::pods(client, &namespace, &selector).await?;
         for ip in proxies.iter().filter(|pod| PodView(pod).is_ready()).filter_map(|pod| PodView(pod).assigned_address())
         {
             let request = self.context.media.evacuate(ip, token.trim(), &shard, rate);
-            let response = self.context.leadership.write(TIMEOUT, request).await;
+            let response = command_pod(&self.context.leadership, &format!("evacuate {shard}"), request).await?;
 
-            match response.map_err(|source| Error::Refused { what: format!("evacuate {shard}"), source })? {
+            match response {
                 Ok(true) => return Ok(true),
                 Ok(false) => {
                     self.report_failed_evacuation("the proxy refused the request").await;

@@ -53,20 +53,26 @@ pub(super) async fn observe_shard(
     live: &LiveObjects,
     published_state: Option<ShardState>,
 ) -> Result<ShardObservation, apply::Error> {
-    let (name, namespace, now) = (shard.name_any(), shard.namespace().unwrap_or_default(), context.now());
+    let name = shard.name_any();
+    let namespace = shard.namespace().unwrap_or_default();
+    let now = context.now();
+
     let none = ShardStatus::default();
     let status = shard.status.as_ref().unwrap_or(&none);
-    let (client, pod_client) = (&context.client, &*context.media);
+    let client = &context.client;
+    let pod_client = &*context.media;
     let since = |kind| false_since(&status.conditions, kind);
 
     let pods = observe::pods(client, &namespace, &format!("{SHARD_LABEL}={name}")).await?;
     let shard_pods = ShardPods::of(&pods, since(kinds::SIGNALLING), now);
     let all = observe::jicofo_stats(pod_client, &shard_pods.jicofo).await;
-    let (jicofo, conferences) = (JicofoStats::any(&all), JicofoStats::conferences(&all));
+    let jicofo = JicofoStats::any(&all);
+    let conferences = JicofoStats::conferences(&all);
+
     // A shard that was never published to the proxies cannot have participants.
     let confirmed_empty = published_state.is_none() || (conferences == Ok(0) && shard_pods.steady);
     if confirmed_empty && !context.fleet.focus_watch.is_empty(&shard.uid().unwrap_or_default()) {
-        pass::require_fresh().await;
+        pass::restart_if_cached().await;
     }
     let known = context.fleet.focus_watch.record_reconcile(
         &shard.uid().unwrap_or_default(),
@@ -76,6 +82,7 @@ pub(super) async fn observe_shard(
         now,
     );
     let conferences = drain::trusted_conference_count(conferences, known.busy == Some(false));
+
     let reported_stopping = jicofo.as_ref().map_or(0, |jicofo| jicofo.stopping_bridges);
     let bridges = Bridges {
         known: jicofo
@@ -88,10 +95,12 @@ pub(super) async fn observe_shard(
         wanted: counts(status, live, &name, GroupKind::Jvb, Component::Jvb)
             .and_then(|counts| u64::try_from(counts.desired).ok()),
     };
+
     let logging_in = known.outdated || !shard_pods.has_lost_bridges(known.degraded_since);
     let bridges_run = bridges.ready > 0 || (bridges.wanted == Some(0) && logging_in);
     let health = observe::component_health(live, &name).heard(jicofo.is_ok(), known.has_responded, &bridges);
     let silent_since = since(if health.signalling() { kinds::BRIDGES } else { kinds::SIGNALLING });
+
     let reports = match (owner, published_state) {
         (_, None) => None,
         (OwnerState::Alive(jitsi), _) => {
@@ -100,6 +109,7 @@ pub(super) async fn observe_shard(
         }
         _ => Some(Reports { conferences, proxies: Vec::new(), proxies_expected: false }),
     };
+
     Ok(ShardObservation {
         stopping_bridges: shard_pods.stopping.max(reported_stopping),
         cordoned: cordon::observe(context, &pods, now).await,
@@ -140,20 +150,21 @@ pub(super) async fn elsewhere(context: &Context, failed_shard: &JitsiShard) -> R
     Ok(all.iter().filter_map(|other| other.0.as_ref().ok()).any(|other| can_take_over(other, failed_shard)))
 }
 
-/// Returns whether `other` accepts conferences and can replace `lost`: both must have the same owner and domain.
+/// Returns whether `other` accepts conferences and can replace `failed_shard`. Both must have the same owner and
+/// domain.
 fn can_take_over(other: &JitsiShard, failed_shard: &JitsiShard) -> bool {
     let jitsi = |shard: &JitsiShard| {
         let owner = shard.owner_references().iter().find(|owner| owner.controller == Some(true));
         owner.map(|owner| owner.uid.clone())
     };
-    let takes = |status: &ShardStatus| (status.phase, status.state) == (Some(Phase::Ready), Some(ShardState::Ready));
-    other.uid() != failed_shard.uid()
+    let is_ready = |status: &ShardStatus| (status.phase, status.state) == (Some(Phase::Ready), Some(ShardState::Ready));
+
+    let is_sibling = other.uid() != failed_shard.uid()
         && jitsi(other) == jitsi(failed_shard)
-        && other.spec.template.domain == failed_shard.spec.template.domain
-        && !other.spec.drain
-        && !other.spec.standby
-        && other.metadata.deletion_timestamp.is_none()
-        && other.status.as_ref().is_some_and(takes)
+        && other.spec.template.domain == failed_shard.spec.template.domain;
+    let is_in_service = !other.spec.drain && !other.spec.standby && other.metadata.deletion_timestamp.is_none();
+
+    is_sibling && is_in_service && other.status.as_ref().is_some_and(is_ready)
 }
 
 #[cfg(test)]

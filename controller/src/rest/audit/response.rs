@@ -18,7 +18,6 @@ fn format_or_unknown(time: Option<Timestamp>) -> String {
 /// Builds the response of `GET …/group-audit`.
 #[must_use]
 pub fn group_audit(items: &[Item]) -> GroupAudit {
-    let newest = |predicate: fn(&Entry) -> bool| items.iter().rev().find(|item| predicate(&item.entry));
     let mut count_changes = Vec::new();
     let mut launches = Vec::new();
     for item in items.iter().rev() {
@@ -46,19 +45,20 @@ pub fn group_audit(items: &[Item]) -> GroupAudit {
             _ => {}
         }
     }
+
     let by_load = items.iter().rev().find_map(|item| match &item.entry {
         Entry::Scaled { periods, .. } if !periods.is_empty() => Some(periods.clone()),
         _ => None,
     });
+    let newest = |predicate: fn(&Entry) -> bool| items.iter().rev().find(|item| predicate(&item.entry));
     let launcher = newest(|entry| matches!(entry, Entry::Launched { .. } | Entry::Retired { .. }));
+    let scaler = newest(|entry| matches!(entry, Entry::Scaled { .. }));
+    let reconfigure_request = newest(|entry| matches!(entry, Entry::ReconfigureAsked { .. }));
+
     GroupAudit {
         last_launcher_run: format_or_unknown(launcher.map(|item| item.at)),
-        last_auto_scaler_run: format_or_unknown(
-            newest(|entry| matches!(entry, Entry::Scaled { .. })).map(|item| item.at),
-        ),
-        last_reconfigure_request: format_or_unknown(
-            newest(|entry| matches!(entry, Entry::ReconfigureAsked { .. })).map(|item| item.at),
-        ),
+        last_auto_scaler_run: format_or_unknown(scaler.map(|item| item.at)),
+        last_reconfigure_request: format_or_unknown(reconfigure_request.map(|item| item.at)),
         last_scale_metrics: by_load.unwrap_or_default(),
         auto_scaler_action_items: count_changes,
         launcher_action_items: launches,
@@ -103,6 +103,7 @@ pub(in crate::rest) fn instance_records(items: &[Item], instances: &[InstanceSta
             }
         }
     }
+
     for instance in instances {
         let one = all.entry(instance.id.clone()).or_default();
         if let (Some(launch), Some(created)) = (one.launch, instance.created)
@@ -110,6 +111,7 @@ pub(in crate::rest) fn instance_records(items: &[Item], instances: &[InstanceSta
         {
             *one = Times::default();
         }
+
         one.launch = one.launch.or(instance.created);
         one.status = instance.report.as_ref().and_then(|report| report.at);
         one.terminate = one.terminate.or(instance.shutdown_requested_at);
@@ -119,6 +121,7 @@ pub(in crate::rest) fn instance_records(items: &[Item], instances: &[InstanceSta
         one.reconfigured = one.reconfigured.or_else(|| succeeded?.reconfigured.as_ref()?.parse().ok());
         one.info = instance.report.as_ref().and_then(|report| serde_json::to_value(report).ok());
     }
+
     all.into_iter()
         .map(|(instance_id, times)| InstanceAudit {
             instance_id,

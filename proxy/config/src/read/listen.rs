@@ -15,6 +15,7 @@ pub(super) fn listen<'a>(root: &mut Section<'a>) -> Vec<(Option<Field<'a>>, Sock
     let Some(given) = root.list("listen", MAX_LISTEN, Field::bind_address) else {
         return vec![(None, defaults::LISTEN)];
     };
+
     if given.is_empty() && root.all_valid(&["listen"]) {
         root.error("listen", "must name at least one address");
     }
@@ -23,6 +24,7 @@ pub(super) fn listen<'a>(root: &mut Section<'a>) -> Vec<(Option<Field<'a>>, Sock
             field.error(conflict_message(*address, &first.path, *other));
         }
     }
+
     given.into_iter().map(|(field, address)| (Some(field), address)).collect()
 }
 
@@ -36,19 +38,22 @@ pub(super) fn listen_references(
     listen: &[(Option<Field<'_>>, SocketAddr)],
 ) -> Vec<SocketAddr> {
     let matching = |field: &Field<'_>| {
-        let (named, port) = (field.bind_address()?, parse_port_only(field.text()?));
+        let named = field.bind_address()?;
+        let port = parse_port_only(field.text()?);
         let dual_stack = SocketAddr::from((Ipv6Addr::UNSPECIFIED, named.port()));
         let is_named = |address: &SocketAddr| {
             *address == named
                 || port == Some(address.port())
                 || (named.ip() == Ipv4Addr::UNSPECIFIED && *address == dual_stack)
         };
+
         let found: Vec<_> = listen.iter().map(|(_, address)| *address).filter(is_named).collect();
         if found.is_empty() {
             return Err(format!("{} is not one of the top-level listen addresses", field.text()?));
         }
         Ok(found)
     };
+
     s.list(name, MAX_LISTEN, matching).into_iter().flatten().flat_map(|(_, found)| found).collect()
 }
 

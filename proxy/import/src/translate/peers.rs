@@ -14,8 +14,8 @@ use crate::{
 /// The start of the names of Roompin replicas among HAProxy's peers.
 const REPLICA_PREFIX: &str = "roompin";
 
-/// Translates the section `used`, which shares the table of rooms. `own_name` is this replica's name, which is not added
-/// as a peer.
+/// Translates the section `used`, which shares the table of rooms. `own_name` is this replica's name, which is not
+/// added as a peer.
 pub(super) fn read(input: &Input<'_>, used: Option<&str>, own_name: &str, draft: &mut Draft, report: &mut Report) {
     for block in input.blocks.iter().filter(|block| block.kind == "peers") {
         for line in &block.lines {
@@ -47,22 +47,26 @@ fn shares_machine(input: &Input<'_>, section: &Block, own_name: &str) -> bool {
 }
 
 fn peer(tokens: &mut Tokens<'_>, own_name: &str, draft: &mut Draft) -> Verdict {
-    let (name, text) = (tokens.word(), tokens.word());
+    let name = tokens.word();
+    let text = tokens.word();
     if !is_protocol_name(name) {
         return not_carried(
             "the name of a peer must be 1 to 255 visible ASCII characters: if it comes from a variable, set it for the \
              import",
         );
     }
+
     if name == own_name {
         let Some(port) = text.rsplit_once(':').and_then(|(_, port)| port.parse().ok()) else {
             return built_in("this peer is the replica itself (haproxy.name)");
         };
+
         // The peers protocol has no authentication, so a peer on loopback stays there.
         let loopback = address::socket(text).filter(|address| address.ip().is_loopback());
         draft.peer_listen = Some(loopback.unwrap_or((HAPROXY_LISTEN.ip(), port).into()));
         return carried("haproxy.listen, where HAProxy connects to this replica");
     }
+
     // HAProxy's local peer needs no address.
     let address = text.parse::<Peer>().map(|peer| peer.to_string()).unwrap_or_default();
 

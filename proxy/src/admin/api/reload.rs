@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use super::ApiError;
 use crate::admin::AdminState;
 
-/// A request to the main loop for a reload, in the form of the channel for its result, which has the warnings.
+/// A request to the main loop for a reload. It is the channel for the result, which on success lists the warnings.
 pub(crate) type ReloadRequest = oneshot::Sender<Result<Vec<String>, RefusedReload>>;
 
 /// A reload that changed nothing. A file is applied completely or not at all, because a partly applied configuration is
@@ -34,8 +34,10 @@ pub(in crate::admin) async fn reload(State(state): State<AdminState>) -> Result<
         let message = "this process is shutting down or has been replaced by an upgrade, and did not reload";
         ApiError::new(StatusCode::SERVICE_UNAVAILABLE, message)
     };
+
     let (request, result) = oneshot::channel();
     state.reloads.as_ref().ok_or_else(unavailable)?.send(request).await.map_err(|_| unavailable())?;
+
     Ok(match result.await.map_err(|_| unavailable())? {
         Ok(warnings) if warnings.is_empty() => Json(json!({"applied": true})).into_response(),
         Ok(warnings) => Json(json!({"applied": true, "warnings": warnings})).into_response(),

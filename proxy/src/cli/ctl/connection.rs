@@ -31,7 +31,7 @@ pub(crate) struct Connection {
     config: Option<PathBuf>,
 }
 
-/// The admin port to use if no option names one, and the default file has another port than the default address.
+/// Selects the admin port if no option names one, and the default file's port differs from the default address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Prefer {
     /// The port in the file. A reload must never reach a proxy that was started with another file.
@@ -76,6 +76,7 @@ impl Connection {
             }
             None => None,
         };
+
         let read_token = |file: &Path| secret::read_token(file).map_err(|error| format!("{} {error}", file.display()));
         let token = match &self.token_file {
             Some(file) => Some(read_token(file).map_err(CtlError::Token)?),
@@ -83,6 +84,7 @@ impl Connection {
                 read_token(admin.as_ref()?.token_file.as_ref()?).map_err(|error| problem = Some(error)).ok()
             }),
         };
+
         let address = match address {
             Some(address) => normalize(&address),
             None => admin.map_or(default_address, |admin| reachable(admin.address)).to_string(),

@@ -23,6 +23,7 @@ impl PeerTable {
         let from = self.sweep_cursor.map_or(Unbounded, Excluded);
         let keys: Vec<_> = self.entries.range((from, Unbounded)).take(count).map(|(key, _)| *key).collect();
         self.sweep_cursor = keys.last().copied().filter(|_| keys.len() == count);
+
         for key in keys {
             let Some(mut entry) = self.entries.remove(&key) else { continue };
             if self.sweep_entry(key, &mut entry, now) {
@@ -49,8 +50,8 @@ impl PeerTable {
             Some((pin, _, tunnels)) => {
                 let used_here = tunnels > 0 || entry.is_local_use(pin.last_seen);
                 let refresh_due = Duration::from_millis(entry.expires.0.saturating_sub(now.0)) < self.expire * 2 / 3;
-                if entry.shard != pin.shard || (used_here && refresh_due) {
-                    let elsewhere = entry.shard != pin.shard;
+                let elsewhere = entry.shard != pin.shard;
+                if elsewhere || (used_here && refresh_due) {
                     entry.shard = pin.shard.clone();
                     entry.touched = entry.touched.max(pin.last_seen);
                     if elsewhere {
@@ -61,6 +62,7 @@ impl PeerTable {
                     }
                     return true;
                 }
+
                 // Keep the pin alive while HAProxy keeps its entry, because the room may still have participants.
                 if alive && now.since(pin.last_seen) > self.router.limits().0 / 3 {
                     self.router.seen(key, pin.epoch, now, now);

@@ -94,6 +94,7 @@ impl State {
                 sent => self.sent += sent,
             }
         }
+
         if self.collected.capacity() > 0 {
             self.total_sent.fetch_add(mem::take(&mut self.sent), Relaxed);
             self.collected.clear();
@@ -105,7 +106,8 @@ impl State {
 
 impl AsyncRead for &Socket {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let (mut state, start) = (self.0.lock(), buf.filled().len());
+        let mut state = self.0.lock();
+        let start = buf.filled().len();
         ready!(Pin::new(&mut state.transport).poll_read(cx, buf))?;
         state.heads.scan(&buf.filled()[start..], Instant::now);
         Poll::Ready(Ok(()))
@@ -122,6 +124,7 @@ impl AsyncWrite for &Socket {
             state.collected = SPARE_BUFFER.take();
             state.collected.reserve_exact(MAX_COLLECTED);
         }
+
         let count = bytes.len().min(MAX_COLLECTED - state.collected.len());
         state.collected.extend_from_slice(&bytes[..count]);
         Poll::Ready(Ok(count))

@@ -53,8 +53,14 @@ pub(crate) struct Budgets {
 
 impl Budgets {
     pub(crate) fn new(capacity: Capacity, metrics: Arc<Metrics>) -> Arc<Self> {
-        let (ledger, queues, time_wait, throttles) = Default::default();
-        let budgets = Self { ledger, queues, time_wait, throttles, progress: AtomicU64::new(0), metrics };
+        let budgets = Self {
+            ledger: Mutex::default(),
+            queues: Mutex::default(),
+            time_wait: Mutex::default(),
+            throttles: Default::default(),
+            progress: AtomicU64::new(0),
+            metrics,
+        };
         budgets.set_capacity(capacity);
         Arc::new(budgets)
     }
@@ -78,9 +84,11 @@ impl Budgets {
     pub(crate) fn tick(&self, shards: &ShardSet, now: Instant) {
         let addresses = shards.iter().map(|shard| (Destination::Shard(shard.id).index(), shard.addresses.len() as u64));
         self.ledger.lock().addresses = addresses.filter(|(_, count)| *count > 1).collect();
+
         while let Some((_, charge)) = self.time_wait.lock().pop_front_if(|(free_at, _)| *free_at <= now) {
             self.ledger.lock().remove(charge);
         }
+
         self.queues.lock().retain(|_, queue| Arc::strong_count(queue) > 1);
         self.export();
     }
@@ -110,9 +118,11 @@ impl Budgets {
 
     /// Like [`Self::reserve`], but a failure does not count as a refusal.
     pub(crate) fn try_reserve(self: &Arc<Self>, source: Option<Source>, cost: Cost) -> Result<Reservation, Budget> {
-        let (charge, mut ledger) = (Charge { source, cost }, self.ledger.lock());
+        let charge = Charge { source, cost };
+        let mut ledger = self.ledger.lock();
         ledger.check(charge)?;
         ledger.add(charge);
+
         let may_autotune = cost.buffers == 0 || ledger.has_few_transfers();
         Ok(Reservation { budgets: Arc::clone(self), charge, may_autotune, excess: 0 })
     }
@@ -159,17 +169,22 @@ impl Budgets {
     fn refuse(&self, source: Option<Source>, budget: Budget) -> OverBudget {
         self.metrics.budgets.refusals.inc(budget);
         if let Some(times) = self.throttles[budget.index()].due(Instant::now()) {
-            let (utilisation, limit, held) = {
-                let ledger = self.ledger.lock();
-                (ledger.utilisation(budget), ledger.limit(budget), source.map(|source| ledger.held(source, budget)))
-            };
+            let ledger = self.ledger.lock();
+            let utilisation = ledger.utilisation(budget);
+            let limit = ledger.limit(budget);
+            let held = source.map(|source| ledger.held(source, budget));
+            drop(ledger);
+
             let setting = match budget {
                 Budget::Connections => "front.max_connections",
                 Budget::Files => "LimitNOFILE, ulimit -n",
                 Budget::Ports => "net.ipv4.ip_local_port_range",
                 Budget::Memory | Budget::Buffers => "front.memory",
             };
-            let (source, name, percent) = (source.map(tracing::field::display), budget.as_str(), 100.0 * utilisation);
+
+            let source = source.map(tracing::field::display);
+            let name = budget.as_str();
+            let percent = 100.0 * utilisation;
             tracing::warn!(
                 source,
                 held,
@@ -178,6 +193,7 @@ impl Budgets {
                 "client refused: the {name} budget is {percent:.0}% used ({setting})"
             );
         }
+
         OverBudget(budget)
     }
 }
@@ -216,12 +232,14 @@ impl Reservation {
         if source == self.charge.source {
             return Ok(());
         }
+
         let mut ledger = self.budgets.ledger.lock();
         ledger.remove(self.charge);
         self.charge.source = source;
         let result = ledger.check(self.charge);
         ledger.add(self.charge);
         drop(ledger);
+
         result.map_err(|budget| self.budgets.refuse(source, budget))
     }
 

@@ -23,7 +23,9 @@ pub(super) struct Hello {
 /// Waits for a complete `ClientHello` and parses it. Returns `None` if it has no server name, is invalid or too
 /// large, or if the client disconnects. The caller must apply a timeout.
 pub(super) async fn peek_hello(tcp: &TcpStream) -> Option<Hello> {
-    let (mut acceptor, mut parsed) = (Acceptor::default(), 0);
+    let mut acceptor = Acceptor::default();
+    let mut parsed = 0;
+
     loop {
         let is_closed = tcp.ready(Interest::READABLE).await.ok()?.is_read_closed();
         let peek = || {
@@ -31,6 +33,7 @@ pub(super) async fn peek_hello(tcp: &TcpStream) -> Option<Hello> {
                 let (length, _) = recv(tcp, &mut buffer[..MAX_HELLO_BYTES], RecvFlags::PEEK)?;
                 let mut unparsed = buffer.get(parsed..length).unwrap_or_default();
                 parsed = length;
+
                 while !unparsed.is_empty() {
                     acceptor.read_tls(&mut unparsed)?;
                     if let Some(accepted) = acceptor.accept().map_err(|_| io::ErrorKind::InvalidData)? {
@@ -39,11 +42,13 @@ pub(super) async fn peek_hello(tcp: &TcpStream) -> Option<Hello> {
                         return Ok(hello.server_name().map(|name| Hello { server_name: name.into(), is_validation }));
                     }
                 }
+
                 // Peeked data stays in the socket. `WouldBlock` clears the readiness, so that the next iteration waits
                 // for further data.
                 if is_closed || length == MAX_HELLO_BYTES { Ok(None) } else { Err(io::ErrorKind::WouldBlock.into()) }
             })
         };
+
         match tcp.try_io(Interest::READABLE, peek) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             result => return result.ok().flatten(),

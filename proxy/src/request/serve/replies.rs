@@ -38,6 +38,7 @@ impl ConnectionHandler {
         if arrival.origin.is_tls() && settings.relays.passes_host(request.host) {
             return Err(Refusal::Misdirected);
         }
+
         let state = ProcessState { readiness: &self.shared.readiness, acme_thumbprint: &self.shared.acme_thumbprint };
         settings.routes.decide(request, arrival, state)
     }
@@ -59,7 +60,9 @@ impl ConnectionHandler {
 
     /// Updates the metrics and writes the access log line for a response of the proxy itself.
     pub(super) fn record_reply(&self, reply: &Reply, request: &RequestInfo<'_>, client: SocketAddr, started: Instant) {
-        let (metrics, status) = (&self.shared.metrics, reply.response.status);
+        let metrics = &self.shared.metrics;
+        let status = reply.response.status;
+
         match reply.kind {
             ReplyKind::ToHttps if request.forwarded_proto.eq_ignore_ascii_case(b"https") => {
                 let (count, peer) = &mut *metrics.redirect_loops.lock();
@@ -72,12 +75,13 @@ impl ConnectionHandler {
             ReplyKind::TooLarge => metrics.refusals.inc(FrontRefusal::BodyTooLarge),
             ReplyKind::Readiness | ReplyKind::Content => {}
         }
+
         if let Some(route) = reply.route {
             let is_refused = reply.kind == ReplyKind::TooLarge;
-            metrics
-                .routes
-                .request(route, if is_refused { RequestOutcome::Refused } else { RequestOutcome::from_status(status) });
+            let outcome = if is_refused { RequestOutcome::Refused } else { RequestOutcome::from_status(status) };
+            metrics.routes.request(route, outcome);
         }
+
         let ended = EndedRequest {
             client,
             request,
@@ -108,10 +112,12 @@ impl ConnectionHandler {
             matches!(reply.kind, ReplyKind::ToHttps | ReplyKind::Denied) || settings.routes.denies(client.peer().ip());
         let closes = is_final || !keep_alive || *self.shutting_down.borrow();
         let bytes = reply.response.to_http1(method, closes, settings.reply_headers(reply));
+
         if closes {
             client.respond_and_close(&bytes).await;
             return None;
         }
+
         tokio::time::timeout(settings.front.write_timeout, client.send(&bytes)).await.ok()?.ok()?;
         Some(client)
     }

@@ -87,7 +87,8 @@ impl SessionStatus for Bookkeeping {
 
         // After a hand-over, this process learns a room's current shard only when it is told that the room has moved.
         let is_informed = routing.decider.is_local() || tunnel.close_cause() == Some(CloseCause::Moved);
-        if !(xmpp.was_refused || is_informed && routing.has_left(tunnel.room()?, tunnel.shard())) {
+        let is_lost = xmpp.was_refused || (is_informed && routing.has_left(tunnel.room()?, tunnel.shard()));
+        if !is_lost {
             return None;
         }
 
@@ -111,9 +112,11 @@ impl<C, S> Session<C, S> {
         let counters = shared.counters(routed);
         counters.tunnels.inc(TunnelOutcome::Opened);
         counters.tunnels_open.inc();
+
         let registered = shared.tunnels.register(routed.room.as_ref().map(|(key, name)| (*key, name)), routed.shard);
         let now = shared.routing.clock.now();
         let moved = routed.key().is_some_and(|key| !shared.routing.router.tunnel_opened(key, routed.shard, now));
+
         // After handing over to a new process, this process receives no more overrides, so its view of the room and
         // the shard may be stale. The new process closes misplaced tunnels when they are reported to it.
         let moved = moved && shared.routing.decider.is_local();
@@ -122,11 +125,13 @@ impl<C, S> Session<C, S> {
                 && shared.routing.router.shards().get(routed.shard).is_some_and(|shard| {
                     shard.operator == Some(ShardState::Down) || shard.discovery == ShardState::Down
                 });
-        if moved || taken_down || xmpp.as_ref().is_some_and(|xmpp| xmpp.was_refused) {
+        let must_close = moved || taken_down || xmpp.as_ref().is_some_and(|xmpp| xmpp.was_refused);
+        if must_close {
             // The room moved or the shard went down before this tunnel was registered, so it was not closed with the
             // other tunnels.
             registered.tunnel().close(CloseCause::Moved);
         }
+
         // Do not keep the room name or the shard set alive, because a tunnel may be open for hours.
         let bookkeeping = Bookkeeping {
             counters,
@@ -155,6 +160,7 @@ impl<C, S> Session<C, S> {
             let Bookkeeping { counters, shared, opened, peer, pin, .. } = *bookkeeping;
             counters.tunnels_open.dec();
             counters.tunnels_closed.inc(end.reason());
+
             let tunnel = self.relay.tunnel();
             if self.relay.dropped_by_shard() {
                 shared.report_failure(tunnel.shard());
@@ -162,15 +168,16 @@ impl<C, S> Session<C, S> {
             if let Some(key) = tunnel.room() {
                 shared.routing.router.tunnel_closed(key, tunnel.shard(), shared.routing.clock.now());
             }
-            let moved = self.relay.byte_counts();
+
+            let relayed = self.relay.byte_counts();
             let ended = EndedTunnel {
                 client: peer.into(),
                 room: tunnel.room(),
                 shard: tunnel.shard(),
                 pin,
                 end: end.as_str(),
-                to_shard_bytes: moved.up,
-                to_client_bytes: moved.down,
+                to_shard_bytes: relayed.up,
+                to_client_bytes: relayed.down,
                 duration: shared.routing.clock.now().since(opened),
             };
             access_log::tunnel(&shared, &ended);
@@ -186,9 +193,11 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
         let Some(bookkeeping) = &mut this.bookkeeping else { return Poll::Ready(()) };
+
         let before = this.relay.byte_counts();
         let polled = this.relay.poll(cx, &mut **bookkeeping);
         let polled = this.relay.account(cx, polled, &mut bookkeeping.permits.0.reservation);
+
         if let Some(xmpp) = &mut bookkeeping.xmpp {
             xmpp.account(&mut bookkeeping.permits.0.reservation);
 
@@ -197,11 +206,13 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
                 xmpp.suspend(&bookkeeping.shared, this.relay.tunnel().shard());
             }
         }
+
         this.count_bytes(before);
         let is_busy = |counts: ByteCounts| counts.up + counts.down >= MIN_BUSY_BYTES;
         if !is_busy(before) && is_busy(this.relay.byte_counts()) {
             this.relay.sockets().for_each(socket_options::limit_for_websocket);
         }
+
         polled.map(|end| this.record_close(end))
     }
 }

@@ -33,13 +33,16 @@ pub(super) fn read(
         }
         _ => return None,
     };
+
     Some(fields.and_then(|fields| context.check_route(&format!("path: /a, {fields}")).map(|()| fields)))
 }
 
 fn redirect(tokens: &mut Tokens<'_>) -> Result<String, String> {
     // Only `http-request redirect` evaluates expressions in its target.
     let is_format = tokens.line.word(0) == "http-request";
-    let (mut target, mut status, mut drop_query) = (None, 302_u16, false);
+    let mut target = None;
+    let mut status = 302_u16;
+    let mut drop_query = false;
     while let Some(word) = tokens.argument() {
         match word {
             "location" | "prefix" | "scheme" => target = Some((word, tokens.word())),
@@ -48,6 +51,7 @@ fn redirect(tokens: &mut Tokens<'_>) -> Result<String, String> {
             _ => tokens.skip(word),
         }
     }
+
     let (kind, target) = target.ok_or("this redirect has no target")?;
     let prefix = REQUEST_TARGET.iter().find_map(|suffix| target.strip_suffix(suffix));
     let (target, keep_path) = match (kind, prefix.filter(|_| is_format)) {
@@ -61,12 +65,14 @@ fn redirect(tokens: &mut Tokens<'_>) -> Result<String, String> {
     if is_format && target.contains('%') {
         return Err("the target of a route's redirect cannot contain expressions".into());
     }
+
     if keep_path && drop_query {
         tokens.decide("drop-query: the redirect keeps the query");
     }
     if keep_path && target.ends_with('/') {
         tokens.decide("HAProxy doubles the slash at the end of this prefix, and the route does not");
     }
+
     let keep_path = if keep_path { "" } else { ", keep_path: false" };
     Ok(format!("redirect: {}{keep_path}, status: {status}", quoted(&target)))
 }
@@ -77,7 +83,8 @@ fn respond(
     headers: &mut Headers,
     context: &ImportContext<'_>,
 ) -> Result<String, String> {
-    let (mut body, mut content_type) = (None, None);
+    let mut body = None;
+    let mut content_type = None;
     while let Some(word) = tokens.argument() {
         match word {
             "status" | "deny_status" => status = tokens.word().parse().map_err(|_| "invalid status code")?,
@@ -93,9 +100,12 @@ fn respond(
                 body = Some(text);
             }
             "hdr" => {
-                let (name, value) = (tokens.word(), tokens.word());
+                let name = tokens.word();
+                let value = tokens.word();
                 let route = format!("respond: 200, response_headers: {{ {}: {} }}", quoted(&name), quoted(&value));
-                if value.contains('%') || headers.get(name).is_some() || context.check_route(&route).is_err() {
+                let is_unsupported =
+                    value.contains('%') || headers.get(name).is_some() || context.check_route(&route).is_err();
+                if is_unsupported {
                     tokens.decide(format!("not translated: hdr {name} {value}"));
                 } else {
                     headers.set(name, value);
@@ -105,15 +115,18 @@ fn respond(
             _ => tokens.skip(word),
         }
     }
+
     let mut fields = format!("respond: {status}");
     if let Some(body) = body.filter(|body| !body.is_empty()) {
         fields += &format!(", body: {}", quoted(&body));
         fields.extend(content_type.map(|value| format!(", content_type: {}", quoted(&value))));
     }
+
     // Such a denial can become `allow` or `front.deny`, which have no headers.
     if fields == FORBIDDEN && std::mem::take(headers) != Headers::default() {
         tokens.decide("hdr is not translated for status 403 without a body");
     }
+
     Ok(fields)
 }
 

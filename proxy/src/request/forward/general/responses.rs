@@ -10,19 +10,20 @@ use crate::request::{
 
 /// Rejects a response that pingora accepts, but that not every client could receive.
 pub(super) fn validate(head: &ResponseHeader) -> Result<(), ResponseError> {
-    let mut codings = head.headers.get_all(header::TRANSFER_ENCODING).iter();
     if head.status == 101 {
-        Err(ResponseError::Switch(101))
-    } else if codings.next().is_some_and(|coding| !coding.as_bytes().eq_ignore_ascii_case(b"chunked"))
-        || codings.next().is_some()
-        || head.headers.get_all(header::CONTENT_LENGTH).iter().any(|length| length.as_bytes().contains(&b','))
-    {
-        Err(ResponseError::Framing)
-    } else if head.headers.iter().map(|(name, value)| name.as_str().len() + value.len() + 4).sum::<usize>() > MAX_HEAD {
-        Err(ResponseError::TooLarge)
-    } else {
-        Ok(())
+        return Err(ResponseError::Switch(101));
     }
+
+    let mut codings = head.headers.get_all(header::TRANSFER_ENCODING).iter();
+    let has_invalid_coding = codings.next().is_some_and(|coding| !coding.as_bytes().eq_ignore_ascii_case(b"chunked"))
+        || codings.next().is_some();
+    let is_list = |length: &HeaderValue| length.as_bytes().contains(&b',');
+    if has_invalid_coding || head.headers.get_all(header::CONTENT_LENGTH).iter().any(is_list) {
+        return Err(ResponseError::Framing);
+    }
+
+    let size: usize = head.headers.iter().map(|(name, value)| name.as_str().len() + value.len() + 4).sum();
+    if size > MAX_HEAD { Err(ResponseError::TooLarge) } else { Ok(()) }
 }
 
 /// Removes the hop-by-hop headers of a final response, and applies the `configured` headers. Pingora then sets
@@ -36,15 +37,18 @@ pub(super) fn prepare(
     for name in ["keep-alive", "proxy-connection", "upgrade"] {
         head.remove_header(name);
     }
+
     // Pingora has checked that repeated lengths are equal.
     if let Some(length) = head.headers.get_all(header::CONTENT_LENGTH).iter().nth(1).cloned() {
         head.insert_header(header::CONTENT_LENGTH, length)?;
     }
+
     let is_http_10 = session.req_header().version == Version::HTTP_10;
     // HTTP/1.0 has no chunked encoding (RFC 9112 §6.1), so closing the connection ends the body.
     if is_http_10 && head.remove_header(&header::TRANSFER_ENCODING).is_some() {
         session.set_keepalive(None);
     }
+
     for (name, value) in configured {
         if value.is_empty() {
             head.remove_header(name);
@@ -52,6 +56,7 @@ pub(super) fn prepare(
             head.insert_header(name.clone(), value)?;
         }
     }
+
     Ok(())
 }
 
@@ -66,8 +71,10 @@ pub(super) async fn respond(
         head.insert_header(*name, value)?;
     }
     head.insert_header(header::CONTENT_LENGTH, response.body.len())?;
+
     session.set_keepalive(None);
     prepare(session, &mut head, &response.applicable(configured))?;
+
     let body = response.body_for(session.req_header().method.as_str().as_bytes());
     session.write_response_header(Box::new(head), false).await?;
     session.write_response_body(Some(body), true).await

@@ -21,6 +21,7 @@ pub(super) async fn resolve_both_families(servers: &Servers, host: &str) -> (Fam
         Ok(names) => names,
         Err(error) => return failed(error),
     };
+
     let mut families = failed(DiscoveryError::NoRecords { query: host.to_owned() });
     for name in names {
         families = tokio::join!(servers.addresses(&name, RecordType::A), servers.addresses(&name, RecordType::AAAA));
@@ -36,8 +37,12 @@ pub(super) async fn resolve_both_families(servers: &Servers, host: &str) -> (Fam
 fn should_try_next_name(families: &(Family, Family)) -> bool {
     let is_negative = |family: &Family| matches!(family, Err(LookupError::Negative(..)));
     let unknown = |family: &Family| matches!(family, Err(LookupError::Negative(DiscoveryError::NoSuchName { .. }, _)));
+
     let (v4, v6) = families;
-    v4.is_err() && v6.is_err() && (unknown(v4) || unknown(v6) || is_negative(v4) && is_negative(v6))
+    let both_failed = v4.is_err() && v6.is_err();
+    let name_is_unknown = unknown(v4) || unknown(v6);
+    let both_are_negative = is_negative(v4) && is_negative(v6);
+    both_failed && (name_is_unknown || both_are_negative)
 }
 
 /// The combined result of the A and AAAA lookups.
@@ -52,6 +57,7 @@ pub(super) struct Merged {
 pub(super) fn merge_families(v4: Family, v6: Family, before: &[IpAddr]) -> Merged {
     let mut merged = Merged { addresses: Vec::new(), ttl: None, failure: None };
     let mut fresh = false;
+
     for (family, is_v4) in [(v4, true), (v6, false)] {
         match family {
             Ok(found) => {
@@ -71,6 +77,7 @@ pub(super) fn merge_families(v4: Family, v6: Family, before: &[IpAddr]) -> Merge
             }
         }
     }
+
     if merged.addresses.len() > answer::MAX_ADDRESSES {
         // Sorting keeps the same addresses when a server rotates its records.
         merged.addresses.sort_unstable();
