@@ -183,8 +183,10 @@ fn scale(
     // Delete outdated pods that have not started. They are of no use, and the new template may fix their startup.
     let outdated_starting = all()
         .filter(|(recorder, state)| *state == RecorderState::Starting && !recorder.current && !recorder.is_ready());
+    let mut surplus = count - desired - surge;
     for (recorder, _) in outdated_starting {
         actions.push(delete(recorder, DeleteReason::Outdated));
+        surplus -= 1;
     }
 
     if tally.deaf {
@@ -219,7 +221,7 @@ fn scale(
         )
     });
 
-    for (recorder, _) in victims.into_iter().take(non_negative(count - desired - surge)) {
+    for (recorder, _) in victims.into_iter().take(non_negative(surplus)) {
         actions.push(delete(recorder, DeleteReason::Surplus));
     }
 }

@@ -159,6 +159,13 @@ fn group_is_left_unchanged_when_no_recorder_responds() {
 }
 
 #[test]
+fn outdated_pod_that_has_not_started_is_deleted_instead_of_a_spare() {
+    let outdated = Recorder { current: false, ..starting(0, 5) };
+
+    assert_eq!(planned(1, 5, &[outdated, spare(1)]), ["-x-0 Outdated"]);
+}
+
+#[test]
 fn recorder_that_does_not_start_is_replaced() {
     assert_eq!(state_of(&starting(0, 600)), RecorderState::Starting);
     assert_eq!(planned(1, 5, &[starting(0, 601), spare(1)]), ["-x-0 Stuck"]);
