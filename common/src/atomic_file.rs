@@ -20,7 +20,11 @@ impl Staged {
     ///
     /// # Errors
     /// Fails if the file cannot be written.
-    pub fn write<T>(path: &Path, temporary: PathBuf, write: impl FnOnce(&File) -> io::Result<T>) -> io::Result<(Self, T)> {
+    pub fn write<T>(
+        path: &Path,
+        temporary: PathBuf,
+        write: impl FnOnce(&File) -> io::Result<T>,
+    ) -> io::Result<(Self, T)> {
         let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
         let staged = Self { temporary, path: path.into() };
 
