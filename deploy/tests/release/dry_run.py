@@ -116,6 +116,7 @@ def check_manual(root):
     manual = root / "usr/share/doc/roompin"
     for page in (ROOT / "docs").rglob("*.md"):
         assert (manual / page.relative_to(ROOT / "docs")).is_file(), f"{page} is not packaged"
+    assert (manual / "README.md").read_text().startswith("# Roompin\n"), "the index has replaced the README"
     for path in re.findall(r"/(usr/share/doc/\S*\w)", (root / "etc/roompin/roompin.yaml").read_text()):
         assert (root / path).exists(), f"the configuration refers to the missing /{path}"
     for page in manual.rglob("*.md"):
