@@ -90,7 +90,8 @@ pub async fn run(
     serve(options, guard, Clients { api, lease }, &lease_runtime, shutdown).await
 }
 
-/// Starts a runtime in which renewing the lease never waits behind reconciles. It stops when the sender is dropped.
+/// Starts a separate thread and runtime for the lease, so that a renewal never waits behind reconciles. The thread
+/// stops when the returned sender is dropped.
 fn start_lease_thread() -> std::io::Result<(Handle, oneshot::Sender<()>)> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let handle = runtime.handle().clone();
@@ -206,8 +207,8 @@ async fn serve(
     let _ = leading.await;
     metrics.leads(false);
 
-    // Only this namespace needs the finalizers removed now. The controller outlives other namespaces, and handles their
-    // deletion normally.
+    // If the controller's own namespace is being deleted, no controller will be left to remove the finalizers of its
+    // shards, so they are removed now. The deletion of any other namespace is handled by normal reconciles.
     let home = options.namespace.as_ref().unwrap_or(&options.lease_namespace);
     if let Err(error) = reconcile::release_shards_if_terminating(&context, home).await {
         tracing::warn!(%error, "failed to remove shard finalizers, which may block namespace deletion");
@@ -255,7 +256,7 @@ pub async fn lead(context: Arc<Context>, namespace: Option<String>, ended: watch
         }
 
         context.metrics.leads(true);
-        // Reports from an earlier term as leader are stale.
+        // Discard the pod reports from this replica's earlier term as leader, because they are stale.
         context.fleet.clear();
 
         let end = tokio::select! {
@@ -266,7 +267,8 @@ pub async fn lead(context: Arc<Context>, namespace: Option<String>, ended: watch
 
         match end {
             control::End::Stopped => {}
-            // Pause, so that an overloaded API server does not receive lists in a tight loop.
+            // Restarting the controllers lists all resources again. Pause first, so that an overloaded API server does
+            // not receive list requests in a tight loop.
             control::End::WatchExpired => tokio::time::sleep(RELIST_DELAY).await,
             control::End::Failed => return,
         }
@@ -280,6 +282,6 @@ const RELIST_DELAY: Duration = Duration::from_secs(1);
 /// Maximum time for a graceful shutdown. Operations in flight have their own, shorter timeouts.
 pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(25);
 
-// Names from earlier releases.
+// Aliases that keep the names from earlier releases available.
 #[doc(hidden)]
 pub use self::SHUTDOWN_TIMEOUT as LEAVE;

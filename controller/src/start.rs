@@ -164,7 +164,8 @@ async fn serve(run: Run, guard: Guard, defaults: Defaults) -> anyhow::Result<()>
     until_signal(async |shutdown| server::run(options, guard, config, shutdown).await).await
 }
 
-/// Runs a server with a future that completes at SIGTERM or SIGINT, and limits the duration of its shutdown.
+/// Calls `run` with a future that completes at SIGTERM or SIGINT. After the signal, waits at most `SHUTDOWN_TIMEOUT`
+/// for `run` to return.
 async fn until_signal(run: impl AsyncFnOnce(BoxFuture<'static, ()>) -> anyhow::Result<()>) -> anyhow::Result<()> {
     let mut term = signal(SignalKind::terminate())?;
     let mut int = signal(SignalKind::interrupt())?;

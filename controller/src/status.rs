@@ -59,7 +59,8 @@ pub fn conditions(old: &[Condition], facts: Vec<Fact>, generation: Option<i64>, 
             };
 
             let before = old.iter().find(|condition| condition.type_ == fact.kind && condition.status == status);
-            // Each generation has its own rollout.
+            // Each generation of the spec has its own rollout, so a new generation resets the transition time of
+            // `Reconciling`.
             let before =
                 before.filter(|before| fact.kind != kinds::RECONCILING || before.observed_generation == generation);
 

@@ -1,8 +1,8 @@
 //! Turns a spec into the desired state: applies defaults, derives names and reports all errors at once.
 //!
 //! The CRD's validation rules reject most errors at `kubectl apply`. This module adds the checks that span several
-//! fields or depend on other objects. It also repeats the rules that building relies on, because the installed CRD can
-//! be older than the controller.
+//! fields or depend on other objects. It also repeats those CRD rules that the code which builds the Kubernetes objects
+//! relies on, because the installed CRD can be older than the controller.
 
 mod account;
 mod autoscaling;
@@ -34,6 +34,6 @@ mod tests;
 pub use self::{
     Dependency as Need, DependencyKind as NeedKind, JigasiModel as GatewayPodsModel, dependencies as needs,
 };
-// Names from earlier releases.
+// Keeps this function available under its path from earlier releases.
 #[doc(hidden)]
 pub use crate::api::parse_time;

@@ -41,11 +41,11 @@ const DEBOUNCE_DELAY: Duration = Duration::from_millis(200);
 /// Maximum number of concurrent reconciles of each controller. It bounds memory, but lets 100 shards
 /// be polled every 10 s even if each has a pod that takes 3 s to time out.
 const MAX_CONCURRENT_RECONCILES: u16 = 32;
-/// Maximum number of those that read from the API server. It may scan all pods of the namespace for each list, so many
-/// concurrent lists would all time out.
+/// Maximum number of a controller's concurrent reconciles that read from the API server instead of the cache. The API
+/// server may scan all pods of the namespace for each list request, so many concurrent requests would all time out.
 const MAX_FRESH_PASSES: usize = 4;
-/// Timeout for a leader's initial list of its resources. It reconciles nothing until then, so after the timeout another
-/// replica should take over.
+/// Timeout for a new leader's initial list of its resources. The leader reconciles nothing until that list has arrived,
+/// so after the timeout another replica should take over.
 const FIRST_LIST_TIMEOUT: Duration = Duration::from_secs(120);
 /// Timeout for one reconcile. Each of its requests times out within seconds, so only a bug can reach this limit.
 const RECONCILE_TIMEOUT: Duration = Duration::from_secs(300);
@@ -73,7 +73,7 @@ pub(super) async fn run(
     let setup = Setup { context, namespace, cache: Arc::default(), end: watch::Sender::new(None) };
     let (jitsis, jitsi_trigger) = setup.controller::<Jitsi>();
     let (shards, shard_trigger) = setup.controller::<JitsiShard>();
-    // A second controller for the shards manages the groups, whose pods change with the load.
+    // A second controller for the same shards manages their groups of pods, such as bridges, which scale with load.
     let (fleets, fleet_trigger) = setup.controller::<JitsiShard>();
 
     let watches = Watches {
@@ -101,7 +101,8 @@ pub(super) async fn run(
         .fuse()
     );
 
-    // Leadership is observed here only. If each controller observed it, a short loss could stop just some of them.
+    // Only this function watches for the loss of leadership. If each controller watched for it, a short loss could stop
+    // some controllers and leave the others running.
     tokio::select! {
         biased;
         () = signalled(ended) => {}
@@ -161,7 +162,7 @@ impl Setup<'_> {
         }
     }
 
-    /// Creates a controller that tolerates malformed resources.
+    /// Creates a controller whose watch continues when a resource cannot be deserialized.
     fn controller<K>(&self) -> (Controller<DeserializeGuard<K>>, Trigger<K>)
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
@@ -180,7 +181,7 @@ impl Setup<'_> {
         (controller.reconcile_on(requests), trigger)
     }
 
-    /// Runs one controller. `T` provides its name in metrics and logs.
+    /// Runs one controller. `T::NAME` is the controller's name in metrics and logs.
     async fn run<T, K, F>(&self, controller: Controller<K>, reconciler: fn(Arc<K>, Arc<Context>) -> F)
     where
         T: Kind + 'static,
@@ -189,8 +190,8 @@ impl Setup<'_> {
     {
         let store = controller.store();
 
-        // kube's graceful shutdown stops the watch, but keeps waiting for its first list, which then never arrives. No
-        // reconcile runs before that list, so such a controller can be dropped.
+        // If a controller is stopped before its first list has arrived, kube's graceful shutdown stops the watch but
+        // waits for that list forever. No reconcile runs before the list, so such a controller can safely be dropped.
         let never_listed = async {
             let _ = timeout(FIRST_LIST_TIMEOUT, self.stopping()).await;
             if store.wait_until_ready().now_or_never().is_some() {
@@ -246,7 +247,8 @@ fn shard_sample(object: &DeserializeGuard<JitsiShard>) -> Option<ShardSample> {
     let shard = object.0.as_ref().ok()?;
     let status = shard.status.clone().unwrap_or_default();
 
-    // The final deletion triggers no reconcile, so the shard is removed from the metrics beforehand.
+    // No reconcile runs once the shard is gone, so it is removed from the metrics as soon as it is marked for deletion
+    // and is not draining.
     let disappearing = shard.metadata.deletion_timestamp.is_some() && status.phase != Some(Phase::Draining);
     (!disappearing).then(|| ShardSample {
         phase: status.phase.unwrap_or_default(),

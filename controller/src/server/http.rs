@@ -15,9 +15,9 @@ use tokio::net::TcpListener;
 use super::supervisor::Supervisor;
 use crate::{lease, metrics::Metrics, page};
 
-/// Limits that keep connection slots available for the kubelet's probes, which time out after 5 seconds. Without
-/// keep-alive, a client holds a slot for one request only. Event streams hold theirs for minutes, but there are at most
-/// [`common::status_page::MAX_VIEWERS`] of them, and each ends before the age limit.
+/// Limits that keep connection slots available for the kubelet's probes, which time out after 5 seconds. Keep-alive is
+/// disabled, so a client holds a slot for one request only. The status page's event streams hold a slot for minutes,
+/// but there are at most [`common::status_page::MAX_VIEWERS`] of them, and each ends before `max_connection_age`.
 const LIMITS: Limits = Limits {
     max_connections: 256,
     // An authenticating proxy in front of the status page may add large cookies.
@@ -29,7 +29,7 @@ const LIMITS: Limits = Limits {
     drain_timeout: Some(Duration::from_secs(5)),
 };
 
-/// Serves until `shutdown`.
+/// Serves the controller's health checks, metrics and status page until `shutdown` completes.
 pub(super) async fn serve(
     listener: TcpListener,
     metrics: Arc<Metrics>,
@@ -68,8 +68,8 @@ pub(super) async fn healthy(State(supervisor): State<Supervisor>) -> Result<&'st
     supervisor.failure().map_or(Ok("ok\n"), |reason| Err((StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n"))))
 }
 
-/// Readiness does not depend on leadership, because a standby replica serves requests too. Sidecar requests reach every
-/// ready replica, so its cache of pods must be in sync.
+/// Readiness check. It does not depend on leadership, because a standby replica serves requests too. It requires the
+/// cache of pods to be in sync, because any ready replica can receive the requests of sidecars.
 async fn ready(State((source, supervisor)): State<(page::Source, Supervisor)>) -> Result<String, (StatusCode, String)> {
     healthy(State(supervisor)).await?;
     source.in_sync().map_err(|why| (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")))?;

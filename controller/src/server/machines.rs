@@ -32,7 +32,7 @@ pub(crate) struct Options {
     pub(crate) sidecars: SidecarAccess,
 }
 
-/// Manages the groups until `shutdown` completes or a long-running task fails.
+/// Manages the groups of machines until `shutdown` completes or a long-running task fails.
 pub(crate) async fn run(
     options: Options,
     groups: Arc<Groups>,
@@ -64,8 +64,8 @@ pub(crate) async fn run(
     let for_metrics = groups.clone();
     let for_bridges = groups.clone();
     let for_readiness = supervisor.clone();
-    // Sidecars must reach the process during the initial wait, and a damaged file affects only one group. Readiness
-    // therefore equals liveness.
+    // The readiness check is the same as the liveness check. It must pass during the initial wait after startup, in
+    // which sidecars have to report, and also if a state file is damaged, which affects only one group.
     let routes = Router::new()
         .route("/readyz", get(http::healthy).with_state(for_readiness))
         .route("/metrics", get(move || std::future::ready(http::metrics_response(for_metrics.metrics_text()))))

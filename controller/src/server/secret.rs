@@ -20,8 +20,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum time that startup waits for the key.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Reads or creates the Secret, and passes its key to `webhook`. Returns on success or after [`START_TIMEOUT`]; the
-/// returned task keeps retrying. Recorders created in the meantime have no webhook and are only polled.
+/// Reads or creates the Secret, and passes its key to `webhook`. Returns once the key is loaded, or after
+/// [`START_TIMEOUT`], in which case the returned task keeps retrying. Recorders that are created before the key is
+/// loaded have no webhook and are only polled.
 pub(super) async fn load(
     supervisor: &Supervisor,
     client: &Client,
@@ -37,7 +38,7 @@ pub(super) async fn load(
         if loaded.send(()).is_err() {
             tracing::info!(secret = name, "loaded the webhook key");
         }
-        // The supervisor treats a task that ends as a failure.
+        // Keep the task alive, because the supervisor treats a task that ends as a failure.
         std::future::pending::<()>().await;
     });
 

@@ -16,15 +16,15 @@ use tokio::{
 };
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
-/// Consecutive intervals without progress after which a task counts as stalled. Intervals are counted, not measured, so
-/// that a process that was suspended as a whole does not fail when it resumes.
+/// Number of consecutive heartbeat intervals without progress after which a task counts as stalled. Counting intervals
+/// instead of measuring the elapsed time keeps a process that was suspended as a whole from failing when it resumes.
 const MAX_MISSED_HEARTBEATS: u32 = 12;
 
 #[derive(Debug, Default)]
 enum Health {
     #[default]
     Running,
-    /// Tasks are expected to end.
+    /// Shutdown has started, so a task that ends does not count as failed.
     Stopping,
     Failed(String),
 }
@@ -88,7 +88,8 @@ impl Supervisor {
     }
 }
 
-/// Sets the flag periodically. It runs in the supervised task, so it stops when that task deadlocks or spins.
+/// Sets `polled` periodically. The heartbeat runs inside the supervised task, so it stops when that task deadlocks or
+/// spins.
 async fn heartbeat(polled: Arc<AtomicBool>) -> Infallible {
     loop {
         polled.store(true, Relaxed);
@@ -96,7 +97,8 @@ async fn heartbeat(polled: Arc<AtomicBool>) -> Infallible {
     }
 }
 
-/// Completes when `progressed`, which reports progress since its previous call, has returned false for a minute.
+/// Calls `progressed` periodically, and completes when it has returned false for a minute. `progressed` must return
+/// whether there was progress since its previous call.
 pub(super) async fn stalled(mut progressed: impl FnMut() -> bool) {
     let mut missed = 0;
     while missed < MAX_MISSED_HEARTBEATS {

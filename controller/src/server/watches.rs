@@ -29,9 +29,11 @@ use crate::{
     validate,
 };
 
-/// First and longest delay before a failed watch lists its objects again. Reads bypass the cache in the meantime.
+/// Initial and maximum delay before a failed watch lists its objects again. During the delay, reads of these objects
+/// bypass the cache.
 const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(30));
-/// Delay before a kind is tried again that the cluster lacks, or that the controller need not be allowed to watch.
+/// Delay before retrying the watch of an optional kind (Node, PodMonitor or HTTPRoute) that the cluster lacks, or that
+/// the controller has no permission to watch.
 const OPTIONAL_RETRY_DELAY: Duration = Duration::from_secs(300);
 
 /// Requests reconciles from one controller.
@@ -62,7 +64,7 @@ impl<K: Resource<DynamicType = ()> + Clone> Trigger<K> {
     }
 }
 
-/// The watches of one term as leader.
+/// The watches that run while this replica is the leader. They are created again each time it becomes the leader.
 pub(super) struct Watches<'a> {
     pub(super) context: &'a Context,
     pub(super) namespace: Option<&'a str>,
@@ -94,7 +96,8 @@ impl Watches<'_> {
             });
         let mut all: Vec<_> = complete.collect();
 
-        // A spec can name any Secret or ConfigMap, but other applications' data must not be transferred or stored.
+        // A spec can name any Secret or ConfigMap, so all of them are watched. Only their metadata is requested,
+        // because other applications' data must not be transferred or stored.
         let secrets = scoped::<PartialObjectMeta<Secret>>(client, self.namespace);
         all.push(self.watch(secrets, watcher::Config::default(), |_| None).boxed());
         let config_maps = scoped::<PartialObjectMeta<ConfigMap>>(client, self.namespace);
@@ -156,7 +159,8 @@ impl Watches<'_> {
             }
         }
 
-        // A generated object that a spec names is released from its owner.
+        // A Secret or ConfigMap that still belongs to a shard is skipped, because the controller removes the owner
+        // reference of a generated object as soon as a spec names it.
         let may_be_referenced =
             matches!(resource, "secrets" | "configmaps") && (shard.is_none() || ownership::is_orphan(meta));
         if may_be_referenced {
@@ -167,14 +171,16 @@ impl Watches<'_> {
     }
 }
 
-/// Returns the name of the resource of this kind that owns an object, or that has to adopt it.
+/// Returns the name of the object's owner of the given `kind`. For a generated object that has lost its owner, returns
+/// the value of `label`, which names the resource that has to adopt it.
 fn owner<'a>(meta: &'a ObjectMeta, kind: &str, label: &str) -> Option<&'a String> {
     let owner = meta.owner_references.iter().flatten().find(|owner| owner.kind == kind).map(|owner| &owner.name);
     owner.or_else(|| meta.labels.as_ref()?.get(label).filter(|_| ownership::is_orphan(meta)))
 }
 
 fn refers_to(shard: &JitsiShard, name: &str) -> bool {
-    // A Jitsi tracks the other references of its shards.
+    // If a Jitsi generated the shard, the Jitsi's reconciler tracks the names elsewhere in the spec, so only the
+    // shard's dependencies are checked here.
     validate::dependencies(&shard.spec.template).iter().any(|dependency| dependency.name == name)
         || (!ownership::is_generated(&shard.metadata) && mentions(&json!(shard.spec), name))
 }
@@ -191,7 +197,8 @@ fn mentions(spec: &Value, name: &str) -> bool {
 /// Returns the text to cache for an object, without the large fields that no reconcile reads.
 fn content(mut object: DynamicObject, resource: &ApiResource) -> Option<String> {
     object.types = Some(TypeMeta { api_version: resource.api_version.clone(), kind: resource.kind.clone() });
-    // The owner of a Deployment's replicas matters for `web.externalScaling`.
+    // Only Deployments keep their `managedFields`, because `web.externalScaling` depends on which field manager owns
+    // `spec.replicas`.
     object.metadata.managed_fields.take_if(|_| resource.kind != "Deployment");
     if resource.kind == "Node" {
         object.data["status"] = json!({"conditions": object.data["status"]["conditions"]});

@@ -12,10 +12,10 @@ use tracing::{Event, Level, Subscriber, field::Field};
 use tracing_subscriber::{Layer, layer::Context};
 
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(60);
-/// Maximum number of distinct lines that are tracked. Further lines are logged every time.
+/// Maximum number of distinct log lines whose repeats are counted. Any further line is logged every time it occurs.
 const MAX_LINES: usize = 1024;
-/// Log target under which kube logs each failed request, without the address or the cause. The code that sent the
-/// request receives the complete error and logs it.
+/// Log target under which kube logs each failed request, without the address or the cause. These lines are redundant,
+/// because the code that sent the request receives the complete error and logs it.
 const KUBE_REQUESTS: &str = "kube_client::client::builder";
 
 /// A log filter that passes the first occurrence of a warning or error, and counts identical ones.

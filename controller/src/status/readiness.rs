@@ -11,7 +11,8 @@ use crate::{
     validate::Invalid,
 };
 
-/// Time before the rollout of a generation can count as stalled. Until then, a failing pod may be of the previous one.
+/// Time after the start of a rollout before it can count as stalled. During this time, a failing pod may still belong
+/// to the previous generation of the spec.
 const STALL_DELAY: Duration = Duration::from_secs(60);
 
 /// The reason why a spec is not accepted.
@@ -19,7 +20,8 @@ const STALL_DELAY: Duration = Duration::from_secs(60);
 pub(crate) struct Rejection {
     reason: &'static str,
     pub(crate) text: String,
-    /// Whether the spec in force refers to values with which Prosody would not have the intended login.
+    /// Whether the last valid spec, which stays in force, refers to a Secret or ConfigMap whose current values would
+    /// break Prosody's login, such as an empty JWT key.
     pub(crate) breaks_login: bool,
 }
 
@@ -45,17 +47,18 @@ impl Rejection {
     }
 }
 
-/// What keeps a resource's spec from being in effect.
+/// The obstacles to a resource's readiness: a rejected spec, or an unfinished rollout.
 pub(crate) struct Readiness<'a> {
     pub(crate) rejection: Option<&'a Rejection>,
     /// What the rollout is waiting for.
     pub(crate) pending: Option<String>,
-    /// Whether that is unlikely to happen without an operator.
+    /// Whether the rollout is unlikely to continue unless an operator intervenes.
     pub(crate) is_blocked: bool,
 }
 
 impl Readiness<'_> {
-    /// Returns the three conditions followed by `others`, which must contain `Available`.
+    /// Returns those of `Ready`, `Reconciling` and `Stalled` that apply, followed by `others`. `others` must contain
+    /// `Available`, from which `Ready` is derived.
     pub(crate) fn conditions(
         &self,
         old: &[Condition],

@@ -22,8 +22,8 @@ use crate::{
     model::{JitsiModel, Owner},
 };
 
-/// Returns the desired state of a Jitsi. `existing` describes its [`super::dependencies`], which are not checked
-/// if it is `None`.
+/// Returns the desired state of a Jitsi. `existing` lists the Secrets and ConfigMaps among its [`super::dependencies`]
+/// that exist, with their keys. If `existing` is `None`, the dependencies are not checked.
 ///
 /// # Errors
 /// Returns all validation errors, including those in the shard template.

@@ -1,5 +1,5 @@
-//! Collects the `podTemplate` fields of a spec, and checks each of them on its own. Errors that depend on the pod are
-//! found by [`crate::build`].
+//! Collects the overlays (`podTemplate` fields) of a spec, and checks each of them on its own. Errors that depend on
+//! the pod to which an overlay is applied are found by [`crate::build`].
 
 mod schema;
 
@@ -20,10 +20,11 @@ use crate::{
 
 /// Path of the overlay for all pods.
 const ALL_PODS: &str = "spec.podTemplate";
-/// Objects with contents that the controller relies on.
+/// Paths in a pod template that an overlay must not delete or replace as a whole, because the controller relies on
+/// their contents.
 const PROTECTED: [&str; 6] =
     ["", ".metadata", ".metadata.labels", ".metadata.annotations", ".spec", ".spec.containers"];
-/// Fields of the pod's spec that an overlay must not have, with advice.
+/// Fields of the pod's spec that an overlay must not set, each with its error message.
 const FORBIDDEN: [(&str, &str); 3] = [
     ("restartPolicy", "is set by the controller; remove it"),
     ("serviceAccount", "is deprecated; use 'serviceAccountName'"),

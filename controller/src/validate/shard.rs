@@ -36,8 +36,8 @@ pub fn dependencies(template: &ShardTemplate) -> Vec<Dependency> {
     passwords.into_iter().chain(enabled().flat_map(|component| component.dependencies(template))).collect()
 }
 
-/// Returns the desired state of a shard. `existing` describes its [`dependencies`], which are not checked if it is
-/// `None`.
+/// Returns the desired state of a shard. `existing` lists the Secrets and ConfigMaps among its [`dependencies`] that
+/// exist, with their keys. If `existing` is `None`, the dependencies are not checked.
 ///
 /// # Errors
 /// Returns all validation errors.
@@ -80,7 +80,7 @@ pub(super) fn reconcile_settings(settings: &ReconcileSettings, problems: &mut Pr
     (settings.paused || settings.suspend, !settings.disable_graceful_upgrade, deadline)
 }
 
-/// Applies the settings for node drains.
+/// Validates `nodeDrainDeadline` and `disableDisruptionBudgets`, and stores them in `model`.
 pub(super) fn node_settings(settings: &ReconcileSettings, model: &mut ShardModel, problems: &mut Problems) {
     model.node_drain_deadline = duration("spec.nodeDrainDeadline", settings.node_drain_deadline.as_deref(), problems);
     model.disable_disruption_budgets = settings.disable_disruption_budgets;

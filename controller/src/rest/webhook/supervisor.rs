@@ -1,4 +1,5 @@
-//! Stores the reports of a recorder's supervisor script on its pod, where the leader reads them.
+//! Stores the reports of a recorder's supervisor script as annotations on the recorder's pod, where the leading
+//! controller replica reads them.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::Patch};
@@ -12,7 +13,7 @@ use crate::{
     plan::recorders::outcome::{Outcome, SessionResult},
 };
 
-/// Maximum length of the cause that a pod reports.
+/// Maximum length of the cause that a recorder reports with the outcome of a recording. Longer text is truncated.
 const MAX_CAUSE_CHARS: usize = 200;
 
 pub(super) async fn store_outcome(hooks: &WebhookState, pod: &Pod, outcome: Outcome) -> Result<&'static str, Refusal> {

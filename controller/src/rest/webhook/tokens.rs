@@ -8,7 +8,8 @@ use parking_lot::Mutex;
 use super::Refusal;
 use crate::{jwt::Token, validate::TokenRules};
 
-/// Maximum remaining lifetime of a token. A longer-lived token could outlast the record of which pod used it.
+/// Maximum remaining lifetime of an accepted token. `ReplayGuard` records only in memory which pod used a token, and a
+/// longer-lived token could outlast that record.
 const MAX_TOKEN_LIFETIME: SignedDuration = SignedDuration::from_hours(25);
 /// Maximum number of remembered tokens. Each takes about 100 bytes.
 const MAX_TOKENS: usize = 8192;

@@ -27,7 +27,7 @@ struct Node<'a> {
     /// Name of the innermost field.
     field: &'a str,
     schema: &'static Value,
-    /// Whether the value can be merged with an existing one, so that it may lack required fields.
+    /// Whether the value may omit required fields, because it can be merged into an existing value that has them.
     is_partial: bool,
 }
 
@@ -97,7 +97,8 @@ impl Node<'_> {
             let name = key.and_then(|key| item[key].as_str());
             let path = format!("{}[{}]", self.path, name.map_or_else(|| index.to_string(), str::to_owned));
             if is_replacement(item) {
-                // Kubernetes would discard the item, together with all existing ones.
+                // An item with `$patch: replace` must have no other fields. Kubernetes would discard them, together
+                // with all existing items of the list.
                 problems.check(
                     item.as_object().is_some_and(|item| item.len() == 1),
                     &path,
