@@ -1,4 +1,5 @@
-//! Reads a banned room in the forms in which operators copy it from a browser, a log or another list.
+//! Parses an entry of the list of banned rooms. Operators copy entries from a browser, a log or another list, so an
+//! entry can also be a URL or a JID.
 
 use router_core::bans::Pattern;
 
@@ -23,7 +24,8 @@ pub(crate) fn parse(entry: &str) -> Result<Pattern, String> {
         return Err("must not end with '/'; write name for a room, or name/* for all rooms of a tenant".into());
     }
 
-    // As in a request, the tenant is the segment before the room.
+    // Keep only the last two path segments, `tenant/room`, because a request's tenant is also the segment before the
+    // room.
     let start = name.rmatch_indices('/').nth(1).map_or(0, |(slash, _)| slash + 1);
     name[start..].parse::<Pattern>().map_err(|error| error.to_string())
 }

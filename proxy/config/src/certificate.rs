@@ -22,7 +22,8 @@ use crate::{report::clip, x509};
 /// Maximum file size. Chains take a few KiB, and keys less.
 const MAX_BYTES: u64 = 256 * 1024;
 
-/// Maximum number of certificates in a directory, whose files are all checked for changes every few seconds.
+/// Maximum number of certificates in a directory. It is limited because every file is checked for changes every few
+/// seconds.
 const MAX_DIRECTORY_FILES: usize = 4096;
 /// Suffixes of the files in a certificate directory that HAProxy does not load as certificates.
 const RESERVED_SUFFIXES: [&str; 4] = [".key", ".issuer", ".ocsp", ".sctl"];
@@ -53,10 +54,11 @@ pub enum CertificateError {
     TooManyFiles,
 }
 
-/// Describes a PEM error as text, because the library prints lines as arrays of bytes.
+/// Returns a readable message for a PEM error. The PEM library's own messages print lines as arrays of bytes.
 fn describe_pem_error(error: &pem::Error) -> String {
     match error {
-        // If a whole section is on one line, the label contains the key, which must not be logged.
+        // If a whole PEM section is on one line, `end_marker` contains the private key, so the message must not quote
+        // it.
         pem::Error::MissingSectionEnd { end_marker } if end_marker.windows(5).any(|part| part == b"-----") => {
             "there is no line break after a BEGIN line".into()
         }
@@ -109,8 +111,8 @@ pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, CertificateError>
     })
 }
 
-/// Returns the file with the key for a chain that has no `key` setting: the chain's own file, unless that has no key
-/// and `FILE.key` exists.
+/// Returns the path of the private key for a chain that has no `key` setting. This is `FILE.key` if the chain's file
+/// contains no key and `FILE.key` exists, and otherwise the chain's file.
 pub fn find_key(chain: &Path) -> PathBuf {
     let separate = separate_key(chain);
     if separate.exists() && matches!(read_key(chain), Err(CertificateError::NoKey)) { separate } else { chain.into() }
@@ -226,8 +228,8 @@ impl Certificate {
         })
     }
 
-    /// Returns the time after which the expiry causes warnings: 14 days before it, or a sixth of the lifetime if that
-    /// is less. `RoompinCertificateExpiring` has the same rule.
+    /// Returns the Unix time from which to warn about the certificate's expiry. The warning period is 14 days, or a
+    /// sixth of the lifetime if that is shorter. The Prometheus alert `RoompinCertificateExpiring` uses the same rule.
     pub fn expiring_from(&self) -> i64 {
         self.not_after - ((self.not_after - self.not_before) / 6).clamp(0, 14 * 86_400)
     }

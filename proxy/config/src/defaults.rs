@@ -24,7 +24,8 @@ pub const LISTEN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED)
 pub const TLS_MIN_VERSION: TlsVersion = TlsVersion::Tls12;
 /// With HTTP/2, a browser loads the page's many files over one connection instead of six.
 pub const HTTP2: bool = true;
-/// A TURN client that sends no media only has to refresh its allocation, which lasts up to an hour (RFC 8656 §7.2).
+/// The idle timeout of a relayed connection exceeds an hour, because a TURN client without media may be silent until it
+/// refreshes its allocation, which lasts up to an hour (RFC 8656 §7.2).
 pub const RELAY_IDLE: Duration = secs(65 * 60);
 /// One worker per core.
 pub const THREADS: usize = 0;
@@ -35,21 +36,22 @@ pub const MEDIA_PORT: u16 = 10_000;
 pub const MEDIA_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), MEDIA_PORT);
 /// Pod label in which roompin-controller stores a bridge's name.
 pub const MEDIA_LABEL: &str = "apps.jit.si/media";
-/// A bridge that DNS or the machines process stops listing is kept for several of the sidecar's reporting intervals,
-/// because a restarted machines process lists a bridge only after its next report.
+/// Time for which a bridge is kept after DNS or the `roompin-controller machines` process stops listing it. It covers
+/// several reports of the bridge's sidecar, because a restarted process lists a bridge only after the next report.
 pub const BRIDGE_HOLD_DOWN: Duration = secs(300);
-/// The machines process is polled often, because a new bridge gets conferences as soon as it has joined a shard.
+/// The `roompin-controller machines` process is polled often for new bridges, because a bridge gets conferences as soon
+/// as it has joined a shard.
 pub const MACHINES_POLL_INTERVAL: Duration = secs(2);
 /// The flow limit exceeds the number of participants that the network interface of one machine can serve.
 pub const MAX_FLOWS: usize = 20_000;
-/// Maximum number of unconfirmed flows per source address. A flow is unconfirmed for only one round trip, so this is
-/// enough for a school behind one address.
+/// Maximum number of unconfirmed (`asking`) media flows per source address. A new flow is unconfirmed for only one
+/// round trip, so this is enough for a school behind one address.
 pub const SOURCE_ASKING: usize = 256;
 /// The media drain timeout matches the time that the controller waits for a bridge's conferences to end.
 pub const MEDIA_DRAIN: Duration = secs(4 * 3600);
 
-/// The `timeout http-request` of HAProxy's guides: long enough for any browser, short enough to limit Slowloris
-/// attacks.
+/// The timeout for a request head matches the `timeout http-request` in HAProxy's guides: long enough for any browser,
+/// and short enough to limit Slowloris attacks.
 pub const HEAD_TIMEOUT: Duration = secs(10);
 /// The size limit matches HAProxy's `tune.bufsize`, so that this proxy accepts every request head that HAProxy accepts.
 pub const HEAD_MAX_BYTES: usize = 16 * 1024;
@@ -65,7 +67,8 @@ pub const WRITE_TIMEOUT: Duration = secs(60);
 /// The connection limit is far above the needs of one Jitsi region. This many idle tunnels take about 60 MB, at 1.2 KiB
 /// each.
 pub const MAX_CONNECTIONS: usize = 50_000;
-/// Loopback and the private ranges are trusted, because the client is usually an ingress.
+/// Forwarding headers are trusted from loopback and the private ranges, because the direct client is usually an
+/// ingress.
 pub const TRUSTED_PROXIES: [IpNet; 6] = [
     IpNet::V4(Ipv4Net::new_assert(Ipv4Addr::new(127, 0, 0, 0), 8)),
     IpNet::V4(Ipv4Net::new_assert(Ipv4Addr::new(10, 0, 0, 0), 8)),
@@ -75,7 +78,7 @@ pub const TRUSTED_PROXIES: [IpNet; 6] = [
     IpNet::V6(Ipv6Net::new_assert(Ipv6Addr::new(0xfc00, 0, 0, 0, 0, 0, 0, 0), 7)),
 ];
 
-/// The parameter that every Jitsi client sends.
+/// The query parameter in which every Jitsi client sends the room's name.
 pub const ROOM_PARAMETER: &str = "room";
 /// A pin lasts long enough to survive page reloads, reconnects and a network outage. Pins with open tunnels do not
 /// expire.
@@ -98,8 +101,8 @@ pub const CONNECT_TIMEOUT: Duration = secs(2);
 pub const CONNECT_ATTEMPTS: u32 = 3;
 /// The response timeout exceeds the 60 s for which BOSH holds a request open.
 pub const RESPONSE_TIMEOUT: Duration = secs(65);
-/// The pool holds more connections than a worker needs concurrently behind one ingress. Each idle connection occupies a
-/// socket on the shard.
+/// The pool holds more idle connections than a worker needs concurrently behind one ingress. The cost of a larger pool
+/// is that each idle connection occupies a socket on the shard.
 pub const POOL_SIZE: usize = 256;
 /// The pool's idle timeout is below nginx's keep-alive timeout of 60–75 s, so that the shard does not close a
 /// connection just as it is reused.
@@ -112,8 +115,8 @@ pub const QUEUE_TIMEOUT: Duration = secs(5);
 
 /// The default weight leaves room to give smaller shards a lower weight and larger shards a higher one.
 pub const WEIGHT: u16 = 100;
-/// The hold-down matches HAProxy's default for every `hold` status except `obsolete`. That status defaults to 0 s,
-/// which removes shards after one incomplete DNS response.
+/// Time for which a shard is kept after discovery stops listing it. It matches HAProxy's default for every `hold`
+/// status except `obsolete`, whose default of 0 s would remove shards after one incomplete DNS response.
 pub const HOLD_DOWN: Duration = secs(30);
 /// Selects the web Services of all shards that roompin-controller has created and found responsive.
 pub const KUBERNETES_SELECTOR: &str = "apps.jit.si/shard-state";
@@ -130,13 +133,13 @@ pub const MIN_REFRESH: Duration = secs(1);
 /// A new shard is discovered within this time, regardless of the TTL.
 pub const MAX_REFRESH: Duration = secs(30);
 
-/// HAProxy's `inter`.
+/// The interval between health checks matches the default of HAProxy's `inter`.
 pub const PROBE_INTERVAL: Duration = secs(2);
 /// The timeout is half the check interval, so that a check ends before the next one starts.
 pub const PROBE_TIMEOUT: Duration = secs(1);
-/// HAProxy's `rise`.
+/// Consecutive successful checks that mark a shard as up. It matches the default of HAProxy's `rise`.
 pub const RISE: u32 = 2;
-/// HAProxy's `fall`.
+/// Consecutive failed checks that mark a shard as down. It matches the default of HAProxy's `fall`.
 pub const FALL: u32 = 3;
 /// The grace period is long enough for a web server to restart, and short compared with the 10 to 30 s interruption
 /// caused by moving a room to another shard.
@@ -159,12 +162,12 @@ pub const SNAPSHOT_INTERVAL: Duration = secs(30);
 
 /// Replicas listen for each other on all interfaces, on the conventional port for gossip protocols.
 pub const CLUSTER_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 7946);
-/// The claim timeout allows for ten intercontinental round trips. A request waits only if it opens a room whose owner
-/// replica has just stopped responding, and then only for a third of this time. Delaying a conference is better than
-/// splitting it across shards.
+/// The claim timeout allows for ten intercontinental round trips. A request is delayed only if it opens a new room and
+/// the replica responsible for that room has just stopped responding. Each queried replica has a third of the timeout
+/// to respond. Delaying a conference is better than splitting it across shards.
 pub const CLAIM_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The port of HAProxy's `peers` section in both known Jitsi configurations.
+/// Port 1024 is the port of the `peers` section in both known HAProxy configurations for Jitsi.
 pub const HAPROXY_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 1024);
 /// The entry limit exceeds the size of the largest known stick table, which has 200,000 entries.
 pub const HAPROXY_MAX_ROOMS: usize = 250_000;
@@ -174,7 +177,8 @@ pub const DRAIN_DELAY: Duration = secs(5);
 /// The drain window and the drain delay together stay below the 30 s after which Kubernetes sends SIGKILL.
 pub const DRAIN_WINDOW: Duration = secs(20);
 
-/// The upgrade window is longer than most conferences. Clients that remain after this time are asked to reconnect.
+/// After an in-place upgrade, the old process keeps its tunnels for longer than most conferences last. Clients that
+/// remain after this time are asked to reconnect.
 pub const UPGRADE_WINDOW: Duration = secs(60 * 60);
 
 /// Logs notable events, without debug output.
@@ -225,8 +229,8 @@ impl Default for Front {
             memory: None,
             budget_timeout: Duration::from_secs(30),
             redirect_https: None,
-            // A university can have thousands of participants behind one address, so only the operator can choose a
-            // limit.
+            // There is no default limit per source address. A university can have thousands of participants behind
+            // one address, so only the operator can choose a limit.
             source_connections: None,
             source_requests: None,
             accept_proxy: Vec::new(),

@@ -47,7 +47,7 @@ pub struct Front {
     pub freebind: bool,
     /// Networks whose clients receive 403. Empty by default.
     pub deny: Vec<ipnet::IpNet>,
-    /// File with more such networks, which is reloaded when it changes.
+    /// File with more networks to deny. It is reloaded when it changes.
     pub deny_file: Option<ListFile<ipnet::IpNet>>,
     /// Headers to set on every response. An empty value removes the header.
     pub response_headers: Vec<(http::HeaderName, http::HeaderValue)>,
@@ -72,8 +72,9 @@ pub struct Tunnels {
 /// The `tunnels.rejoin` section: rejoining a moved room without a page reload.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rejoin {
-    /// The values of `hosts.muc` in `config.js`, in lower case and without a tenant. An empty list disables the feature.
+    /// The values of `hosts.muc` in `config.js`, in lower case and without a tenant. An empty list disables the
+    /// feature.
     pub muc_domains: Vec<String>,
-    /// Whether clients other than browsers are asked too. Default false.
+    /// Whether clients other than browsers are also asked to rejoin. Default `false`.
     pub mobile_apps: bool,
 }

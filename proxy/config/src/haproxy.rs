@@ -26,8 +26,8 @@ pub struct Haproxy {
     /// Networks from which HAProxy may connect, because the peers protocol has no authentication. Default: loopback and
     /// private ranges.
     pub allow: Vec<ipnet::IpNet>,
-    /// Whether to send local placements to HAProxy. Default `true`; if disabled, only one of the two proxies may serve
-    /// clients.
+    /// Whether to send HAProxy a stick table entry for each room that Roompin places. Default `true`. If `false`,
+    /// HAProxy and Roompin must not serve clients at the same time.
     pub teach: bool,
     /// Maximum number of stick table entries kept in memory. Default 250,000 (about 60 MB).
     pub max_rooms: usize,

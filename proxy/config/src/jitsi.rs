@@ -1,4 +1,5 @@
-//! The `jitsi` section, which describes the site and enables the meeting check.
+//! The `jitsi` section, which describes the Jitsi site. It enables the meeting check, in which the proxy verifies that
+//! a meeting can start on each shard.
 
 use http::uri::Authority;
 
@@ -14,13 +15,13 @@ const MAX_ALIASES: usize = 256;
 pub struct Jitsi {
     /// The host in the links to meetings, with its port unless that is 443.
     pub domain: String,
-    /// Other hosts that lead to the proxy.
+    /// Other host names under which clients reach the proxy, and which a shard's `config.js` may therefore use.
     pub aliases: Vec<String>,
     /// Prosody's main domain. `None` takes it from each shard's `config.js`.
     pub xmpp_domain: Option<String>,
     /// The login that every shard must require.
     pub login: Option<Login>,
-    /// Whether guests may join without that login. `None` accepts both.
+    /// Whether guests may join without the login. With `None`, a shard may either admit or refuse guests.
     pub guests: Option<bool>,
 }
 
@@ -69,7 +70,7 @@ impl Jitsi {
         Some(jitsi)
     }
 
-    /// Returns whether a shard could be more open than stated.
+    /// Returns whether `jitsi.login` is set to a value other than `open`.
     #[must_use]
     pub fn requires_login(&self) -> bool {
         self.login.is_some_and(|login| login != Login::Open)

@@ -127,7 +127,8 @@ impl Config {
     }
 }
 
-/// The settings that are not a part of [`Config`], whose fields are fixed by earlier releases.
+/// Further settings of the configuration file. They are kept outside [`Config`], because adding a field to that struct
+/// would break programs written for earlier releases.
 #[derive(Clone, Debug, Default)]
 pub struct Extensions {
     /// The `jitsi` section; `None` disables the meeting check.

@@ -30,7 +30,7 @@ pub struct Loaded {
 pub struct Checked {
     /// The configuration and its warnings.
     pub loaded: Loaded,
-    /// The remaining settings.
+    /// The settings that `Config` has no fields for.
     pub extensions: Extensions,
     /// Settings that are off in this process, but would have a default under systemd.
     pub systemd_defaults: Vec<&'static str>,
@@ -115,7 +115,8 @@ impl Admin {
     }
 }
 
-/// Returns the errors and the warnings of a configuration for another machine. The files that it names are not opened.
+/// Returns the errors and the warnings of a configuration that is meant for another machine, without opening the files
+/// that the configuration names.
 pub fn check_without_files(source: &str) -> (Vec<Finding>, Vec<Finding>) {
     let mut report = Report::default();
     report.without_files = true;
@@ -125,7 +126,8 @@ pub fn check_without_files(source: &str) -> (Vec<Finding>, Vec<Finding>) {
     let (files, mut errors): (Vec<_>, Vec<_>) =
         errors.into_iter().partition(|error| error.message.contains(FILE_NOT_OPENED));
 
-    // A section can seem incomplete without its files.
+    // Drop the findings about a section that names a file, because it may only seem incomplete while the file is
+    // unread.
     let contains_file = |finding: &Finding| {
         files.iter().filter_map(|file| file.field.strip_prefix(&finding.field)).any(|rest| rest.starts_with(['.', '[']))
     };
@@ -136,8 +138,9 @@ pub fn check_without_files(source: &str) -> (Vec<Finding>, Vec<Finding>) {
 
 /// Runs `read`, and returns its result with a warning for each invisible character.
 ///
-/// The errors that a confusable character causes are misleading and often on another line. If correcting such
-/// characters changes the errors, the characters are therefore reported, with the errors that remain without them.
+/// A look-alike or invisible character causes misleading errors, often on another line. If `read` fails, it is
+/// therefore run again with such characters corrected. If that changes the errors, the characters themselves are
+/// reported, together with the errors of the corrected text.
 fn explaining_lookalikes<T>(
     source: &str,
     path: &Path,

@@ -2,7 +2,8 @@
 
 use crate::report::{At, Finding};
 
-/// Returns the name of a confusable character and the ASCII character that it resembles, if it is visible at all.
+/// If `c` is an invisible or look-alike character, returns its description and its ASCII replacement. The replacement
+/// is `None` for a character that should be removed.
 fn classify(c: char) -> Option<(&'static str, Option<char>)> {
     Some(match c {
         '\u{a0}' | '\u{2007}' | '\u{202f}' => ("a no-break space", Some(' ')),
@@ -29,7 +30,7 @@ pub(crate) struct Lookalikes {
     pub(crate) invisible: Vec<Finding>,
     /// Findings for dashes, quotes and full-width characters.
     pub(crate) visible: Vec<Finding>,
-    /// The text with each of these characters replaced or removed.
+    /// The file's text with every invisible or look-alike character replaced or removed.
     pub(crate) corrected: String,
 }
 

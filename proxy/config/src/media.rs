@@ -15,9 +15,9 @@ pub struct Media {
     pub fixed: Bridges,
     /// Kubernetes discovery sources for bridges.
     pub kubernetes: Vec<BridgeSource>,
-    /// SRV names whose targets are bridges. The fields that describe shards are unused.
+    /// SRV names whose targets are bridges. The fields of `DnsSource` that apply only to shards are unused here.
     pub dns: Vec<DnsSource>,
-    /// Machines processes that list bridges.
+    /// The `roompin-controller machines` processes to poll for bridges.
     pub machines: Vec<MachinesSource>,
     /// File in which flows are saved across restarts; `None` keeps them in memory only.
     pub state: Option<PathBuf>,

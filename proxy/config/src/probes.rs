@@ -57,12 +57,13 @@ pub struct HttpProbe {
     pub host: Option<String>,
     /// Accepted status codes, as inclusive ranges. Default 200–399, as HAProxy's `option httpchk`.
     pub expect: Vec<(u16, u16)>,
-    /// Whether a shard may lack the path. If so, failed checks count only after the shard has passed one. This is set
-    /// for the default check, which runs when no health check is configured.
+    /// Whether a shard is allowed not to serve `path`. If so, failed checks count only after the shard has passed one
+    /// check. This is set for the default check, which runs when no health check is configured.
     pub may_lack: bool,
 }
 
-/// The ports of checks that do not use the shard's own. Such checks use neither TLS nor the PROXY protocol.
+/// Ports to which health checks connect instead of the shard's own port. A check on such a port uses neither TLS nor
+/// the PROXY protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ProbePorts {
     /// `probes.tcp.port`

@@ -22,8 +22,9 @@ pub struct Shutdown {
     /// Period over which tunnels are closed, with uniform jitter. Default 20 s, so that together with the delay it
     /// stays below Kubernetes' grace period of 30 s.
     pub drain_window: Duration,
-    /// Whether SIGTERM closes all tunnels at once. This is the default without `cluster`, because clients cannot
-    /// reconnect until the process has restarted.
+    /// Whether SIGTERM closes all tunnels at once instead of over `drain_window`. This is the default for a proxy
+    /// without `cluster`, because its clients have no other replica and cannot reconnect until the process has
+    /// restarted.
     pub skips_window: bool,
 }
 

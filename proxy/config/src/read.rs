@@ -132,8 +132,9 @@ fn rooms(mut s: Section<'_>) -> Rooms {
     }
 }
 
-/// Reads an entry of `rooms.banned`. A file path would be accepted as `tenant/room` and ban nothing that the file
-/// lists. Room names can look like file names, so only an absolute path with several directories is refused.
+/// Reads an entry of `rooms.banned`, and reports an entry that looks like a file path: it would be parsed as
+/// `tenant/room`, and not ban the rooms that the file lists. Room names can look like file names, so only an absolute
+/// path with several directories is an error. Other such entries cause a warning.
 fn banned_pattern(field: &Field<'_>) -> Result<Pattern, String> {
     let text = field.text()?;
     let has_extension = [".txt", ".lst"].iter().any(|extension| text.ends_with(extension));
@@ -260,7 +261,8 @@ fn snapshot(root: &mut Section<'_>) -> Option<Snapshot> {
         return Some(Snapshot { path: s.output("path")?, interval });
     }
 
-    // One file must work with and without systemd, whose sandbox makes the configuration's directory read-only.
+    // The same configuration must work with and without systemd. Under systemd, the snapshot goes into the state
+    // directory, because the sandbox makes the configuration's directory read-only.
     let directory = systemd_dir("STATE_DIRECTORY").unwrap_or_else(|| s.context.base.into());
     Some(Snapshot { path: directory.join(SNAPSHOT_FILE), interval })
 }

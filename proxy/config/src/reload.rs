@@ -3,8 +3,8 @@
 use crate::{Config, Media, units::format_duration};
 
 impl Config {
-    /// Returns one message for each change in `new` that a running process cannot apply. The result is empty if `new`
-    /// can be reloaded. Such changes concern sockets, threads, the snapshot, HAProxy peering and the room hash key.
+    /// Returns one message for each change in `new` that a running process cannot apply. Such changes concern sockets,
+    /// threads, the snapshot, HAProxy peering and the room hash key. The result is empty if `new` can be reloaded.
     ///
     /// All other settings can change at runtime. A key file is compared by path and not by content, because the key is
     /// read only at startup.

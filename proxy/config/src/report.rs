@@ -12,7 +12,7 @@ use serde_saphyr::Location;
 /// Maximum number of errors printed per file, so that passing the wrong file does not flood the terminal.
 const MAX_PRINTED: usize = 100;
 
-/// The error of a field that names a file, if files must not be opened.
+/// The error that every field with a file path gets when `Report::without_files` is set.
 pub(crate) const FILE_NOT_OPENED: &str = "the file is not opened";
 
 /// A position in the file. Lines and columns (in characters) start at 1.

@@ -14,7 +14,7 @@ use crate::list_file::ListFile;
 pub struct Rooms {
     /// Rooms for which requests are rejected. Empty by default.
     pub banned: Bans,
-    /// File with more such rooms, which is reloaded when it changes.
+    /// File with more banned rooms. It is reloaded when it changes.
     pub banned_file: Option<ListFile<Pattern>>,
     /// Whether rooms with the same name in different tenants are placed independently. Default `true`.
     pub tenant_in_key: bool,

@@ -21,7 +21,7 @@ pub struct Route {
     pub ignore_case: bool,
     /// Whether each path also matches with its trailing slash added or removed.
     pub ignore_trailing_slash: bool,
-    /// Addresses from the top-level `listen`.
+    /// Addresses from the top-level `listen`, on one of which the request must have arrived.
     pub listen: Vec<SocketAddr>,
     /// Networks of the clients that may use the route; other clients receive 403. `None` allows all clients.
     pub allow: Option<Vec<IpNet>>,
@@ -40,7 +40,8 @@ pub struct Route {
 pub struct Forwarding {
     /// Replacement for the part of the path that `path` or `exact_path` has matched.
     pub replace_prefix: Option<String>,
-    /// Headers to set on requests, after the forwarding headers. An empty value removes the header.
+    /// Headers to set on requests, after the proxy has added its own, such as `X-Forwarded-For`. An empty value removes
+    /// the header.
     pub request_headers: Vec<(HeaderName, HeaderValue)>,
     /// Replacement for `upstream.response_timeout`.
     pub timeout: Option<Duration>,

@@ -54,8 +54,8 @@ pub fn read_mesh_key(path: &Path) -> Result<MeshKey, SecretError> {
     }
 }
 
-/// Reads a file and removes the byte order mark if the content is text. The room hash key is not read this way, because
-/// any bytes are valid as long as all replicas use the same key.
+/// Reads a file and removes the byte order mark if the content is text. The key for hashing room names is not read this
+/// way: it may consist of any bytes, as long as all replicas use the same key.
 fn read_text(path: &Path) -> Result<Vec<u8>, SecretError> {
     let content = read_raw(path)?;
     let text = common::text::utf8(content.clone());

@@ -12,7 +12,7 @@ use crate::{
 
 /// Default memory for the rooms' records, which is enough for about 20,000 rooms of ten participants.
 const DEFAULT_MEMORY: usize = 32 << 20;
-/// The module enforces the same minimum.
+/// Minimum length of a key in `key_file`. The Prosody module enforces the same minimum.
 const MIN_KEY_BYTES: usize = 32;
 
 /// The `shard_module` section.

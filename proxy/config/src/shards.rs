@@ -10,7 +10,8 @@ pub const MAX_SHARD_ADDRESSES: usize = 64;
 /// The `shards` section: static shards and shard discovery.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Shards {
-    /// Statically configured shards (`shards.static[]`), with those of their addresses that are IP addresses.
+    /// Statically configured shards (`shards.static[]`). Only their IP addresses are stored here; their host names are
+    /// in `dns`.
     pub fixed: Vec<ShardSpec>,
     /// DNS discovery sources. Each host name of a static shard is a [`DnsRecord::Host`] with that shard's name.
     pub dns: Vec<DnsSource>,
@@ -143,8 +144,8 @@ pub struct Upstream {
     /// Maximum time without response data from a shard before responding with 504. Default 65 s, because BOSH holds a
     /// request for 60 s.
     pub response_timeout: Duration,
-    /// Maximum number of idle connections: in total for requests on the fast path, and per worker thread for all other
-    /// requests. 0 disables pooling. Default 256.
+    /// Maximum total number of idle connections to shards and to the servers of routes. 0 disables pooling. Default
+    /// 256.
     pub pool_size: usize,
     /// Idle timeout of a pooled connection. Default 55 s, below nginx's keep-alive timeout of 60–75 s.
     pub pool_idle: Duration,

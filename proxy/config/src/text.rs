@@ -23,8 +23,9 @@ pub(crate) fn read(path: &Path, max: usize) -> io::Result<String> {
     Ok(decode(bytes).0)
 }
 
-/// Decodes UTF-8 or UTF-16. Only the bytes that are invalid UTF-8 are read as Windows-1252, because a file that was
-/// changed with two editors has both encodings. Also returns the number of the first line with such a byte.
+/// Decodes UTF-8 or UTF-16. Bytes that are invalid UTF-8 are read as Windows-1252 while the rest is still read as
+/// UTF-8, because a file that was changed with two editors can mix both encodings. Also returns the number of the first
+/// line with such a byte.
 pub(crate) fn decode(bytes: Vec<u8>) -> (String, Option<usize>) {
     let bytes = common::text::utf8(bytes);
 

@@ -25,11 +25,12 @@ pub struct Tls {
 /// The files of one certificate (`tls.certificates[]`). They are re-read periodically.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateFiles {
-    /// Certificate chain in PEM, with the server certificate first. With `directory`, the directory.
+    /// PEM file with the chain, server certificate first. If `directory` is set, this is the path of the directory.
     pub chain: PathBuf,
-    /// Private key in PEM: PKCS#8, PKCS#1 or SEC 1. It may be the same file as `chain`. With `directory`, the directory.
+    /// PEM file with the private key in PKCS#8, PKCS#1 or SEC 1 format. It may be the same file as `chain`. If
+    /// `directory` is set, this is the path of the directory.
     pub key: PathBuf,
-    /// Names in lower case that replace the certificate's own names for SNI, if not empty.
+    /// Lower-case SNI names for which the certificate is served. If empty, the names in the certificate are used.
     pub names: Vec<String>,
     /// Whether the entry stands for all certificates in the directory `chain`.
     pub directory: bool,

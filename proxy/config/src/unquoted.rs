@@ -15,7 +15,7 @@ const MAX_IPV6: usize = 45;
 pub(crate) fn mask(source: &str) -> String {
     let starts_with_port =
         |text: &str| text.strip_prefix(':').is_some_and(|port| port.starts_with(|c: char| c.is_ascii_digit()));
-    // `*.name` is a real alias if the file has an anchor of that form.
+    // If the file may define a YAML anchor such as `&.name`, then `*.name` can be an alias and must not be masked.
     let has_dot_anchor = source.contains("&.");
 
     let mut close_at = None;

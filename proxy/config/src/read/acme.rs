@@ -70,7 +70,8 @@ fn external_account(mut s: Section<'_>) -> Option<ExternalAccount> {
     Some(ExternalAccount { key_id: key_id?, key_file: key_file? })
 }
 
-/// Checks the account key. A single proxy creates a missing file, but replicas would each create a different key.
+/// Reads the path of the account key and checks the file. A single proxy creates the file if it is missing. With
+/// `has_cluster` the file must exist, because each replica would create a different key.
 fn account_key(field: &Field<'_>, has_cluster: bool) -> Result<PathBuf, String> {
     let path = field.file()?;
     match AccountKey::read(&path) {

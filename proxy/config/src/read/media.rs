@@ -60,14 +60,16 @@ pub(super) fn read(mut s: Section<'_>, config: &Config) -> Media {
     }
 
     let systemd = systemd_dir("STATE_DIRECTORY");
-    // systemd starts the next process only after this one has exited, so draining would not help any client.
+    // Under systemd, the default is not to drain. systemd starts the next process only after this one has exited, so
+    // draining would not help any client.
     let default_drain = if systemd.is_some() { Duration::ZERO } else { defaults::MEDIA_DRAIN };
     let drain = s.duration("drain", default_drain, Duration::ZERO, 30 * DAY);
 
     let state = if s.field("state").is_some() {
         s.output("state")
     } else {
-        // An in-place upgrade passes flows to the new process through this file.
+        // An in-place upgrade passes flows to the new process through the state file. Outside systemd, that file
+        // therefore defaults to a path beside the upgrade socket.
         let beside_socket = config.upgrade.as_ref().map(|upgrade| upgrade.socket.with_added_extension("flows"));
         match beside_socket {
             Some(path) if systemd.is_none() => Some(path),

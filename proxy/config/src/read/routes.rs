@@ -55,7 +55,8 @@ pub(super) fn read(root: &mut Section<'_>, listen: Listen<'_, '_>, admin: &Admin
     for mut s in root.sections("routes", MAX_ROUTES) {
         let route = route(&mut s, listen);
 
-        // A route with an invalid condition would seem to match every request.
+        // Leave a route with an invalid condition out of the reachability check, where it would seem to match every
+        // request.
         let has_valid_conditions = s.all_valid(&CONDITIONS)
             && !CONDITIONS.iter().any(|name| s.field(name).is_some_and(|it| it.is_empty_list()));
         if has_valid_conditions {

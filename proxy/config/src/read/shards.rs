@@ -167,7 +167,8 @@ fn dns_source(mut s: Section<'_>, names: &mut Names, lookups: &mut HashMap<Strin
     Some(DnsSource { weight, agent_port, labels, ..source? })
 }
 
-/// Reads the fields that determine where and how often a record is looked up. `hold_down` is that field's default.
+/// Reads the fields that determine where and how often a DNS record is looked up. The argument `hold_down` is the
+/// default for the field of the same name.
 pub(super) fn dns_lookup(s: &mut Section<'_>, record: Option<DnsRecord>, hold_down: Duration) -> Option<DnsSource> {
     let servers = s.values("servers", MAX_SERVERS, Field::dns_server);
     let hold_down = s.duration("hold_down", hold_down, Duration::ZERO, DAY);

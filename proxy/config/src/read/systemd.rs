@@ -12,8 +12,8 @@ pub(super) fn systemd_dir(variable: &str) -> Option<PathBuf> {
     dirs.split(':').next().filter(|dir| !dir.is_empty()).map(PathBuf::from)
 }
 
-/// Returns the systemd directory for the default of an absent `setting`. Outside systemd, records the setting for
-/// `check`.
+/// Returns the systemd directory named by the environment `variable`, in which an omitted `setting` has its default
+/// path. Outside systemd, returns `None` and records `setting`, so that the `check` command can mention it.
 pub(super) fn systemd_default(s: &Section<'_>, setting: &'static str, variable: &str) -> Option<PathBuf> {
     let directory = systemd_dir(variable);
     if directory.is_none() {

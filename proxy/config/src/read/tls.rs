@@ -100,7 +100,8 @@ fn default_key(s: &Section<'_>, chain: &Path) -> Option<(PathBuf, PrivateKeyDer<
     Some((path, key.map_err(|error| s.error("key", error)).ok()?))
 }
 
-/// Reads an entry that names a directory, and loads its certificates. It may be empty if there are other certificates.
+/// Reads an entry that names a directory, and loads its certificates. An empty directory is an error if
+/// `is_only_source` is set, and otherwise causes a warning.
 fn directory(mut s: Section<'_>, is_only_source: bool) -> Option<CertificateFiles> {
     for name in ["chain", "key", "names"] {
         if s.field(name).is_some() {

@@ -4,12 +4,15 @@ use std::collections::HashSet;
 
 use crate::{Admin, Peer, Redirect, Route, RouteAction, Tls, address::loops_back_to, section::Section};
 
-/// The admin port's paths that are the same for every client.
+/// The paths of the admin port that a route may expose without `admin.token_file` or `allow`, because their responses
+/// are the same for every client.
 const PUBLIC_ADMIN_PATHS: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
-/// Number of a condition's values that are compared as prefixes or wildcards, which bounds the time for large files.
+/// Maximum number of an earlier route's hosts or paths with which a later route is compared. It bounds the time that
+/// checking a large file takes.
 const MAX_COMPARED: usize = 32;
 
-/// Warns if requests never reach the route, or can avoid its restriction. `earlier` lists routes with their indices.
+/// Warns if an earlier route matches all requests of `route`, or if `tls.passthrough` lets HTTPS requests bypass its
+/// `allow` list. `earlier` yields the preceding routes with their indices.
 pub(super) fn check_reachable<'a>(
     s: &Section<'_>,
     route: &Route,
@@ -52,7 +55,7 @@ fn covers(first: &Route, second: &Route) -> bool {
             && second.exact_paths.iter().all(has_path)
     };
 
-    // A redirect to HTTPS matches only plain requests.
+    // A redirect to HTTPS matches only plain HTTP requests, so it never covers another route.
     !matches!(first.action, RouteAction::Redirect(Redirect { location: None, .. }))
         && (first.listen.is_empty() || is_limited_to(&second.listen, |address| first.listen.contains(address)))
         && (first.hosts.is_empty() || is_limited_to(&second.hosts, has_host))
