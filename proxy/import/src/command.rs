@@ -23,7 +23,8 @@ use crate::{
 /// `EX_CANTCREAT` of sysexits.h: the output file cannot be written.
 const EXIT_CANTCREAT: u8 = 73;
 
-/// The difference that applies to every route, and is therefore not reported for each line.
+/// Note on how routes match requests differently from HAProxy. It applies to every route, so it is printed once instead
+/// of for each line.
 const MATCHING_NOTE: &str = "note: HAProxy matches the path and the Host header as the client sent them. Routes match the \
     normalised path (//admin and /%61dmin are /admin), forward no path with . or .. segments, and ignore the host's \
     case and port.";
@@ -173,8 +174,8 @@ pub fn run(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
     Ok(ExitCode::SUCCESS)
 }
 
-/// Resolves a name with the system's resolver. Like HAProxy, it uses only one address family, and prefers IPv4 because
-/// the two addresses of one machine must not become two shards.
+/// Resolves a name with the system's resolver. Like HAProxy, it returns only one address family, so that the IPv4 and
+/// IPv6 addresses of one machine do not become two shards. IPv4 is preferred.
 fn addresses_of(name: &str) -> Vec<IpAddr> {
     let mut addresses: Vec<IpAddr> = (name, 0).to_socket_addrs().into_iter().flatten().map(|it| it.ip()).collect();
     if addresses.iter().any(IpAddr::is_ipv4) {

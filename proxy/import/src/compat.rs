@@ -1,4 +1,4 @@
-//! The module `proxy::import` of earlier releases.
+//! Keeps the public API that earlier releases offered as `proxy::import` available.
 
 use std::{fmt, path::Path};
 
@@ -13,7 +13,7 @@ use crate::{
 pub enum Verdict {
     /// Converted to the named fields.
     Carried(String),
-    /// Not needed, because Roompin already behaves as described.
+    /// Not needed, because Roompin already behaves as the line requests.
     Always(String),
     /// Not converted, or only in part, for the given reason.
     Left(String),

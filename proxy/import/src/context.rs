@@ -9,7 +9,8 @@ use proxy_config::{Config, Finding};
 
 use crate::{limits::FileError, words::Environment};
 
-/// Completes a fragment for validation. The real ports are not known yet, and port 0 conflicts with no server.
+/// Minimal configuration to which a fragment is appended, so that the fragment can be validated. It listens on port 0,
+/// because the real ports are not known yet and port 0 conflicts with no server.
 const FRAME: &str = r#"listen: "[::]:0"
 admin: { address: "127.0.0.1:0" }
 shards: { static: [{ name: a, address: "192.0.2.1:80" }] }"#;
@@ -29,7 +30,8 @@ pub(crate) struct ImportContext<'a> {
 }
 
 impl ImportContext<'_> {
-    /// Validates top-level sections as `check` does, so that an error is reported for the line that caused it.
+    /// Validates YAML with top-level sections as `roompin-proxy check` does. Validating each fragment separately lets
+    /// the caller report an error for the HAProxy line that caused it.
     pub(crate) fn check(&self, sections: &str) -> Result<(), String> {
         let text = format!("{FRAME}\n{sections}\n");
         Config::parse(&text, self.output_path).map(drop).map_err(|errors| {
@@ -50,6 +52,7 @@ impl ImportContext<'_> {
 pub(crate) enum Selection<'a> {
     Automatic,
     Backend(&'a str),
-    /// The result is for a second instance, which the first one forwards this backend's requests to.
+    /// The named backend, imported as the configuration of a second Roompin instance. The first instance forwards that
+    /// backend's requests to the second.
     Instance(&'a str),
 }

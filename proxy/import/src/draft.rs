@@ -34,7 +34,7 @@ pub(crate) struct Timing {
 }
 
 impl Timing {
-    /// Takes the values that are not set yet from `other`. Returns `false` if one of the rest differs.
+    /// Fills the unset fields of `self` from `other`. Returns `false` if a field is set in both, with different values.
     pub(crate) fn merge(&mut self, other: &Self) -> bool {
         let pairs = [
             (&mut self.interval, other.interval),
@@ -67,7 +67,8 @@ pub(crate) struct Draft {
     pub(crate) lacks_frontend: bool,
     /// Whether a TCP frontend passes the web site's TLS through, so that the input names no certificate for it.
     pub(crate) lacks_certificate: bool,
-    /// Whether the result is for a second instance.
+    /// Whether the result configures a second Roompin instance (`--instance`), which receives its requests from the
+    /// first.
     pub(crate) is_instance: bool,
     pub(crate) tls: Tls,
     /// Value of `rooms.prefer.release`.
@@ -96,7 +97,7 @@ pub(crate) struct Draft {
     pub(crate) peers: Vec<(String, String)>,
     /// Name and address of each other Roompin replica in HAProxy's `peers` section.
     pub(crate) replicas: Vec<(String, String)>,
-    /// Whether HAProxy's `peers` section places this replica on HAProxy's machine.
+    /// Whether this replica's address in HAProxy's `peers` section shows that it runs on the same machine as HAProxy.
     pub(crate) shares_machine: bool,
     /// Value of `haproxy.listen`, if HAProxy's `peers` section lists this replica.
     pub(crate) peer_listen: Option<SocketAddr>,
@@ -121,7 +122,7 @@ impl Draft {
         }
     }
 
-    /// Removes what only the instance that faces the clients needs.
+    /// Removes TLS, routes and the other settings for direct client connections, which a second instance does not need.
     pub(crate) fn remove_edge(&mut self) {
         self.tls = Tls::default();
         self.accept_proxy = Vec::new();
@@ -251,18 +252,21 @@ impl Draft {
             }
             write!(out, "{port}{timing}")?;
         } else {
-            // Configuring any check disables the default ones, so they are written out.
+            // Configuring any health check disables Roompin's default TCP and HTTP checks, so both are written
+            // explicitly.
             write!(out, "  tcp:\n{port}{timing}  http:\n    path: /http-bind\n    optional: true\n{timing}")?;
         }
 
         if let Some(interval) = agent {
-            // In HAProxy, the agent interval is also its timeout, and a single response changes the state.
+            // Match HAProxy, in which the agent interval is also the check's timeout, and a single response changes the
+            // server's state.
             writeln!(out, "  agent:\n    interval: {}\n    rise: 1\n    fall: 1", format_duration(interval))?;
         }
         Ok(())
     }
 
-    /// Enables the snapshot. A second instance would share the default file with the first one outside systemd.
+    /// Writes the `snapshot` setting. For a second instance it is only written as a comment, because outside systemd
+    /// both instances would use the same default file.
     fn snapshot(&self, out: &mut String) -> fmt::Result {
         if self.is_instance {
             writeln!(out, "# Without systemd, give this instance its own file, so that a restart moves no room.")?;
@@ -275,7 +279,8 @@ impl Draft {
 
     /// Writes the `cluster` section as a comment, because the operator must create the cluster key first.
     fn cluster(&self, out: &mut String) -> fmt::Result {
-        // Unless other replicas are listed, one is assumed to replace each HAProxy.
+        // If the `peers` section lists no other Roompin replicas, assume that one replica will replace each HAProxy
+        // peer.
         let members = match (&self.replicas[..], &self.peers[..]) {
             ([], [] | [_]) => return Ok(()),
             ([], peers) => peers,

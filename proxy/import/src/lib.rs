@@ -1,7 +1,7 @@
 //! `roompin-proxy import`: converts an HAProxy configuration for Jitsi into a Roompin configuration.
 //!
-//! After the import, a request gets the same result as from HAProxy, or the report lists the responsible line as a
-//! decision. An unknown line is never fatal, and the result passes `roompin-proxy check`.
+//! After the import, a request gets the same result as from HAProxy, or else the report marks the responsible line as
+//! needing a decision by the operator. An unknown line is never fatal, and the result passes `roompin-proxy check`.
 //!
 //! This crate is internal. Other programs use its stable items through `proxy::import`.
 
@@ -123,7 +123,8 @@ fn comment_out_invalid(yaml: &str, output_path: &Path, refused: &mut Vec<String>
             }
 
             if field.starts_with("haproxy") && !field.contains('[') {
-                // The section is the last one, and is incomplete without any of its fields.
+                // Comment out the whole `haproxy` section, because it is incomplete if a field is missing. It extends
+                // to the end of the file.
                 let section = lines.iter().rposition(|line| line == "haproxy:")?;
                 lines[section..].iter_mut().for_each(|line| line.insert(0, '#'));
                 break;

@@ -26,7 +26,7 @@ pub(crate) const MAX_MAP_HOSTS: usize = 10_000;
 /// Other TCP frontends are reported as not imported.
 pub(crate) const MAX_TCP_FRONTENDS: usize = 256;
 pub(crate) const MAX_FRONTEND_WORDS: usize = 4096;
-/// The limit of `routes`.
+/// Maximum number of entries in `routes` that the proxy's configuration accepts.
 pub(crate) const MAX_ROUTES: usize = 1000;
 
 // The limits of `rooms.prefer.tenants`, `shards.static`, `shards.dns` and `shards.dns[].servers`. The importer checks

@@ -12,7 +12,8 @@ use crate::{
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     notes: BTreeMap<LineId, Note>,
-    /// Differences that only appear when several lines are considered together.
+    /// Differences from HAProxy's behaviour that only appear when several lines are considered together, each with the
+    /// line for which it is reported.
     decisions: BTreeSet<(LineId, String)>,
 }
 
@@ -38,7 +39,8 @@ impl Report {
         self.offer(line, |tokens| Some(translate(tokens)));
     }
 
-    /// Adds a difference from HAProxy to a line, before or after its translation.
+    /// Records that Roompin behaves differently from HAProxy for a line, so that the operator must decide on it. It may
+    /// be called before or after the line is translated.
     pub(crate) fn decide(&mut self, line: &Line, reason: impl Into<String>) {
         self.decisions.insert((line.id(), reason.into()));
     }

@@ -31,7 +31,7 @@ const SECTIONS: [&str; 18] = [
     "acme",
 ];
 
-/// The index of a line's file, and its number.
+/// Identifies a line by the index of its file and its line number.
 pub(crate) type LineId = (usize, usize);
 
 /// A non-empty configuration line.

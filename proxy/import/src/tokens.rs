@@ -1,6 +1,7 @@
 //! The words of one line, as a translator consumes them.
 //!
-//! A translator cannot ignore a word by accident: every word that it does not consume makes the line a decision.
+//! A translator cannot ignore a word by accident: if it leaves any word unconsumed, the report marks the line as
+//! needing a decision by the operator.
 
 use crate::{sections::Line, verdict::Verdict};
 
@@ -66,7 +67,8 @@ impl<'a> Tokens<'a> {
         self.decisions.push(reason.into());
     }
 
-    /// Limits a value to the range of a field. A changed value is a decision.
+    /// Clamps a value to the range of the Roompin setting `field`. If that changes the value, the line is reported as
+    /// needing a decision.
     pub(crate) fn clamp(&mut self, value: u64, min: u64, max: u64, field: &str) -> u64 {
         if !(min..=max).contains(&value) {
             self.decide(format!("the value is outside the range of {field}, so the nearest valid value is used"));

@@ -1,7 +1,8 @@
 //! Translates HAProxy directives into Roompin settings.
 //!
 //! The translators run in passes, because the meaning of a line depends on others: the listeners come first, then the
-//! rules that select backends, then the backends. Lines that no translator accepts are decisions.
+//! rules that select backends, then the backends. A line that no translator accepts is reported as needing a decision
+//! by the operator.
 
 mod address;
 mod bans;
@@ -156,7 +157,8 @@ fn remaining_lines(input: &Input<'_>, report: &mut Report) {
     }
 }
 
-/// Reduces the result to a second instance, which receives its requests from a route of the first one.
+/// Reduces the draft to the configuration of a second Roompin instance, which receives its requests from a route of the
+/// first instance. Lines of the other frontends and backends are left out of the report.
 fn keep_only_instance(input: &Input<'_>, roles: &Roles, offset: u16, draft: &mut Draft, report: &mut Report) {
     draft.remove_edge();
     draft.is_instance = true;

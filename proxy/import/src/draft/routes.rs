@@ -40,7 +40,7 @@ impl Pattern {
     }
 }
 
-/// Names and values of headers, by the name in lower case. An empty value removes the header.
+/// Headers to set: maps each lower-case name to the original name and the value. An empty value removes the header.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Headers(BTreeMap<String, (String, String)>);
 
@@ -61,7 +61,7 @@ impl Headers {
     }
 }
 
-/// A route. An empty list is no condition.
+/// A route of the generated configuration. An empty list in any of its fields imposes no condition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Route {
     pub(crate) hosts: Vec<Pattern>,
@@ -91,8 +91,9 @@ impl Route {
     }
 }
 
-/// Returns alternative conditions that together match the patterns. `fields` names the fields for exact values and for
-/// the others.
+/// Returns YAML conditions such that a request matches one of `patterns` if it meets one of the conditions. `None`
+/// stands for no condition. `fields[0]` is the YAML field for exact values and host suffixes, and `fields[1]` for path
+/// prefixes.
 fn conditions(patterns: &[Pattern], fields: [&str; 2]) -> Vec<Option<String>> {
     if patterns.is_empty() || patterns.contains(&Pattern::Any) {
         return vec![None];

@@ -19,8 +19,8 @@ pub(crate) struct Shard {
 
 impl Shard {
     pub(super) fn write_options(&self, out: &mut String) -> fmt::Result {
-        // Entries of shards.dns have no state. Weight 0 is the closest match: the shard keeps its rooms and gets no new
-        // ones.
+        // A shard with a host name becomes an entry of `shards.dns`, which has no `state` field. Weight 0 is the
+        // closest match: the shard keeps its rooms and gets no new ones.
         let needs_zero_weight = self.state.is_some() && matches!(self.address, ShardAddress::Host { .. });
         let weight = if needs_zero_weight { Some(0) } else { self.weight };
 
