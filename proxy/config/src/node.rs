@@ -62,24 +62,24 @@ pub(crate) struct MapEntry {
 pub(crate) fn parse(source: &str) -> Result<Node, (At, String)> {
     let source = &mask(source);
     let options = serde_saphyr::options! {
-            budget: serde_saphyr::budget! {
-                max_depth: MAX_DEPTH,
-                max_nodes: MAX_NODES,
-                max_total_scalar_bytes: MAX_EXPANDED_BYTES,
-    // An alias bomb is already stopped by the limits on the expanded document, so the number of aliases needs no
-    // tighter limit.
-                max_aliases: MAX_NODES,
-                max_anchors: MAX_NODES,
-                enforce_alias_anchor_ratio: false,
-                max_documents: 1,
-            },
-            // Keep duplicate keys and merge keys in the tree, so that they are reported with all other errors.
-            duplicate_keys: DuplicateKeyPolicy::LastWins,
-            merge_keys: MergeKeyPolicy::AsOrdinary,
-            strict_booleans: true,
-            non_finite_float_policy: NonFiniteFloatPolicy::AsString,
-            with_snippet: false,
-        };
+        budget: serde_saphyr::budget! {
+            max_depth: MAX_DEPTH,
+            max_nodes: MAX_NODES,
+            max_total_scalar_bytes: MAX_EXPANDED_BYTES,
+            // The limits on the expanded document already stop an alias bomb, so the number of aliases needs no
+            // tighter limit.
+            max_aliases: MAX_NODES,
+            max_anchors: MAX_NODES,
+            enforce_alias_anchor_ratio: false,
+            max_documents: 1,
+        },
+        // Keep duplicate keys and merge keys in the tree, so that they are reported with all other errors.
+        duplicate_keys: DuplicateKeyPolicy::LastWins,
+        merge_keys: MergeKeyPolicy::AsOrdinary,
+        strict_booleans: true,
+        non_finite_float_policy: NonFiniteFloatPolicy::AsString,
+        with_snippet: false,
+    };
 
     match serde_saphyr::from_str_with_options::<Spanned<Raw>>(source, options) {
         Ok(raw) => Ok(node(raw, source)),
