@@ -16,12 +16,12 @@ pub(crate) enum Verdict {
 }
 
 impl Verdict {
-    /// Whether some request may get another result than from HAProxy because of this line.
+    /// Whether Roompin may handle some request differently from HAProxy because of this line.
     pub(crate) fn needs_decision(&self) -> bool {
         matches!(self, Self::Partly(_) | Self::NotCarried(_))
     }
 
-    /// Adds a difference from HAProxy. A line that is not carried over at all keeps its one reason.
+    /// Adds a difference from HAProxy, which makes the verdict `Partly`. A `NotCarried` verdict is left unchanged.
     pub(crate) fn decide(&mut self, reason: &str) {
         if let Self::Carried(detail) | Self::NotNeeded(detail) | Self::Partly(detail) = self {
             *self = Self::Partly(mem::take(detail) + "\ndecide: " + reason);

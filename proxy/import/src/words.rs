@@ -4,7 +4,7 @@
 /// Looks up an environment variable.
 pub(crate) type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// Splits a line into words. HAProxy rejects an unclosed quote, but here it ends with the line.
+/// Splits a line into words. An unclosed quote, which HAProxy rejects, extends to the end of the line.
 pub(crate) fn split(line: &str, environment: Environment<'_>) -> Vec<String> {
     let mut words = Words { done: Vec::new(), word: None };
     let mut chars = line.chars().peekable();

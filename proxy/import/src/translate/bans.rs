@@ -109,7 +109,7 @@ impl Conditions {
 
         let mut tests = Vec::new();
         for terms in alternatives {
-            // Roompin bans a room whether the request has the room parameter or not, so that test is redundant.
+            // Roompin bans a room whether or not the request has the room parameter, so `Test::Any` is redundant.
             let mut others = terms.into_iter().filter(|(_, test)| *test != Test::Any);
             match (others.next(), others.next()) {
                 (Some((true, test)), None) if test.matches_names() => tests.push(test),
@@ -143,7 +143,7 @@ impl Conditions {
         }
         manual.into_iter().for_each(|advice| tokens.decide(advice));
 
-        // The decision covers the rule's own action and status too.
+        // The difference reported below also covers the rule's action and status, so the remaining words are consumed.
         tokens.rest();
         tokens.decide("a banned room always gets 403, on every listener, in every spelling, and also for its page");
         Some(carried("rooms.banned or rooms.banned_file"))
@@ -241,7 +241,8 @@ fn condition(line: &Line) -> Option<&[String]> {
     line.words.get(at + 1..)
 }
 
-/// Makes a list of names `rooms.banned_file`, unless `check` rejects it or the field names another file.
+/// Sets `rooms.banned_file` to `file`, a list of room names. Returns `false` if the file is missing or fails
+/// validation, or if the field already names another file.
 fn set_banned_file(file: &str, context: &ImportContext<'_>, draft: &mut Draft) -> bool {
     let path = (context.locate)(file).map(|path| quoted(&path.display()));
     let path = path.filter(|path| context.check(&format!("rooms: {{ banned_file: {path} }}")).is_ok());

@@ -25,7 +25,8 @@ pub(super) struct Listener {
     pub(super) frontend: usize,
 }
 
-/// The pairs of a listener's index and a backend between which requests are forwarded.
+/// Pairs of a listener's index and a backend's index. Each pair means that the listener forwards requests to the
+/// backend.
 pub(super) type Forwarded = BTreeSet<(usize, usize)>;
 
 /// An address of a `bind` line, with the line's options.
@@ -45,18 +46,20 @@ struct Options {
     http2: Option<bool>,
 }
 
-/// The position of a `bind` line in relation to a shared port.
+/// The position of a `bind` line in relation to the shared port: a TCP frontend on which HTTPS shares a port with other
+/// services.
 #[derive(Clone, Copy)]
 enum Position {
     /// Clients connect to the line's addresses.
     Public,
-    /// Only the shared port's backends connect, so the line contributes its TLS options but no address.
+    /// The line is reached only through the shared port, so it contributes its TLS options but no listen address.
     Behind,
-    /// The shared port, with the options of the HTTPS listener behind it.
+    /// The line belongs to the shared port itself. The value holds the options of the HTTPS listener behind it.
     Shared(Options),
 }
 
-/// Translates the `bind` lines of all frontends, and a TCP frontend that shares their port.
+/// Translates the `bind` lines of all HTTP frontends, and the TCP frontend on which HTTPS shares a port with other
+/// services, if there is one.
 pub(super) fn read(input: &Input<'_>, draft: &mut Draft, report: &mut Report) -> Vec<Listener> {
     let mut certificates = Certificates::new(input, report);
     let mut binds = Vec::new();
@@ -103,7 +106,8 @@ pub(super) fn read(input: &Input<'_>, draft: &mut Draft, report: &mut Report) ->
     binds.iter().map(|bind| bind.listener).collect()
 }
 
-/// Returns the line's options and the fields that it becomes, or the reason why it is omitted.
+/// Translates one `bind` line. Returns its options and the names of the Roompin fields that it sets, or the reason why
+/// the line is omitted.
 fn bind<'a>(
     tokens: &mut Tokens<'a>,
     frontend: usize,
@@ -251,8 +255,8 @@ fn apply_tls_options(binds: &[Bind<'_>], draft: &mut Draft, report: &mut Report)
     }
 }
 
-/// Omits the addresses that another one covers. HAProxy can bind an address and a wildcard on the same port, but
-/// Roompin cannot.
+/// Omits each address that a wildcard or an earlier duplicate already covers. HAProxy can bind an address and a
+/// wildcard on the same port, but Roompin cannot.
 fn merge_into_wildcards<'a>(binds: &[Bind<'a>], report: &mut Report) -> Vec<Bind<'a>> {
     let first: HashMap<SocketAddr, &Bind<'a>> = binds.iter().rev().map(|bind| (bind.listener.address, bind)).collect();
 

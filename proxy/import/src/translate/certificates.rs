@@ -137,7 +137,8 @@ impl<'a> Certificates<'a> {
         }
     }
 
-    /// Returns the entry for a file, a directory or a stored certificate, if `check` accepts it.
+    /// Returns the entry of `tls.certificates` for a file, a directory or a certificate in a `crt-store`. Fails if a
+    /// file is missing or the entry fails validation.
     fn entry(&self, name: &str, names: &[&str]) -> Result<String, String> {
         let (chain, key) = self.stored.get(name).cloned().unwrap_or_else(|| (join(self.base, name), None));
         let locate =

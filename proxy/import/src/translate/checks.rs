@@ -16,7 +16,8 @@ use crate::{
 };
 
 const DIRECTIVES: [&str; 4] = ["option httpchk", "http-check send", "http-check expect", "timeout check"];
-/// Roompin always sends `GET`, which a server accepts wherever it accepts these methods.
+/// The health check methods that are translated without reporting a difference. Roompin always sends `GET`, and a
+/// server that accepts one of these methods for a path also accepts `GET`.
 const METHODS: [&str; 3] = ["GET", "HEAD", "OPTIONS"];
 
 pub(super) fn read(input: &Input<'_>, roles: &Roles, draft: &mut Draft, report: &mut Report) {
@@ -34,11 +35,11 @@ pub(super) fn read(input: &Input<'_>, roles: &Roles, draft: &mut Draft, report: 
     for line in roles.services().filter_map(|at| input.effective(at, "option httpchk")) {
         let reason = "routes have no health checks: a server that accepts connections receives requests";
         report.translate(line, |_| not_carried(reason));
-        // The shards may inherit the same line.
+        // If the shards inherit the same line, it already has a verdict, so the reason is also added as a difference.
         report.decide(line, reason);
     }
 
-    // A section inherits the steps of a check only if it has none of its own.
+    // A section inherits `http-check connect`, `send` and `expect` lines only if it has none of its own.
     let has_steps = |at: usize| {
         let is_step =
             |line: &Line| line.word(0) == "http-check" && matches!(line.word(1), "connect" | "send" | "expect");
@@ -47,7 +48,8 @@ pub(super) fn read(input: &Input<'_>, roles: &Roles, draft: &mut Draft, report: 
     let inherited = |at: &usize| iter::successors(Some(*at), |at| input.parent(*at).filter(|_| !has_steps(*at)));
     let for_shards: HashSet<usize> = roles.shards.iter().flat_map(inherited).collect();
 
-    // What remains for the shards is a sequence of several requests, or a kind of check that Roompin lacks.
+    // Report the check lines that have no verdict yet. Those that apply to the shards describe a sequence of several
+    // requests, or a kind of check that Roompin lacks.
     for at in input.proxies() {
         for line in input.lines(at) {
             report.offer(line, |tokens| match line.word(0) {
@@ -78,7 +80,7 @@ fn translate(tokens: &mut Tokens<'_>, input: &Input<'_>, checks: &mut Checks) ->
             }
             path = tokens.take();
 
-            // Before HAProxy 2.2, headers were appended to the version.
+            // Before HAProxy 2.2, `option httpchk` took request headers as a suffix of its HTTP version argument.
             if let Some(version) = tokens.take() {
                 let mut lines = version.split("\r\n").flat_map(|line| line.split("\\r\\n")).skip(1);
                 lines.by_ref().for_each(|header| match header.split_once(':') {
@@ -114,7 +116,7 @@ fn translate(tokens: &mut Tokens<'_>, input: &Input<'_>, checks: &mut Checks) ->
     carried("probes.http")
 }
 
-/// Stores the YAML value of a field of `probes.http`, if `check` accepts it.
+/// Stores `value` in `field` if it is valid YAML for the field `name` of `probes.http`. Otherwise, reports the error.
 fn set(name: &str, value: String, field: &mut Option<String>, input: &Input<'_>, tokens: &mut Tokens<'_>) {
     match input.context.check(&format!("probes: {{ http: {{ {name}: {value} }} }}")) {
         Ok(()) => *field = Some(value),

@@ -32,7 +32,7 @@ impl Condition {
         Self { negated: false, alternatives: vec![Vec::new()] }
     }
 
-    /// Returns a condition that also requires `test`. It must not start with `unless`.
+    /// Returns this condition with `test` as an additional requirement. `self` must not be an `unless` condition.
     pub(super) fn and(mut self, test: Test) -> Self {
         let term = Term { negated: false, tests: Rc::new(vec![test]) };
         self.alternatives.iter_mut().for_each(|terms| terms.push(term.clone()));
@@ -71,7 +71,7 @@ impl Condition {
     }
 }
 
-/// The tests of an ACL, and how they differ from HAProxy's.
+/// The translated tests of an ACL, and the ways in which they behave differently from the ACL in HAProxy.
 #[derive(Clone, Default)]
 struct Acl {
     tests: Rc<Vec<Test>>,
@@ -151,13 +151,15 @@ impl<'a> Acls<'a> {
         Ok(Condition { negated: keyword == "unless", alternatives })
     }
 
-    /// Whether the condition of a rule, or an ACL that it names, contains `text` in any case.
+    /// Whether the words of a rule, or an ACL that they name, contain `text`, ignoring case. `text` must be in lower
+    /// case.
     pub(super) fn mention(&self, words: &[String], text: &str) -> bool {
         let named = words.iter().filter_map(|word| self.definitions.get(word.trim_start_matches('!')));
         words.iter().chain(named.flatten().copied().flatten()).any(|word| word.to_ascii_lowercase().contains(text))
     }
 
-    /// Whether the condition in the words of a rule is certainly true, given the ACL expressions that are.
+    /// Whether the condition of the rule in `words` is certainly true. `holds` returns whether a single ACL expression
+    /// is known to be true.
     pub(super) fn is_implied(&self, words: &[String], holds: impl Fn(&[String]) -> bool) -> bool {
         let Some(start) = words.iter().position(|word| word == "if" || word == "unless") else { return true };
 

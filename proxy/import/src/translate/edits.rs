@@ -61,11 +61,11 @@ struct Edit<'a> {
     line: &'a Line,
     condition: Condition,
     change: Change<'a>,
-    /// The paths that a rewrite distinguishes.
+    /// For a path rewrite, a test for the paths that may need their own route because of the rewrite.
     paths: Option<Test>,
-    /// Whether a route has received the change.
+    /// Whether at least one route applies this edit.
     is_used: Cell<bool>,
-    /// Whether a request that HAProxy may change stays unchanged.
+    /// Whether there is a request to which HAProxy may apply this edit but Roompin does not.
     is_missed: Cell<bool>,
 }
 
@@ -108,8 +108,8 @@ impl<'a> Edits<'a> {
         self.0.get(&at).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the settings for a request that passes through `sections`. `role` is that of the backend that receives
-    /// it, if any.
+    /// Returns the route settings for a request that passes through `sections`. `role` is the role of the backend that
+    /// receives the request, or `None` if the request is not forwarded.
     pub(super) fn apply(
         &self,
         rules: &Rules<'_>,
@@ -178,8 +178,8 @@ impl<'a> Edits<'a> {
         if role.is_some_and(|role| role != Role::Shards) { settings } else { Settings::default() }
     }
 
-    /// Returns the redirects that follow `edit`, which is in the first of `sections`, and the later rules with a test
-    /// for which `differs` holds.
+    /// Returns the lines after `edit` whose result may depend on its change: the redirects that match `request`, and
+    /// the rules with a test for which `differs` returns `true`. `edit` must be in the first of `sections`.
     fn affected_lines<'r>(
         &'r self,
         edit: &Edit<'_>,
@@ -205,7 +205,7 @@ impl<'a> Edits<'a> {
         lines
     }
 
-    /// Corrects the verdicts of the edits that have an effect in HAProxy, but in no route.
+    /// Changes the verdict to "not carried over" for each edit that has an effect in HAProxy but that no route applies.
     pub(super) fn report_unused(&self, report: &mut Report) {
         for edit in self.0.values().flatten().filter(|edit| edit.is_missed.get() && !edit.is_used.get()) {
             report.omit(edit.line);
@@ -221,7 +221,8 @@ fn field(line: &Line, acls: &Acls<'_>, is_service: bool) -> Option<&'static str>
     match line.word(1) {
         "set-path" | "replace-path" => Some("replace_prefix"),
         action @ ("set-header" | "add-header" | "del-header") => {
-            // `option forwardfor` adds to X-Forwarded-For after all rules.
+            // A route can override a forwarding header with a constant, except `X-Forwarded-For`: HAProxy's
+            // `option forwardfor` adds to that header after all rules have run.
             let overrides = is_service
                 && action == "set-header"
                 && !line.word(3).contains('%')

@@ -8,7 +8,7 @@ use crate::{
     verdict::{built_in, carried, not_carried},
 };
 
-/// The statuses that `front.error_page` applies to. The page for the first one takes precedence.
+/// The statuses that `front.error_page` applies to. If they have different pages, the status listed first wins.
 const STATUSES: [&str; 3] = ["503", "502", "504"];
 /// HAProxy's stock pages are shorter than this.
 const STOCK_PAGE_BYTES: usize = 200;

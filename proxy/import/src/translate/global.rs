@@ -15,7 +15,7 @@ const HOUR: u64 = 3_600_000;
 /// The longest `shutdown.drain_window`, in milliseconds, that fits into the `TimeoutStopSec` of the systemd unit.
 const MAX_DRAIN_WINDOW: u64 = 30_000;
 
-/// Global keywords that concern only the process.
+/// Global keywords that configure the HAProxy process itself and have no effect on traffic.
 const PROCESS: [&str; 27] = [
     "daemon",
     "master-worker",
@@ -47,7 +47,7 @@ const PROCESS: [&str; 27] = [
 ];
 
 pub(super) fn read(input: &Input<'_>, draft: &mut Draft, report: &mut Report) {
-    // `maxconn` depends on the frontends' limits.
+    // `maxconn` is translated in `settings`, together with the frontends' limits.
     for line in input.lines_of("global").filter(|line| line.word(0) != "maxconn") {
         report.translate(line, |tokens| global(tokens, draft));
     }

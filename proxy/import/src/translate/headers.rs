@@ -43,7 +43,8 @@ pub(super) struct ResponseHeaders<'a> {
 }
 
 impl ResponseHeaders<'_> {
-    /// Adds the headers that a route needs besides the shared ones. Without a backend, the proxy responds itself.
+    /// Adds the response headers that a route needs in addition to `front.response_headers`. `backend` is `None` if the
+    /// proxy generates the response itself.
     pub(super) fn add_to(&self, headers: &mut Headers, listener: &Listener, backend: Option<usize>) {
         for rule in applied(&self.rules, listener, backend).values() {
             if headers.get(rule.name).or(self.shared.get(rule.name)) != Some(rule.value) {
@@ -73,7 +74,8 @@ pub(super) fn read<'a>(
         let passing: Vec<_> =
             passing.filter(|(it, backend)| at == it.frontend || at == *backend).map(|it| it.0).collect();
 
-        // `front.trusted_proxies` applies to all backends. The PROXY protocol and a second instance depend on it.
+        // Whether a rule in this section may empty `front.trusted_proxies`. That field applies to all backends, so a
+        // backend other than the shards must not change it. The PROXY protocol and a second instance both need it.
         let may_distrust = draft.accept_proxy.is_empty()
             && roles.instance.is_none()
             && (input.blocks[at].kind != "backend" || roles.shards.contains(&at));
@@ -116,7 +118,7 @@ pub(super) fn read<'a>(
         let name = rule.name.to_ascii_lowercase();
         let value = headers.get(&name).map(|rule| rule.value);
 
-        // A route can override a shared header, but cannot restore the server's value.
+        // A route can override a header of `front.response_headers`, but cannot restore the value that the server sent.
         let mut values = results.iter().map(|(is_shard, result)| (*is_shard, result.get(&name).map(|rule| rule.value)));
         let differs = values.any(|(is_shard, own)| own != value && (is_shard || own.is_none()));
         if differs {
@@ -188,8 +190,9 @@ fn response_header<'a>(
     carried(field)
 }
 
-/// Accepts a request header only if Roompin sends it with the same value for requests from all of `listeners`.
-/// `set-header` also discards the client's value, which Roompin does only for clients that it does not trust.
+/// Translates a rule that sets a request header. The rule is accepted only if Roompin itself sends the header with the
+/// same value for requests from all of `listeners`. `set-header` also discards the client's value, which Roompin does
+/// only for clients that it does not trust.
 fn request_header<'a>(
     tokens: &mut Tokens<'a>,
     acls: &mut Acls<'a>,

@@ -177,7 +177,8 @@ fn http_sections(blocks: &[Block], parents: &[Option<usize>]) -> Vec<bool> {
     http
 }
 
-/// Whether a frontend only serves statistics. One with `monitor-uri` does not: a load balancer depends on its address.
+/// Whether a frontend only serves statistics. A frontend with `monitor-uri` does not count, because a load balancer
+/// depends on its address for health checks.
 fn is_statistics(block: &Block) -> bool {
     let serves_statistics = |line: &Line| line.word(0) == "stats" || line.has("prometheus-exporter");
     let serves_clients = |line: &Line| {

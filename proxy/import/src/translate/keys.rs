@@ -98,7 +98,7 @@ impl Keys {
         key(line).is_some_and(|key| self.parameters(&key).contains(&self.room))
     }
 
-    /// Like [`Self::uses_room`], but only for a parameter whose name identifies the backend as a Jitsi.
+    /// Like [`Self::uses_room`], but the parameter's name must also contain `room`, which indicates a Jitsi backend.
     pub(super) fn is_room_key(&self, line: &Line) -> bool {
         self.room.to_ascii_lowercase().contains("room") && self.uses_room(line)
     }
@@ -126,7 +126,7 @@ impl Keys {
         exists && flag == "-m" && method == "found"
     }
 
-    /// Whether the key of a room has several parts. It then consists of the tenant and the room.
+    /// Whether the stickiness key of a room is built from several values, which are assumed to be tenant and room.
     pub(super) fn includes_tenant(&self) -> bool {
         let assigned = self.parts.iter().filter_map(|name| self.assignments.get(name)).flatten();
         assigned.chain(&self.expressions).any(|text| text.matches("%[").count() > 1 || text.contains("concat("))

@@ -62,7 +62,7 @@ pub(super) fn without_effect(tokens: &mut Tokens<'_>) -> Option<Verdict> {
     Some(tokens.not_needed(reason))
 }
 
-/// Returns the verdict for any other line of an HTTP section.
+/// Returns the verdict for a line of an HTTP section that no translator has handled.
 pub(super) fn verdict(tokens: &mut Tokens<'_>) -> Verdict {
     let line = tokens.line;
     match (line.word(0), tokens.word()) {
@@ -72,7 +72,8 @@ pub(super) fn verdict(tokens: &mut Tokens<'_>) -> Verdict {
         ("timeout", "client-fin" | "server-fin") => tokens.not_needed("half-closed tunnels end after 30s"),
         ("timeout", _) => not_carried("no such timeout in Roompin"),
         ("option", "forwardfor") => {
-            // Roompin's own value never replaces a trusted proxy's, and loopback is trusted by default.
+            // `except` for loopback needs no translation: Roompin trusts loopback by default, and never replaces the
+            // `X-Forwarded-For` value of a trusted proxy.
             if tokens.accept(&["except"]) && !tokens.accept(&["127.0.0.0/8", "127.0.0.1"]) {
                 tokens.skip("except");
             }

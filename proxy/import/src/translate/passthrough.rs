@@ -1,5 +1,6 @@
-//! Translates a TCP frontend that selects backends by the ClientHello, one of which leads to an HTTPS listener of the
-//! same HAProxy. Roompin does both on one listener, with `tls.passthrough` and `tls.turn`.
+//! Translates a TCP frontend that selects a backend by the TLS ClientHello, where one backend leads to an HTTPS
+//! listener of the same HAProxy. Roompin makes this selection and serves HTTPS on a single listener, with
+//! `tls.passthrough` and `tls.turn`.
 
 pub(super) mod encrypted;
 mod protocol;
@@ -60,7 +61,8 @@ enum Destination<'a> {
 }
 
 impl<'i, 'a> SharedPort<'i, 'a> {
-    /// Finds the first such frontend. There can be only one, because `tls.passthrough` applies to all TLS listeners.
+    /// Finds the first TCP frontend that passes TLS through to an HTTPS listener of the same HAProxy. Only one can be
+    /// translated, because `tls.passthrough` applies to all TLS listeners.
     pub(super) fn find(input: &'i Input<'a>) -> Option<Self> {
         let mut encrypted = tcp_frontends(input).filter(|at| binds(input, *at).all(|line| !line.has("ssl")));
         let mut port = encrypted.find_map(|frontend| {
@@ -120,7 +122,7 @@ impl<'i, 'a> SharedPort<'i, 'a> {
             }
         }
 
-        // The names of all earlier rules, each with whether it is served as HTTPS.
+        // The server names that earlier rules match, each with a flag for whether it is served as HTTPS.
         let mut earlier: Vec<(String, bool)> = Vec::new();
         let mut by_protocol = None;
         for rule in selections(input, self.frontend) {
@@ -292,7 +294,7 @@ fn selections<'a>(input: &Input<'a>, at: usize) -> impl DoubleEndedIterator<Item
     input.lines(at).iter().filter(|line| line.word(0) == "use_backend").chain(input.effective(at, "default_backend"))
 }
 
-/// Whether a rule selects server names, or the protocol of one of `clients`.
+/// Whether a rule matches by TLS server name, or certainly matches the protocol of one of `clients`.
 fn selects(section: &[Line], rule: &Line, clients: &[Client]) -> bool {
     server_names::of_rule(section, rule).is_some() || clients.iter().any(|it| it.matches(section, rule) == Some(true))
 }
@@ -344,7 +346,8 @@ fn read_server(server: &Line, field: &str, report: &mut Report) {
     });
 }
 
-/// Consumes a `server` or `default-server` line. Health checks change nothing for a backend's only server.
+/// Consumes a `server` or `default-server` line. Health check options are ignored, because they change nothing when a
+/// backend has only one server.
 fn server_options(tokens: &mut Tokens<'_>) {
     if tokens.line.word(0) == "server" {
         tokens.take();
@@ -361,7 +364,7 @@ fn server_options(tokens: &mut Tokens<'_>) {
     }
 }
 
-/// Returns the verdict for any other line of the translated TCP sections.
+/// Returns the verdict for a line of the translated TCP sections that has no verdict yet.
 fn other_line(tokens: &mut Tokens<'_>) -> Verdict {
     if let Some(verdict) = known::without_effect(tokens) {
         return verdict;

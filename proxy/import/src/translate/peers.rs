@@ -14,8 +14,8 @@ use crate::{
 /// The start of the names of Roompin replicas among HAProxy's peers.
 const REPLICA_PREFIX: &str = "roompin";
 
-/// Translates the section `used`, which shares the table of rooms. `own_name` is this replica's name, which is not
-/// added as a peer.
+/// Translates the `peers` section named `used`, which replicates the stick table of rooms. `own_name` is this replica's
+/// name, which is not added as a peer.
 pub(super) fn read(input: &Input<'_>, used: Option<&str>, own_name: &str, draft: &mut Draft, report: &mut Report) {
     for block in input.blocks.iter().filter(|block| block.kind == "peers") {
         for line in &block.lines {
@@ -61,16 +61,17 @@ fn peer(tokens: &mut Tokens<'_>, own_name: &str, draft: &mut Draft) -> Verdict {
             return built_in("this peer is the replica itself (haproxy.name)");
         };
 
-        // The peers protocol has no authentication, so a peer on loopback stays there.
+        // The peers protocol has no authentication, so a loopback address is not widened to the default address.
         let loopback = address::socket(text).filter(|address| address.ip().is_loopback());
         draft.peer_listen = Some(loopback.unwrap_or((HAPROXY_LISTEN.ip(), port).into()));
         return carried("haproxy.listen, where HAProxy connects to this replica");
     }
 
-    // HAProxy's local peer needs no address.
+    // The address may be empty, because HAProxy's entry for its own peer does not need one.
     let address = text.parse::<Peer>().map(|peer| peer.to_string()).unwrap_or_default();
 
-    // As an HAProxy peer, another replica would pass its own empty table off as the complete stick table.
+    // Another replica must not go into `haproxy.peers`: it would present its own empty table as HAProxy's complete
+    // stick table.
     if name.starts_with(REPLICA_PREFIX) {
         draft.replicas.push((name.to_owned(), address));
         tokens.decide("this peer is Roompin: if it serves the same Jitsi, create the mesh key and uncomment cluster");

@@ -52,7 +52,7 @@ pub(super) fn first_free(default: SocketAddr, taken: &HashSet<u16>) -> SocketAdd
     port.map_or(default, |port| SocketAddr::new(default.ip(), port))
 }
 
-/// Returns the listen address of a result for which the input has provided none.
+/// Chooses a free listen address for the generated configuration when the input provides no listener.
 pub(super) fn choose_listen_address(input: &Input<'_>, draft: &mut Draft) -> SocketAddr {
     let mut taken = in_use(input);
     taken.extend(draft.admin.map(|admin| admin.port()));
@@ -73,7 +73,8 @@ fn statistics_ports(input: &Input<'_>) -> Vec<u16> {
     frontends.chain(sockets.map(|address| address.port())).collect()
 }
 
-/// Moves the admin port if anything else uses it. That includes HAProxy, if both run on one machine for the switch.
+/// Moves the admin port to a free port if anything else uses it. HAProxy's statistics ports count as used if Roompin
+/// and HAProxy run on the same machine during the migration.
 pub(super) fn choose_admin_address(input: &Input<'_>, draft: &mut Draft, report: &mut Report) {
     let mut taken = in_use(input);
     taken.extend(draft.listen.iter().map(SocketAddr::port));

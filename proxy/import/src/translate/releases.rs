@@ -102,7 +102,8 @@ impl Releases {
 
             report.translate(line, |tokens| {
                 let sample = tokens.word().trim_start_matches("%[").trim_end_matches(']');
-                // A preference only applies if the map has an entry, which is what this condition tests.
+                // The condition `if { SAMPLE -m found }` needs no translation, because a preference also applies only
+                // if the map has an entry.
                 if line.words.get(2..).is_some_and(|condition| condition == ["if", "{", sample, "-m", "found", "}"]) {
                     tokens.rest();
                 }

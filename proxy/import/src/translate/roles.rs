@@ -33,7 +33,7 @@ pub(super) struct Roles {
     roles: BTreeMap<usize, Role>,
     /// The backends with the role `Shards`.
     pub(super) shards: Vec<usize>,
-    /// The port offset, if the result is for a second instance.
+    /// The offset from the default ports, if the generated configuration is for a second Roompin instance.
     pub(super) instance: Option<u16>,
 }
 
@@ -93,7 +93,7 @@ impl Roles {
         self.roles.iter().filter(|(_, role)| **role == Role::Service).map(|(at, _)| *at)
     }
 
-    /// Reports the backends that are not part of the result, and the rules that select only some of the shards.
+    /// Reports the backends that the generated configuration omits, and the rules that select only some of the shards.
     pub(super) fn explain(&self, input: &Input<'_>, rules: &Rules<'_>, report: &mut Report) {
         let name = |at: usize| to_shard_name(&input.blocks[at].name);
         let addresses = |at: &usize| input.servers(*at).map(server_address).collect::<BTreeSet<_>>();
@@ -119,7 +119,8 @@ impl Roles {
                 Role::Unused => "no imported rule selects this backend".to_owned(),
             };
 
-            // The other lines of a `listen` section also concern its listeners.
+            // In a `listen` section, only the server lines are reported, because the other lines also configure its
+            // listeners.
             let is_backend = input.blocks[at].kind == "backend";
             for line in input.lines(at).iter().filter(|line| is_backend || line.word(0).contains("server")) {
                 report.translate(line, |tokens| tokens.not_needed(&reason));
@@ -153,9 +154,11 @@ struct Uses {
     named: HashSet<usize>,
     /// The backends that receive the requests that match no other rule.
     defaults: HashSet<usize>,
-    /// Whether any backend may be in use, because an expression selects backends or no rule names one.
+    /// Whether every backend must be treated as possibly in use, because an expression selects backends or because no
+    /// rule names a backend.
     is_open: bool,
-    /// Whether an expression that does not depend on the host selects backends. They are then releases of one Jitsi.
+    /// Whether backends are selected by expressions, none of which depends on the host. The backends are then releases
+    /// of one Jitsi.
     has_releases: bool,
 }
 
@@ -247,7 +250,8 @@ fn server_address(line: &Line) -> &str {
     line.word(if line.word(0) == "server" { 2 } else { 3 })
 }
 
-/// The offsets from the default ports at which neither a listener nor a local server has its port.
+/// Returns the offsets that can be added to the default listen and admin ports without colliding with a listener or a
+/// local server.
 fn free_offsets(input: &Input<'_>) -> impl Iterator<Item = u16> {
     let mut taken = ports::in_use(input);
     taken.extend(input.binds.iter().filter_map(|(_, line)| address::socket(line.word(1))).map(|it| it.port()));

@@ -1,9 +1,10 @@
 //! Converts the rules into routes.
 //!
 //! HAProxy's rules have phases, negations and alternatives, and routes have none. So the rules are evaluated for every
-//! class of requests that they can distinguish, from the most general class to the most specific. A class gets a route,
-//! in front of the earlier ones, if those would give it another result. A route matches only its own class and more
-//! specific ones, so it never changes the result of an earlier class.
+//! class of requests (a host pattern and a path pattern) that they can distinguish, from the most general class to the
+//! most specific. If the routes built so far would give a class the wrong result, a route for that class is inserted
+//! before them. A route matches only its own class and more specific ones, so it never changes the result of an earlier
+//! class.
 
 use std::{
     collections::{BTreeSet, HashSet},
@@ -43,9 +44,9 @@ enum Destination<'r> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Outcome<'r> {
     destination: Destination<'r>,
-    /// Most classes have none, and there can be millions of classes.
+    /// Boxed to save memory: most classes of requests have no settings, and there can be millions of classes.
     settings: Option<Box<Settings>>,
-    /// If not empty, all other clients get 403.
+    /// The allowed client networks. If the list is not empty, all other clients get 403.
     allow: Vec<IpNet>,
 }
 
@@ -115,7 +116,8 @@ impl<'r> Table<'r> {
             classes.push((host, path, listeners.iter().enumerate().map(outcome).collect()));
         }
 
-        // Either the hosts or the paths can take precedence. The order that needs fewer routes is easier to read.
+        // The classes can be ordered by host or by path. Both orders are tried, and the one that needs fewer routes is
+        // used because it is easier to read.
         let by_path = (0..paths.len()).flat_map(|path| classes.iter().skip(path).step_by(paths.len()));
         let candidates = [entries(classes.iter()), entries(by_path)];
         let entries = candidates.into_iter().flatten().min_by_key(Vec::len).ok_or(ImportError::TooManyRules)?;
@@ -163,7 +165,8 @@ impl<'r> Table<'r> {
                 }
             }
 
-            // `replace_prefix` needs a path, and its value depends on that path.
+            // `replace_prefix` needs an explicit path, and its value depends on that path. So each path gets its own
+            // route.
             let explicit = |path| vec![if path == Pattern::Any { Pattern::Prefix("/".into()) } else { path }];
             let groups =
                 if settings.replacement.is_some() { paths.into_iter().map(explicit).collect() } else { vec![paths] };
@@ -182,13 +185,14 @@ impl<'r> Table<'r> {
     }
 }
 
-/// Removes duplicates, and adds the pattern for all other values.
+/// Removes duplicates, and prepends `Pattern::Any` for the values that no other pattern matches.
 fn distinct(patterns: Vec<&Pattern>) -> Vec<&Pattern> {
     let mut seen = HashSet::new();
     iter::once(&Pattern::Any).chain(patterns).filter(|pattern| seen.insert(*pattern)).collect()
 }
 
-/// Sorts each pattern after those that cover it. The routes are in reverse order, and so follow the input otherwise.
+/// Sorts each pattern after the more general patterns that cover it. Equally general patterns end up in reverse input
+/// order. The list of routes is reversed later, which restores their input order.
 fn sort_general_first(patterns: &mut [&Pattern]) {
     let all = patterns.to_vec();
     patterns.reverse();
@@ -252,8 +256,8 @@ struct Evaluator<'r> {
 }
 
 impl<'r> Evaluator<'r> {
-    /// Combines the destinations of all clients. A route can only deny the clients outside a list of networks, so any
-    /// other dependence on the client is a decision.
+    /// Combines the outcomes for all client networks into one. A route can only deny the clients outside a list of
+    /// networks, so any other dependence on the client's address is reported as a difference from HAProxy.
     fn outcome(&mut self, listener: usize, request: Request<'_>, report: &mut Report) -> Outcome<'r> {
         const DENIED: Destination<'_> = Destination::Reply(FORBIDDEN);
         let mut matched = Vec::new();
@@ -334,8 +338,8 @@ impl<'r> Evaluator<'r> {
         }
     }
 
-    /// Returns the backend of a request that matches no rule: a `listen` section itself, or the shards if a rule that
-    /// could not be translated may have selected them.
+    /// Returns the backend for a request that matches no rule. A `listen` section is its own backend. For a frontend,
+    /// it is a backend of the shards if a rule that could not be translated may have selected one.
     fn fallback(&self, frontend: usize) -> Option<usize> {
         let shards = &self.roles.shards;
         let dropped = self.rules.sections.get(&frontend).into_iter().flat_map(|section| &section.dropped);

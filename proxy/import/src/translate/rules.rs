@@ -120,8 +120,9 @@ impl<'a> Rules<'a> {
         self.sections.values().flat_map(|section| &section.rules)
     }
 
-    /// Trusts no proxy if a rule depends on the client's address or scheme. HAProxy takes both from the connection, and
-    /// a trusted client could choose them with `X-Forwarded-*` headers.
+    /// Empties `front.trusted_proxies` if a rule depends on the client's address or scheme. HAProxy takes both from the
+    /// connection, but in Roompin a trusted client could forge them with `X-Forwarded-*` headers. If a listener accepts
+    /// the PROXY protocol, the risk is reported instead.
     pub(super) fn distrust_proxies(&self, draft: &mut Draft, report: &mut Report) {
         let uses_connection = |rule: &&Rule<'_>| {
             matches!(&rule.action, Action::Reply(reply) if reply.starts_with(TO_HTTPS))
@@ -221,7 +222,7 @@ struct Reader<'a, 'i> {
     input: &'i Input<'a>,
     acls: Acls<'a>,
     section: Section<'a>,
-    /// The limit that the last rule has exceeded.
+    /// The error that aborts the import, if the rule just read has exceeded a size limit.
     error: Option<ImportError>,
 }
 

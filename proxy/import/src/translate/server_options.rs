@@ -23,7 +23,7 @@ const WITHOUT_EFFECT: [&str; 11] = [
     "fastinter",
     "downinter",
 ];
-/// Other options that take a value, which must not be mistaken for an option.
+/// Untranslated options that take a value. They are listed so that the value is not parsed as another option.
 const WITH_VALUE: [&str; 9] =
     ["cookie", "track", "addr", "source", "redir", "agent-send", "agent-addr", "proto", "observe"];
 
@@ -59,7 +59,7 @@ impl<'a> Options<'a> {
                 "backup" | "no-backup" => self.backup = word == "backup",
                 "disabled" | "enabled" => self.disabled = word == "disabled",
                 "maxconn" => self.max_connections = number(tokens, word, 0, 10_000_000).filter(|n| *n > 0),
-                // Roompin always checks shards, with the TLS and PROXY settings of requests.
+                // Roompin always checks the health of shards, and uses the same TLS and PROXY settings as for requests.
                 "check" | "no-check" | "check-send-proxy" | "no-sslv3" | "no-tlsv10" | "no-tlsv11" => {}
                 "check-ssl" | "no-check-ssl" => self.check_ssl = Some(word == "check-ssl"),
                 "check-sni" => self.check_sni = tokens.take(),
@@ -151,7 +151,7 @@ impl<'a> Options<'a> {
         if verifies {
             let file = self.ca.filter(|file| *file != "@system-ca");
             let ca = file.and_then(|file| usable_ca(file, input).map_err(|reason| tokens.decide(reason)).ok());
-            // HAProxy verifies the name that it sends, and uses `verifyhost` only if it sends none.
+            // HAProxy verifies the certificate against the SNI name, and uses `verifyhost` only if it sends no SNI.
             let name = sni.or(verify_host).or_else(|| {
                 ca.is_none().then(|| {
                     tokens.decide("verifying against the system's CAs requires the server's name: set tls.name");
@@ -170,7 +170,7 @@ impl<'a> Options<'a> {
     }
 }
 
-/// Returns the quoted path of a CA file, if `check` accepts the file.
+/// Returns the quoted path of a CA file. Fails if the file is missing or fails validation.
 fn usable_ca(file: &str, input: &Input<'_>) -> Result<String, String> {
     let file = join(input.global("ca-base").map_or("", |line| line.word(1)), file);
     let path = (input.context.locate)(&file).map(|path| quoted(&path.display()));

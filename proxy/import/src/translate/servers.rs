@@ -297,7 +297,8 @@ impl Shards {
         carried(field)
     }
 
-    /// Sets what applies to all shards, and reports a server that has other values.
+    /// Sets the options that Roompin has once for all shards, and reports this server if its values differ from those
+    /// of an earlier server.
     fn apply_shared_options(
         &mut self,
         options: &Options<'_>,

@@ -1,4 +1,4 @@
-//! Translates timeouts, retries and connection limits. HAProxy has them for each section, and Roompin once.
+//! Translates timeouts, retries and connection limits. HAProxy sets them per section, but Roompin sets them globally.
 
 use std::collections::HashMap;
 
@@ -33,7 +33,7 @@ const fn setting(directive: &'static str, section: &'static str, field: &'static
     Setting { directive, section, field, range: (min, max), harmful_below: None }
 }
 
-/// The settings in `front` come from frontends, and the others from backends.
+/// The translated directives. Those for Roompin's `front` section are read from frontends, and the rest from backends.
 const SETTINGS: [Setting; 8] = [
     setting("timeout client", "front", "write_timeout", SECOND, 5 * MINUTE),
     setting("timeout http-request", "front", "head_timeout", 100, 5 * MINUTE),
@@ -134,7 +134,7 @@ impl Setting {
             tokens.take();
             parse_duration(tokens.word()).filter(|value| *value > 0)
         } else {
-            // Roompin counts the first attempt too.
+            // `upstream.connect_attempts` includes the first attempt, but HAProxy's `retries` does not.
             tokens.word().parse::<u64>().ok().map(|retries| retries.saturating_add(1))
         };
         let Some(value) = value else { return not_carried(format!("{name} accepts no such value")) };

@@ -1,4 +1,4 @@
-//! The steps for leaving hash balancing without splitting a conference.
+//! Generates the instructions for migrating from hash balancing to a stick table without splitting a conference.
 
 use super::input::Input;
 use crate::verdict::printable;
@@ -6,8 +6,8 @@ use crate::verdict::printable;
 /// Name of the backend that holds the new stick table. A backend can have only one table, and may have one already.
 const TABLE: &str = "roompin_rooms";
 
-/// Describes how to make a running HAProxy record its placements. `key` is the expression that `backend` hashes, and
-/// `own_name` is this replica's name among HAProxy's peers.
+/// Describes how to make a running HAProxy record the server of each room in a stick table. `key` is the expression
+/// that `backend` hashes, and `own_name` is this replica's name among HAProxy's peers.
 pub(super) fn leave_hash_balancing(input: &Input<'_>, backend: usize, key: &str, own_name: &str) -> String {
     let local_peer = input.global("localpeer").map(|line| line.word(1));
     let existing = input.blocks.iter().find(|block| block.kind == "peers");

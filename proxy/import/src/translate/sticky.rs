@@ -24,7 +24,8 @@ use crate::{
 const WEEK: u64 = 7 * 86_400_000;
 /// HAProxy's default for the `len` of a table with string keys.
 const DEFAULT_KEY_LENGTH: u64 = 32;
-/// The shortest `len` that holds ordinary room names. Jitsi Meet generates names of four words, which often exceed 32.
+/// The shortest `len` that holds ordinary room names. Jitsi Meet generates names of four words, which often exceed 32
+/// characters.
 const MIN_KEY_LENGTH: u64 = 64;
 const PLACEMENT: &str = "new rooms are placed on ready shards by a hash of their name, up to 1.25 times the mean load";
 const NOT_BY_ROOM: &str = "HAProxy does not select the server by the room, and Roompin does, so clients may change \
@@ -83,7 +84,8 @@ pub(super) fn read<'a>(
         }
     }
 
-    // With a tenant map, the same room name can be on a different release for each tenant.
+    // The tenant is left out of Roompin's key only if HAProxy's key lacks it and there is no tenant map. With a tenant
+    // map, the same room name can be on a different release for each tenant.
     draft.tenant = keys.includes_tenant();
     if keys.is_used() && !draft.tenant && draft.tenants.is_empty() {
         draft.set("rooms", "tenant_in_key", false);
@@ -109,7 +111,8 @@ fn present_with_room(input: &Input<'_>, roles: &Roles, keys: &Keys) -> BTreeSet<
     present
 }
 
-/// Reports where the `stick` rules for rooms in one backend do not keep every room on one server, as Roompin does.
+/// Reports the `stick` rules of one backend that do not keep every room on one server. Roompin always does, so these
+/// rules behave differently after the import.
 fn report_differences(rules: &[&Line], acls: &Acls<'_>, keys: &Keys, present: &BTreeSet<String>, report: &mut Report) {
     let has = |kind: &str| rules.iter().any(|line| ["on", kind].contains(&line.word(1)));
     let is_complete = has("match") && has("store-request");
@@ -157,8 +160,10 @@ fn rule(tokens: &mut Tokens<'_>, keys: &Keys) -> Verdict {
     carried("rooms.other_parameters")
 }
 
-/// Translates the stick tables, and returns the peers of the table of rooms. That is the first table that the shards'
-/// rules store rooms in. The key type does not identify it, because rate-limiting tables can have string keys too.
+/// Translates the stick tables, and returns the name of the `peers` section that replicates the table of rooms.
+///
+/// The table of rooms is the first table in which the shards' rules store rooms. It cannot be identified by its key
+/// type, because rate-limiting tables can have string keys too.
 fn tables<'a>(
     input: &Input<'a>,
     roles: &Roles,

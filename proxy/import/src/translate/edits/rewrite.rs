@@ -2,8 +2,8 @@
 
 use crate::{draft::Pattern, tokens::Tokens, translate::condition::check_path};
 
-/// One way in which an expression continues after its literal prefix: the kind of match, the text that it also matches,
-/// and the part of that text that it keeps.
+/// One way in which a regular expression can continue after its literal prefix. The elements are the kind of match
+/// (prefix or exact), the text that is matched after the prefix, and the part of that text that the rewrite keeps.
 type Continuation = (fn(String) -> Pattern, &'static str, &'static str);
 
 const ANYTHING: Continuation = (Pattern::Prefix, "", "");
@@ -11,7 +11,8 @@ const END: Continuation = (Pattern::Exact, "", "");
 const SLASH: Continuation = (Pattern::Prefix, "/", "");
 const KEPT_SLASH: Continuation = (Pattern::Prefix, "/", "/");
 
-/// The end of a regular expression, the end of its replacement, and their meaning.
+/// A supported form of rewrite: the suffix of the regular expression, the suffix of the replacement string, and the
+/// continuations that this pair stands for.
 type Form = (&'static str, &'static str, &'static [Continuation]);
 
 const REGSUB: &[Form] =
@@ -50,7 +51,8 @@ impl Replacement {
         if joined.starts_with('/') { joined } else { format!("/{joined}") }
     }
 
-    /// Describes the difference if HAProxy doubles a slash, or omits the first one.
+    /// Describes how HAProxy's rewrite of `path` differs from the route's, if it does. HAProxy can double a slash or
+    /// omit the leading slash, which a route never does.
     pub(super) fn difference(&self, path: &Pattern) -> Option<String> {
         let theirs = format!("{}{}", self.to, self.rest(path));
         let ours = self.prefix_for(path);
@@ -58,7 +60,7 @@ impl Replacement {
             .then(|| format!("HAProxy turns {} into '{theirs}', and the route into '{ours}'", path.as_path()))
     }
 
-    /// The paths that result from those of `path`.
+    /// Returns the pattern that the paths in `path` match after the replacement.
     pub(super) fn result(&self, path: &Pattern) -> Pattern {
         let text = self.prefix_for(path);
         if matches!(path, Pattern::Exact(_)) { Pattern::Exact(text) } else { Pattern::Prefix(text) }
@@ -67,13 +69,13 @@ impl Replacement {
 
 #[derive(Default)]
 pub(super) struct Rewrite {
-    /// The first one that matches applies.
+    /// The replacements in order of precedence: the first one that matches a path applies.
     replacements: Vec<Replacement>,
     /// A path that replaces the whole path.
     constant: Option<String>,
     /// Whether the rule can also change paths for which it has no replacement.
     pub(super) matches_more: bool,
-    /// The paths that the rule distinguishes.
+    /// The path patterns that may need their own route because of this rule.
     pub(super) paths: Vec<Pattern>,
 }
 
@@ -125,7 +127,7 @@ impl Rewrite {
             }
             rewrite.paths.push(from.clone());
 
-            // A route does not double a slash, so the one for `/pad` also serves `/pad/`.
+            // A route never doubles a slash, so the replacement for `/pad` makes an equal one for `/pad/` redundant.
             let is_redundant = |last: &mut Replacement| to.ends_with('/') && last.to == to && from.covers(&last.from);
             let drops_slash = rewrite.replacements.pop_if(is_redundant).is_some();
             rewrite.replacements.push(Replacement { from, to, drops_slash });

@@ -12,7 +12,8 @@ use crate::{
     verdict::not_carried,
 };
 
-/// Reports the steps on the `bind` lines of the first such frontend.
+/// Finds the first frontend that passes the web site's TLS through, and reports on its `bind` lines the steps that the
+/// operator must take to import it.
 pub(in crate::translate) fn explain(input: &Input<'_>, draft: &mut Draft, report: &mut Report) {
     // There can be only one shared port.
     if SharedPort::find(input).is_some() {
@@ -36,7 +37,8 @@ fn passes_tls_through(input: &Input<'_>, frontend: usize) -> bool {
     !terminates_tls && (has_https_port || selections(input, frontend).any(tests_name))
 }
 
-/// Returns the backend whose rule mentions Jitsi, or else the last one. Backends for TURN do not qualify.
+/// Returns the backend of the web site: the one whose rule contains `jitsi` or `meet`, or else the backend of the last
+/// rule. Backends for TURN do not qualify.
 fn web_backend(input: &Input<'_>, frontend: usize) -> Option<usize> {
     let is_remote = |at: usize| input.servers(at).next().is_some_and(|server| local_bind(input, server).is_none());
     let mentions_jitsi = |rule: &Line| rule.words.iter().any(|word| word.contains("jitsi") || word.contains("meet"));
@@ -68,7 +70,8 @@ fn access_rules<'a>(input: &Input<'a>, at: usize) -> Vec<&'a Line> {
     definitions.chain(rules.iter().copied()).collect()
 }
 
-/// Rewrites a backend's `tcp-request` rule as an `http-request` rule, which no `accept` of the frontend skips.
+/// Rewrites a backend's `tcp-request` rule as an `http-request` rule, so that a `tcp-request … accept` in the frontend
+/// cannot skip it.
 fn as_http_rule(line: &Line) -> String {
     let action = if rejects(line) { "deny" } else { "allow" };
 

@@ -1,4 +1,5 @@
-//! Evaluates the conditions with which a TCP frontend tells protocols apart, for a typical client of each.
+//! Evaluates the conditions that a TCP frontend uses to distinguish protocols. Each condition is tested against a
+//! typical client of each protocol.
 
 use std::fmt::Write as _;
 
@@ -117,7 +118,8 @@ impl Client {
         Some(values.iter().any(|value| compare(&text, &fold(value))))
     }
 
-    /// Evaluates `payload(OFFSET,LENGTH)` within the bytes that identify a protocol.
+    /// Evaluates `payload(OFFSET,LENGTH)` on the client's first bytes. Returns `None` if the range extends beyond the
+    /// bytes that identify a protocol.
     fn payload(self, fetch: &str) -> Option<&'static [u8]> {
         let (offset, length) = fetch.strip_prefix("payload(")?.strip_suffix(')')?.split_once(',')?;
         let length: usize = length.parse().ok().filter(|length| *length > 0)?;
@@ -125,7 +127,7 @@ impl Client {
     }
 }
 
-/// The disjunction of values that may be unknown.
+/// Returns the logical OR of values, where `None` means unknown.
 fn any(values: impl Iterator<Item = Option<bool>>) -> Option<bool> {
     let values: Vec<_> = values.collect();
     if values.contains(&Some(true)) { Some(true) } else { (!values.contains(&None)).then_some(false) }

@@ -20,7 +20,8 @@ use crate::{
 const DETECTED: &str = "Roompin tells HTTP from TURN by ALPN and the first byte, and serves no other protocol";
 const WEB_BACKEND: &str = "the destination of HTTP requests";
 
-/// Returns the sections with each such frontend rewritten, and the `server` lines that have become `tls.turn`.
+/// Rewrites each TCP frontend that terminates TLS as an HTTP frontend. Returns all sections after the rewrite, and the
+/// `server` lines that have become `tls.turn`.
 pub(in crate::translate) fn rewrite<'a>(
     input: &Input<'a>,
     draft: &mut Draft,
@@ -53,7 +54,7 @@ struct ByteMap<'a> {
     default: &'a str,
 }
 
-/// The backends of a frontend's protocols.
+/// The backends to which a frontend sends HTTP (`web`) and TURN.
 struct Split<'a> {
     web: usize,
     /// The rule that selects `web`.
@@ -105,7 +106,8 @@ impl<'a> Frontend<'_, 'a> {
         let mut web = WEB.into_iter().filter_map(|client| self.select(client)).chain(named(WEB[0]));
         let (web_rule, web) = web.find(|(_, at)| !is_turn(*at))?;
 
-        // A backend that also receives other protocols may be for SSH or a VPN, unless its name or port says otherwise.
+        // A backend that also receives unknown protocols may be for SSH or a VPN, so it counts as the TURN backend only
+        // if its name or port indicates TURN.
         let other = self.select(OTHER).map(|(_, at)| at);
         let selected = TURN.into_iter().filter_map(|client| self.select(client)).filter(|(_, at)| Some(*at) != other);
         let mut candidates = selected.chain(named(TURN[0]).filter(|(_, at)| is_turn(*at))).map(|(_, at)| at);
@@ -121,7 +123,7 @@ impl<'a> Frontend<'_, 'a> {
     fn rewrite(&self, split: &Split<'a>, blocks: &mut [Block], draft: &mut Draft, report: &mut Report) {
         let input = self.input;
         let lines = self.input.lines(self.at);
-        // A new line has the position of the rule for HTTP, and so shares its verdict.
+        // A generated line copies the file and line number of `web_rule`, so the report has one verdict for both.
         let new_line = |words: [&str; 2]| Line { words: words.map(str::to_owned).into(), ..split.web_rule.clone() };
 
         let turn = split.turn.map(|backend| read_turn_server(input, backend, draft, report));
@@ -196,7 +198,7 @@ impl<'a> Frontend<'_, 'a> {
         kept
     }
 
-    /// Returns the equivalent of a line in an HTTP frontend, or else reports it.
+    /// Returns the equivalent of a line in an HTTP frontend. If there is none, records the line's verdict instead.
     fn as_http(&self, line: &Line, report: &mut Report) -> Option<Line> {
         let has = |word| self.input.lines(self.at).iter().any(|line| line.has(word));
         let verdict = match (line.word(0), line.word(1), line.word(2)) {
@@ -228,7 +230,7 @@ impl<'a> Frontend<'_, 'a> {
     }
 }
 
-/// Gives a verdict for a whole line.
+/// Records `verdict` for a line and consumes all of its words, so that none is reported as untranslated.
 fn give(line: &Line, verdict: Verdict, report: &mut Report) {
     report.translate(line, |tokens| {
         tokens.rest();

@@ -122,7 +122,7 @@ fn respond(
         fields.extend(content_type.map(|value| format!(", content_type: {}", quoted(&value))));
     }
 
-    // Such a denial can become `allow` or `front.deny`, which have no headers.
+    // A 403 without a body may become a route's `allow` list or `front.deny`, and neither can add headers.
     if fields == FORBIDDEN && std::mem::take(headers) != Headers::default() {
         tokens.decide("hdr is not translated for status 403 without a body");
     }
