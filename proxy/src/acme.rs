@@ -1,7 +1,8 @@
 //! Automatic certificates (`tls.acme`): orders and renews a certificate for each domain (RFC 8555).
 //!
-//! Each replica orders and stores its own certificates, and responds to the challenges of all others. The response to
-//! HTTP-01 depends only on the request and the account key. TLS-ALPN-01 needs [`crate::replicas::challenges`].
+//! Each replica orders and stores its own certificates. The authority may connect to any replica, so each one also
+//! responds to the challenges of all others. An HTTP-01 response depends only on the request and the account key. A
+//! TLS-ALPN-01 challenge must first be shared through [`crate::replicas::challenges`].
 
 mod account;
 mod domain;
@@ -41,8 +42,8 @@ pub(crate) struct Acme {
 }
 
 impl Acme {
-    /// Serves the stored certificates and enables responses to challenges. It neither writes nor orders anything,
-    /// because the process that this one replaces may still do so.
+    /// Serves the stored certificates and enables responses to challenges. It does not write files or order
+    /// certificates yet, because during an in-place upgrade the old process may still be doing both.
     pub(crate) async fn load(
         settings: Option<Settings>,
         tls: Arc<Tls>,
@@ -57,7 +58,8 @@ impl Acme {
         Self { renewer: Arc::new(Mutex::new(renewer)), settings: settings_tx, stop, task: None }
     }
 
-    /// Starts ordering and renewing. An in-place upgrade (`took_over`) ends the back-off delay, as a reload does.
+    /// Starts ordering and renewing certificates. After an in-place upgrade (`took_over`), a failed order is retried
+    /// without waiting for its back-off delay, as it is after a reload.
     pub(crate) fn start(&mut self, took_over: bool) {
         let renewer = Arc::clone(&self.renewer);
         let mut skip_backoff = took_over;

@@ -20,7 +20,7 @@ use crate::config::{
     account_key::{AccountKey, read_hmac_key},
 };
 
-/// Finds or registers the key's account, which accepts the authority's terms.
+/// Finds or registers the account for `key`. Registering accepts the authority's terms of service.
 pub(super) async fn open(
     https: &Https,
     key: &AccountKey,
@@ -33,7 +33,8 @@ pub(super) async fn open(
         return Ok(builder().create_from_key(pair, directory.into()).await?.0);
     };
 
-    // An existing account is not bound again, because some authorities accept the credentials only once.
+    // Look up the account first, and send the external account binding only if there is none. Some authorities accept
+    // the binding's credentials only once.
     match builder().from_key(pair, directory.into()).await {
         Err(Error::Api(_)) if https.retry_after().is_none() => {
             let id = register(https, key, external, settings.email.as_deref(), directory).await?;
@@ -43,8 +44,8 @@ pub(super) async fn open(
     }
 }
 
-/// Registers an account with an external binding, and returns its URL. `instant-acme` binds only keys that it has
-/// generated, but replicas share the operator's key.
+/// Registers an account with an external account binding, and returns its URL. The request is built here because
+/// `instant-acme` binds only keys that it has generated, whereas replicas share a key that the operator provides.
 async fn register(
     https: &Https,
     key: &AccountKey,

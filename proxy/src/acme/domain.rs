@@ -21,8 +21,8 @@ pub(super) struct Domain {
 }
 
 impl Domain {
-    /// Selects the domain's newest certificate from the configured authority, or else its newest one. `previous` is
-    /// the state before a reload.
+    /// Creates the state with the domain's newest certificate, preferring one from the configured authority. The
+    /// candidates are `stored` and the certificates in `previous`, the state before a reload.
     pub(super) fn new(subject: Subject, directory: PathBuf, stored: Vec<Issued>, previous: &[Self]) -> Self {
         let in_memory = previous.iter().filter(|old| old.subject.domains == subject.domains);
         let in_memory = in_memory.filter_map(|old| Some((old.certificate.clone()?, old.suggested)));
@@ -35,7 +35,8 @@ impl Domain {
         Self { subject, directory, certificate, suggested: suggested.flatten(), next_check: 0 }
     }
 
-    /// Returns the certificate if it only needs its regular renewal.
+    /// Returns the certificate if it matches the configured domain and authority, so that it needs no early
+    /// replacement.
     pub(super) fn current(&self) -> Option<&Arc<Issued>> {
         self.certificate.as_ref().filter(|issued| issued.is_for(&self.subject))
     }

@@ -27,11 +27,11 @@ use crate::{clock::Clock, config::certificate};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for a request, including its connection and the whole response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(45);
-/// Maximum size of a response. A chain takes less than 64 KiB.
+/// Maximum size of a response. A certificate chain takes less than 64 KiB.
 const MAX_RESPONSE_BYTES: usize = 200 * 1024;
 const USER_AGENT: &str = concat!("roompin/", env!("CARGO_PKG_VERSION"), " instant-acme");
 
-/// The URLs in an authority's directory that are requested without `instant-acme`.
+/// The URLs in an authority's directory that Roompin requests itself, rather than through `instant-acme`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Directory {
@@ -53,8 +53,8 @@ pub(super) async fn json<T: DeserializeOwned>(response: &mut BytesResponse) -> R
 #[derive(Clone)]
 pub(super) struct Https {
     client: Client<HttpsConnector<HttpConnector>, BodyWrapper<Bytes>>,
-    /// The time in the last response's `Retry-After` header, which `instant-acme` does not report for errors, and the
-    /// status of that response.
+    /// The time in the last response's `Retry-After` header, and that response's status. They are recorded here because
+    /// `instant-acme` does not report the header for errors.
     retry_after: Arc<Mutex<Option<(i64, StatusCode)>>>,
 }
 
@@ -104,7 +104,8 @@ impl Https {
         let body = body.map_err(|error| format!("cannot read the response: {error}"))?.to_bytes();
 
         if !parts.status.is_success() {
-            // `instant-acme` handles only problem documents in response to a POST, and reports others as invalid JSON.
+            // `instant-acme` understands an error response only if it is a problem document and the request was a POST.
+            // It would report any other as invalid JSON, so those are converted to errors here.
             match serde_json::from_slice::<Problem>(&body).ok().filter(|problem| problem.r#type.is_some()) {
                 Some(_) if is_post => {}
                 Some(Problem { detail: Some(detail), .. }) => return Err(format!("status {}: {detail}", parts.status)),

@@ -74,7 +74,7 @@ impl Issued {
             && self.origin.as_ref().is_none_or(|origin| origin.ordered.directory == subject.directory)
     }
 
-    /// Returns whether `current` has a certificate from the same authority for each of this one's names.
+    /// Returns whether each name of this certificate is covered by a certificate in `current` from the same authority.
     pub(super) fn is_superseded_by(&self, current: &[&Self]) -> bool {
         let has_same_authority = |other: &Self| match (&self.origin, &other.origin) {
             (Some(own), Some(other)) => own.ordered.directory == other.ordered.directory,
@@ -90,12 +90,13 @@ impl Issued {
         self.origin.as_ref().is_some_and(|origin| origin.ordered.is_staging())
     }
 
-    /// Returns the start of the usable lifetime. Authorities backdate `notBefore`, which matters for short lifetimes.
+    /// Returns the start of the usable lifetime: the time of receipt if it is known, or else `notBefore`. Authorities
+    /// backdate `notBefore`, which would distort the renewal time of a short-lived certificate.
     pub(super) fn start(&self) -> i64 {
         self.origin.as_ref().map_or(self.certificate.not_before, |origin| origin.received)
     }
 
-    /// Returns the time to renew without renewal information.
+    /// Returns the renewal time to use if the authority provides no renewal information.
     pub(super) fn renew_at(&self) -> i64 {
         schedule::renewal_time(self.start(), self.certificate.not_after, self.jitter())
     }
@@ -105,7 +106,7 @@ impl Issued {
         schedule::suggested_time(self.start(), self.certificate.not_after, window, self.jitter())
     }
 
-    /// The jitter is derived from the certificate, so that restarts do not change it.
+    /// Returns the random part of the renewal time. It is a hash of the certificate, so restarts do not change it.
     fn jitter(&self) -> u32 {
         let [a, b, c, d, ..] = *blake3::hash(&self.pem).as_bytes();
         u32::from_le_bytes([a, b, c, d])
@@ -125,7 +126,8 @@ fn verify(leaf: &CertificateDer<'_>, issuer: &CertificateDer<'_>, time: i64) -> 
     let leaf = webpki::EndEntityCert::try_from(leaf)?;
     let usage = webpki::KeyUsage::server_auth();
     match leaf.verify_for_usage(webpki::ALL_VERIFICATION_ALGS, &anchors, &[], time, usage, None, None) {
-        // Clients may support algorithms that ring lacks, such as P-521.
+        // An unsupported signature algorithm is accepted: clients may support algorithms that the `ring` crate lacks,
+        // such as P-521.
         Ok(_)
         | Err(
             webpki::Error::UnsupportedSignatureAlgorithmContext(_)

@@ -27,13 +27,14 @@ use crate::{
 
 /// Time for which the authority may work on a validation or a certificate.
 const POLL_TIMEOUT: Duration = Duration::from_secs(180);
-/// Time for which a TLS-ALPN-01 challenge waits for the other replicas.
+/// Maximum time to wait for the other replicas to accept a TLS-ALPN-01 challenge.
 const OFFER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Initial and maximum interval between requests for an order's status.
 const POLL_INTERVAL: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(5)];
 /// Maximum length of an error, which can include text from the authority.
 const MAX_ERROR_CHARS: usize = 600;
-/// Let's Encrypt returns the same order to replicas that request it at the same time.
+/// The error for an order that another replica has finalised. Let's Encrypt returns the same order to replicas that
+/// request it at the same time.
 const SHARED_ORDER: &str = "another replica has used this order";
 
 /// The failure of a stage.
@@ -100,14 +101,15 @@ impl Order {
             if https.retry_after().is_some() {
                 return Err(error.into());
             }
-            // The address is optional, so a rejected one must not prevent a renewal.
+            // The email address is optional, so its rejection must not prevent a renewal.
             tracing::warn!("cannot register tls.acme.email: {}", Failure::from(error).message);
         }
 
         let identifiers = [Identifier::Dns(domain.subject.name())];
         if let Some(replaced) = domain.current().and_then(|issued| issued.identifier()) {
             match account.new_order(&NewOrder::new(&identifiers).replaces(replaced)).await {
-                // The authority may lack ARI, or the certificate is already replaced or belongs to another account.
+                // Retry below without `replaces`. The authority may not support renewal information (ARI), or the
+                // certificate may already have been replaced or belong to another account.
                 Err(_) if https.retry_after().is_none() => {}
                 order => return Ok(Self { order: order?, https: https.clone() }),
             }
@@ -116,7 +118,8 @@ impl Order {
         Ok(Self { order: account.new_order(&NewOrder::new(&identifiers)).await?, https: https.clone() })
     }
 
-    /// Has the authority validate the domain, and waits for the result. Only an invalid authorisation is charged.
+    /// Requests validation of the domain, and waits for the result. A failure counts against the rate limit only if the
+    /// authority has marked the authorisation as invalid.
     pub(super) async fn validate(
         &mut self,
         kind: AcmeChallenge,
@@ -157,8 +160,9 @@ impl Order {
         }
     }
 
-    /// Polls while the authorisation is pending. Its status also decides after a `start_error`, because the response
-    /// may have been lost, or another replica may have started the same challenge.
+    /// Polls while the authorisation is pending. `start_error` is the error from starting the challenge, if any. It
+    /// does not prevent polling, because only the response may have been lost, or another replica may have started the
+    /// same challenge.
     async fn wait_for_authorization(
         &mut self,
         kind: AcmeChallenge,
@@ -196,11 +200,12 @@ impl Order {
         let lost_response = match self.order.finalize_csr(request.der()).await {
             Ok(()) => None,
             Err(error @ Error::Api(_)) => return Err(error.into()),
-            // The authority may have received the request, so the order's status decides.
+            // The authority may have received the request despite this error, so poll the order's status anyway.
             Err(error) => Some(Failure::from(error).message),
         };
 
-        // From here on, a certificate may exist even if it never arrives.
+        // From here on, the authority may have issued a certificate even if it never arrives. A failed request
+        // therefore counts against the rate limit.
         let charged = |failure| Failure { charged: true, ..failure };
         if self.poll_while(OrderStatus::Processing).await.map_err(charged)? != OrderStatus::Valid {
             let cause = lost_response.unwrap_or_else(|| self.order_error());
@@ -224,7 +229,8 @@ impl Order {
         })
     }
 
-    /// Polls until the order has another status. Failed requests are repeated, because giving up uses up a rate limit.
+    /// Polls until the order's status differs from `status`. Failed requests are retried, because an abandoned order
+    /// can still count against a rate limit.
     async fn poll_while(&mut self, status: OrderStatus) -> Result<OrderStatus, Failure> {
         let mut poll = Poll::new();
         let mut failure = None;
@@ -277,7 +283,7 @@ impl Poll {
         let remaining = self.deadline.saturating_duration_since(Instant::now());
         let delay = |time: i64| u64::try_from(time - Clock::unix_seconds()).ok().map(Duration::from_secs);
 
-        // ZeroSSL suggests a whole day for a pending authorisation.
+        // Ignore a suggested delay that passes the deadline: ZeroSSL suggests a whole day for a pending authorisation.
         let suggested = https.poll_after().and_then(delay).filter(|delay| *delay < remaining);
         let pause = https.retry_after().and_then(delay).or(suggested).unwrap_or_default().max(self.interval);
         self.interval = (2 * self.interval).min(POLL_INTERVAL[1]);

@@ -75,7 +75,7 @@ impl Renewer {
 
         self.read_domains(&settings).await;
         let path = store::account_key_path(&settings);
-        // `open` reports an error, or creates a missing key.
+        // Errors are ignored here. `Self::open` later reports an unreadable key, or creates a missing one.
         let key = file_io(move || AccountKey::read(&path).map_err(|error| error.to_string())).await;
         self.set_account_key(key.ok());
 
@@ -90,7 +90,8 @@ impl Renewer {
         while let Some((settings, key, index)) = unless_stopped(&stop, self.wait_for_order()).await {
             match self.order(&settings, &key, &self.domains[index].clone()).await.transpose() {
                 Some(result) => self.finish(index, result).await,
-                // An interrupted validation has not failed. If this cannot be stored, the next order is only delayed.
+                // A stop interrupted the order, which does not count as a failed validation. If the corrected history
+                // cannot be stored, the only effect is that the next order is delayed.
                 None => {
                     self.history.refund();
                     let _ = self.save_history().await;
@@ -162,7 +163,7 @@ impl Renewer {
         self.account_key.clone().ok_or_else(|| "there is no account key".into())
     }
 
-    /// Updates the renewal information of one certificate. Returns false if none needs that.
+    /// Updates the renewal information of the first domain that is due for a check. Returns false if none is due.
     async fn check_renewal_info(&mut self, settings: &Settings) -> bool {
         let now = Clock::unix_seconds();
         let Some(domain) = self.domains.iter_mut().find(|domain| domain.next_check <= now) else { return false };
@@ -191,8 +192,8 @@ impl Renewer {
         true
     }
 
-    /// Obtains a certificate. Returns `None` after a stop, which cancels everything except the issuance, because that
-    /// would waste a certificate.
+    /// Obtains a certificate. Returns `None` if a stop cancels the order. A stop never cancels the issuance stage,
+    /// because that would waste a certificate.
     async fn order(
         &mut self,
         settings: &Settings,
@@ -222,8 +223,8 @@ impl Renewer {
         stages.await.map_err(|failure| Failure { retry_after: https.retry_after(), ..failure })
     }
 
-    /// Records the start of a stage. The stage must not start unless this succeeds, because a crash loop could then
-    /// exceed the rate limits.
+    /// Stores the start of a stage in the history. If this fails, the stage must not start: a crash loop with
+    /// unrecorded attempts could exceed the rate limits.
     async fn begin(&mut self, subject: &Subject, stage: Stage) -> Result<(), Failure> {
         self.history.begin(subject, stage, Clock::unix_seconds());
         self.save_history().await.map_err(|error| Failure::free(&error))
@@ -236,7 +237,8 @@ impl Renewer {
                 self.history.succeed(issued.renew_at());
                 let domain = &mut self.domains[index];
                 domain.suggested = None;
-                // The first check waits, so that an authority that always suggests a renewal cannot cause a loop.
+                // Delay the first request for renewal information, so that an authority that always suggests an
+                // immediate renewal cannot cause a loop of orders.
                 domain.next_check = schedule::next_check(None, issued.start());
                 domain.certificate = Some(Arc::new(issued));
                 domain.certificate.clone()

@@ -17,7 +17,7 @@ const WEEK: i64 = 7 * DAY;
 
 /// Let's Encrypt allows this many failed validations per hour, and this many identical certificates per week.
 const RATE_LIMIT: usize = 5;
-/// The same limit for a staging authority. Let's Encrypt's staging limits are higher still.
+/// Replaces `RATE_LIMIT` for a staging authority. Let's Encrypt's actual staging limits are even higher.
 const STAGING_RATE_LIMIT: usize = 50;
 /// Added to each limit's period, because the authority counts an event some time after the stage has started.
 const STAGE_MARGIN: i64 = 15 * MINUTE;
@@ -26,7 +26,7 @@ const STAGE_MARGIN: i64 = 15 * MINUTE;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Subject {
     pub(super) directory: String,
-    /// Sorted and unique. Only the files of earlier releases have more than one.
+    /// The domain names, sorted and unique. There is exactly one, except in files written by earlier releases.
     pub(super) domains: Vec<String>,
 }
 
@@ -38,7 +38,7 @@ impl Subject {
         Self { directory: directory.to_owned(), domains }
     }
 
-    /// Returns the domain.
+    /// Returns the domain name, or a comma-separated list if there are several.
     pub(super) fn name(&self) -> String {
         self.domains.join(",")
     }
@@ -63,7 +63,8 @@ pub(super) enum Stage {
 }
 
 impl Stage {
-    /// Returns the back-off delay after this many consecutive failures. Failures that use up a rate limit wait longer.
+    /// Returns the back-off delay after this many consecutive failures of the stage. The delay is longer for stages
+    /// whose failures count against a rate limit.
     fn delay(self, failures: u32) -> i64 {
         let (first, factor, max): (i64, i64, i64) = match self {
             Self::Request => (5, 2, HOUR),
@@ -121,7 +122,7 @@ impl Backoff {
 #[serde(default)]
 pub(super) struct History {
     charges: Vec<Charge>,
-    /// For the subject of the last order.
+    /// The back-off state of the most recently ordered subject. `other_backoffs` holds that of the other subjects.
     backoff: Option<Backoff>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     other_backoffs: Vec<Backoff>,
@@ -173,7 +174,8 @@ impl History {
         self.other_backoffs.retain(|backoff| subjects.contains(&backoff.subject));
     }
 
-    /// Forgets events that no longer count, and shortens delays that were recorded while the clock was far ahead.
+    /// Removes charges that have expired. Also shortens the charges and back-off delays that end implausibly late,
+    /// because they were recorded while the wall clock was far ahead.
     pub(super) fn expire(&mut self, now: i64) {
         self.charges.retain(|charge| charge.until > now);
         for charge in &mut self.charges {
@@ -221,7 +223,8 @@ impl History {
         }
     }
 
-    /// Records that the order has failed. `random` lengthens the delay by up to a quarter, to keep replicas apart.
+    /// Records that the order has failed. `random` lengthens the back-off delay by up to a quarter, so that replicas do
+    /// not retry at the same time.
     pub(super) fn fail(&mut self, error: String, retry_after: Option<i64>, now: i64, random: u32) {
         let Some(backoff) = &mut self.backoff else { return };
         backoff.until = now + backoff.delay() + i64::from(random) % (backoff.delay() / 4 + 1);
@@ -236,8 +239,8 @@ impl History {
         self.expire(now);
     }
 
-    /// Records that the order has produced a usable certificate. It stops counting when its renewal is due, because an
-    /// authority that issues certificates for a day cannot limit them to five a week.
+    /// Records that the order has produced a usable certificate. The certificate counts against the weekly limit only
+    /// until `renew_at`, because an authority that issues one-day certificates cannot limit them to five a week.
     pub(super) fn succeed(&mut self, renew_at: i64) {
         self.backoff = None;
         if let Some(charge) = self.charges.last_mut() {
@@ -245,8 +248,9 @@ impl History {
         }
     }
 
-    /// Records that the authority wants the certificate from the time `received` to be renewed at `renew_at`. Earlier
-    /// certificates stop counting then, so that a revoked one is replaced at once.
+    /// Records that the authority suggests a renewal at `renew_at` for the certificate obtained at `received`. That
+    /// certificate and earlier ones stop counting against the rate limit at `renew_at`, so that the limit does not
+    /// delay the replacement of a revoked certificate.
     pub(super) fn reschedule(&mut self, subject: &Subject, received: i64, renew_at: i64) {
         let limit = Limit::IdenticalCertificates;
         for charge in &mut self.charges {
@@ -257,7 +261,8 @@ impl History {
     }
 }
 
-/// Returns a time in the window that the authority suggests, but leaves a quarter of the lifetime for retries.
+/// Returns a random renewal time in the authority's suggested `window`. The time is moved earlier if necessary, so that
+/// a quarter of the lifetime (`start` to `end`) remains for retries.
 pub(super) fn suggested_time(start: i64, end: i64, window: Range<i64>, random: u32) -> i64 {
     (window.start + i64::from(random) % (window.end - window.start).max(1)).min(end - (end - start) / 4)
 }

@@ -8,7 +8,7 @@ use crate::config::{AcmeChallenge, Config, ExternalAccount};
 /// `tls.acme` with its defaults applied.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
-    /// One for each domain, in the configured order.
+    /// One subject for each domain, in the order of `tls.acme.domains`.
     pub(super) subjects: Vec<Subject>,
     pub(super) challenge: AcmeChallenge,
     pub(super) external_account: Option<ExternalAccount>,
@@ -22,7 +22,8 @@ impl Settings {
     /// Returns the settings, or `None` without `tls.acme`.
     ///
     /// # Errors
-    /// Fails if there is no state directory, which `check` cannot know outside systemd.
+    /// Fails if there is no state directory. `roompin-proxy check` cannot report this, because systemd provides the
+    /// default directory only to the running service.
     pub(crate) fn of(config: &Config) -> Result<Option<Self>, String> {
         let Some(acme) = config.tls.as_ref().and_then(|tls| tls.acme.clone()) else { return Ok(None) };
         let state = acme.state.ok_or(

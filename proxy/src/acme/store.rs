@@ -20,14 +20,14 @@ use crate::{
 
 /// The certificate and its key are stored twice, so that one damaged file does not lose them.
 const CERTIFICATE_FILES: [&str; 2] = ["certificate.pem", "certificate.backup.pem"];
-/// Valid certificates that the configuration no longer uses. It may use them again, and rate limits could then forbid
-/// another order.
+/// Subdirectory for valid certificates that the configuration no longer uses. They are kept because a later
+/// configuration may need them again, when rate limits could forbid another order.
 const RETIRED_DIRECTORY: &str = "retired";
 const HISTORY_FILE: &str = "history.json";
 const ACCOUNT_KEY_FILE: &str = "account.key";
 const LOCK_FILE: &str = "lock";
 
-/// Runs a function that blocks.
+/// Runs blocking file I/O on a thread of the blocking pool.
 pub(super) async fn file_io<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, String> {
@@ -36,15 +36,17 @@ pub(super) async fn file_io<T: Send + 'static>(
 
 /// Returns the configured domains with their certificates.
 ///
-/// The first domain uses the state directory itself, and the others use `domains/NAME`. Each looks in both places,
-/// because the order can change, and because earlier releases stored one certificate for all domains.
+/// The first domain stores its certificate in the state directory itself, and the others in `domains/NAME`. Both
+/// directories are read for every domain, because the order of the domains can change, and because earlier releases
+/// stored one certificate for all domains.
 pub(super) fn read_domains(settings: &Settings, previous: &[Domain]) -> Vec<Domain> {
     let domains = settings.subjects.iter().enumerate().map(|(index, subject)| {
         let own = settings.state.join("domains").join(subject.name());
         let mut stored: Vec<_> =
             [&settings.state, &own].into_iter().flat_map(|place| read_certificates(place)).collect();
 
-        // Another authority's retired certificate may be untrusted, so it must not replace the one in use.
+        // A retired certificate from another authority is used only if the domain has no stored certificate. Clients
+        // may not trust it, so it must not replace the certificate in use.
         let has_none = stored.iter().all(|issued| issued.missing_domain(subject).is_some());
         let retired = read_retired(&settings.state).into_iter().map(|(_, issued)| issued);
         stored.extend(retired.filter(|issued| has_none || issued.is_for(subject)));
@@ -126,7 +128,8 @@ impl Store {
         self.write(&self.directory.join(HISTORY_FILE), &content)
     }
 
-    /// Stores all certificates. The first domain comes last, because its files may hold another domain's only copy.
+    /// Stores all certificates. The first domain is written last, because the files that it overwrites may hold the
+    /// only copy of another domain's certificate.
     pub(super) fn write_domains(&self, domains: &[Domain]) -> Result<(), String> {
         let current: Vec<_> = domains.iter().filter_map(|domain| domain.certificate.as_deref()).collect();
         let is_useful = |issued: &Issued| {
@@ -143,7 +146,8 @@ impl Store {
         let retired = read_retired(&self.directory);
         retired.iter().filter(|(_, issued)| !is_useful(issued)).try_for_each(|(path, _)| remove(path))?;
 
-        // A domain that has become the first one must leave no copy of its key in its former place.
+        // If the first domain was previously stored in `domains/NAME`, remove those files so that no copy of its
+        // private key stays there.
         if let Some(first) = domains.first().filter(|first| first.certificate.is_some()) {
             let former = self.directory.join("domains").join(first.subject.name());
             read_certificates(&former).into_iter().filter(is_useful).try_for_each(|issued| self.retire(&issued))?;
