@@ -61,7 +61,7 @@ const MAX_BODY_BYTES: usize = 64 * 1024;
 /// Time allowed between receiving the request head and sending the response. Listing a million pins takes well under a
 /// second.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time for which a response waits for the disk. A slower write completes in the background.
+/// Maximum time that a response waits for a write to disk. A slower write completes in the background.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent pin table scans and metrics scrapes.
 const MAX_SCANS: usize = 2;

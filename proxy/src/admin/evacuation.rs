@@ -1,7 +1,7 @@
 //! Moves all rooms off a draining shard at a bounded rate.
 //!
-//! Each room is unpinned, so that its next request places it by the usual rules. Those depend on the room's name, which
-//! the pin table does not have.
+//! Each room is unpinned, so that its next request places it by the usual placement rules. The evacuation cannot choose
+//! the new shard itself, because those rules depend on the room's name, which the pin table does not store.
 
 mod backpressure;
 
@@ -25,9 +25,10 @@ use crate::{
 
 /// Participants per second that an evacuation moves by default.
 pub(super) const DEFAULT_RATE: u32 = 20;
-/// Maximum time by which an evacuation catches up after a delay.
+/// Limits the burst after a delay: an evacuation that has fallen behind its rate makes up for at most this much time.
 const MAX_BURST: Duration = Duration::from_millis(100);
-/// Time for the other replicas to learn of the drain, and to report their latest rooms and tunnels.
+/// Delay before each scan for the shard's rooms. It lets the other replicas learn of the drain, and report their latest
+/// rooms and tunnels.
 const SCAN_DELAY: Duration = Duration::from_secs(2);
 /// Time for the tunnels to close after the last room has moved.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -35,7 +36,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The evacuations of this process.
 #[derive(Default)]
 pub(super) struct Evacuations {
-    /// For each shard, `Ok` while its evacuation runs, or the reason why that has stopped.
+    /// The state of each shard's evacuation: `Ok` while it runs, or the reason why it stopped early.
     states: Mutex<HashMap<ShardName, Result<(), &'static str>>>,
     connector: Connector,
 }
@@ -87,7 +88,8 @@ fn replicas_and_tunnels(routing: &Routing, shard: &ShardName) -> (usize, u32) {
 pub(super) fn check_destination(routing: &Routing, shard: &ShardName) -> Result<(), &'static str> {
     let shards = routing.router.shards();
 
-    // A working meeting must not move to a failing shard, unless the controller is about to delete its own.
+    // A working meeting must only move to a shard that can start meetings. If the source shard is failing, or the
+    // controller is about to delete it, any shard that accepts rooms will do.
     let can_stay = shards
         .by_name(shard.as_str())
         .is_some_and(|it| it.discovery == ShardState::Ready && it.fitness == Fitness::Fit);
@@ -124,7 +126,8 @@ async fn evacuate(routing: &Routing, connector: &Connector, shard: &ShardName, r
             }
         }
 
-        // A replica knows only its own tunnels of a room, so every room counts at least as an average one.
+        // This replica does not know a room's tunnels on other replicas, so the rate limit assumes that every room has
+        // at least the mean number of participants.
         let mean_size = *mean_size.get_or_insert(f64::from(participants) / rooms.len() as f64);
         rooms.shuffle(&mut rand::rng());
 

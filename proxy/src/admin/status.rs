@@ -24,11 +24,11 @@ use crate::{
     replicas::reports::Setup,
 };
 
-/// Events count for one to two periods.
+/// Length of one counting period. An event counts as recent during its own period and the next one.
 const PERIOD: Duration = Duration::from_secs(60);
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What one evaluation passes on to the next.
+/// The state that is kept between evaluations of the findings.
 #[derive(Default)]
 pub(super) struct Monitor {
     evaluator: Evaluator,
@@ -67,7 +67,8 @@ impl<K: Eq + Hash> Window<K> {
 }
 
 impl Monitor {
-    /// Computes the findings, and updates their metric and this replica's report to the others.
+    /// Computes the findings. Also updates the `roompin_findings` metric and the report that this replica sends to the
+    /// other replicas.
     pub(super) fn evaluate(&mut self, state: &AdminState) -> Verdict {
         let now = Instant::now();
         let settings = state.settings.load();
@@ -171,7 +172,7 @@ pub(super) struct StatusView {
     #[serde(flatten)]
     verdict: Verdict,
     ready: bool,
-    /// The replicas that share pins with this one, and this one.
+    /// Number of replicas that share pins, including this one.
     replicas: usize,
     shards: Vec<CheckView>,
 }

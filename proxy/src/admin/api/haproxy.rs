@@ -12,7 +12,8 @@ use crate::{
     snapshot::SnapshotWriter,
 };
 
-/// The kinds of finding that put rooms at risk during a switch, even if they are not critical.
+/// The kinds of finding that put rooms at risk when traffic switches from HAProxy to Roompin, even if the finding is
+/// not critical.
 const BLOCKING_KINDS: [&str; 3] = ["not_listed", "not_ready", "replicas_apart"];
 
 /// `GET /v1/haproxy`
@@ -35,7 +36,8 @@ fn describe(Finding { subjects, cause, cure, .. }: &Finding) -> String {
     format!("{subject}: {cause}. {cure}")
 }
 
-/// Returns why the pins would not survive the restart that a switch on HAProxy's machine needs.
+/// Returns why the pins would not survive a restart, if they would not. When Roompin runs on HAProxy's machine,
+/// switching the traffic requires a restart.
 async fn restart_obstacle(state: &AdminState) -> Option<String> {
     if let Some(writer) = &state.snapshots {
         let cause = write_snapshot(state, writer).await.err()?;
@@ -47,7 +49,8 @@ async fn restart_obstacle(state: &AdminState) -> Option<String> {
     (!has_replica).then(|| "There is no snapshot, so a restart would move rooms. Set 'snapshot: on'.".to_owned())
 }
 
-/// Writes a snapshot now. An earlier one lacks the newest rooms, and does not prove that the disk is still writable.
+/// Writes a snapshot now. An existing snapshot is not enough: it lacks the newest rooms, and does not prove that the
+/// disk is still writable.
 async fn write_snapshot(state: &AdminState, writer: &Arc<SnapshotWriter>) -> Result<(), String> {
     // During a hand-over, the files belong to the new process.
     let may_write = state.overrides.as_ref().is_some_and(|overrides| overrides.is_enabled());

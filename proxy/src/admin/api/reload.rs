@@ -13,11 +13,12 @@ use tokio::sync::oneshot;
 use super::ApiError;
 use crate::admin::AdminState;
 
-/// A request to the main loop for a reload. It is the channel for the result, which on success lists the warnings.
+/// A reload request to the main loop. It consists of the channel on which the main loop sends the result: the warnings
+/// on success, or the refusal.
 pub(crate) type ReloadRequest = oneshot::Sender<Result<Vec<String>, RefusedReload>>;
 
-/// A reload that changed nothing. A file is applied completely or not at all, because a partly applied configuration is
-/// hard to reason about during an incident.
+/// The result of a refused reload, which has changed nothing. A file is applied completely or not at all, because a
+/// partly applied configuration is hard to reason about during an incident.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct RefusedReload {
     /// The errors, one per line.

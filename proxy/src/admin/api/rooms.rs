@@ -232,7 +232,8 @@ impl Room {
         }
     }
 
-    /// Returns the pinned rooms that the status page and the events show as `text`.
+    /// Returns the keys of the pinned rooms that start with `text`, the 8-digit short key that the status page and the
+    /// events show.
     fn with_short_key(state: &AdminState, text: &str) -> Vec<RoomKey> {
         let mut keys = Vec::new();
         let Ok(lowest) = RoomKey::from_str(&format!("{text}{:024}", 0)) else { return keys };

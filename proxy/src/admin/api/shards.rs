@@ -148,7 +148,7 @@ pub(super) fn participants_on(state: &AdminState, shard: &Shard) -> usize {
     tunnels_in_cluster(state, shard).unwrap_or_else(|| state.routing.tunnels.open_on(shard.id))
 }
 
-/// Returns `None` if this replica runs standalone.
+/// Returns the number of open tunnels to a shard on all replicas, or `None` if this replica runs standalone.
 fn tunnels_in_cluster(state: &AdminState, shard: &Shard) -> Option<usize> {
     let view = state.routing.cluster.as_ref()?.view();
     Some(view.tunnels.get(&shard.name).map_or(0, |&tunnels| usize::try_from(tunnels).unwrap_or(usize::MAX)))
@@ -219,7 +219,8 @@ pub(in crate::admin) async fn evacuate(
     evacuation::check_destination(&state.routing, &shard.name)
         .map_err(|why| ApiError::new(StatusCode::CONFLICT, format!("{name} cannot be evacuated: {why}")))?;
 
-    // If discovery drains the shard, an override would outlive it and affect the next shard of that name.
+    // Add a drain override only if neither an operator nor discovery has taken the shard out of service. If discovery
+    // is draining the shard, an override would outlive the shard and affect the next one with the same name.
     let Json(view) = match (shard.operator, shard.discovery) {
         (None, ShardState::Ready) => order(State(state.clone()), Path((name, "drain".into()))).await?,
         _ => Json(ShardView::new(shard, &state)),

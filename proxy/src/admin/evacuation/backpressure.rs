@@ -12,13 +12,16 @@ use crate::{
     tunnel_registry::arrivals::Watch,
 };
 
-/// Participants per destination that may have left without having arrived. Prosody's listen backlog is 128.
+/// Maximum number of participants, per destination shard, who have been disconnected but have not reconnected yet. It
+/// is well below Prosody's listen backlog of 128.
 const MAX_IN_TRANSIT: f64 = 40.0;
-/// Time in which a client that rejoins by itself sends its first request. Others may take long, or never return.
+/// Time for which the participants of a moved room count as in transit. A client that rejoins automatically sends its
+/// first request within this time. Other clients may take much longer, or never return.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time for which a moved room's handshakes are watched. A page reloads within 30 s.
+/// Time for which the WebSocket handshakes of a moved room are watched. It covers the up to 30 s after which a
+/// disconnected client reloads its page.
 const WATCH_TTL: Duration = Duration::from_secs(40);
-/// Time for which rooms move between two checks of the destinations.
+/// Interval between checks of the destination shards. Between two checks, rooms move until the allowance is used up.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -75,7 +78,7 @@ impl<'a> Backpressure<'a> {
             let destinations: Vec<_> = shards.iter().filter(|shard| shard.takes_rooms()).collect();
             let allowance = MAX_IN_TRANSIT * destinations.len() as f64 - self.participants_in_transit();
 
-            // The handshakes are checked last, because more can start while the destinations respond.
+            // Wait for pending handshakes last, because more of them can start during `destinations_respond`.
             if allowance > 0.0 && self.destinations_respond(&destinations).await? {
                 self.wait_for_handshakes().await?;
                 return Ok(allowance);
@@ -108,8 +111,9 @@ impl<'a> Backpressure<'a> {
         Ok(())
     }
 
-    /// Sends a request to each destination's Prosody. It queues behind the participants who arrive through other
-    /// replicas, and it reveals a failure seconds before the health checks do.
+    /// Sends a request to each destination's Prosody, and returns whether all that are reachable respond. The request
+    /// queues behind the participants who arrive through other replicas, so their load slows the evacuation too. It
+    /// also reveals a failure seconds before the health checks do.
     async fn destinations_respond(&self, destinations: &[&Shard]) -> Result<bool, &'static str> {
         let request = async |shard: &Shard| {
             let address = self.connector.first_reachable(&shard.addresses).await?;
@@ -118,7 +122,8 @@ impl<'a> Backpressure<'a> {
         };
         let results = join_all(destinations.iter().map(|shard| timeout(RESPONSE_TIMEOUT, request(shard)))).await;
 
-        // A new room that cannot connect to its shard falls back to another.
+        // One reachable destination is enough, because a new room that cannot connect to its shard falls back to
+        // another.
         if results.iter().all(|result| matches!(result, Ok(None))) {
             return Err("this proxy cannot connect to another shard");
         }

@@ -1,4 +1,5 @@
-//! Describes what a move means for meetings: whether they keep their protection, and how their participants return.
+//! Describes the effect of moving meetings to another shard: whether they keep their protection (password, lobby,
+//! moderation and roles), and how their participants rejoin.
 
 use std::sync::atomic::Ordering;
 
@@ -69,7 +70,8 @@ fn predict(state: &AdminState, room: Option<RoomKey>, from: &ShardName, to: &[Sh
         None => modules.outlooks(from, to),
     };
 
-    // The records of a shard that has just failed are still valid.
+    // If the source shard has just failed, the room records already received from its module are still valid, so that
+    // module need not be connected.
     let has_failed = status(from) == Status::Unreachable && !outlooks.is_empty();
     let mut needed = (!has_failed).then_some(from).into_iter().chain(to);
     if let Some(shard) = needed.find(|shard| status(shard) != Status::Connected) {
