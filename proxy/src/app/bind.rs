@@ -115,8 +115,8 @@ impl Bound {
             None => None,
         };
 
-        // HAProxy peering rules out an in-place upgrade: the new process would have to replicate HAProxy's rooms to the
-        // other replicas before it has replaced the old process in the cluster.
+        // An in-place upgrade is not possible with HAProxy peering. The new process would have to replicate HAProxy's
+        // rooms to the other replicas before it has replaced the old process in the cluster.
         if takeover.is_some() && config.haproxy.is_some() {
             anyhow::bail!(
                 "haproxy: HAProxy peering does not support an in-place upgrade; restart, or remove this section first"
@@ -159,7 +159,7 @@ impl Bound {
     }
 }
 
-/// Adds the port to an error from binding it, and advice if the machine does not hold the address.
+/// Adds the port's name to a bind error. If the address does not belong to this machine, also adds advice.
 fn bind_error(error: io::Error, port: &str) -> anyhow::Error {
     let advice = match error.kind() {
         io::ErrorKind::AddrNotAvailable => " (set front.freebind if this machine receives the address later)",

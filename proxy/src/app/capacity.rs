@@ -1,4 +1,5 @@
-//! The limits of the machine, from which the budgets and some defaults follow: open files, local ports and memory.
+//! Determines the machine's limits on open files, local ports and memory. The resource budgets and some configuration
+//! defaults are derived from them.
 
 use std::fs;
 
@@ -21,8 +22,11 @@ const PIN_BYTES: u64 = 58;
 /// Memory that a new process needs before it has pins or clients.
 const PROCESS_BYTES: u64 = 16 << 20;
 
-/// Checks that the cgroup has room for a second process with this many pins. Otherwise, the kernel would kill the
-/// larger process, which carries the calls. Each process has its own budgets, so a third one needs much more room.
+/// Checks that the cgroup has enough free memory for a new process that holds `pins` pins. Without enough memory, the
+/// kernel would kill the largest process, which is the one that carries the calls.
+///
+/// If the old process of an earlier upgrade is still running, a third of the cgroup's limit must be free in addition,
+/// because each of the three processes has its own budgets.
 pub(super) fn check_room_for_upgrade(pins: usize, has_old_process: bool) -> Result<(), String> {
     let Some((used, limit)) = memory::Meter::new().cgroup_use() else { return Ok(()) };
     let needed = PROCESS_BYTES + PIN_BYTES * pins as u64 + if has_old_process { limit / 3 } else { 0 };
@@ -71,7 +75,8 @@ fn local_ports() -> u64 {
     bounds.next().zip(bounds.next()).map_or(DEFAULT_LOCAL_PORTS, |(first, last)| last.saturating_sub(first) + 1)
 }
 
-/// Returns the number of bytes that the process may use, given that `available` bytes exist.
+/// Returns the number of bytes that the process may use: the lower of `front.memory` and `available`. Also lowers the
+/// default `rooms.max_pins` so that the pins fit into a quarter of that memory.
 fn fit_memory(config: &mut Config, available: u64) -> u64 {
     let configured = config.front.memory.map_or(available, |bytes| bytes as u64);
     if configured > available {
@@ -111,7 +116,7 @@ fn fit_files(config: &mut Config, file_limit: u64) -> u64 {
     client_files(file_limit, others)
 }
 
-/// Returns the number of file descriptors that remain after the reserve and `others`.
+/// Returns the number of file descriptors that remain after `RESERVED_FILES` and `others`, but at least half the limit.
 fn client_files(file_limit: u64, others: u64) -> u64 {
     file_limit.saturating_sub(RESERVED_FILES + others).max(file_limit / 2)
 }

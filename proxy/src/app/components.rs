@@ -62,8 +62,8 @@ pub(super) fn routing(base: &Base, tunnels: &Arc<Tunnels>, membership: Option<&M
     })
 }
 
-/// Starts discovery, health checks, and the task that applies their results. Requests share the returned connector with
-/// the health checks.
+/// Starts discovery, health checks, and the task that applies their results. The returned connector opens connections
+/// to shards for both health checks and proxied requests.
 pub(super) fn watch_shards(
     config: &Config,
     ports: ProbePorts,

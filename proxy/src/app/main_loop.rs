@@ -51,8 +51,8 @@ impl MainLoop {
         Self { hand_over, socket, callers: None, new_process: None, waiting: Vec::new() }
     }
 
-    /// Opens the upgrade socket and runs until a stop signal or a successful hand-over. Reload requests fail from then
-    /// on, because `reloads` is dropped.
+    /// Opens the upgrade socket and runs until a stop signal or a successful hand-over. After this returns, reload
+    /// requests fail, because `reloads` is dropped.
     pub(crate) async fn run(
         &mut self,
         signals: &mut Signals,
@@ -132,8 +132,9 @@ impl MainLoop {
         }
     }
 
-    /// Starts an upgrade. With `if_needed`, it only reloads if that has the same effect, because an old process closes
-    /// its connections after `upgrade.window`.
+    /// Starts an upgrade for an operator. With `if_needed`, it reloads instead if the binary is unchanged and a reload
+    /// can apply the configuration. A reload is less disruptive, because after an upgrade the old process closes its
+    /// connections at the end of `upgrade.window`.
     async fn serve_operator(&mut self, reloader: &mut Reloader, if_needed: bool) {
         if if_needed
             && self.new_process.is_none()

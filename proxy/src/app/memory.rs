@@ -18,7 +18,7 @@ const PROCESSES: [Lines; 2] = [("memory.stat", &["anon ", "shmem "]), ("memory.s
 const KERNEL: [Lines; 2] =
     [("memory.stat", &["slab_unreclaimable ", "kernel_stack "]), ("memory.kmem.usage_in_bytes", &[""])];
 
-/// A file, and the starts of the lines whose numbers are added.
+/// A file name, and the prefixes of the lines in that file whose numbers are summed.
 type Lines = (&'static str, &'static [&'static str]);
 
 /// Returns the lowest limit in bytes among the machine, the process's cgroup and that cgroup's ancestors.
@@ -47,8 +47,9 @@ pub(super) struct Meter {
     status: Option<Field>,
     /// The size of the socket buffers in the process's cgroup.
     sockets: Option<Field>,
-    /// The limit of the process's own cgroup, and the other parts of its use. A cgroup without a limit, or an ancestor,
-    /// may mostly contain other programs.
+    /// The memory limit of the process's own cgroup, and the counters for its processes and kernel objects. `None` if
+    /// that cgroup has no limit. Such a cgroup is not measured, nor is an ancestor, because most of their memory may
+    /// belong to other programs.
     cgroup: Option<(u64, Vec<Field>)>,
 }
 
@@ -113,8 +114,8 @@ impl Field {
     }
 }
 
-/// Returns the directories of the process's memory cgroup and of its ancestors. In a container, only the last may
-/// exist.
+/// Returns the directories of the process's memory cgroup and of its ancestors, ending with the mount point. In a
+/// container, the mount point may be the only one that exists.
 fn cgroups(root: &Path) -> Vec<PathBuf> {
     let mut directories = Vec::new();
     for line in fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default().lines() {

@@ -60,7 +60,7 @@ impl Reloader {
 
     /// Like [`Self::reload`], but returns `None` without reporting a failure if the change needs an upgrade.
     pub(super) async fn reload_if_possible(&mut self) -> Option<Result<Vec<String>, RefusedReload>> {
-        // Both processes of an upgrade must compute the same room keys.
+        // An upgrade cannot apply a change in `rooms`, because the old and new process must compute the same room keys.
         let is_upgradable =
             |fields: &[String]| !fields.is_empty() && !fields.iter().any(|field| field.starts_with("rooms."));
         match self.read().await {

@@ -19,7 +19,8 @@ use crate::{
 
 /// Extra time after the drain window for closing handshakes that are in progress.
 pub(super) const GRACE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Replaces `GRACE_TIMEOUT` for a single proxy, whose port refuses connections until it has restarted.
+/// Replaces `GRACE_TIMEOUT` for a proxy without other replicas. It is short because clients cannot connect at all until
+/// the proxy has restarted.
 const RESTART_GRACE_TIMEOUT: Duration = Duration::from_millis(250);
 /// Interval between checks for whether all connections have closed.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -130,8 +131,8 @@ impl GracefulShutdown {
         }
     }
 
-    /// Keeps serving until no download or upload is in progress. A single proxy must not wait with its ports closed,
-    /// because its clients cannot reconnect elsewhere.
+    /// Keeps serving until no download or upload is in progress, for at most `limit`. A proxy without other replicas
+    /// does this before it closes its ports, because its clients cannot reconnect elsewhere.
     async fn finish_transfers(&self, limit: Duration) {
         let end = Instant::now() + limit;
         while self.shared.budgets.has_transfers() && Instant::now() < end {

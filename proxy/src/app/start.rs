@@ -53,7 +53,8 @@ use crate::{
 
 /// Maximum time that startup waits for the first discovery results. Without shards, every request would get a 503.
 const INITIAL_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum time that startup then waits for the meeting check, so that the first rooms avoid broken shards.
+/// Maximum time that startup waits for the first meeting check after discovery, so that the first rooms are not placed
+/// on broken shards.
 const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(4);
 /// Retry limit for pingora. `upstream.connect_attempts` is at most 20, and pingora connects up to twice per attempt.
 const MAX_ATTEMPTS: usize = 64;
@@ -234,8 +235,8 @@ impl Components {
         let mut known = self.updates.watch();
         let initial_discovery = async {
             self.discovery.settled().await;
-            // Shards without an address are only placeholders for restored pins. An error means that discovery has
-            // stopped, which cannot be fixed here.
+            // Wait for a shard with an address, because the others are only placeholders for restored pins. An error
+            // from `wait_for` means that discovery has stopped, which cannot be fixed here.
             if known.wait_for(|shards| shards.iter().any(|shard| !shard.addresses.is_empty())).await.is_ok() {
                 self.admin.state.meeting_check.settle(FIRST_CHECK_TIMEOUT).await;
                 self.readiness.clear(FIRST_SHARD);

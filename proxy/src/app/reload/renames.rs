@@ -10,7 +10,7 @@ use crate::{
     config::{DnsRecord, Shards},
 };
 
-/// Refuses a configuration that passes the address of a shard with rooms on to another name.
+/// Refuses a configuration that assigns the address of a shard with rooms to a shard with a different name.
 pub(super) fn check(old: &Shards, new: &Shards, router: &Router) -> Result<(), RefusedReload> {
     let shards = router.shards();
     let new_names = names_by_address(new);
