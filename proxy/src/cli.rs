@@ -215,7 +215,8 @@ fn execute(
     };
     let _ = report_warnings(&file, &warnings, err);
 
-    // `upgrade` only sends a command to the running process, and may run as another user.
+    // `upgrade` skips the check that the snapshot is readable. It only sends a command to the running process, and may
+    // run as another user.
     let stored = config.snapshot.as_ref().filter(|_| !matches!(task, Task::Upgrade { .. }));
     if let Some(Err(error)) = stored.map(|stored| snapshot::check_readable(&stored.path)) {
         let _ = writeln!(err, "{}: {error}", file.display());

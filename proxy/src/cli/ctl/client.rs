@@ -6,12 +6,12 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{Method, StatusCode};
 use serde_json::Value;
 
-/// The proxy responds within 10 s, if necessary with its own timeout error.
+/// Timeout for a response. It exceeds the proxy's own request timeout of 10 s, so that the proxy's error arrives first.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Several times the size of a list of 4,096 shards with 64 addresses each.
+/// Maximum size of a response. It is several times the size of a list of 4,096 shards with 64 addresses each.
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
-/// All characters except the unreserved ones (RFC 3986 §2.3).
+/// The characters that are percent-encoded: all except the unreserved ones (RFC 3986 §2.3).
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 const ENCODED_IN_PATH: &AsciiSet = &ENCODED.remove(b'/');
 

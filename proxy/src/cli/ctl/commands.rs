@@ -68,7 +68,7 @@ pub(super) async fn execute(client: &Client, args: Ctl, out: &mut impl Write) ->
     }
 }
 
-/// Names the replicas that a change has not reached.
+/// Prints a warning for each replica that is unreachable, and therefore has not received the change just made.
 pub(super) async fn warn_if_incomplete(client: &Client, err: &mut impl Write) -> Result<(), CtlError> {
     let members = client.get("/v1/members").await.unwrap_or_default();
 

@@ -31,12 +31,14 @@ pub(crate) struct Connection {
     config: Option<PathBuf>,
 }
 
-/// Selects the admin port if no option names one, and the default file's port differs from the default address.
+/// Which admin port to use if no option names one, and the port in the default configuration file differs from the
+/// default address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Prefer {
     /// The port in the file. A reload must never reach a proxy that was started with another file.
     File,
-    /// The default address, if it is open. Scripts for earlier releases rely on it, for example with a forwarded port.
+    /// The default address, if it accepts connections. Scripts written for earlier releases rely on this, for example
+    /// to reach a forwarded port.
     DefaultAddress,
 }
 

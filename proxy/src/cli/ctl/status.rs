@@ -16,7 +16,7 @@ use crate::findings;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_SHARD_ROWS: usize = 10;
 
-/// Prints the status. With `wait`, it first waits that long for the proxy to respond and have no problem.
+/// Prints the status. With `wait`, it first polls for up to that long, until the proxy responds and reports no problem.
 pub(super) async fn run(
     client: &Client,
     wait: Option<Duration>,
