@@ -18,7 +18,7 @@ use serde::Serialize;
 
 pub(crate) use self::facts::{CertificateRow, Facts, ProcessFacts, ReplicaFacts, Settings, ShardFacts};
 
-/// Number of names in a message, after which the rest are counted.
+/// Maximum number of names that a message lists. Further names are only counted.
 const MAX_NAMES: usize = 5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -28,7 +28,7 @@ pub(crate) enum Severity {
     Critical,
     /// Meetings work, but something needs attention.
     Warning,
-    /// Something is not checked, is deliberate, or may still pass by itself.
+    /// The condition is not checked, is deliberate, or may still resolve by itself.
     Info,
 }
 
@@ -59,16 +59,16 @@ impl Severity {
 pub(crate) struct Finding {
     pub(crate) severity: Severity,
     pub(crate) kind: &'static str,
-    /// The shards, replicas or other things that it applies to.
+    /// The shards, replicas or other things that the finding applies to.
     pub(crate) subjects: Vec<String>,
     pub(crate) cause: String,
     pub(crate) cure: String,
     /// Whether the severity will rise if the cause persists.
     pending: bool,
-    /// The time for which the cause is normal, as during a rolling upgrade.
+    /// Grace period in which the cause is expected, as during a rolling upgrade. Until it ends, the severity is `Info`.
     #[serde(skip)]
     delay: Duration,
-    /// Whether the cause may be untrue until the delay has passed, so that it is not shown.
+    /// Whether the finding is hidden during `delay` instead of being shown as `Info`, because it may be a false alarm.
     #[serde(skip)]
     is_tentative: bool,
 }
@@ -92,7 +92,7 @@ pub(crate) struct Verdict {
     pub(crate) findings: Vec<Finding>,
 }
 
-/// Remembers since when each finding has applied.
+/// Computes the findings, and records when each one first appeared so that its delay can be applied.
 #[derive(Default)]
 pub(crate) struct Evaluator {
     first_seen: HashMap<(&'static str, Vec<String>, String), Instant>,
@@ -115,7 +115,7 @@ impl Evaluator {
         let mut groups = BTreeMap::<Finding, Vec<String>>::new();
 
         for mut finding in found {
-            // The cause may contain a figure that changes.
+            // The key omits the cause, because its text may contain a number that changes between evaluations.
             let key = (finding.kind, finding.subjects.clone(), finding.cure.clone());
             let since = earlier.get(&key).copied().unwrap_or(now);
             self.first_seen.insert(key, since);

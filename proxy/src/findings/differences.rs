@@ -13,15 +13,15 @@ use super::{
     ShardFacts, list,
 };
 
-/// Time for which shards may differ. The controller replaces shards one by one after a change, and an operator adds an
-/// account to one after the other.
+/// Grace period in which the shards' user accounts may differ. After a change, the controller replaces shards one at a
+/// time, and an operator also adds an account to one shard at a time.
 const CHANGE_DELAY: Duration = Duration::from_secs(60);
 
 /// The names of shards by a value that they have in common.
 type Groups<'a> = BTreeMap<String, Vec<&'a str>>;
 
 pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
-    // A shard that is being replaced may differ.
+    // Compare only shards that are in service, because a shard that is being replaced may differ.
     let in_service = || facts.shards.iter().filter(|it| !it.is_withdrawn() && it.shard.state != ShardState::Down);
     let group = |value: &dyn Fn(&ShardFacts<'_>) -> Option<String>| {
         let mut groups = Groups::new();
@@ -39,7 +39,7 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         found.push(Critical.finding("login", cause, cure));
     }
 
-    // A browser may load the page from one shard, and connect to another.
+    // The domains must be equal, because a browser may load the page from one shard and connect to another.
     for name in ["hosts.domain", "hosts.muc", "hosts.anonymousdomain"] {
         let values = group(&|it| {
             let site = &it.assessment.as_ref()?.seen.site;
@@ -79,7 +79,7 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
     }
 }
 
-/// Returns `None` if all shards agree.
+/// Describes which shards have which value of `what`. Returns `None` if all shards agree.
 fn describe(what: &str, groups: &Groups<'_>) -> Option<String> {
     let sides: Vec<_> = groups.iter().take(4).map(|(value, shards)| format!("{value} on {}", list(shards))).collect();
     (sides.len() > 1).then(|| format!("{what} is {}", sides.join(", but ")))

@@ -135,7 +135,7 @@ impl ShardFacts<'_> {
 
 pub(crate) struct ReplicaFacts {
     pub(crate) own: Setup,
-    /// The other members. Those of earlier releases send no report.
+    /// The other replicas with their reports. Replicas that run an earlier release send no report.
     pub(crate) peers: Vec<(SocketAddr, Option<PeerReport>)>,
     pub(crate) unreachable: BTreeMap<SocketAddr, Outcome>,
     /// Whether this process has ever had a link to another replica.

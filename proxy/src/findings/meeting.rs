@@ -13,7 +13,7 @@ use crate::{
     shard_module::Health,
 };
 
-/// Time in which the login is verified again after a restart of nginx or Prosody.
+/// Grace period for an unverified login, in which the meeting check verifies it again after nginx or Prosody restarts.
 const VERIFICATION_DELAY: Duration = Duration::from_secs(5);
 const INSTALL_MODULE: &str = "Install the shard module: docs/moving-rooms.md#the-shard-module.";
 
@@ -60,7 +60,7 @@ fn check_login(jitsi: &Jitsi, shard: &Assessment, found: &mut Vec<Finding>) {
     }
 
     if shard.guests_can_start == Some(true) {
-        // Some sites use tokens only to identify moderators.
+        // With JWT, this is only informational: some sites use tokens only to identify moderators.
         let severity = if access.login == Login::Jwt { Info } else { Warning };
         let cure = "Unless that is intended, enable authentication in jicofo.conf, or muc_wait_for_host in Prosody.";
         found.push(severity.finding("login", "guests can start meetings without a host", cure));

@@ -13,7 +13,8 @@ use crate::metrics::{FrontRefusal, Label};
 const READINESS_DELAY: Duration = Duration::from_secs(60);
 /// Delay before a failing discovery source is reported, because a single failed lookup changes no shard.
 const DISCOVERY_DELAY: Duration = Duration::from_secs(15);
-/// Fewer recent events cause no finding. A browser follows about twenty redirects before it gives up.
+/// Minimum number of recent redirect loops or refused requests for a finding. One looping browser is enough to reach
+/// it, because a browser follows about twenty redirects before it gives up.
 const MIN_EVENTS: u64 = 10;
 const DAY_MS: i64 = 86_400_000;
 
@@ -103,7 +104,7 @@ fn check_site(facts: &Facts<'_>, found: &mut Vec<Finding>) {
     }
 }
 
-/// Any client can cause these findings, so they are only warnings.
+/// Reports redirect loops and refused requests. Any client can cause them, so they are only warnings.
 fn check_clients(process: &ProcessFacts, found: &mut Vec<Finding>) {
     if let Some(peer) = process.redirected_peer.filter(|_| process.redirect_loops >= MIN_EVENTS) {
         let cause = format!("{peer} forwards HTTPS requests but is not trusted, so browsers are redirected in a loop");

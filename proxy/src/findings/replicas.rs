@@ -12,9 +12,10 @@ use crate::replicas::{
     reports::{CLOCK_TOLERANCE, Setup, ShardIdentity},
 };
 
-/// Time in which replicas restart, reload or discover a change one after another.
+/// Grace period in which replicas may disagree, because they restart, reload or discover a change one after another.
 const ROLLOUT_DELAY: Duration = Duration::from_secs(60);
-/// Time in which replicas that start together find each other, and in which a shard forgets one that has stopped.
+/// Grace period in which replicas that start together find each other, and in which a shard stops listing a replica
+/// that has exited.
 const SHORT_DELAY: Duration = Duration::from_secs(15);
 
 pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
@@ -97,7 +98,8 @@ fn compare(ours: &Setup, theirs: &Setup) -> Vec<Finding> {
 type Shards = BTreeMap<String, ShardIdentity>;
 
 fn compare_shards(ours: &Shards, theirs: &Shards) -> Vec<String> {
-    // Replicas may reach one shard at different addresses, so those alone prove nothing.
+    // Different addresses alone do not prove that a name refers to another server, because replicas may reach one shard
+    // at different addresses. Compare the shard module's `boot` IDs, or without them, look for swapped addresses.
     let is_another_server = |name: &String| {
         let Some((own, other)) = ours.get(name).zip(theirs.get(name)) else { return false };
         let is_swapped = || own.address != other.address && ours.values().any(|shard| shard.address == other.address);

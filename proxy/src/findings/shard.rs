@@ -13,16 +13,17 @@ use crate::shard_module::Status;
 
 /// Minimum number of failed joins for a finding. Fewer may be one client's problem.
 const MIN_FAILED_JOINS: u64 = 3;
-/// Time in which the replicas notice the same failure, and in which the first results arrive.
+/// Grace period in which all replicas notice the same failure, and in which the first check results arrive.
 const SETTLING_DELAY: Duration = Duration::from_secs(5);
-/// Time for which a shard may be awaiting removal. One that the controller deletes stays listed for about 30 s.
+/// Grace period for the findings of a shard that may be awaiting removal. A shard that the controller deletes stays
+/// listed in discovery for about 30 s.
 const REMOVAL_DELAY: Duration = Duration::from_secs(60);
 
 pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterator<Item = Finding> {
     let shard = facts.shard;
     let mut found = Vec::from_iter(check_state(settings, facts));
 
-    // All other checks of an unreachable shard fail for the same reason.
+    // Skip the other checks for an unreachable shard, because they would all fail for the same reason.
     if shard.health != ShardState::Down && !shard.addresses.is_empty() {
         found.extend(facts.module.and_then(check_module));
         check_joins(facts, &mut found);
@@ -42,7 +43,8 @@ pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterato
     }
 
     let is_in_maintenance = facts.is_withdrawn() && (facts.tunnels == 0 || shard.operator == Some(ShardState::Down));
-    // The controller also takes a shard out of service when it fails, and for a moment before it deletes it.
+    // When discovery marks a previously working shard as down, it need not be maintenance: the controller also does so
+    // when the shard fails, and briefly before deleting it. Such findings are delayed instead of being downgraded.
     let has_passed = facts.assessment.as_ref().is_some_and(|it| it.has_passed);
     let has_failed = has_passed && shard.discovery == ShardState::Down && shard.operator.is_none();
 
@@ -53,7 +55,7 @@ pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterato
     })
 }
 
-/// Reports the state, unless the meeting check is its cause.
+/// Reports a problem with the shard's state, unless the meeting check has caused that state.
 fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
     let shard = facts.shard;
     let is_outvoted = shard.votes.is_some_and(|votes| !votes.say_down());
@@ -89,7 +91,8 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
             "Check the shard's agent, and run 'ctl status' on the other replicas.",
         ),
         (Some(problem), _) => {
-            // A server that does not run Jitsi has no /http-bind.
+            // Without a `jitsi` section, the server may not run Jitsi and so have no `/http-bind` for the health check.
+            // The problem is then usually only informational.
             let severity = if settings.jitsi.is_some() || problem.contains("ignored") { Warning } else { Info };
             severity.finding("health_check", problem, cure_for(problem))
         }
@@ -128,12 +131,12 @@ fn check_module(status: Status) -> Option<Finding> {
     Some(if status.is_unusable() { finding } else { finding.after(SETTLING_DELAY) })
 }
 
-/// Any client can cause these findings, so they are only warnings.
+/// Reports frequent failed joins. Any client can cause them, so they are at most warnings.
 fn check_joins(facts: &ShardFacts<'_>, found: &mut Vec<Finding>) {
     let is_frequent = |failures| failures >= MIN_FAILED_JOINS && failures > facts.accepted_joins;
 
     if is_frequent(facts.failed_handshakes) {
-        // The meeting check knows whether the cause persists.
+        // If the meeting check tests the WebSocket, it reports a persistent failure itself, so `Info` is enough here.
         let is_checked = facts.assessment.as_ref().is_some_and(|it| it.websocket.is_some());
         let severity = if is_checked { Info } else { Warning };
 
