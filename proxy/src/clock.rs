@@ -6,7 +6,7 @@ use arc_swap::ArcSwap;
 use router_core::time::Timestamp;
 use tokio::time::Instant;
 
-/// Smallest offset from the wall clock that is corrected.
+/// Smallest difference between this clock and the wall clock that is corrected.
 const MAX_OFFSET: Duration = Duration::from_secs(1);
 /// Clock rates as a percentage of monotonic time: the normal rate, the rate while this clock is behind the wall clock,
 /// and the rate while it is ahead.

@@ -9,7 +9,8 @@ pub mod server {
     pub use crate::cli::run_server as run;
 }
 
-// The released API includes these auto traits, which the locks of `parking_lot` do not implement.
+// These types implemented the two auto traits in earlier releases. They now contain `parking_lot` locks, which do not,
+// so the traits are implemented explicitly to keep the public API compatible.
 impl RefUnwindSafe for ShardMetrics {}
 impl RefUnwindSafe for MeshHandle {}
 impl UnwindSafe for MeshHandle {}

@@ -1,5 +1,5 @@
 //! Peering with a running HAProxy. This replica joins HAProxy's `peers` section and exchanges room placements through a
-//! stick table, so that participants meet whichever proxy they connect through. See `docs/migrate-haproxy.md`.
+//! stick table, so that a room's participants reach the same shard through either proxy. See `docs/migrate-haproxy.md`.
 //!
 //! HAProxy's doc/peers.txt describes the peers protocol 2.1. The protocol has no leader and no timestamps: the last
 //! update wins. The migration guide lists the resulting limits, and [`table`] describes how conflicts are resolved.
