@@ -57,7 +57,7 @@ pub(super) fn unusable(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Vec<(Strin
 pub(super) struct Finished {
     /// IDs of the machines to delete.
     pub(super) delete: Vec<String>,
-    /// IDs of the deletable machines whose shutdown is complete according to a confirmation.
+    /// IDs of the deletable machines whose sidecar or an operator has confirmed that the shutdown is complete.
     pub(super) confirmed: Vec<String>,
     /// IDs of the machines that should be gone, but cannot be deleted.
     pub(super) undeletable: Vec<String>,
@@ -67,18 +67,20 @@ pub(super) struct Finished {
     pub(super) in_use: Vec<String>,
 }
 
-/// Advances the machines that are shutting down.
+/// Determines which of the machines that are shutting down are deleted now, and which cannot be deleted.
 pub(super) fn finished(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Finished {
     let mut finished = Finished::default();
     let is_recorder = input.model.kind.is_recorder();
     let has_unattributed = input
         .unattributed_message
         .is_some_and(|at| input.now.duration_since(at).unsigned_abs() < input.timeouts.silence);
-    // A recorder that matches no machine may run beside any other.
+    // A busy recorder whose sidecar matches no known machine may be running on any machine of the group. While there is
+    // such a recorder, a machine is deleted before its deadline only if it is powered off.
     let has_stray_recording =
         is_recorder && input.provider.list && snapshot.unmatched_sidecars().any(|(.., in_use)| in_use);
 
-    // If no reporting bridge is logged in, the silent ones may be all that the shards have.
+    // If none of the reporting bridges has joined a shard, the silent bridges may be the only ones that carry calls.
+    // Unreachable machines are then not deleted.
     let most_joined = snapshot.machines.iter().filter_map(Machine::membership).map(|shards| shards.joined).max();
     let needs_silent = most_joined == Some(0);
 
@@ -91,7 +93,8 @@ pub(super) fn finished(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Finished {
             finished.unreachable.push(id.clone());
         }
 
-        // An idle recorder may still be uploading, which only its confirmation rules out.
+        // Being empty is enough only for a bridge or gateway. An idle recorder may still be uploading its recording
+        // until it confirms its shutdown.
         let is_due = if has_stray_recording && !is_overdue && !machine.is_off() {
             false
         } else if machine.has_ended() || (!is_recorder && is_empty(machine)) {
@@ -102,7 +105,8 @@ pub(super) fn finished(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Finished {
             finished.undeletable.push(id);
             continue;
         } else {
-            // An old record, such as one from a backup, does not prove that the machine never reported.
+            // A machine that never reported is deleted before its deadline only if this process was listening during
+            // its startup. An older record, such as one from a backup, does not prove that the machine never reported.
             let launched = machine.record.requested.unwrap_or(machine.record.created);
             let is_current = elapsed(launched, snapshot.observed.since) < input.timeouts.startup;
             snapshot.trusts_silence() && (is_overdue || (machine.record.failed_to_start() && is_current))
@@ -134,8 +138,8 @@ pub(super) fn finished(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Finished {
     finished
 }
 
-/// Returns whether a bridge or gateway has begun to shut down and has no participants. If its statistics have failed
-/// since they showed that, it has exited.
+/// Returns whether a bridge or gateway has begun to shut down and has no participants. The last readable statistics
+/// decide: if they showed no participants and the sidecar can no longer read any, the instance has exited.
 fn is_empty(machine: &Machine<'_>) -> bool {
     let (Some(sidecar), Some(shutdown)) = (machine.sidecar, machine.record.shutdown) else { return false };
     let last = sidecar.last_statistics.as_ref().filter(|last| last.at > Some(shutdown.requested));

@@ -1,6 +1,7 @@
 //! Runs the scaling decision on the machines that stay in service, and selects those to shut down.
 //!
-//! Nothing restarts a failed instance on a machine, so unlike a pod it is always the first to go.
+//! Unlike in a pod, nothing restarts a failed instance on a machine. A scale-down therefore selects failing machines
+//! before working ones.
 
 use std::cmp::Reverse;
 
@@ -34,7 +35,7 @@ pub(super) struct Scaled {
     pub(super) retire: Vec<(String, Reason)>,
 }
 
-/// Stores the latest load of the machines that stay, and discards the samples of all others.
+/// Stores the latest load of the machines that stay in service, and discards the samples of all other machines.
 pub(super) fn record_samples(input: &Input<'_>, state: &GroupState, observed: &mut Observed) {
     let mut samples = std::mem::take(&mut observed.samples);
     let snapshot = Snapshot::new(state, observed, input.timeouts, input.now);
@@ -80,7 +81,8 @@ pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(Str
         memory = keep_existing(input, memory, to_i32(staying.iter().filter(exists).count()));
     }
 
-    // The decision waits while the count differs from the desired one, so it must not see the additional machine.
+    // Load-based scaling pauses while the count differs from the desired count. The extra machine that a replacement
+    // adds is therefore left out of the count on which the decision is based.
     let to_replace = staying.iter().filter(|machine| replace::is_due(input, machine)).count();
     let regular = count - i32::from(to_replace > 0 && Some(count) > memory.desired);
     let model = input.model;
@@ -130,8 +132,8 @@ pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(Str
     }
 }
 
-/// Raises the desired count to the number of `existing` machines. The current scheduled period starts first, because its
-/// start would reset the count.
+/// Returns `memory` with the desired count raised to the number of `existing` machines. The start of the current
+/// scheduled period is applied first, because it would otherwise overwrite the raised count in the next step.
 fn keep_existing(input: &Input<'_>, memory: ScalingState, existing: i32) -> ScalingState {
     let model = GroupModel { word: None, ..input.model.clone() };
     let scheduled = decide_with_guard(&ScalingInput {
@@ -168,7 +170,8 @@ fn surplus<'a>(
         !machine.record.is_protected(input.now) && !is_needed && !is_probe
     };
 
-    // After silence or a single failure, a machine is neither relied on nor selected.
+    // A machine that is silent, or whose latest report is the first to show a failure, is in an uncertain state. It
+    // neither counts towards the desired number nor is selected for removal.
     let is_known = |machine: &&Machine<'_>| {
         let has_failed_once = machine.sidecar.is_some_and(|one| one.failing_since == Some(one.last_seen));
         machine.phase() != Phase::Silent && !has_failed_once
@@ -179,7 +182,8 @@ fn surplus<'a>(
     present.retain(|machine| Some(machine.id) != additional);
 
     present.sort_by_key(|machine| {
-        // An outdated bridge may be in the very shard that a current one has failed to join.
+        // An up-to-date bridge that has failed to join a shard is removed before the outdated bridges, because one of
+        // those may be serving that shard.
         let is_outdated = machine.record.is_outdated(input.image);
         let is_suspect = !is_outdated && machine.lacks_shards(input.allows_unused_shards);
         let is_unhealthy = machine.sidecar.is_some_and(|sidecar| sidecar.failing_since.is_some());
@@ -195,14 +199,16 @@ fn surplus<'a>(
     let spare_working = working.len().saturating_sub(desired);
     let others = others.into_iter().filter(is_removable).take(spare_others);
 
-    // A sidecar that matches no listed machine may run on one, so it makes none of them surplus.
+    // A sidecar that matches no machine in the provider's list may in fact run on a listed machine, which is then
+    // counted twice. So a listed machine is surplus only if the working listed machines alone exceed the desired count.
     let mut spare_listed = desired..working.iter().filter(|one| one.follows_list(input.provider)).count();
     let is_spare = |machine: &&Machine<'_>| !machine.follows_list(input.provider) || spare_listed.next().is_some();
     others.chain(working.into_iter().filter(is_removable).filter(is_spare).take(spare_working)).collect()
 }
 
-/// Returns the failed machines to shut down. Each stays until its replacement works or needs its place, because a
-/// mistake in the sidecars' settings makes all working instances appear to have failed.
+/// Returns the failed machines to shut down. A failed machine is kept until its replacement works, or until the group's
+/// maximum leaves no room to launch one. It may still be serving calls, because a mistake in the sidecars' settings
+/// makes all working instances appear to have failed.
 fn replaced<'a>(
     snapshot: &Snapshot<'_>,
     mut failed: Vec<&'a Machine<'a>>,

@@ -1,7 +1,8 @@
 //! Combines the messages of a machine's sidecars.
 //!
 //! Several sidecars can run on one machine, and any sidecar can send a message for any machine. So no single message
-//! replaces the others: a report of use, for example, holds until every sidecar has had time to repeat it.
+//! replaces the others. For example, after a report of participants the machine counts as in use until every sidecar
+//! has had time to report again.
 
 use std::time::Duration;
 
@@ -30,10 +31,11 @@ struct Sender {
     first_seen: Timestamp,
     last_seen: Timestamp,
     stopping: bool,
-    /// Whether it has confirmed its shutdown.
+    /// Whether this sidecar has confirmed its shutdown.
     confirmed: bool,
-    /// The latest statistics that it could read, and whether its latest report had them.
+    /// The latest statistics that this sidecar could read from its instance.
     statistics: Option<Report>,
+    /// Whether this sidecar's latest report contained statistics.
     is_readable: bool,
     membership: Option<Membership>,
     /// Number of consecutive reports that have lacked statistics or shown an unhealthy instance.
@@ -69,13 +71,15 @@ pub struct Sidecar {
     pub(super) failing_since: Option<Timestamp>,
     /// Start of the period in which a bridge has not been in all of its shards.
     pub(super) incomplete_since: Option<Timestamp>,
-    /// Start of the period in which it has [lagged behind](Membership::lags_behind) another bridge.
+    /// Start of the period in which the bridge has [lagged behind](Membership::lags_behind) another bridge in joining
+    /// its shards.
     pub(super) lagging_since: Option<Timestamp>,
     /// Start of the period in which the instance has [worked](Self::works).
     pub(super) working_since: Option<Timestamp>,
     /// The sidecars that report, oldest first.
     senders: Vec<Sender>,
-    /// The sidecars that fell silent during a recording. They are awaited for as long as a shutdown may take.
+    /// The sidecars that fell silent during a recording. Their shutdown confirmations are awaited until the drain
+    /// timeout has passed.
     silent: Vec<Sender>,
     /// Index of the sender of the latest message.
     latest: usize,
@@ -88,7 +92,8 @@ impl Sidecar {
 
     pub(super) fn record_poll(&mut self, identity: &Identity, timeouts: &Timeouts, now: Timestamp) {
         if !self.is_reporting(timeouts, now) {
-            // After an interruption, the other sidecars need time to report again.
+            // No sidecar of this machine has reported for a while. Restart the timeouts, so that the other sidecars
+            // have time to report again.
             self.used = if self.was_in_use(timeouts) { Some(now) } else { self.used };
             self.senders.iter_mut().for_each(|sender| sender.last_seen = now);
             self.stopping_since = None;
@@ -149,19 +154,20 @@ impl Sidecar {
         self.incomplete_since = (!is_complete).then(|| self.incomplete_since.unwrap_or(now));
     }
 
-    /// Returns the membership of the machine's bridge that has joined the fewest shards. It outlasts one report without
-    /// statistics.
+    /// Returns the shard membership of the bridge that has joined the fewest shards, among the bridges on this machine.
+    /// A bridge's last known membership is still used after one report without statistics, but not after two.
     pub(super) fn membership(&self) -> Option<Membership> {
         let known = self.senders.iter().filter(|sender| sender.is_readable || sender.failures <= 1);
         known.filter_map(|sender| sender.membership).min()
     }
 
-    /// Returns whether the bridge has joined a shard and lags behind no other bridge. Other instances always pass.
+    /// Returns whether the bridge has joined a shard and lags behind no other bridge. Always true for an instance that
+    /// is not a bridge.
     pub(super) fn serves_shards(&self) -> bool {
         self.lagging_since.is_none() && self.membership().is_none_or(|shards| shards.joined > 0)
     }
 
-    /// Returns whether the latest reports show neither a failure nor a missing login.
+    /// Returns whether the latest reports show no failure and, for a bridge, that it serves its shards.
     pub(super) fn works(&self) -> bool {
         self.failing_since.is_none() && self.serves_shards()
     }
@@ -171,9 +177,10 @@ impl Sidecar {
         self.has_lasted(self.working_since, timeouts.report())
     }
 
-    /// Records a confirmation, and returns whether all sidecars of the machine have sent one.
+    /// Records a shutdown confirmation, and returns whether all sidecars of the machine have sent one.
     pub(super) fn record_confirmation(&mut self, identity: &Identity, timeouts: &Timeouts, now: Timestamp) -> bool {
-        // An operator's confirmation, for a machine that was deleted by hand, names no particular sidecar.
+        // An operator can confirm the shutdown of a machine that was deleted by hand. That confirmation matches no
+        // sidecar's identity, and counts for all of the machine's sidecars.
         let is_general = !self.is_reporting(timeouts, now) && self.senders.iter().all(|one| one.identity != *identity);
 
         self.senders.iter_mut().for_each(|sender| sender.confirmed |= is_general || sender.identity == *identity);
@@ -201,7 +208,8 @@ impl Sidecar {
         self.senders.first().is_some_and(|sender| sender.identity == *identity)
     }
 
-    /// Returns the time at which the latest sidecar with another address began to use this machine's ID.
+    /// If sidecars with different addresses use this machine's ID, returns the time of the first message from the
+    /// newest sidecar whose address differs from the oldest sidecar's.
     pub(super) fn shared_since(&self) -> Option<Timestamp> {
         let mut known = self.senders.iter().filter(|sender| sender.identity.address.is_some());
         let address = &known.next()?.identity.address;
@@ -212,12 +220,13 @@ impl Sidecar {
         elapsed(self.last_seen, now) <= timeouts.report()
     }
 
-    /// Returns whether a report of use still held at the time of the latest message.
+    /// Returns whether the machine counted as in use at the time of its latest message, because a report shortly before
+    /// had shown participants, calls or a recording.
     pub(super) fn was_in_use(&self, timeouts: &Timeouts) -> bool {
         self.used.is_some_and(|used| elapsed(used, self.last_seen) <= timeouts.report())
     }
 
-    /// Returns whether the reports have shown a state for `duration`, given the start of that state.
+    /// Returns whether a state that began at `since` had lasted for `duration` at the time of the latest message.
     pub(super) fn has_lasted(&self, since: Option<Timestamp>, duration: Duration) -> bool {
         since.is_some_and(|since| elapsed(since, self.last_seen) >= duration)
     }
@@ -243,7 +252,7 @@ impl Sidecar {
     }
 }
 
-/// Returns the report that stands for a machine with several instances.
+/// Returns the report of the busiest instance, which represents a machine that runs several instances.
 fn busiest<'a>(reports: impl Iterator<Item = &'a Report>) -> Option<Report> {
     reports
         .max_by_key(|one| (one.busy == Some(Busy::Busy), one.busy == Some(Busy::Expired), users(one), one.at))

@@ -20,7 +20,8 @@ pub struct GroupState {
     /// file or a backup says nothing about the current load.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_existing: bool,
-    /// The maximum that the existing machines exceeded when they were found. It shuts down no machine that is in use.
+    /// The group's maximum, if more machines than that already existed when this process found them. Until the maximum
+    /// is changed, a scale-down keeps the machines that are in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) outdated_max: Option<i32>,
     /// Machines by ID.
@@ -29,7 +30,8 @@ pub struct GroupState {
     pub launches: BTreeMap<String, PendingLaunch>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_starts: Option<FailedStarts>,
-    /// IDs of the machines that were most recently given up. If one reports again, it is not the result of a launch.
+    /// IDs of the machines whose records were most recently removed without proof that the machines are gone. If one of
+    /// them reports again, it is not mistaken for the result of a pending launch.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) recently_lost: Vec<String>,
 }
@@ -54,11 +56,12 @@ struct StoredScalingState {
 pub enum Origin {
     /// This installation launched it.
     Launched,
-    /// The provider's list showed it. It may have been in use before that.
+    /// The machine was found in the provider's list. It may already have been in use at that time.
     Listed,
     /// Only its sidecar's reports show that it exists.
     Reported,
-    /// A launch had an unknown result, and there is no list to check it. The machine's name serves as its ID.
+    /// A launch had an unknown result, and the provider has no list of machines, so the machine is assumed to exist.
+    /// Its name serves as its ID.
     Assumed,
 }
 
@@ -91,7 +94,7 @@ pub struct Record {
     pub(super) replace: bool,
     /// Whether the machine's sidecar has ever reported.
     pub reported: bool,
-    /// Set while the machine's absence from the provider's list proves nothing.
+    /// Set while the machine may exist even if the provider's list does not show it. The value gives the reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) unlisted: Option<Unlisted>,
     /// Approximate time of the latest message that may have come from this machine, under another ID.
@@ -142,7 +145,8 @@ impl Record {
         self.requested.unwrap_or(self.created) <= time
     }
 
-    /// Returns whether a machine that is launched now, with the instance configuration `image`, may differ.
+    /// Returns whether the machine is marked for replacement, or was launched with an instance configuration other than
+    /// the current one, `image`.
     pub fn is_outdated(&self, image: &str) -> bool {
         self.replace || self.configuration.as_ref().is_some_and(|own| own != image)
     }
@@ -152,19 +156,20 @@ impl Record {
         self.protected_until.is_some_and(|until| until > now)
     }
 
-    /// Returns whether the machine did not report within the startup timeout, nor since.
+    /// Returns whether the machine missed the startup timeout and has still not reported.
     pub(super) fn failed_to_start(&self) -> bool {
         self.is_starting() && self.shutdown.is_some_and(|shutdown| shutdown.reason == Reason::NeverReported)
     }
 }
 
-/// The decision to shut a machine down. It is final once a sidecar can have received the command.
+/// The decision to shut a machine down. It cannot be cancelled once a sidecar may have received the shutdown command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Shutdown {
     pub reason: Reason,
     pub requested: Timestamp,
-    /// Time at which the sidecar first reported the shutdown as begun or complete. The deadline counts from here.
+    /// Time at which the sidecar first reported the shutdown as begun or complete. The deadline for deleting the
+    /// machine counts from this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<Timestamp>,
     /// Used only by earlier releases, and kept for a downgrade.
@@ -248,7 +253,7 @@ pub struct FailedStarts {
     pub count: u32,
     /// Time at which the latest failure was detected.
     pub last: Timestamp,
-    /// The instance configuration that was in use.
+    /// The instance configuration with which the failed machines were launched.
     pub image: String,
 }
 
@@ -299,16 +304,17 @@ impl GroupState {
         self.machines.get_mut(id).map(|record| record.confirmed.get_or_insert(now)).is_some()
     }
 
-    /// Counts a machine's confirmation as the acknowledgement of its shutdown. The reports that made the confirmation
-    /// plausible are not stored, and a deleted machine cannot repeat them to a successor of this process.
+    /// Stores the time of a machine's shutdown confirmation as the time at which it acknowledged the shutdown command.
+    /// This keeps the confirmation valid after a restart of this process: the reports that made it plausible are held
+    /// only in memory, and a deleted machine cannot send them again.
     pub(super) fn accept_confirmation(&mut self, id: &str) {
         if let Some(Record { shutdown: Some(shutdown), confirmed, .. }) = self.machines.get_mut(id) {
             shutdown.acknowledged = shutdown.acknowledged.or(*confirmed);
         }
     }
 
-    /// Ends the backoff after failed starts, removes the records of launches whose result was never known, and trusts
-    /// the provider's list again.
+    /// Ends the backoff after failed starts, and removes the records of launches whose result was never known. Also
+    /// clears `unlisted` on all machines, so that absence from the provider's list again shows that a machine is gone.
     pub fn clear_failed_starts(&mut self) {
         self.failed_starts = None;
         self.machines.retain(|_, record| record.origin != Origin::Assumed || record.reported);
@@ -349,8 +355,8 @@ impl GroupState {
         }
     }
 
-    /// Counts a failed start. Above the threshold, only launches that followed the previous failure count, so that one
-    /// large batch does not cause the longest backoff.
+    /// Counts a failed start. Once the count has reached `MAX_FAILED_STARTS`, only machines that were launched after
+    /// the previous failure increase it, so that one large batch of failures does not cause the longest backoff.
     pub(super) fn count_failed_start(&mut self, launched: Timestamp, image: &str, now: Timestamp) {
         let failed =
             self.failed_starts.get_or_insert_with(|| FailedStarts { count: 0, last: now, image: image.to_owned() });

@@ -53,12 +53,12 @@ pub struct Machine<'a> {
     pub record: &'a Record,
     pub listed: Option<&'a Listed>,
     pub sidecar: Option<&'a Sidecar>,
-    /// Whether the sidecar has reported within half of the silence timeout. If all sidecars fall silent at once, they
-    /// therefore all count as silent before the first one reaches the timeout.
+    /// Whether the sidecar has reported within half of the silence timeout. The margin reveals an outage: if all
+    /// sidecars fall silent at once, none of them counts as reporting when the first one reaches the full timeout.
     pub reporting: bool,
-    /// Time since the latest report, as far as this process has been listening.
+    /// Time since the latest report, or since this process began to receive reports if that is later.
     pub(super) silence: Duration,
-    /// Time since the machine became known, as far as this process has been listening.
+    /// Time since the machine became known, or since this process began to receive reports if that is later.
     pub(super) age: Duration,
     /// Whether a recent report has shown participants, calls or a recording.
     pub(super) in_use: bool,
@@ -71,7 +71,7 @@ impl<'a> Machine<'a> {
         self.sidecar.filter(|_| self.reporting)?.report.as_ref()
     }
 
-    /// Returns the shards that a reporting bridge has joined.
+    /// Returns how many shards the bridge has joined and is configured for, if its sidecar is reporting.
     pub fn membership(&self) -> Option<Membership> {
         self.sidecar.filter(|_| self.reporting)?.membership()
     }
@@ -82,7 +82,7 @@ impl<'a> Machine<'a> {
         self.membership().is_some_and(|shards| !shards.is_complete()) && !is_excused
     }
 
-    /// Like [`Self::lacks_shards`], but allows time to log in.
+    /// Like [`Self::lacks_shards`], but true only after half of the silence timeout, so the bridge has time to log in.
     pub(super) fn has_long_lacked_shards(&self, allows_unused: bool) -> bool {
         let has_lasted = self.sidecar.is_some_and(|one| one.has_lasted(one.incomplete_since, self.timeouts.report()));
         has_lasted && self.lacks_shards(allows_unused)
@@ -103,7 +103,8 @@ impl<'a> Machine<'a> {
     }
 
     /// Returns whether the sidecar must receive the shutdown command. A recorder receives it only while it is idle or
-    /// has been down for long, because the images' scripts end a recording after a single failed status request.
+    /// has been down for the silence timeout. A busy recorder must not get it, because the shutdown scripts in the
+    /// images end a recording after a single failed status request.
     pub fn gets_shutdown_command(&self, is_recorder: bool) -> bool {
         let own = self.sidecar.filter(|_| self.reporting).and_then(Sidecar::own_report);
         let is_idle = own.is_some_and(Report::is_idle) || (self.is_down() && !self.last_showed_use());
@@ -127,7 +128,8 @@ impl<'a> Machine<'a> {
         self.reporting && self.sidecar.is_some_and(Sidecar::works)
     }
 
-    /// Returns whether the sidecar has reported for the silence timeout that its instance does not work.
+    /// Returns whether the sidecar's reports have shown, for at least the silence timeout, that its instance does not
+    /// work.
     fn is_down(&self) -> bool {
         let Some(sidecar) = self.sidecar.filter(|_| self.reporting) else { return false };
         let faults = [sidecar.failing_since, sidecar.lagging_since];
@@ -146,7 +148,8 @@ impl<'a> Machine<'a> {
         self.sidecar.and_then(|sidecar| users(sidecar.last_statistics.as_ref()?)) > Some(0)
     }
 
-    /// Returns whether the machine's shutdown was confirmed, and the other messages agree with that.
+    /// Returns whether the machine's shutdown was confirmed and nothing contradicts that: the machine is shutting down
+    /// or silent, it is not in use, and none of its sidecars has yet to confirm.
     pub(super) fn is_confirmed(&self) -> bool {
         let is_expected =
             self.record.shutdown.is_some() || self.reports_shutdown() || self.silence > self.timeouts.report();
@@ -156,7 +159,8 @@ impl<'a> Machine<'a> {
             && !self.sidecar.is_some_and(Sidecar::awaits_confirmations)
     }
 
-    /// Returns whether the machine is powered off. Reports take precedence, because lists can lag.
+    /// Returns whether the provider's list shows the machine as powered off. A machine whose sidecar is reporting never
+    /// counts as off, because the list can be out of date.
     pub(super) fn is_off(&self) -> bool {
         self.has_power(Power::Stopped) && !self.reporting
     }
@@ -173,7 +177,8 @@ impl<'a> Machine<'a> {
             || (self.record.shutdown.is_some() && self.is_off())
     }
 
-    /// Returns whether the machine's shutdown was confirmed, and can have happened since its last known state.
+    /// Returns whether the machine's shutdown was confirmed, and the confirmation is plausible given the machine's last
+    /// known state.
     pub(super) fn has_confirmed_end(&self) -> bool {
         // If the last known state is "in use", only a machine that received the command can have shut down since.
         let is_plausible = match self.sidecar {
@@ -186,8 +191,9 @@ impl<'a> Machine<'a> {
         self.is_confirmed() && is_plausible
     }
 
-    /// Returns whether the response to a report has carried the shutdown command. An idle machine often ends
-    /// before the next request, which would acknowledge the command.
+    /// Returns whether the sidecar has received the shutdown command: it has acknowledged the command, or the response
+    /// to one of its reports carried it. The latter is enough, because an idle machine often shuts down before it sends
+    /// the next report, which would be the acknowledgement.
     pub(super) fn received_command(&self) -> bool {
         let last = self.sidecar.and_then(|sidecar| sidecar.report.as_ref()).filter(|one| one.busy != Some(Busy::Busy));
         self.record.shutdown.is_some_and(|shutdown| {
@@ -196,7 +202,8 @@ impl<'a> Machine<'a> {
         })
     }
 
-    /// Returns whether the machine has been in service and may still be, because no shutdown command reaches it.
+    /// Returns whether the machine may still be in service but cannot be told to shut down, because its sidecar fell
+    /// silent before it received the shutdown command.
     pub(super) fn is_unreachable(&self) -> bool {
         !self.reporting && !self.record.is_starting() && !self.has_ended() && !self.received_command()
     }
@@ -210,7 +217,8 @@ impl<'a> Machine<'a> {
     pub(super) fn is_deletable(&self, provider: Provider) -> bool {
         let ours = match self.listed {
             Some(listed) => listed.ours,
-            // The launch call returned the ID. But tags that a list once showed may have been removed on purpose.
+            // A machine that is not in the list is ours if our launch call returned its ID and no list has ever shown
+            // it. If a list did show it once, an operator may have removed its tags on purpose.
             None => {
                 self.record.origin == Origin::Launched
                     && (!provider.list || self.record.unlisted == Some(Unlisted::Never))
@@ -257,12 +265,14 @@ impl<'a> Snapshot<'a> {
         self.machines.binary_search_by_key(&id, |machine| machine.id).ok().map(|index| &self.machines[index])
     }
 
-    /// Returns the time at which a machine that is shutting down is deleted without evidence that it is unused.
+    /// Returns the deadline of a machine that is shutting down. After it, the machine is deleted even if nothing shows
+    /// that it is unused.
     pub fn deadline(&self, machine: &Machine<'_>, is_recorder: bool) -> Option<Timestamp> {
         let shutdown = machine.record.shutdown?;
         let starts = [
             Some(self.observed.since),
-            // A sidecar cannot have received the command during an outage.
+            // A sidecar cannot receive the shutdown command during an outage. Without an acknowledgement, the drain
+            // timeout therefore starts no earlier than the end of the last outage.
             shutdown.acknowledged.or(Some(shutdown.requested.max(self.observed.healthy_since))),
             machine.sidecar.filter(|_| is_recorder).and_then(|sidecar| sidecar.used),
             machine.record.possibly_reported.and_then(|at| at.checked_add(self.timeouts.silence).ok()),
@@ -293,24 +303,28 @@ impl<'a> Snapshot<'a> {
         })
     }
 
-    /// Returns the machines that the provider's list should show by now, and that may still exist.
+    /// Returns the machines that may still exist, but are missing from the provider's list although it should show them
+    /// by now.
     pub(super) fn unlisted(&self, provider: Provider) -> impl Iterator<Item = &Machine<'a>> {
         let is_overdue = |one: &&Machine<'_>| one.record.unlisted.is_some() && self.is_absent(one);
 
-        // An earlier process may have deleted the machine without storing the result. The next call settles that.
+        // Leave out machines that are due for deletion. An earlier process may have deleted one without storing the
+        // result, and the next delete call will show whether it did.
         let is_being_deleted = move |one: &Machine<'_>| {
             one.has_ended() && one.is_deletable(provider) && !self.observed.deletion_is_failing(one.id)
         };
         self.machines.iter().filter(is_overdue).filter(move |one| !is_being_deleted(one))
     }
 
-    /// Returns whether the latest two lists lack a machine, although they had time to show it.
+    /// Returns whether the machine is missing from the provider's latest two lists, both of which were requested at
+    /// least the launch timeout after the machine became known.
     pub(super) fn is_absent(&self, machine: &Machine<'_>) -> bool {
         self.observed
             .lists_lack(machine.record.created, self.timeouts.launch, |list| list.machines.contains_key(machine.id))
     }
 
-    /// Returns whether a machine has confirmed the shutdown that it was asked for, and has since left the list.
+    /// Returns whether a machine has confirmed a requested shutdown, and has since disappeared from the provider's
+    /// list.
     pub(super) fn has_deleted_itself(&self, machine: &Machine<'_>) -> bool {
         let confirmed =
             machine.record.confirmed.filter(|_| machine.record.unlisted.is_none() && machine.received_command());
@@ -321,7 +335,8 @@ impl<'a> Snapshot<'a> {
         })
     }
 
-    /// Returns whether the list is empty although machines exist, as it is if it covers the wrong region or tag.
+    /// Returns whether the provider's list is empty although machines exist. That happens if the list is requested for
+    /// the wrong region or tag.
     pub(super) fn has_wrong_list(&self) -> bool {
         let exists = |one: &Machine<'_>| {
             let is_expected = one.record.origin != Origin::Reported && one.record.deleted.is_none();
@@ -330,8 +345,9 @@ impl<'a> Snapshot<'a> {
         self.observed.list().is_some_and(|list| list.machines.is_empty()) && self.machines.iter().any(exists)
     }
 
-    /// Returns whether fewer than half of the machines that should be in service are reporting. The cause is then
-    /// probably a key, a firewall or this process, unless a machine that was launched since can report.
+    /// Returns whether there is an outage: fewer than half of the machines that should be in service are reporting. The
+    /// cause is then probably not the machines, but a wrong key, a firewall or this process. It is not an outage if a
+    /// machine that was launched after the others fell silent is reporting.
     pub(super) fn is_outage(&self) -> bool {
         let in_service = |one: &&Machine<'_>| !one.record.is_starting() && !one.is_leaving() && !one.is_off();
         let (reporting, silent): (Vec<&Machine<'_>>, Vec<_>) =
@@ -339,20 +355,22 @@ impl<'a> Snapshot<'a> {
         let Some(silence) = silent.iter().map(|machine| machine.silence).min() else { return false };
 
         let is_newer = |one: &&Machine<'_>| one.record.requested.is_some_and(|at| elapsed(at, self.now) < silence);
-        // A full group cannot launch a machine to test whether sidecars can report. It waits indefinitely only if
-        // several machines are silent and none reports.
+        // A group at its maximum cannot launch a machine to test whether sidecars can report. So that it does not wait
+        // forever, the outage ends after the drain timeout if some machine reports, or if only one is silent and none
+        // is starting.
         let is_alone = silent.len() == 1 && self.machines.iter().all(|one| one.phase() != Phase::Starting);
         let has_waited = (is_alone || !reporting.is_empty()) && silence >= self.timeouts.drain;
         reporting.len() < silent.len() && !reporting.iter().any(is_newer) && !has_waited
     }
 
-    /// Returns whether the silence of a sidecar indicates a fault of its machine: there has been neither an outage nor
-    /// a restart for the silence timeout.
+    /// Returns whether the silence of a sidecar indicates a fault of its machine. That is the case once the silence
+    /// timeout has passed since the last outage and since this process started.
     pub(super) fn trusts_silence(&self) -> bool {
         elapsed(self.observed.healthy_since, self.now) >= self.timeouts.silence
     }
 
-    /// Returns whether the inventory is current enough for launches and deletions.
+    /// Returns whether the provider's list of machines is recent enough to base launches and deletions on. Always true
+    /// for a provider without a list.
     pub(super) fn has_current_list(&self, provider: Provider) -> bool {
         let is_recent =
             self.observed.list().is_some_and(|list| elapsed(list.requested, self.now) <= self.timeouts.list);
