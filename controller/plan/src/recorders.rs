@@ -4,10 +4,10 @@
 //! stored on its pod: a label holds its last known busy status, and an annotation holds its latest report. Any replica
 //! can thus mark a recorder as busy, and a new leader can resume where the previous one stopped.
 //!
-//! A recorder stays busy until its recording has been uploaded or collected. While it waits for that, because no bucket
-//! is configured or the bucket does not respond, it counts neither as busy nor towards the maximum, so that other
-//! recordings can start. A pod stores its partial recording after a crash. If Jibri restarts instead, the pod is kept
-//! for a day.
+//! A recorder stays busy until its recording has been uploaded to a bucket or collected (copied from the pod by an
+//! operator). The recording may have to wait, because no bucket is configured or the bucket does not respond. A
+//! waiting recorder counts neither as busy nor towards the maximum, so that other recordings can start. If Jibri
+//! crashes, a script in the pod stores the partial recording. If Jibri restarts instead, the pod is kept for a day.
 //!
 //! Two rules take precedence over all others. A busy recorder is not deleted until it reports that it has finished, its
 //! process has exited, or its node is gone. An unresponsive recorder is neither idle nor busy: it does not count as a
@@ -40,7 +40,8 @@ use super::{
 /// Time without a report after which a recorder is unresponsive. Recorders are polled every 10 s, and externally
 /// managed ones report every minute.
 pub const REPORT_TIMEOUT: Duration = Duration::from_secs(180);
-/// Time after which a pod that never became ready is stuck. Pulling the image and starting Chrome take less.
+/// Time after which a pod that never became ready counts as stuck. Pulling the image and starting Chrome take less
+/// time than this.
 pub const STARTUP_TIMEOUT: Duration = Duration::from_secs(600);
 /// Time that an unhealthy recorder gets to recover.
 pub const UNHEALTHY_TIMEOUT: Duration = Duration::from_secs(300);
@@ -50,8 +51,8 @@ pub const SESSION_START_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time for which the pod of a recorder that crashed while recording is kept. The finalize script waits equally long
 /// for a recording to be collected.
 pub const CRASH_RETENTION: Duration = Duration::from_secs(24 * 3600);
-/// Deletion grace period, in seconds, for a recorder that has no recording to finish. The recorder's container may
-/// hang, and the pod's own grace period is long enough for a whole recording.
+/// Deletion grace period, in seconds, for a recorder that has no recording to finish. The pod's own grace period is
+/// long enough for a whole recording, so a container that hangs would otherwise keep the pod for that long.
 pub const SHORT_GRACE_SECS: u32 = 60;
 
 /// A recorder's pod as read from the API server, with its latest reports.
@@ -93,7 +94,7 @@ pub struct Recorder {
     pub reports_outcome: bool,
     /// Outcome of the session, once the pod has reported it.
     pub outcome: Option<outcome::Outcome>,
-    /// Time at which the recorder first reported that it had expired.
+    /// Time at which the recorder first reported the status `Expired`, which means that it has finished its recording.
     pub expired_since: Option<Timestamp>,
     /// End of the recorder's scale-down protection.
     pub protected_until: Option<Timestamp>,
@@ -183,9 +184,9 @@ impl DeleteReason {
         matches!(self, Self::Surplus | Self::Outdated)
     }
 
-    /// Returns the deletion grace period in seconds. `None` keeps the pod's own grace period, because a recording may
-    /// be starting right now, or may have been requested over HTTP. The recorder reports no session for a recording
-    /// requested over HTTP.
+    /// Returns the deletion grace period in seconds. `None` keeps the pod's own long grace period, for recorders that
+    /// may be recording after all: a recording may be starting right now, or may have been requested over HTTP, in
+    /// which case the recorder reports no session.
     #[must_use]
     pub fn grace(self) -> Option<u32> {
         match self {

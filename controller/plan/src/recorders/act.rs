@@ -40,7 +40,7 @@ pub fn plan(
     for (recorder, state) in all() {
         if let RecorderState::Over(why) = state {
             actions.extend(deletion_event(recorder, why).map(Action::Note));
-            // Delete a terminating pod again only if its grace period is long.
+            // A pod that is already terminating is deleted again only to shorten its grace period.
             if !recorder.deleting || recorder.lingers || why == DeleteReason::NodeGone {
                 actions.push(delete(recorder, why));
             }

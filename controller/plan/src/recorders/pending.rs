@@ -1,12 +1,14 @@
-//! Tracks the recorders whose outcome is pending, which reveals a pod that disappears with its recording.
+//! Tracks the recorders that have not yet reported the outcome of their recording, to detect a pod that disappears
+//! before its recording is stored.
 
 use std::collections::BTreeMap;
 
 use super::{Recorder, RecorderState};
 use crate::{Note, report::Busy};
 
-/// Returns the names of the recorders whose outcome is pending, by UID, and the events for pods that the controller did
-/// not delete. `before` is the previous result. A pod that the controller deletes is reported with that deletion.
+/// Returns the recorders whose outcome is still pending, as a map from pod UID to name, and the events to publish.
+/// `before` is the map from the previous call. The events cover only pods that the controller did not delete, because
+/// the controller publishes an event for its own deletions when it makes them.
 #[must_use]
 pub fn track(
     before: &BTreeMap<String, String>,

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::elapsed;
 
-/// Time that an expired recorder has to report its outcome.
+/// Time within which a recorder must report the outcome of its recording, after it has reported the status `Expired`.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// State of a recorder.
@@ -66,8 +66,9 @@ impl Tally {
         self.starting + self.spare + self.busy + self.unknown
     }
 
-    /// Returns the number of recorders that count towards the desired number but are unavailable. If no recorder
-    /// responds, ready pods count as spares, so that a controller with a network fault does not keep creating pods.
+    /// Returns the number of recorders that count towards the desired number but are unavailable: the busy and the
+    /// unresponsive ones. If no recorder responds at all, the unresponsive ones are left out, so that a controller with
+    /// a network fault does not keep creating pods.
     #[must_use]
     pub fn taken(self) -> i32 {
         if self.deaf { self.busy } else { self.busy + self.unknown }
