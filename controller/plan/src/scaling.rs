@@ -128,7 +128,8 @@ pub struct ScalingState {
 /// One measurement of one instance.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sample {
-    /// UID of the instance's pod. Pod names are unsuitable, because they are reused.
+    /// ID of the instance: the UID of its pod, or the ID of its machine. Pod names are unsuitable, because they are
+    /// reused.
     pub instance: String,
     /// Time of the measurement.
     pub at: Timestamp,

@@ -57,7 +57,8 @@ struct DecisionBuilder<'a> {
     /// The desired count before this decision.
     before: i32,
     desired: i32,
-    /// Current count of a running ramp. The effective maximum is at least this value until the ramp ends.
+    /// The count that a running ramp (gradual scale-down) has reached. Until the ramp ends, the effective maximum is at
+    /// least this value.
     ramp_count: Option<i32>,
     state: ScalingState,
     moved: Option<ScaleCause>,
@@ -179,7 +180,8 @@ impl<'a> DecisionBuilder<'a> {
         }
 
         if self.state.edge.is_none() && self.scheduled_count().is_none() {
-            // The count from before the period has been restored, or is no longer needed.
+            // `base` is the desired count from before the scheduled period. It has been restored by now, or is no
+            // longer needed.
             self.state.base = None;
         }
     }

@@ -29,8 +29,8 @@ pub enum Verdict {
     Nobody,
 }
 
-/// Applies the rule. `values` holds the value of each period, newest first, for at least as many periods as `options`
-/// require.
+/// Applies jitsi-autoscaler's load-based scaling rule. `values` holds the metric's value for each period, newest first,
+/// for at least as many periods as `options` require.
 #[must_use]
 pub fn verdict(
     options: &Options,

@@ -106,8 +106,8 @@ pub fn retention(model: &GroupModel) -> Duration {
         .unwrap_or_default()
 }
 
-/// Drops the sample whose neighbours are closest together. The remaining samples still cover the whole time span
-/// evenly, and the means are computed from fewer of them.
+/// Reduces an instance's samples by one, by dropping the sample whose neighbours are closest together in time. Unlike
+/// dropping the oldest sample, this keeps the whole time span evenly covered.
 fn thin(ring: &mut VecDeque<(Timestamp, f64)>) {
     let gap = |index: &usize| ring[index + 1].0.duration_since(ring[index - 1].0);
     if let Some(index) = (1..ring.len().saturating_sub(1)).min_by_key(gap) {

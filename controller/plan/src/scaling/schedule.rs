@@ -97,9 +97,8 @@ fn to_timestamp(zone: &TimeZone, local: jiff::civil::DateTime, occurrence: Occur
     }
 }
 
-/// Returns the effective options during a period. Conflicting bounds are adjusted as in jitsi-autoscaler: the period's
-/// desired count takes precedence over both bounds, and a bound that the period sets takes precedence over the group's
-/// own.
+/// Returns the effective options during a period. Conflicting bounds are adjusted as in jitsi-autoscaler: the maximum
+/// is raised to the period's desired count, and a bound that the period sets takes precedence over the group's own.
 #[must_use]
 pub fn overlay(base: &Options, period: &OptionsSpec) -> Options {
     let count =
