@@ -9,9 +9,9 @@ use jiff::Timestamp;
 use super::{drain::Progress, elapsed};
 
 /// Time for which a shard with participants may be unable to host conferences before it is marked down. Once the shard
-/// is marked down, the proxies close its tunnels and every page reloads, which a quick container restart should not
-/// cause. Clients also give up on a failed shard by themselves, but unless it is marked down they are routed back to it
-/// indefinitely.
+/// is marked down, the proxies close its tunnels and every participant's page reloads. A quick container restart should
+/// not cause that. But the shard must be marked down eventually, because clients that give up on it by themselves are
+/// otherwise routed back to it indefinitely.
 pub const OCCUPIED_OUTAGE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Time for which a shard without conferences may lack a component before it is marked down. This covers a container
 /// restart or the replacement of the shard's only bridge.
@@ -21,7 +21,8 @@ pub const IDLE_OUTAGE_TIMEOUT: Duration = Duration::from_secs(30);
 const BRIDGE_AVOIDED_TIMEOUT: Duration = Duration::from_secs(90);
 /// Interval at which a degraded shard checks that another shard still accepts new rooms.
 const FALLBACK_CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// Time for which a killed bridge stays in Jicofo's list. Prosody waits 15 s for it to reconnect.
+/// Time for which Jicofo still counts a bridge that was killed. It includes the 15 s that Prosody waits for the bridge
+/// to reconnect.
 pub const DEAD_BRIDGE_TTL: Duration = Duration::from_secs(20);
 
 /// Availability of a shard's components.
@@ -50,14 +51,16 @@ impl ComponentHealth {
         self.web && self.prosody && self.jicofo
     }
 
-    /// Returns whether conferences fail in a way that HTTP requests to the shard do not reveal.
+    /// Returns whether conferences fail in a way that HTTP requests to the shard do not reveal: Jicofo is unavailable,
+    /// or Prosody is available but no bridge is.
     #[must_use]
     pub fn is_cut(self) -> bool {
         !self.jicofo || (self.prosody && !self.bridges)
     }
 
-    /// Returns the availability after polling Jicofo. The poll's result overrides the readiness probe, unless Jicofo
-    /// has never responded. In that case Jicofo may be working but unreachable from the controller.
+    /// Returns the availability after polling Jicofo. The poll's result overrides Jicofo's readiness probe, except that
+    /// a failed poll is ignored if Jicofo has never responded. In that case Jicofo may be working but unreachable from
+    /// the controller.
     #[must_use]
     pub fn heard(self, responded: bool, responded_before: bool, bridges: &Bridges) -> Self {
         Self { jicofo: responded || (self.jicofo && !responded_before), bridges: bridges.available(), ..self }
@@ -93,8 +96,8 @@ impl ComponentHealth {
 pub struct JicofoStats {
     /// Number of conferences.
     pub conferences: u64,
-    /// Number of participants, if reported. Visitors are excluded, because they do not load the shard's Prosody and
-    /// another shard could not take any of them.
+    /// Number of participants, if reported. Visitors are excluded, because they do not load the shard's Prosody, and
+    /// because adding a shard would not take any visitors off this one.
     pub people: Option<u64>,
     /// Number of visitors.
     pub visitors: u64,
@@ -181,8 +184,8 @@ pub struct View {
     pub bridges_run: bool,
     /// Whether a bridge is shutting down and may still carry calls.
     pub bridges_stopping: bool,
-    /// Whether the shard is new and has visitor nodes that are not ready. Once a shard has been announced, losing a
-    /// node does not change its state, because most conferences need none.
+    /// Whether the shard is new and has visitor nodes (Prosody servers for visitors) that are not ready. Once a shard
+    /// has been announced, losing a visitor node does not change its state, because most conferences need none.
     pub awaits_visitor_nodes: bool,
     /// Whether another shard behind the same proxies accepts new conferences.
     pub elsewhere: bool,
@@ -212,7 +215,8 @@ impl View {
     /// Returns how long a component may be unavailable before the shard is marked down, or `None` for no limit.
     fn outage_timeout(&self) -> Option<Duration> {
         match (self.answers.is_cut(), self.occupied) {
-            // Moving the rooms would drop the calls that the bridge is finishing.
+            // A bridge that is shutting down may still carry calls. Marking the shard down would move its rooms and
+            // drop those calls.
             (true, true) if self.answers.jicofo && self.bridges_stopping => None,
             (true, true) if self.answers.jicofo && self.bridges_run => Some(BRIDGE_AVOIDED_TIMEOUT),
             (true, true) => Some(OCCUPIED_OUTAGE_TIMEOUT),

@@ -8,8 +8,8 @@
 //! 2. **Availability.** Other active shards stay until the desired number of shards is serving without them. Only the
 //!    deadline of a shard's node overrides this.
 //! 3. **Fallback.** If no active shard works, a working shard returns to service, even if it needs replacement.
-//! 4. **Surge.** Replacements use one additional shard. Urgent ones start at once, up to twice the desired number plus
-//!    one.
+//! 4. **Surge.** Replacements normally run one at a time, using one shard more than desired. Urgent replacements all
+//!    start at once, as long as the number of shards stays within twice the desired number plus one.
 //! 5. **Removal.** All other shards drain and are then deleted. With autoscaling, surplus shards go on [standby].
 //!
 //! Each action writes one object, conditional on the resource version that was read. No action relies on another action
@@ -33,7 +33,7 @@ pub use self::{
 };
 use self::{input::updatable, select::Selection};
 
-/// Like [`plan_beside`], assuming that all shards with this Jitsi's shard names are owned by this Jitsi.
+/// Like [`plan_beside`], assuming that no other owner has a shard whose name this Jitsi would use.
 #[must_use]
 pub fn plan(wanted: Wanted, shards: &[Shard]) -> Plan {
     plan_beside(wanted, shards, &BTreeSet::new())

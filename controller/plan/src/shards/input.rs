@@ -38,9 +38,10 @@ pub struct Shard {
     pub current: bool,
     /// Whether Prosody or Jicofo runs on a cordoned node.
     pub cordoned: bool,
-    /// Whether that node has a deadline, so that the replacement cannot wait for other shards.
+    /// Whether the cordoned node has a drain deadline, so that replacing this shard cannot wait for other replacements.
     pub urgent: bool,
-    /// Whether that node's machine is about to end or its deadline has passed, so that the drain cannot wait.
+    /// Whether the cordoned node's machine is about to be terminated or its drain deadline has passed, so that the
+    /// shard's drain cannot wait for a replacement.
     pub interrupted: bool,
     /// Whether the shard's spec differs from the Jitsi's current template.
     pub differs: bool,

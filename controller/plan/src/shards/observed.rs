@@ -8,16 +8,18 @@ use jiff::Timestamp;
 use super::{Shard, Wanted, input::updatable};
 use crate::elapsed;
 
-/// Reason of the condition `SignallingAvailable` if Prosody or Jicofo has failed on an unreachable node.
+/// The `reason` of the condition `SignallingAvailable` when Prosody or Jicofo has failed on an unreachable node.
 pub const NODE_UNREACHABLE: &str = "NodeUnreachable";
-/// Reason of the condition `OnCordonedNode` if the node's machine is about to end.
+/// The `reason` of the condition `OnCordonedNode` when the node's machine is about to be terminated.
 pub const NODE_INTERRUPTED: &str = "Interrupted";
 
-/// Time after which a failing shard is replaced. Restarts of containers and the replacement of bridges take less.
+/// Time after which a failing shard counts as lost and is replaced. Restarting a container or replacing a bridge takes
+/// less time than this.
 const LOST_TIMEOUT: Duration = Duration::from_secs(300);
 /// Time after which a failing shard without participants is removed, even if its replacement has not started.
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(600);
-/// Time that the proxies get to discover and check a shard before another shard drains in its favour.
+/// Time for which a shard must have been available before the shard that it replaces may drain. The proxies need this
+/// time to discover the new shard and check its health.
 const MIN_READY_TIME: Duration = Duration::from_secs(5);
 
 /// The ability of a shard to host meetings, from best to worst.
@@ -55,7 +57,8 @@ impl Health {
         let is_ready = is_active && current_phase(resource) == Some(Phase::Ready);
         let is_available = condition(resource, types::AVAILABLE, now).is_some_and(|one| one.age >= MIN_READY_TIME);
 
-        // The finalizer is added before the first status of a shard in service is written.
+        // An announced shard can still lack a state, because its finalizer is added before the state is written to its
+        // status.
         let has_state = resource.status.as_ref().is_some_and(|status| status.state.is_some());
         match failures(resource, now).map(|failure| failure.age).max() {
             _ if !has_state => Self::Unknown,
@@ -79,15 +82,18 @@ pub struct Observed {
     pub shard: Shard,
     /// The shard's ability to host meetings.
     pub health: Health,
-    /// Whether the shard may admit people whom the current spec refuses. Its drain is then never cancelled.
+    /// Whether the shard runs with outdated login settings, and so may admit participants whom the current spec
+    /// refuses. Such a shard is never returned to service as a fallback.
     pub has_outdated_login: bool,
-    /// Whether the shard is unused and has been lost for long. It may hold resources that its replacement needs.
+    /// Whether the shard is unused and has been failing for `ABANDON_TIMEOUT`. It is then removed without waiting for
+    /// its replacement, because it may hold resources that the replacement needs.
     pub(super) is_abandoned: bool,
 }
 
 impl Observed {
-    /// Reads a resource. `revision` is the desired signalling revision, and `node_deadline` is `nodeDrainDeadline`. The
-    /// caller sets the remaining fields: `ordinal`, `region`, `load`, `differs` and `has_outdated_login`.
+    /// Creates the planner's input from a JitsiShard. `revision` is the desired signalling revision, and
+    /// `node_deadline` is `nodeDrainDeadline`. The caller sets the remaining fields: `ordinal`, `region`, `load`,
+    /// `differs` and `has_outdated_login`.
     #[must_use]
     pub fn new(resource: &JitsiShard, revision: &str, node_deadline: Option<Duration>, now: Timestamp) -> Self {
         let status = resource.status.as_ref();
@@ -142,7 +148,7 @@ impl Observed {
         is_newly_ready || is_unhealthy || awaits_node_deadline
     }
 
-    /// Returns whether the shard's replacement cannot wait for that of other shards.
+    /// Returns whether this shard must be replaced at once, without waiting for other replacements to finish.
     pub(super) fn is_urgent(&self) -> bool {
         self.health == Health::Lost || (self.urgent && self.announced)
     }

@@ -9,7 +9,7 @@ pub(super) struct Selection<'a> {
     pub(super) targets: Vec<&'a Observed>,
     /// Active shards that stay until enough other shards are serving.
     pub(super) interim: Vec<&'a Observed>,
-    /// Whether none of those shards works.
+    /// Whether shards are desired, but none of the `targets` and `interim` shards works.
     pub(super) needs_fallback: bool,
     fallback: Option<&'a Observed>,
     /// Active shards that are not needed, with the least useful last.
@@ -53,7 +53,7 @@ impl<'a> Selection<'a> {
         self.kept().any(|kept| kept.name == shard.name)
     }
 
-    /// Returns whether an active shard is needed in addition to the better shards that have been selected so far.
+    /// Returns whether an active shard is still needed, given the higher-ranked shards that have been selected so far.
     fn still_needs(&self, shard: &Observed, wanted: Wanted) -> bool {
         let serving = || self.kept().filter(|kept| kept.health == Health::Serving);
         let must_leave_node = shard.interrupted && serving().any(|kept| !kept.urgent);
@@ -61,7 +61,9 @@ impl<'a> Selection<'a> {
             return false;
         }
 
-        // A lost shard may return before its replacement works, but must not use up the surge.
+        // A lost shard is kept for now, because it may recover before its replacement works. But it must not take up
+        // the extra shard that replacements may use, so every announced shard, serving or not, counts as an
+        // alternative to it.
         let alternatives = match shard.health {
             Health::Lost => self.kept().filter(|kept| kept.announced).count(),
             _ => serving().count(),
@@ -69,11 +71,13 @@ impl<'a> Selection<'a> {
         alternatives < wanted.shards
     }
 
-    /// Returns the number of shards that are missing, without the replacements that must wait for their turn.
+    /// Returns the number of shards to create now. This excludes replacements that must wait for an earlier replacement
+    /// to finish.
     fn missing(&self, wanted: Wanted, shards: &[Observed]) -> usize {
         let missing_targets = wanted.shards - self.targets.len();
         if missing_targets == 0 {
-            // A spare is created as an active shard, and is put on standby as surplus long before it is ready.
+            // A spare is created as an active shard. A later plan finds it surplus and puts it on standby, long before
+            // it is ready.
             let has_only_targets =
                 shards.iter().all(|shard| shard.active() == self.keeps(shard)) && self.interim.is_empty();
             return if has_only_targets { standby::missing(wanted, shards) } else { 0 };
@@ -81,7 +85,8 @@ impl<'a> Selection<'a> {
 
         let staying = self.kept().filter(|shard| !shard.is_urgent()).count();
 
-        // A node's drain does not wait for the calls of shards on other nodes.
+        // Replacing a shard on a cordoned node must not wait for calls on other nodes to end. So while such a shard is
+        // kept, shards that drain on other nodes do not count towards the limit of one extra shard.
         let has_cordon = self.kept().any(|shard| shard.cordoned);
         let occupies_surge = |shard: &Observed| self.keeps(shard) || !shard.standby && (shard.cordoned || !has_cordon);
         let existing = shards.iter().filter(|shard| !shard.is_urgent() && occupies_surge(shard)).count();
@@ -91,8 +96,9 @@ impl<'a> Selection<'a> {
         missing_targets.min(shortage.max(surge))
     }
 
-    /// Limits urgent replacements, which may land on nodes that fail too. Ordinary drains are not counted, because they
-    /// can last for hours.
+    /// Returns how many more shards may be created before the total reaches twice the desired number (including spares)
+    /// plus one. This limits urgent replacements, which may land on nodes that fail too. Shards in an ordinary drain
+    /// are not counted, because a drain can last for hours.
     fn surge_left(&self, wanted: Wanted, shards: &[Observed]) -> usize {
         let limit = 2 * (wanted.shards + wanted.spares.unwrap_or(0)) + 1;
         let counted = shards.iter().filter(|shard| shard.active() || shard.is_urgent() || self.keeps(shard));
@@ -105,7 +111,9 @@ impl<'a> Selection<'a> {
 fn target_rank(shard: &Observed, wanted: Wanted, all: &[Observed]) -> impl Ord + use<> {
     let tier = match (shard.active(), shard.health) {
         (false, health) if health.works() => 1,
-        // A drain has a deadline, so a brief failure must not start one. Standby has no deadline.
+        // Only with autoscaling does a failing shard rank behind working inactive ones, because it then goes on
+        // standby, which has no deadline. Otherwise it would drain with a deadline, which a brief failure must not
+        // cause.
         (true, Health::Failing) if wanted.spares.is_some() => 2,
         (true, Health::Starting) => 3,
         (false, _) => 4,
