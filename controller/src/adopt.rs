@@ -89,7 +89,8 @@ fn step(one: &Recorder, state: RecorderState, isolated: bool, now: jiff::Timesta
         RecorderState::Busy if !isolated => Some(Action::Isolate),
         RecorderState::Over(DeleteReason::Expired) => Some(Action::Delete(DeleteReason::Expired)),
         RecorderState::Over(why) if isolated => Some(Action::Delete(why)),
-        // Jibri restarted after the pod was isolated, so no ReplicaSet counts the pod as a spare.
+        // Jibri restarted after the pod was isolated. The pod is idle, but no ReplicaSet counts it any more, so it is
+        // deleted as surplus.
         RecorderState::Crashed if isolated => {
             let old = |at| elapsed(at, now) > REPORT_TIMEOUT;
             let has_no_recent_report = one.report.as_ref().and_then(|report| report.at).is_none_or(old);
@@ -137,8 +138,8 @@ pub async fn round(context: &Context, namespace: Option<&str>, adoption: &Adopti
 async fn manage_recorder(context: &Context, pod: Pod, adoption: &Adoption) {
     let isolated = is_isolated(&pod, adoption);
 
-    // Disables the check for recorders that are busy without a session. Polling cannot detect a recording that was
-    // started over HTTP, and an external pod may lack a preStop hook that lets the recording finish.
+    // `None` disables the deletion of recorders that are busy without a session. A recording that was started over HTTP
+    // shows no session in a poll, and an external pod may lack a preStop hook that would let that recording finish.
     let no_session_since = None;
     let label = isolated.then_some(Busy::Busy);
     let mut one = Recorder { label, lingers: false, no_session_since, ..recorder(&pod, None) };
