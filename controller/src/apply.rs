@@ -129,8 +129,9 @@ impl Error {
         lasting.then(|| format!("{what}: {}", status.message.trim_end_matches('.')))
     }
 
-    /// Describes a lasting rejection for a status, to follow "waiting for". The API server's message is left out,
-    /// because it may differ for each request, which would cause endless status updates.
+    /// If the error is a rejection that persists until an operator intervenes, returns text that completes the phrase
+    /// "waiting for" in a status. The API server's message is left out, because it may differ for each request, which
+    /// would cause endless status updates.
     pub(crate) fn obstacle(&self) -> Option<String> {
         self.refusal().map(|refusal| match self {
             Self::Foreign(_) => format!("a free name to {refusal}"),
@@ -213,8 +214,9 @@ pub async fn write<T>(
     send(leadership, what, write).await
 }
 
-/// Like [`write()`], but also allowed in a cached pass. The request must have the resourceVersion of its object as a
-/// precondition, and must only publish what was polled from a pod.
+/// Like [`write()`], but also sends the request during a cached pass (a reconcile that reads from the watch cache).
+/// Because the cache may be stale, the request must have the resourceVersion of its object as a precondition, and must
+/// only publish what was polled from a pod.
 pub(crate) async fn write_report<T>(
     leadership: &Leadership,
     what: &str,
@@ -227,7 +229,8 @@ pub(crate) async fn write_report<T>(
     result
 }
 
-/// Sends a command to a pod, with the same guards as [`write()`]. Returns the pod's response.
+/// Sends a command to a pod and returns the pod's response. As with [`write()`], the command has a timeout and is sent
+/// only if this replica is the leader.
 pub(crate) async fn command_pod<T>(
     leadership: &Leadership,
     what: &str,
@@ -278,7 +281,8 @@ pub fn owned_kinds(kinds: build::Kinds) -> Vec<GroupVersionKind> {
     all
 }
 
-/// Like [`owned_kinds`], without the kinds that only a `Jitsi` owns. Each kind costs a request in a fresh pass.
+/// Like [`owned_kinds`], without the kinds that only a `Jitsi` owns. Leaving them out saves one list request per kind
+/// in each reconcile that reads from the API server.
 pub(crate) fn shard_kinds(kinds: build::Kinds) -> Vec<GroupVersionKind> {
     let mut all = owned_kinds(kinds);
     all.retain(|gvk| !matches!(&*gvk.kind, "HTTPRoute" | "Ingress" | "Role" | "RoleBinding" | "ServiceAccount"));
@@ -301,14 +305,14 @@ pub fn stamped(object: &Object) -> Value {
     document
 }
 
-/// An apply that is due.
+/// The live and the desired document of an object that must be applied.
 struct Change {
     live: Value,
     desired: Value,
 }
 
 impl Change {
-    /// Returns `None` if the object is already in effect.
+    /// Returns the change to apply for `object`, or `None` if the live object needs no update.
     fn of(object: &Object, all: &LiveObjects) -> Option<Self> {
         let existing = all.get(&object.kind(), object.name());
         let live = json!(existing);
@@ -347,7 +351,8 @@ pub async fn apply(
     let mut written = 0;
     let mut refusals = Refusals::default();
 
-    // After a name conflict nothing is created, because a new pod or RoleBinding could refer to the foreign object.
+    // If another application's object has one of our names, existing objects are updated but no new ones are created,
+    // because a new pod or RoleBinding could refer to that application's object.
     let may_create = refusals.keep(ownership::check_names(client, live, objects).await)?.is_some();
 
     for object in objects {

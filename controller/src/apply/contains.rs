@@ -48,7 +48,8 @@ const UNSET_WHEN_ZERO: [&str; 24] = [
 pub fn contains(live: &Value, desired: &Value) -> bool {
     match (live, desired) {
         (Value::Object(live), Value::Object(desired)) => desired.iter().all(|(key, desired)| match live.get(key) {
-            // No boolean among these fields defaults to true, so a true value is a manual change.
+            // The live value may be any default, except `true`: no boolean among these fields defaults to true, so
+            // that value must be a manual change.
             live if UNSET_WHEN_ZERO.contains(&key.as_str()) && is_zero(desired) => live != Some(&Value::Bool(true)),
             None => is_empty(desired),
             Some(live) if QUANTITY_FIELDS.contains(&key.as_str()) => {

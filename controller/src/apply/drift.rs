@@ -1,8 +1,8 @@
 //! Decides which differences between a live object and its desired document are repaired.
 //!
-//! Admission webhooks may change what the controller applies. The API server's response is then in effect, and is
-//! recorded in an annotation, so that a later leader does not repair it. Applying the original pod template again
-//! would restart the pods whenever a webhook is unavailable or has changed.
+//! Admission webhooks may change an object that the controller applies. The controller accepts the changed object from
+//! the API server's response, and records the changes in an annotation, so that a later leader does not revert them.
+//! Applying the original pod template again would restart the pods whenever a webhook is unavailable or has changed.
 
 use kube::{
     Api, Resource, ResourceExt,
@@ -18,18 +18,21 @@ use crate::{
     model::{Component, Problem},
 };
 
-/// Annotation with a fingerprint of each part of the object that admission has changed.
+/// Annotation with a fingerprint of each part of the object that admission has changed. The two parts are the pod
+/// template and the rest of the object.
 const ADMITTED: &str = "apps.jit.si/admitted";
-/// Annotation with the checksum of the desired pod template, while its repair waits for calls to end.
+/// Annotation that is set while restoring a modified pod template waits for calls to end. Its value is the checksum of
+/// the desired pod template.
 const REPAIR_DEFERRED: &str = "apps.jit.si/repair-deferred";
 const TEMPLATE: &str = "/spec/template";
 
-/// Returns whether `live` is what applying `desired` has produced.
+/// Returns whether `live` matches `desired`, apart from the recorded changes that admission has made.
 pub(crate) fn is_in_effect(live: &Value, desired: &Value) -> bool {
     contains(live, desired) || changed_parts(live, desired).into_iter().flatten().all(|part| is_admitted(live, &part))
 }
 
-/// Replaces the desired pod template with the live one if that has drifted and the pods already run it.
+/// Postpones the repair of a pod template that another program has changed, if all pods already run the changed
+/// template. It does so by copying the live template into `desired`, so that applying `desired` restarts no pods.
 pub(super) fn defer_repair(live: &Value, desired: &mut Value) {
     let [Some(drift), _] = changed_parts(live, desired) else { return };
 
@@ -70,7 +73,8 @@ pub(super) async fn would_admission_restart(api: &Api<DynamicObject>, live: &Val
     !admitted.is_ok_and(|admitted| admitted.data.pointer(TEMPLATE) == Some(template))
 }
 
-/// Returns the document to send. An unchanged pod template is sent as admission has left it.
+/// Returns the document to send to the API server. If the live pod template differs from the desired one only by the
+/// recorded changes of admission, the document contains the live template, so that the pods do not restart.
 pub(super) fn request_body(live: &Value, desired: &Value) -> Value {
     let mut body = desired.clone();
 
@@ -107,7 +111,8 @@ fn is_admitted(live: &Value, fingerprint: &str) -> bool {
     annotation(live, ADMITTED).as_str().is_some_and(|admitted| admitted.contains(fingerprint))
 }
 
-/// Returns fingerprints of the pod template and of the rest of the object, each only if that part differs.
+/// Returns two fingerprints of the differences between `live` and `desired`: one for the pod template and one for the
+/// rest of the object. A fingerprint is `None` if its part does not differ.
 fn changed_parts(live: &Value, desired: &Value) -> [Option<String>; 2] {
     let fingerprint =
         |live, desired| (!contains(live, desired)).then(|| checksum(&(desired, difference(live, desired))));
@@ -125,8 +130,8 @@ fn difference(live: &Value, desired: &Value) -> Value {
     changed.map(|(name, desired)| (name.clone(), difference(&live[name], desired))).collect()
 }
 
-/// Returns whether all of a workload's pods have its live template. Until then, an immediate repair saves the remaining
-/// pods from a restart.
+/// Returns whether all of a workload's pods run its live template. While some do not, restoring the desired template at
+/// once saves those pods from a restart.
 fn are_all_pods_updated(workload: &Value) -> bool {
     let status = |field: &str| workload["status"][field].as_i64().unwrap_or_default();
 

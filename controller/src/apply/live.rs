@@ -19,7 +19,7 @@ const MAX_CONCURRENT_LISTS: usize = 6;
 #[derive(Clone, Debug, Default)]
 pub struct LiveObjects {
     pub(super) objects: BTreeMap<(String, String), DynamicObject>,
-    /// Whether the workloads may carry calls, so that a repair must not restart them.
+    /// Whether the workloads may carry calls. If so, reverting another program's change must not restart them.
     pub(crate) has_calls: bool,
 }
 
@@ -55,8 +55,8 @@ impl LiveObjects {
         Ok(Self { objects: objects.collect(), has_calls: false })
     }
 
-    /// Removes the lists of the fields that the controller owns. No reconcile reads them, and every comparison would
-    /// copy them.
+    /// Removes the controller's own entries from each object's `managedFields`. No reconcile reads these entries, and
+    /// every comparison would copy them.
     pub(crate) fn trimmed(mut self) -> Self {
         for entries in self.objects.values_mut().filter_map(|object| object.metadata.managed_fields.as_mut()) {
             entries.retain(|entry| entry.manager.as_deref() != Some(MANAGER));
@@ -89,7 +89,8 @@ impl LiveObjects {
         Ok(())
     }
 
-    /// Removes the objects that are not this owner's, whatever their names and labels.
+    /// Drops the objects that do not belong to `owner` from this collection, even if their names or labels match.
+    /// Nothing is deleted in the cluster.
     pub(crate) fn retain_own(&mut self, owner: &Owner) {
         self.objects.retain(|_, object| ownership::belongs_to(&object.metadata, owner));
     }

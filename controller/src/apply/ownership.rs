@@ -1,7 +1,7 @@
-//! Decides which objects are the controller's own, and restores their owners.
+//! Decides which objects are the controller's own, and restores their owner references.
 //!
-//! A matching name is no evidence. An object is ours if it names our resource as an owner, or if it has our labels and
-//! no controller, as after a restore from a backup.
+//! A matching name does not make an object ours. An object is ours if one of its owner references names our resource,
+//! or if it has our labels and no controlling owner, as after a restore from a backup.
 
 use k8s_openapi::{
     api::core::v1::Pod,
@@ -22,7 +22,8 @@ use crate::{
     resources::object::Object,
 };
 
-/// Annotation on a generated object that a spec has named. Such an object has no owner and is never deleted.
+/// Annotation on an object that the controller generated, and that a spec now refers to by name. Such an object has no
+/// owner and is never deleted.
 const RELEASED: &str = "apps.jit.si/keep";
 pub(super) const COMPONENT: &str = "app.kubernetes.io/component";
 
@@ -56,9 +57,9 @@ pub(crate) fn is_orphan(meta: &ObjectMeta) -> bool {
         && !owners(meta).any(|owner| owner.controller == Some(true) || is_our_resource(owner))
 }
 
-/// Returns whether the object belongs to this resource, or to an earlier one of the same name.
+/// Returns whether the object belongs to `owner`, or to an earlier resource with the same kind and name.
 pub(crate) fn belongs_to(meta: &ObjectMeta, owner: &Owner) -> bool {
-    // The objects of a shard also have the label of its Jitsi.
+    // The objects of a shard also have the label of the shard's Jitsi, so the shard label takes precedence.
     let key = if label(meta, SHARD_LABEL).is_some() { SHARD_LABEL } else { JITSI_LABEL };
 
     let names_owner = owners(meta).any(|one| is_our_resource(one) && one.kind == owner.kind && one.name == owner.name);
@@ -71,12 +72,13 @@ pub(crate) fn is_collected(meta: &ObjectMeta) -> bool {
     meta.deletion_timestamp.is_some() && meta.finalizers.iter().flatten().any(|one| one == "foregroundDeletion")
 }
 
-/// Returns whether `name` is that of a bare pod in this group.
+/// Returns whether `name` has the form that the controller gives to the pods of a group: `<shard>-<kind>-<ordinal>`.
 pub(crate) fn is_pod_name(name: &str, shard: &str, kind: GroupKind) -> bool {
     name.strip_prefix(&format!("{shard}-{}-", kind.as_str())).is_some_and(|ordinal| ordinal.parse::<u32>().is_ok())
 }
 
-/// Fails if a foreign object has the name of a desired object that is not among the `live` ones.
+/// Checks that the desired objects that are missing from `live` can be created. Fails if an object that belongs to
+/// another owner or application already has one of their names.
 pub(super) async fn check_names(client: &Client, live: &LiveObjects, desired: &[&Object]) -> Result<(), Error> {
     for object in desired.iter().filter(|object| live.get(&object.kind(), object.name()).is_none()) {
         let Some(OwnerReference { kind, name, uid, .. }) = owners(object.meta()).next().cloned() else { continue };
@@ -86,7 +88,8 @@ pub(super) async fn check_names(client: &Client, live: &LiveObjects, desired: &[
             Api::namespaced_with(client.clone(), object.meta().namespace.as_deref().unwrap_or_default(), &resource);
 
         pass::restart_if_cached().await;
-        // The Role allows `list` for every kind, but not `get`.
+        // Look the object up with a list request, because the controller's Role allows `list` for every kind, but not
+        // `get`.
         let params = ListParams::default().fields(&format!("metadata.name={}", object.name()));
         let found = read(&format!("list {}", resource.plural), api.list(&params)).await?;
 
@@ -155,7 +158,8 @@ pub(crate) async fn adopt(
     patch(client, leadership, "adopt", resource, meta, json!({"ownerReferences": owners})).await
 }
 
-/// Makes an object outlive the Jitsi or shard that owns it. Other objects are left unchanged.
+/// Removes the owner reference to a Jitsi or shard from a generated object, so that the object outlives that owner.
+/// Does nothing if the controller did not generate the object, or if no Jitsi or shard owns it.
 pub(crate) async fn release(
     client: &Client,
     leadership: &Leadership,
