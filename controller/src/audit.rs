@@ -255,7 +255,7 @@ fn parse(text: Option<&String>) -> Vec<Item> {
 fn available_bytes(data: &BTreeMap<String, String>, kind: GroupKind) -> usize {
     let others: usize =
         data.iter().filter(|(key, _)| *key != kind.as_str()).map(|(key, text)| key.len() + text.len()).sum();
-    // Every group is guaranteed a quarter of the limit.
+    // Every group is guaranteed a quarter of `BYTES`, even if the other groups have already used more than the rest.
     (BYTES.saturating_sub(others)).max(BYTES / 4)
 }
 
