@@ -20,12 +20,13 @@ pub fn bridge(model: &ShardModel, instance: &InstanceSettings, settled: bool) ->
     jvb::objects::bridge(&wire(model), instance, settled)
 }
 
-/// Returns the checksum of the bridges' pod template, which excludes the name, the port and the served shards.
+/// Returns the checksum of the bridges' pod template. It excludes the settings of an individual bridge: its name, its
+/// port and the shards that it serves.
 pub fn bridge_revision(model: &ShardModel) -> String {
     jvb::objects::revision(&wire(model))
 }
 
-/// Returns the XMPP address of a bridge in Jicofo's brewery.
+/// Returns the XMPP address of a bridge in the brewery, the room in which Jicofo discovers bridges.
 pub fn brewery_address(model: &ShardModel, pod: &str) -> String {
     jvb::objects::brewery_address(&wire(model), pod)
 }

@@ -46,7 +46,8 @@ pub fn routers(model: &JitsiModel, kinds: Kinds) -> Vec<Object> {
     with_derived(model, Component::Media, &media_router::wiring(model), objects, kinds)
 }
 
-/// Adds the objects that are derived from a component's wiring. Policies precede the workloads that they protect.
+/// Returns `objects` together with the policies and the PodMonitor that are derived from the component's `wiring`. In
+/// the result, the policies precede the workloads that they protect.
 fn with_derived(
     model: &JitsiModel,
     component: Component,

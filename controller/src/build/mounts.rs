@@ -1,7 +1,7 @@
-//! Finds duplicate volumes and mounts without a volume, and runs the checks of the overlays.
+//! Finds duplicate volumes and mounts without a volume in a pod, and runs the checks of the `podTemplate` overlays.
 //!
-//! Kubernetes rejects such a pod, often only when the pod is created. The available volumes depend on the component, so
-//! the check runs on built pods.
+//! Kubernetes rejects a pod with such a volume or mount, but often only when the pod is created. The available volumes
+//! depend on the component, so the check runs on built pods.
 
 use std::collections::BTreeSet;
 
@@ -52,7 +52,8 @@ fn check_template(descriptor: &Descriptor, overlays: &Overlays, template: &PodTe
 
     let mut found = check(template);
     if let Some((_, merged)) = stages.last() {
-        // An overlay can provide the volume for one of the component's mounts.
+        // An overlay can provide the volume for one of the component's mounts, so report only the problems that remain
+        // after all overlays have been merged.
         let remaining = check(merged);
         found.retain(|problem| remaining.contains(problem));
     }

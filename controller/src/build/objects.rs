@@ -92,7 +92,8 @@ impl ShardObjects {
             others,
         } = self;
 
-        // Bare pods are created as soon as `env` exists, so their other ConfigMaps precede it.
+        // Bare pods are created as soon as the ConfigMap `env` exists, so the recorders' ConfigMaps must be applied
+        // before it.
         let before = secret.iter().chain(recorders).chain([env, nginx]).chain(modules).chain(services).chain(policies);
         before.chain([prosody, jicofo, web]).chain(bridges).chain(others).chain(monitors).collect()
     }

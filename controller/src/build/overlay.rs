@@ -18,13 +18,13 @@ use crate::{
     model::{Component, Overlay, Problem},
 };
 
-/// The actions of a probe or a lifecycle hook, of which it must have exactly one.
+/// The possible actions of a probe or a lifecycle hook. Each probe or hook must have exactly one of them.
 const ACTIONS: [&str; 5] = ["exec", "grpc", "httpGet", "sleep", "tcpSocket"];
 /// The fields of a container that hold an action.
 const HANDLERS: [&str; 5] =
     ["livenessProbe", "readinessProbe", "startupProbe", "lifecycle.postStart", "lifecycle.preStop"];
-/// Variables that the controller extends or validates. It sees their values in a component's `env`, but not in an
-/// overlay.
+/// Variables that the controller extends or validates. An overlay must not change them, because the controller reads
+/// their values only from a component's `env`.
 const CHECKED_VARIABLES: [&str; 7] = [
     "GLOBAL_CONFIG",
     "JVB_ADVERTISE_IPS",
@@ -35,8 +35,8 @@ const CHECKED_VARIABLES: [&str; 7] = [
     "XMPP_MUC_MODULES",
 ];
 
-/// Reports the problems of the last of `stages`, each at the overlay that introduced it. `base` is the template without
-/// overlays.
+/// Reports the problems that the pod has after all overlays are merged, each at the path of the overlay that introduced
+/// it. `base` is the template without overlays. `stages` pairs each overlay with the template after merging it.
 pub(super) fn check(
     component: Component,
     base: &PodTemplateSpec,
@@ -217,7 +217,8 @@ fn check_container(path: &str, container: &Container, pod: &PodSpec, found: &mut
     }
 }
 
-/// Checks that one of the controller's containers keeps what the controller relies on.
+/// Checks that the overlays have left intact what the controller relies on in one of its own containers, such as ports,
+/// variables and the preStop hook.
 fn check_changes(path: &str, component: Component, original: &Container, merged: &Container, found: &mut Findings) {
     for port in original.ports.iter().flatten() {
         let is_kept = merged.ports.iter().flatten().any(|other| {
@@ -260,8 +261,8 @@ fn check_changes(path: &str, component: Component, original: &Container, merged:
     }
 }
 
-/// Checks that the controller's files can still be mounted. The runtime cannot create a mount point in a read-only
-/// directory.
+/// Checks that no read-only volume is mounted over a directory into which the controller mounts one of its files. The
+/// container runtime cannot create the file's mount point in a read-only directory.
 fn check_hidden_files(path: &str, original: &Container, merged: &Container, pod: &PodSpec, found: &mut Findings) {
     let mounts = || merged.volume_mounts.iter().flatten();
     for mount in mounts() {
@@ -285,7 +286,8 @@ fn check_hidden_files(path: &str, original: &Container, merged: &Container, pod:
     }
 }
 
-/// Warns if an init container ran the main container's image, and no longer does.
+/// Warns if a built-in init container has the main container's image in `base`, but a different image after the
+/// overlays are merged.
 fn check_shared_image(base: &PodSpec, pod: &PodSpec, found: &mut Findings) {
     let uses_main_image = |pod: &PodSpec, name: &str| {
         let main = pod.containers.first().map(|main| &main.image);

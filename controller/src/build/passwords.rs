@@ -1,4 +1,5 @@
-//! A shard's copy of its passwords. If the generated Secret is deleted, it is restored from the copy.
+//! The Secret in which a shard keeps a copy of its passwords. If the Secret with the generated passwords is deleted, it
+//! is restored from this copy.
 //!
 //! After a password in `existingSecret` has changed, the old Prosody can run for hours. Containers that start
 //! in that time still need the old password, so they read it from the copy.
@@ -22,7 +23,7 @@ use crate::{
 };
 
 pub(crate) const COMPONENT: &str = "active-passwords";
-/// Annotation with the checksum of the source's name and of the passwords' revisions.
+/// Annotation on the copy, with a checksum of the source Secret's name and of the revisions of its passwords.
 const SOURCE: &str = "apps.jit.si/source-checksum";
 
 pub(crate) fn name(model: &ShardModel) -> String {
@@ -44,13 +45,14 @@ pub(crate) fn is_current(copy: &Secret, model: &ShardModel) -> bool {
     [true, covers_turn].into_iter().any(|turn| copy.annotations().get(SOURCE) == Some(&source_checksum(model, turn)))
 }
 
-/// Returns the desired copy. It keeps its `existing` data until the model has other passwords.
+/// Returns the desired Secret with the copy of the passwords. The data of the `existing` copy is kept until the model's
+/// passwords change, and is otherwise taken from the `source` Secret.
 pub(crate) fn copy(model: &ShardModel, existing: Option<&Secret>, source: Option<&Secret>) -> Option<Object> {
     let mut data = existing.filter(|copy| is_current(copy, model)).or(source)?.data.clone()?;
     let keys = components::wire(model).passwords();
     data.retain(|key, _| keys.contains(&key.as_str()) || key == CREDENTIALS);
 
-    // The copies of earlier releases lack this key.
+    // A copy that an earlier release wrote lacks the TURN secret, so add it from the source.
     if let Some(secret) = source.and_then(|source| source.data.as_ref()?.get(CREDENTIALS)) {
         data.entry(CREDENTIALS.to_owned()).or_insert_with(|| secret.clone());
     }
@@ -67,7 +69,8 @@ pub(crate) fn read_from_copy(mut pod: Pod, model: &ShardModel, copy: Option<&Sec
     pod
 }
 
-/// Makes a workload read its passwords from the copy, unless its `running` pods do not, and would have to restart.
+/// Makes a workload read its passwords from the copy. If the `running` pods do not use the copy yet, the workload is
+/// left unchanged, because the change would restart them.
 pub(crate) fn redirect_workload(workload: &mut Object, running: Option<PodSpec>, model: &ShardModel, copy: &Secret) {
     let uses_copy = running.is_none_or(|mut running| selectors(&mut running).any(|one| one.name == name(model)));
 

@@ -71,8 +71,8 @@ pub fn shared_env(model: &ShardModel) -> Variables {
 /// Returns a checksum of everything that cannot change without ending the shard's conferences: the pod templates of the
 /// signalling components and the shared environment.
 ///
-/// The shard's name is excluded, so that shards with the same spec have the same revision. If the shard has the
-/// shard module, a hyphen and a second checksum follow.
+/// The shard's name is excluded, so that shards with the same spec have the same revision. If the shard runs Roompin's
+/// Prosody module (the shard module), the result continues with a hyphen and a second checksum that covers the module.
 pub fn signalling_revision(model: &ShardModel) -> String {
     let mut neutral = ShardModel { name: "shard".to_owned(), jitsi: None, ..model.clone() };
     if model.secret_is_ours {

@@ -17,7 +17,8 @@ use crate::{
     },
 };
 
-/// A name that no object can have. If a resource has this name, the names of its generated objects begin with it.
+/// A name that no real object can have. A resource is given this name temporarily, so that the names of its generated
+/// objects begin with it and can be told apart from the objects that the spec names.
 const PLACEHOLDER: &str = "_";
 
 /// Calls `visit` with each pod template of a shard, before the overlays are merged in.
