@@ -14,11 +14,12 @@ use super::{problems::Problems, variables};
 pub struct Existing {
     /// Keys of each Secret that exists.
     pub secrets: BTreeMap<String, BTreeSet<String>>,
-    /// Keys of each Secret whose values contain characters that would break a configuration file.
+    /// For each Secret, the keys whose values contain characters that would break a configuration file.
     pub unfit: BTreeMap<String, BTreeSet<String>>,
     /// Keys of each ConfigMap that exists.
     pub config_maps: BTreeMap<String, BTreeSet<String>>,
-    /// Variables of each object that Prosody reads. Confidential values are replaced by a placeholder.
+    /// The variables in each Secret or ConfigMap from which Prosody loads its environment. Confidential values are
+    /// replaced by a placeholder.
     pub variables: BTreeMap<(DependencyKind, String), BTreeMap<String, String>>,
 }
 
@@ -37,9 +38,10 @@ pub struct Dependency {
     pub breaking: &'static str,
 }
 
-/// Path of the objects that are read only to learn which login they configure. They need not exist.
+/// The `path` of dependencies from which Prosody loads its environment. The controller reads these objects only to
+/// learn which login method they configure, so a missing one is not an error.
 const ENV_SOURCES: &str = "spec.prosody.envFrom";
-/// Paths of the Secrets whose keys must not be empty.
+/// Paths of the spec fields that refer to a Secret whose required keys must not have empty values.
 const REQUIRED_VALUES: [&str; 3] = ["spec.existingSecret", "spec.jwt.secret", "spec.turn.secret"];
 
 impl Existing {
@@ -96,7 +98,8 @@ pub enum DependencyKind {
 /// Characters that break a string between double quotes.
 pub(crate) const UNSAFE_IN_QUOTES: &str = "\"\\\r\n";
 
-/// Characters that break a password, which a shell script passes unquoted when it creates the account.
+/// Characters that an XMPP password must not contain, because a shell script passes the password unquoted when it
+/// creates the account.
 pub(crate) const UNSAFE_IN_SHELL: &str = " \t\r\n\"'`$\\";
 
 /// Returns a dependency on `keys` of the Secret `name`. Their values must not contain any of `forbidden`.
@@ -121,7 +124,7 @@ pub(crate) fn config_map(path: &str, reference: &LocalObjectReference, key: &str
     }
 }
 
-/// Returns the object from which Prosody loads variables.
+/// Returns a dependency on the Secret or ConfigMap that an entry of Prosody's `envFrom` names.
 pub(crate) fn env_source(source: &EnvFromSource) -> Option<Dependency> {
     let (kind, name) = match &source.secret_ref {
         Some(secret) => (DependencyKind::Secret, &secret.name),

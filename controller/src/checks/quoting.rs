@@ -1,5 +1,5 @@
-//! Values that the official images paste between quotes into Lua, JavaScript, HOCON and nginx files, without escaping
-//! them.
+//! Escapes and checks the values that the official images paste, unescaped, between quotes into Lua, JavaScript, HOCON
+//! and nginx files.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +14,8 @@ pub(crate) fn lua(value: &str) -> String {
     escape(value, '"', "\\\"'")
 }
 
-/// Escapes a value for a JavaScript string in single quotes. The web server inlines config.js into a `<script>`
-/// element.
+/// Escapes a value for a JavaScript string in single quotes. `</` is escaped too, because the web server inlines
+/// config.js into a `<script>` element, which `</script>` would end.
 pub(crate) fn javascript(value: &str) -> String {
     escape(value, '\'', "\\\"'/").replace("</", "<\\/")
 }
@@ -52,8 +52,8 @@ fn breaks_string(value: &str, quote: char) -> bool {
 
 /// Warns about entries of `spec.variables` that would break a configuration file or be expanded by Kubernetes.
 pub(crate) fn check(variables: &BTreeMap<String, String>, problems: &mut Problems) {
-    // Variables have the same meaning as in docker-jitsi-meet's `.env`, where users may include a quote deliberately to
-    // inject additional configuration.
+    // These values are neither escaped nor rejected. Variables have the same meaning as in docker-jitsi-meet's `.env`,
+    // where users may include a quote deliberately to inject additional configuration.
     for (name, value) in variables {
         let path = format!("spec.variables.{name}");
         for (quote, names) in QUOTED_VARIABLES {

@@ -36,9 +36,10 @@ pub(crate) fn group(
     let shard_scaling = overrides.and_then(|group| group.scaling.as_ref()).unwrap_or(&empty);
 
     let basis = if component.kind.is_recorder() { Basis::Availability } else { Basis::Stress };
-    // The thresholds for recorders are the defaults of jitsi-autoscaler. The thresholds for bridges leave headroom:
-    // Jicofo treats a stress of 0.8 as overload, and a new bridge takes a few minutes to start. After a scale-down, the
-    // remaining bridges must also carry the load of the removed one, even if they are only two thirds of the group.
+    // The thresholds for recorders are the defaults of jitsi-autoscaler. The scale-up threshold for bridges leaves
+    // headroom, because Jicofo treats a stress of 0.8 as overload, and a new bridge takes a few minutes to start. The
+    // scale-down threshold is low enough that the remaining bridges can take over the load of a removed one, even if
+    // only two thirds of the group remain.
     let (up, down) = match basis {
         Basis::Stress => (0.6, 0.3),
         Basis::Availability => (1.0, 2.0),

@@ -5,10 +5,11 @@ use k8s_openapi::api::core::v1::EnvVar;
 use super::{problems::Problems, syntax};
 use crate::api::ShardTemplate;
 
-/// Placeholder for a value that comes from another object.
+/// Placeholder for the value of a variable that is set through `valueFrom`.
 pub(crate) const UNKNOWN: &str = "unknown";
 
-/// Variables whose value differs between shards or pods, or must match the generated Services and probes.
+/// Variables that a spec should not override, because their values differ between shards or pods, or must match the
+/// generated Services and probes.
 const WIRING: [&str; 13] = [
     "DEPLOYMENTINFO_SHARD",
     "JIBRI_HTTP_API_EXTERNAL_PORT",
@@ -31,12 +32,13 @@ pub(crate) fn value<'a>(env: &'a [EnvVar], name: &str) -> Option<&'a str> {
     Some(if variable.value_from.is_some() { UNKNOWN } else { variable.value.as_deref().unwrap_or_default() })
 }
 
-/// Returns whether the value is one of the images' spellings of true.
+/// Returns whether the Jitsi images read the value as true.
 pub(crate) fn is_true(value: &str) -> bool {
     matches!(value, "1" | "t" | "T" | "true" | "TRUE" | "True")
 }
 
-/// Returns whether the value is none of the images' spellings of false. The images ignore quotes.
+/// Returns whether the value is anything other than what the Jitsi images read as false. Quotes in the value are
+/// ignored, as they are by the images.
 pub(crate) fn may_be_true(value: &str) -> bool {
     !matches!(&*value.replace(['"', '\''], ""), "" | "0" | "f" | "F" | "false" | "FALSE" | "False")
 }
