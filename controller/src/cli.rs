@@ -29,7 +29,8 @@ pub const EXIT_UNAVAILABLE: u8 = 69;
 /// `EX_CONFIG` of sysexits.h: the groups file is invalid, so a restart will not help.
 pub(crate) const EXIT_CONFIG: u8 = 78;
 
-/// clap wraps this text at the terminal's width, so each line must fit into 80 columns.
+/// Text that follows the options in `--help`. clap wraps it at the terminal's width, so each line must fit into 80
+/// columns.
 const AFTER_HELP: &str = "\
 Examples:
   # Install the CRDs.
@@ -238,8 +239,8 @@ impl Rest {
     }
 }
 
-/// Parses the process arguments and calls `serve` for the `run` subcommand. Only [`crate::start::main`] also runs the
-/// `machines` subcommand.
+/// Parses the process arguments and calls `serve` for the `run` subcommand. This function cannot run the `machines`
+/// subcommand; [`crate::start::main`] can.
 pub fn main(serve: impl FnOnce(Run) -> ExitCode) -> ExitCode {
     dispatch(std::env::args_os(), &mut io::stdout(), &mut io::stderr(), serve)
 }

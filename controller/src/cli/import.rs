@@ -1,4 +1,5 @@
-//! Validates the result of the `import` command, and determines who can join it and which ports it needs.
+//! Validates the Jitsi that the `import` command produces, and determines who can join its meetings and which ports it
+//! needs.
 
 use controller_import::{Accepted, Access};
 use serde_json::{Value, json};
@@ -11,7 +12,8 @@ use crate::{
     validate::{self, Defaults, Problem},
 };
 
-/// Returns the findings or the errors of a Jitsi. The objects that it refers to are not checked.
+/// Validates a Jitsi. Returns its warnings, who can join and the ports that it needs, or else its errors. The Secrets
+/// and ConfigMaps that it refers to are not checked.
 pub(super) fn check(jitsi: &Value) -> Result<Accepted, Vec<String>> {
     let describe = |problems: &[Problem]| problems.iter().map(ToString::to_string).collect::<Vec<_>>();
 
@@ -28,8 +30,8 @@ pub(super) fn check(jitsi: &Value) -> Result<Accepted, Vec<String>> {
     })
 }
 
-/// Parses a Jitsi. Serde does not report the path of a flattened field, so after an error each field of a component is
-/// parsed alone.
+/// Parses a Jitsi. Serde does not report the path of an error in a flattened field. After an error, each field of each
+/// component is therefore parsed separately, to find the invalid ones.
 fn parse(jitsi: &Value) -> Result<Jitsi, Vec<String>> {
     serde_path_to_error::deserialize(jitsi).map_err(|error| {
         let entries = |map: &Value| map.as_object().cloned().unwrap_or_default();
@@ -62,7 +64,8 @@ fn access(shard: &ShardModel, prosody: &Environment) -> Access {
         _ => "a registered account",
     };
 
-    // Jicofo treats a client without a token as logged in, because it connects to the same XMPP domain as the others.
+    // With `JWT_ALLOW_EMPTY`, a client without a token connects to the same XMPP domain as clients with a token, so
+    // Jicofo treats it as logged in.
     let admits_empty_tokens = TOKEN_METHODS.contains(&method) && is_on("JWT_ALLOW_EMPTY");
     let guests_wait = prosody.waits_for_host() || (prosody.jicofo_checks_login(shard) && !admits_empty_tokens);
 
@@ -90,7 +93,8 @@ fn replaces_configuration(shard: &ShardModel) -> bool {
 }
 
 fn ports(model: &JitsiModel) -> String {
-    // A shard whose port is taken on every node uses the next, and a replacement runs beside the old shard.
+    // Allow two ports per shard: a shard's bridges use the next port if theirs is taken on every node, and each shard
+    // may run beside its replacement.
     let first = model.sample.bridges.port;
     let last = first + 2 * i32::try_from(model.shards).unwrap_or_default();
 

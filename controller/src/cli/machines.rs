@@ -15,7 +15,8 @@ use crate::{
     rest::auth::SidecarArgs,
 };
 
-/// clap wraps this text at the terminal's width, so each line must fit into 80 columns.
+/// Text that follows the options in `--help`. clap wraps it at the terminal's width, so each line must fit into 80
+/// columns.
 pub(super) const AFTER_HELP: &str = "\
 Examples:
   # Launch machines with a script, as jitsi-autoscaler's custom provider does.
@@ -42,7 +43,7 @@ const IGNORED_VARIABLES: &str = "AUDIT_TTL_ CLOUD_GUARD_ CLOUD_PROVIDER_REQUEST_
     SANITY_JOBS_CREATION_GRACE_ SANITY_LOOP_ SELENIUM_GRID_ SERVICE_LEVEL_ SHUTDOWN_STATUS_TTL_ SHUTDOWN_TTL_";
 const DEFAULT_PORT: u16 = 9091;
 const MAX_NAME_LEN: usize = 63;
-/// Time that a list may take, including its retries.
+/// Time allowed for listing a provider's machines, including retries.
 const LIST_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Arguments of the `machines` subcommand. Environment variables without the ROOMPIN_ prefix have the same names as in
@@ -187,7 +188,7 @@ impl Machines {
     }
 
     pub(crate) fn log_level(&self) -> &str {
-        // jitsi-autoscaler's logger has three further levels.
+        // Map the three log levels that only jitsi-autoscaler has to the nearest ones here.
         let autoscaler = non_empty(self.autoscaler_log_level.as_ref()).map(|level| match level {
             "http" => "info",
             "verbose" | "silly" => "debug",
