@@ -20,7 +20,8 @@ struct ShardView {
     tunnels_in_cluster: u64,
 }
 
-/// Starts evacuating a shard. Returns `false` if the proxy is too old for that, or has no other shard.
+/// Asks the proxy at `ip` to move a shard's rooms to other shards, at `rate` participants per second. Returns `false`
+/// if the proxy's version does not support that, or if it has no other shard.
 pub(super) async fn evacuate(
     http: &HttpPodClient,
     ip: &str,
