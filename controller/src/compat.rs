@@ -4,7 +4,8 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 
 use crate::{lease::Leadership, reconcile::LeaderCache};
 
-// The released API includes these auto traits, which the locks of `parking_lot` do not implement.
+// These types implemented the auto traits in earlier releases, so the public API must keep them. They are not derived
+// automatically, because the types contain `parking_lot` locks.
 impl RefUnwindSafe for LeaderCache {}
 impl RefUnwindSafe for Leadership {}
 impl UnwindSafe for Leadership {}
