@@ -41,7 +41,7 @@ pub(crate) const ALL: &[&dyn Definition] = &[
     &outside::Outside,
 ];
 
-/// Collects the wiring of all components for a shard.
+/// Collects the wiring of all components of a shard: their ports, permitted clients and shared variables.
 pub(crate) fn wire(model: &ShardModel) -> WiredShard<'_> {
     WiredShard::new(
         model,

@@ -14,7 +14,8 @@ use crate::{
     },
 };
 
-/// The validation, wiring and objects of one component.
+/// The validation, wiring and objects of one component. The wiring describes how the component connects to the others:
+/// its ports, their permitted clients, and the variables that it shares.
 ///
 /// A component with pods in every shard implements the `shard` methods, and one with pods for the whole Jitsi
 /// implements the `jitsi` methods. Objects are built only for a component that returns a wiring, so no pod lacks a
@@ -66,7 +67,8 @@ pub(crate) trait Definition {
         Vec::new()
     }
 
-    /// Returns the template of pods that the controller creates individually, so that their mounts are checked too.
+    /// Returns the template of the pods that the controller creates individually, if the component has any. Validation
+    /// uses it to check their mounts, as it does for the templates of workloads.
     fn bare_pod_template(&self, _shard: &WiredShard<'_>) -> Option<PodTemplateSpec> {
         None
     }

@@ -42,7 +42,8 @@ impl Definition for Etherpad {
             problems.warn(format!("spec.variables.{RANDOM_NAMES}"), advice);
         }
 
-        // Room names are Jicofo's default, so that choice needs no variable and replaces no shard.
+        // By default, Jicofo names a pad after its room. The variable is set only for random names, because adding a
+        // variable would cause the shards to be replaced.
         if etherpad.names.unwrap_or_default() == PadNames::Random {
             model.template.variables.entry(RANDOM_NAMES.to_owned()).or_insert_with(|| "1".to_owned());
         }

@@ -117,7 +117,8 @@ impl Definition for Jibri {
                 // Jicofo reads a number without a unit as milliseconds.
                 ("JIBRI_PENDING_TIMEOUT", "90 seconds".to_owned()),
             ]),
-            // Jicofo's template appends the domain to the names of the other breweries, but not to this one.
+            // Jicofo's configuration template appends the domain to the names of the other brewery rooms, but not to
+            // the SIP brewery, so this variable needs the full address.
             Self::Sip => shared_variables.push((
                 objects::SIP_BREWERY_MUC,
                 format!("{}@{}", objects::SIP_BREWERY, env::internal_muc_domain(model)),

@@ -45,7 +45,7 @@ impl Definition for Jicofo {
     }
 
     fn shard_wiring(&self, _model: &ShardModel) -> Option<Wiring> {
-        // Prosody notifies Jicofo when a bridge has restarted.
+        // Prosody needs access to Jicofo's port, because it notifies Jicofo when a bridge has restarted.
         let clients = [Client::Controller, Client::Prometheus, Client::Pods(Component::Prosody)];
         Some(Wiring {
             listeners: vec![Listener::tcp(objects::HTTP_PORT, &clients).with_metrics("http")],

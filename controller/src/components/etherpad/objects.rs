@@ -24,7 +24,8 @@ pub(super) fn parts(model: &EtherpadModel) -> Parts {
     let variables = [
         ("DB_TYPE", "sqlite"),
         ("DB_FILENAME", &format!("{DATA_DIRECTORY}/etherpad.sq3")),
-        // Otherwise Etherpad applies its per-address rate limits to all clients of a web server together.
+        // Without `TRUST_PROXY`, Etherpad sees only the web server's address, and applies its per-address rate limits
+        // to all of that server's clients together.
         ("TRUST_PROXY", "true"),
         // This protects the HTTP API with a generated key. The default method has publicly known client secrets.
         ("AUTHENTICATION_METHOD", "apikey"),
@@ -38,7 +39,7 @@ pub(super) fn parts(model: &EtherpadModel) -> Parts {
     .map(|(name, value)| env::value(name, value));
 
     Parts {
-        // The default listening address does not work in IPv6 clusters.
+        // Listen on the pod's own address, because Etherpad's default listening address does not work in IPv6 clusters.
         env: variables.into_iter().chain([env::field("IP", "status.podIP")]).collect(),
         volumes: vec![(volume, mounts)],
         // Etherpad writes keys, plugins and caches into its installation directory.

@@ -34,12 +34,14 @@ const CONFIG: &str = "jibri.api.http.external-api-host = \"0.0.0.0\"\n";
 const FINALIZE: &str = include_str!("finalize.sh");
 /// Script that reports the outcome of a session, handles a crash of Jibri, and delays the pod's termination.
 const SUPERVISE: &str = include_str!("supervise.sh");
-/// Starts the supervisor, whose output goes to the container's log if that can be opened.
+/// Shell command that starts `supervise.sh` in the background. The script's output goes to the container's log if that
+/// is writable.
 const START_SUPERVISOR: &str = "log=/proc/1/fd/1; [ -w $log ] || log=/dev/null; \
     setsid sh /config/supervise.sh start </dev/null >>$log 2>&1 &";
 
-/// Succeeds if Jibri is healthy and can still record, or while a session awaits its outcome. The controller deletes an
-/// unready pod whose Jibri does not respond, which must not happen while a partial recording is being stored.
+/// Shell command for the probes. It succeeds if Jibri is healthy and can still record, and also while the outcome of a
+/// session is pending. The second case keeps the pod ready while a partial recording is being stored, because the
+/// controller deletes an unready pod whose Jibri does not respond.
 const HEALTH_CHECK: &str = "{ [ -e /run/roompin/used ] && ! flock -n /run/roompin/supervising true; } || \
     curl -sf -m 4 http://localhost:2222/jibri/api/v1.0/health | \
     grep '\"healthStatus\":\"HEALTHY\"' | grep -vq '\"busyStatus\":\"EXPIRED\"'";
@@ -154,7 +156,7 @@ pub(super) fn template(shard: &WiredShard<'_>, kind: GroupKind) -> Option<PodTem
     let mut env = shard.container_env(component, &defaults);
     env::set_default(&mut env, env::field("JIBRI_INSTANCE_ID", "metadata.name"));
     if kind == GroupKind::SipJibri {
-        // These instances have their own brewery, regardless of `JIBRI_BREWERY_MUC` in the shared environment.
+        // SIP Jibri instances join their own brewery room, so override `JIBRI_BREWERY_MUC` from the shared environment.
         let room = shard.shared_env.get(SIP_BREWERY_MUC).and_then(|room| room.split('@').next()).unwrap_or(SIP_BREWERY);
         env.push(env::value("JIBRI_BREWERY_MUC", &env::with_references(room)));
     }
@@ -178,7 +180,8 @@ pub(super) fn template(shard: &WiredShard<'_>, kind: GroupKind) -> Option<PodTem
         volumes.push(pod::file("roompin-finalize", script, "finalize.sh", "/config/custom-finalize.sh", Some(0o555)));
     }
 
-    // A recording that waits for its bucket must get corrected keys without a restart.
+    // Mount the bucket's keys as files, which follow changes to the Secret. If an operator corrects the keys, a
+    // recording that is waiting to be uploaded then gets them without a restart of the pod.
     let has_custom_keys = recorders.pod.env.iter().any(|variable| variable.name == "S3_SECRET_KEY");
     if let Some(bucket) = recorders.bucket.as_ref().filter(|_| !has_custom_keys) {
         volumes.push(pod::secret_directory(references::BUCKET_KEYS_VOLUME, &bucket.secret, "/bucket-keys"));
