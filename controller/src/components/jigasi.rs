@@ -72,15 +72,16 @@ impl Definition for Jigasi {
     }
 
     fn shard_wiring(&self, model: &ShardModel) -> Option<Wiring> {
-        // Jicofo looks for Jigasi instances only if it knows of a SIP account. The key is optional, so that a missing
-        // Secret does not stop the whole shard.
+        // Jicofo gets the SIP URI too, because it looks for Jigasi instances only if it knows of a SIP account. The
+        // reference to the Secret is optional, so that a missing Secret does not stop the whole shard.
         let sip_uri = model.gateways.as_ref()?.sip_secret.iter().map(|secret| {
             let selector = SecretKeySelector { name: secret.clone(), key: SIP_URI.to_owned(), optional: Some(true) };
             (Component::Jicofo, env::from_secret(SIP_URI, selector))
         });
 
         Some(Wiring {
-            // Audio arrives from any address of the SIP provider, on ports that are negotiated per call.
+            // All UDP ports are open, because audio arrives from any address of the SIP provider, on ports that are
+            // negotiated per call.
             listeners: vec![Listener::public_udp(), Listener::tcp(objects::HTTP_PORT, &[Client::Controller])],
             shared_variables: vec![("JIGASI_BREWERY_MUC", "jigasibrewery".to_owned())],
             exports: sip_uri.collect(),

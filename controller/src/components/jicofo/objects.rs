@@ -38,7 +38,8 @@ pub(super) fn template(shard: &WiredShard<'_>) -> PodTemplateSpec {
         Parts {
             ports: vec![pod::port("http", HTTP_PORT)],
             volumes: pod::official_volumes("16Mi"),
-            // `/about/health` fails while there is no bridge, so a shard that waited for it would never start.
+            // The probes only check the port. `/about/health` fails while there is no bridge, so a shard that waited
+            // for that endpoint to succeed would never start.
             readiness: Some(pod::tcp("http", pod::READINESS)),
             liveness: Some(pod::tcp("http", pod::LIVENESS)),
             startup: Some(pod::tcp("http", pod::STARTUP)),
@@ -48,7 +49,8 @@ pub(super) fn template(shard: &WiredShard<'_>) -> PodTemplateSpec {
 }
 
 pub(super) fn deployment(shard: &WiredShard<'_>) -> Object {
-    // Two instances at once would both invite participants to the same conferences.
+    // The old pod stops before the new one starts, because two Jicofo instances would both invite participants to the
+    // same conferences.
     workload::deployment(Target::in_shard(shard.model, JICOFO), 1, Rollout::Recreate, template(shard))
 }
 

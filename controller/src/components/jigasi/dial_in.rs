@@ -1,8 +1,9 @@
 //! Sends telephone callers to the shard of their room.
 //!
 //! The Jigasi instances of all shards register the same SIP account, so any of them can receive a call for any room.
-//! They therefore join rooms by BOSH through the proxies, and log in with a password that all shards accept. The Jitsi
-//! writes both settings into the spec of its shards, so that an old shard keeps its own until it is replaced.
+//! They therefore join rooms by BOSH through the proxies, and log in with a password that all shards accept. The
+//! controller writes the BOSH URL and the reference to that password into each shard's spec, so that an old shard keeps
+//! its previous settings until it is replaced.
 
 use serde_json::Value;
 
@@ -23,20 +24,23 @@ use crate::{
 
 /// The variable with the URL through which Jigasi joins a room.
 pub(super) const URL_PATTERN: &str = "BOSH_URL_PATTERN";
-/// The query parameter that keeps a caller from following a room that has lost its protection.
+/// The query parameter that marks a BOSH session as a telephone call. The shard module needs it to keep a caller from
+/// following a moved room that has lost its lobby and password.
 const CALL_MARK: &str = "roompin=gateway";
 
-/// Returns the pattern for an origin. It has no `{host}` placeholder, because a caller's SIP header can set that.
+/// Returns the BOSH URL pattern for the server at `origin`. The pattern avoids Jigasi's `{host}` placeholder, because a
+/// caller could choose that host with a SIP header.
 fn url_pattern(origin: &str) -> String {
     format!("{origin}{{subdomain}}/http-bind?room={{roomName}}")
 }
 
-/// Returns a pattern that leads through the proxies.
+/// Returns the BOSH URL pattern for the proxies at `origin`, which includes `CALL_MARK`.
 fn routed_pattern(origin: &str) -> String {
     format!("{}&{CALL_MARK}", url_pattern(origin))
 }
 
-/// Returns whether a pattern names the room, so that Jigasi can follow it to another shard, but lacks the mark.
+/// Returns whether a URL pattern lets Jigasi follow a room to another shard without identifying the session as a call.
+/// That is the case if the pattern contains the room's name but not `CALL_MARK`.
 fn is_unguarded(pattern: &str) -> bool {
     pattern.contains("{roomName}") && !pattern.split(['?', '&']).any(|pair| pair == CALL_MARK)
 }
@@ -45,7 +49,8 @@ fn proxy_pattern(jitsi: &str) -> String {
     routed_pattern(&format!("http://{}", name(jitsi, Component::Proxy)))
 }
 
-/// Adds the URL and the common password to the shards' spec, or warns about an obstacle.
+/// Adds the proxies' BOSH URL and the common Jigasi password to the shards' spec. If the user has set no URL and Jigasi
+/// cannot use the proxies, reports a warning instead.
 pub(super) fn configure(model: &mut JitsiModel, problems: &mut Problems) {
     let Some(jigasi) = validate::enabled(&model.template) else { return };
     if validate::is_transcriber(&model.template, jigasi) {
@@ -138,7 +143,8 @@ fn share_password(model: &mut JitsiModel) {
     }
 }
 
-/// Returns the Secret with the common password, if the shards read it.
+/// Returns the Secret with the Jigasi password that all shards accept, or `None` if the shards' spec does not refer to
+/// it.
 pub(super) fn secret(input: &JitsiInput<'_>) -> Option<Object> {
     let model = input.model;
     let secret_name = jigasi_secret_name(&model.name);
@@ -148,10 +154,12 @@ pub(super) fn secret(input: &JitsiInput<'_>) -> Option<Object> {
     is_used.then(|| opaque(metadata, [(PASSWORD, input.secrets.jigasi_password())]))
 }
 
-/// Returns the property that keeps outgoing calls on Jigasi's own shard, if `url` is the controller's.
+/// Returns the Jigasi property that sends outgoing calls directly to Jigasi's own shard. Returns `None` unless `url` is
+/// the BOSH URL pattern that the controller has generated.
 ///
-/// Jicofo asks only the Jigasi instances of the room's shard to dial. The proxies could choose another shard, because
-/// Jigasi does not recognise the tenant of an outgoing call if the XMPP domain differs from the public one.
+/// Jigasi's own shard is always the right one, because Jicofo asks only the Jigasi instances of the room's shard to
+/// dial. The proxies could choose another shard, because Jigasi does not recognise the tenant of an outgoing call if
+/// the XMPP domain differs from the public one.
 pub(super) fn dial_out_property(model: &ShardModel, url: Option<&str>) -> Option<String> {
     let is_generated = url? == proxy_pattern(model.jitsi.as_ref()?);
     let own_shard = url_pattern(&format!("http://{}", name(&model.name, Component::Web)));

@@ -25,7 +25,7 @@ pub(super) const PASSWORDS: &[&str] = &[JIGASI_PASSWORD_KEY];
 const SHUTDOWN_COMMAND: &str = "\
 curl -s -m 5 --retry 5 -X POST -H 'Content-Type: application/json' -d '{\"graceful-shutdown\":\"true\"}' http://localhost:8788/about/shutdown
 ";
-/// A URL that responds as long as the process runs.
+/// A URL that responds as long as Jigasi runs. The preStop hook polls it to detect that Jigasi has exited.
 const ALIVE_URL: &str = "http://localhost:8788/about/health";
 
 /// Default range of UDP ports for audio.
@@ -41,8 +41,8 @@ until timeout 5 bash -c ': < \"/dev/tcp/$XMPP_SERVER/${XMPP_PORT:-5222}\"'; do
     sleep 2
 done
 ";
-/// Succeeds if Jigasi is connected to Prosody or has calls. The kernel lists ports in hex, and state 01 means
-/// established.
+/// Succeeds if Jigasi is connected to Prosody or has calls. In `/proc/net/tcp`, ports are hexadecimal and state 01
+/// means established.
 const LIVENESS_CHECK: &str = "\
 grep -qs \":$(printf %04X \"${XMPP_PORT:-5222}\") 01 \" /proc/net/tcp /proc/net/tcp6 && exit 0
 curl -s -m 4 http://localhost:8788/about/stats | grep -q '\"conferences\":[1-9]'
@@ -150,7 +150,8 @@ pub(super) fn template(shard: &WiredShard<'_>, jigasi: &JigasiModel) -> PodTempl
     });
     let grace = i64::try_from(jigasi.graceful.as_secs()).unwrap_or(i64::MAX).saturating_add(EXIT_MARGIN_SECONDS);
 
-    // Without a SIP address for test calls, Jigasi never reports itself as healthy.
+    // Without a SIP address for test calls, Jigasi never reports itself as healthy, so the readiness probe then
+    // requests the statistics instead.
     let has_test_calls = custom_variable(model, &jigasi.pod, "JIGASI_HEALTH_CHECK_SIP_URI").is_some();
     let ready = if has_test_calls { "/about/health" } else { "/about/stats" };
     let liveness_check = pod::exec(&["/bin/sh", "-c", &script(model, LIVENESS_CHECK)], pod::LIVENESS);

@@ -28,7 +28,8 @@ pub(super) fn is_transcriber(spec: &ShardTemplate, jigasi: &JigasiSpec) -> bool 
     variable(spec, jigasi, "JIGASI_MODE").is_some_and(|mode| mode.eq_ignore_ascii_case("transcriber"))
 }
 
-/// Warns if Jigasi has no usable SIP account. The Secret's keys are not checked if `existing` is `None`.
+/// Warns if Jigasi has no usable SIP account. `existing` lists the keys of the Secrets in the cluster. If it is `None`,
+/// the keys of `sipSecret` are not checked.
 pub(super) fn sip_account(spec: &ShardTemplate, existing: Option<&Existing>, problems: &mut Problems) {
     let Some(jigasi) = enabled(spec) else { return };
     // The contents of custom `envFrom` sources are unknown, so they are assumed to set the variable.
