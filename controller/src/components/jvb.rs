@@ -1,9 +1,9 @@
 //! Jitsi Videobridge (JVB). Bridges are bare pods that the controller manages individually, or a DaemonSet.
 //!
 //! A Deployment could delete any of its pods on scale-down, and would restart one that has exited. With bare pods, the
-//! controller removes the least used bridge and can cancel its drain, and `restartPolicy: OnFailure` lets it exit after
-//! its last conference. The pods of a DaemonSet follow the nodes, so only the preStop hook, which both variants have,
-//! protects their calls.
+//! controller removes the least used bridge and can cancel its drain, and `restartPolicy: OnFailure` lets the bridge
+//! exit after its last conference. Both variants have a preStop hook. The pods of a DaemonSet are created and deleted
+//! with their nodes, so that hook is the only protection for their calls.
 
 pub(crate) mod balancer;
 pub(crate) mod exposure;

@@ -26,7 +26,7 @@ const COMPONENT: &str = "jvb-media";
 /// Prefix of the port names.
 const PORT_NAME_PREFIX: &str = "media-";
 
-/// Returns the name of a port, such as `media-10003`. Kubernetes allows 15 characters.
+/// Returns the name of a port, such as `media-10003`. It fits Kubernetes' limit of 15 characters for port names.
 pub(super) fn port_name(port: i32) -> String {
     format!("{PORT_NAME_PREFIX}{port}")
 }
@@ -48,7 +48,7 @@ pub fn balancer_port(port: i32) -> ServicePort {
     }
 }
 
-/// Returns the name of the Service of a Jitsi or of a standalone shard.
+/// Returns the name of the LoadBalancer Service. `owner_name` is the name of a Jitsi or of a standalone shard.
 pub fn balancer_name(owner_name: &str) -> String {
     name(owner_name, Component::Jvb)
 }
@@ -94,8 +94,8 @@ fn service(bridges: &BridgesModel, metadata: ObjectMeta, pods: Labels) -> Object
     .into()
 }
 
-/// Clears the `controller` flag of the owner references. The object is then garbage-collected with its owner, but not
-/// pruned while the owner exists.
+/// Clears the `controller` flag of the owner references. Kubernetes still deletes the object together with its owner,
+/// but this controller no longer prunes it when it is missing from the desired objects.
 pub(super) fn without_controller(mut metadata: ObjectMeta) -> ObjectMeta {
     for owner in metadata.owner_references.iter_mut().flatten() {
         let OwnerReference { controller, block_owner_deletion, .. } = owner;

@@ -38,8 +38,8 @@ pub(super) fn media_port(bridges: &BridgesModel, port: i32) -> ContainerPort {
     }
 }
 
-/// Returns the addresses from the spec or from the load balancer. If there are none, the bridge advertises the address
-/// of its node or pod.
+/// Returns the public addresses of a bridge: those in the spec, or else those of the load balancer. If the result is
+/// empty, the bridge advertises the address of its node or pod.
 pub(super) fn known_addresses<'a>(bridges: &'a BridgesModel, instance: &'a InstanceSettings) -> &'a [String] {
     if bridges.advertise.is_empty() { &instance.balancer.addresses } else { &bridges.advertise }
 }
@@ -63,7 +63,7 @@ pub(super) fn add_advertised_addresses(env: &mut Vec<EnvVar>, model: &ShardModel
         let all: Vec<_> = known_addresses.iter().map(|ip| with_port(ip)).collect();
         env::set_default(env, plain(all.join(",")));
     } else if public_port.is_some() {
-        // A variable can refer only to variables that precede it.
+        // Kubernetes expands `$(NAME)` only if that variable is defined earlier, so the node's address comes first.
         env::set_default(env, env::field(HOST, "status.hostIP"));
         env::set_default(env, plain(with_port(&format!("$({HOST})"))));
     } else {
@@ -85,7 +85,8 @@ pub(super) fn add_turn_address(env: &mut Vec<EnvVar>) {
     if let Some(addresses) = &advertised.value {
         advertised.value = Some(format!("{addresses},{address}"));
     } else {
-        // A field of the pod can be combined with text only through a reference to another variable.
+        // The address comes from a `fieldRef`, to which no text can be appended. Rename that variable, and refer to it
+        // from a new one.
         OWN_ADDRESS.clone_into(&mut advertised.name);
         env.push(env::value(ADVERTISED, &format!("$({OWN_ADDRESS}),{address}")));
     }
@@ -97,7 +98,7 @@ pub fn advertised_port(bridges: &BridgesModel, pod: &Pod) -> Option<i32> {
     let advertised = env.iter().find(|variable| variable.name == ADVERTISED)?.value.as_ref()?;
     let advertised = advertised.strip_suffix(&format!(",{}", turn_address())).unwrap_or(advertised);
 
-    // Skip the addresses from the spec, because their explicit port need not be the Service's port.
+    // Skip the addresses that the user has configured, because a port given there can differ from the Service's port.
     let generated = advertised.split(',').filter(|ip| !bridges.advertise.iter().any(|configured| configured == ip));
     generated.filter_map(|ip| ip.rsplit_once('#')).find_map(|(_, port)| port.parse().ok())
 }

@@ -20,7 +20,8 @@ const DEFAULT_HEAP: u64 = 1536;
 const MAX_DERIVED_HEAP: u64 = 3072;
 /// Minimum heap size with which a bridge starts.
 const MIN_HEAP: u64 = 256;
-/// Minimum memory outside the heap, for classes, compiled code, threads and buffers. Part of it grows with the heap.
+/// Minimum memory that a bridge needs outside the heap, for classes, compiled code, threads and buffers. This overhead
+/// grows with the heap, so a large heap gets more than the minimum.
 const MIN_OVERHEAD: u64 = 512;
 
 /// Returns the memory that a pod with this heap size needs.
@@ -42,7 +43,7 @@ pub(super) fn heap(
     let from_pod =
         settings.env.iter().find(|variable| variable.name == VARIABLE).map(|variable| variable.value.as_deref());
     let configured = from_pod.or_else(|| variables.get(VARIABLE).map(|text| Some(text.as_str())));
-    // The value is unknown if it comes from a Secret or a ConfigMap.
+    // If the heap size comes from a Secret or a ConfigMap, or cannot be parsed, assume the image's default.
     let configured = configured.map(|text| text.and_then(parse_size).unwrap_or(MAX_DERIVED_HEAP));
 
     let Some(resources) = &settings.resources else {
@@ -62,14 +63,15 @@ pub(super) fn heap(
     let limit = memory(&resources.limits);
     let request = memory(&resources.requests);
 
-    // Exceeding the limit kills the process, whereas exceeding the request is allowed.
+    // The heap must fit into the memory limit, because exceeding the limit kills the process. Exceeding the request is
+    // allowed, so a small request does not reduce the heap below the default.
     let heap = configured.unwrap_or_else(|| match (limit, request) {
         (Some(limit), _) => heap_for_memory(limit),
         (None, Some(request)) => heap_for_memory(request).max(DEFAULT_HEAP),
         (None, None) => MAX_DERIVED_HEAP,
     });
 
-    // The request defaults to the limit.
+    // Kubernetes uses the memory limit as the request if no request is set.
     if let Some(available) = request.or(limit).filter(|available| *available < pod_memory(heap)) {
         let advice = format!(
             "a heap of {heap} MiB needs {} MiB but only {available} MiB are requested, so the node may run out of \

@@ -72,7 +72,8 @@ fn daemon_set_port(model: &ShardModel) -> Option<i32> {
     (model.bridges.exposure == ExposureType::HostPort).then_some(port)
 }
 
-/// Builds the pod of one bridge. Unless `settled`, it gets a revision that matches no template and is replaced later.
+/// Builds the pod of one bridge. `settled` is false while the shard's shared environment in the cluster is outdated.
+/// The pod then gets a revision that matches no template, so that it is replaced later.
 pub(crate) fn bridge(shard: &WiredShard<'_>, instance: &InstanceSettings, settled: bool) -> Pod {
     let model = shard.model;
     let mut pod = bare(model, JVB, with_overlays(shard, instance), instance, settled.then(|| revision(shard)));
@@ -102,7 +103,8 @@ pub(crate) fn bridge(shard: &WiredShard<'_>, instance: &InstanceSettings, settle
     pod
 }
 
-/// Returns the checksum of the pod template, which excludes the name, the port and the served shards.
+/// Returns the checksum of the bridges' pod template. It excludes the settings of an individual bridge: its name, its
+/// port and the shards that it serves.
 pub(crate) fn revision(shard: &WiredShard<'_>) -> String {
     let template = with_overlays(shard, &InstanceSettings::default());
     checksum(&(template, shard.model.bridges.exposure == ExposureType::NodePort))
@@ -122,8 +124,8 @@ pub(super) fn template(shard: &WiredShard<'_>, instance: &InstanceSettings) -> P
     let model = shard.model;
     let bridges = &model.bridges;
 
-    // A bridge listens on its public port even behind a Service, because it combines an address learned by STUN with
-    // the port that it listens on.
+    // Even behind a Service, a bridge listens on the same port number that clients connect to. When it learns its
+    // public address by STUN, it advertises that address with the port that it listens on.
     let port = instance.port.filter(|_| bridges.exposure != ExposureType::PodIp).unwrap_or(bridges.port);
     let port_text = port.to_string();
     let heap = format!("{}m", bridges.heap);
@@ -173,8 +175,9 @@ pub(super) fn template(shard: &WiredShard<'_>, instance: &InstanceSettings) -> P
         &bridges.pod,
         Parts {
             ports: vec![media_port(bridges, port), pod::port("http", HTTP_PORT)],
-            // A JVM that runs out of memory writes a heap dump to `/tmp`. The dump is larger than the heap, because its
-            // references are not compressed. Exceeding the volume's limit would get the pod evicted.
+            // The limit of `/tmp` is twice the heap size, because a JVM that runs out of memory writes a heap dump
+            // there, and exceeding the limit would get the pod evicted. The dump is larger than the heap, because its
+            // references are not compressed.
             volumes: pod::official_volumes(&format!("{}Mi", 2 * bridges.heap)),
             readiness: Some(pod::http_get("http", "/about/health", READINESS)),
             // There is no liveness probe, because a restart drops calls. A crashed process is restarted anyway. A hung
@@ -188,7 +191,8 @@ pub(super) fn template(shard: &WiredShard<'_>, instance: &InstanceSettings) -> P
     )
 }
 
-/// Prefers nodes without other bridges or recorders, which compete for CPU. Host ports set the hard limit per node.
+/// Returns an affinity that prefers nodes without other bridges or recorders, which compete for CPU. It is only a
+/// preference, because the available host ports already limit the number of bridges per node.
 fn affinity(model: &ShardModel) -> Affinity {
     let away_from = |component| pod::away_from(pods_in_all_shards(model, component));
     pod::anti_affinity(Vec::new(), vec![away_from(JVB), away_from(Component::Jibri)])

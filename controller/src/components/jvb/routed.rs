@@ -9,8 +9,8 @@ use crate::{
     resources::{bare_pod::InstanceSettings, labels::Labels, object::checksum},
 };
 
-/// The variable for JVM system properties. They override the bridge's configuration files, which leaves
-/// `custom-jvb.conf` to the user.
+/// The variable for JVM system properties. The controller configures bridges with these properties, which override the
+/// configuration files, so that `custom-jvb.conf` remains free for the user's settings.
 pub const JAVA_OPTIONS: &str = "JDK_JAVA_OPTIONS";
 /// Properties that make a bridge accept ICE checks from a new address at any time, and send media to the address from
 /// which it last received a packet.

@@ -1,8 +1,8 @@
 //! The preStop hook that lets a deleted or evicted bridge finish its calls.
 //!
 //! The hook drains the bridge and polls its statistics. It requests the graceful shutdown only when the bridge is
-//! empty, because a bridge in that state refuses new conferences, and may be the shard's only bridge. The hook returns
-//! when
+//! empty, because a bridge refuses new conferences after that request, and it may be the shard's only bridge. The hook
+//! returns when
 //!
 //! - the bridge reports that it is shutting down, which it does once it is empty and accepts no participants;
 //! - the process has exited (curl's exit code 7). A timeout or an error response never ends the wait;
@@ -38,8 +38,9 @@ pub(super) fn grace_seconds(timeout: Duration) -> i64 {
     i64::try_from(timeout.as_secs()).unwrap_or(i64::MAX).saturating_add(EXIT_MARGIN_SECONDS)
 }
 
-/// Returns an annotation for the DaemonSet if an overlay changes the hooks or the grace period. [`with_existing`]
-/// ignores these fields, so without the annotation such an overlay could not be added, changed or removed.
+/// Returns a checksum annotation for the DaemonSet if a `podTemplate` overlay changes the lifecycle hooks or the grace
+/// period. The controller detects changes with [`with_existing`], which ignores these two fields. Without the
+/// annotation, adding, changing or removing such an overlay would therefore have no effect.
 pub(super) fn overlay_annotation(base: &PodTemplateSpec, merged: &PodTemplateSpec) -> Option<Labels> {
     let [base, merged] = [base, merged].map(|template| {
         let pod = template.spec.as_ref()?;
