@@ -44,8 +44,8 @@ impl Definition for MediaRouter {
     }
 }
 
-/// Returns the routers' wiring even if the spec does not enable them. After they are disabled, the routers keep running
-/// until their last bridge is gone.
+/// Returns the routers' listeners and disruption budget. They are returned even if the spec has disabled the routers,
+/// because disabled routers keep running until the last bridge that uses them is gone.
 pub(crate) fn wiring(model: &JitsiModel) -> Wiring {
     let turn = model.sample.turn_server.as_ref().map(|_| turn::sidecar::listener());
     Wiring {

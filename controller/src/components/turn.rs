@@ -1,8 +1,8 @@
 //! The TURN server of a Jitsi, for participants who can reach only TCP port 443.
 //!
 //! coturn runs as a second container in each media router's pod. The router terminates TLS and passes the connection to
-//! coturn. Every bridge advertises [`common::PEER_IP`], which coturn maps to the router in its own pod. coturn rejects all
-//! peers outside the pod, so it cannot be used as an open relay.
+//! coturn. Every bridge advertises [`common::PEER_IP`], which coturn maps to the router in its own pod. coturn rejects
+//! all peers outside the pod, so it cannot be used as an open relay.
 
 pub(crate) mod common;
 pub(crate) mod objects;

@@ -67,7 +67,8 @@ fn config(model: &JitsiModel) -> Value {
 fn service(model: &JitsiModel) -> Object {
     let media = &model.sample.media;
     let annotations = Some(media.balancer.annotations.clone()).filter(|all| !all.is_empty());
-    // A load balancer sends traffic only to nodes with a router. With a node port, clients may reach any node.
+    // The traffic policy `Local` suits a load balancer, which sends traffic only to nodes with a router. A node port
+    // needs `Cluster`, because clients may connect to any node.
     let (kind, traffic) = if media.node_port { ("NodePort", "Cluster") } else { ("LoadBalancer", "Local") };
     let node_port = media.node_port.then_some(media.port);
 
@@ -95,7 +96,8 @@ fn service(model: &JitsiModel) -> Object {
 fn deployment(model: &JitsiModel) -> Object {
     let media = &model.sample.media;
     let mut parts = common::parts(model, MEDIA, &config(model), Vec::new());
-    // Cluster autoscalers wait only minutes for a pod to terminate, but a drain can take hours.
+    // Forbid eviction by cluster autoscalers. They wait only minutes for a pod to terminate, but a drain can take
+    // hours.
     parts.annotations.extend(pod::never_evict());
     parts.ports = vec![
         ContainerPort { protocol: Some("UDP".to_owned()), ..pod::port("media", PORT) },
@@ -103,7 +105,7 @@ fn deployment(model: &JitsiModel) -> Object {
     ];
     parts.grace = i64::try_from(media.drain.as_secs()).ok().map(|drain| drain + EXIT_MARGIN_SECONDS);
 
-    // A hung router does not get the long grace period of a draining one.
+    // A router that fails its liveness probe is hung, so it gets a short grace period instead of the time for a drain.
     parts.liveness =
         parts.liveness.map(|probe| Probe { termination_grace_period_seconds: Some(EXIT_MARGIN_SECONDS), ..probe });
 

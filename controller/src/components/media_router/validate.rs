@@ -23,7 +23,7 @@ pub(super) fn settings(
         check_bridges(spec, has_jitsi, "spec.jvb.exposure", "use 'loadBalancer' here", problems);
     } else if spec.turn_server().is_some() {
         check_bridges(spec, has_jitsi, "spec.turn.server", "use an external TURN server", problems);
-        // These fields concern the public UDP port.
+        // Routers that serve only TURN clients have no public UDP port, so reject the fields that configure it.
         for (is_set, path) in [
             (media.port.is_some(), "spec.media.port"),
             (media.service.is_some(), "spec.media.service"),
@@ -62,8 +62,8 @@ pub(super) fn settings(
     }
 }
 
-/// Checks that the bridges can run behind routers. `path` is the field that enables the routers, and `alternative` is
-/// the advice for a standalone shard.
+/// Checks that the bridges can run behind routers. `path` is the field that enables the routers. A standalone shard
+/// cannot have routers, and `alternative` is what the error message suggests instead.
 fn check_bridges(spec: &ShardTemplate, has_jitsi: bool, path: &str, alternative: &str, problems: &mut Problems) {
     problems.check(
         has_jitsi,

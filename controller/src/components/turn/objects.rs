@@ -18,7 +18,7 @@ use crate::{
 
 const TURN: Component = Component::Turn;
 
-/// Returns the name of the Secret that is generated unless the spec has `existingSecret`.
+/// Returns the name of the Secret with the TURN credentials, which is generated unless the spec has `existingSecret`.
 pub(crate) fn secret_name(jitsi: &str) -> String {
     format!("{}-credentials", name(jitsi, TURN))
 }

@@ -23,19 +23,23 @@ const COTURN_PORT: i32 = 3479;
 const CERTIFICATE_DIRECTORY: &str = "/etc/roompin/turn";
 /// coturn's only writable directory.
 const WORKING_DIRECTORY: &str = "/run/coturn";
-/// Limit of unconfirmed flows per source address, because all TURN clients reach the router from 127.0.0.1. It is less
-/// than half of the router's total limit, so that one source cannot crowd out the others on the public UDP port.
+/// Maximum number of unconfirmed flows per source address. It is higher than the router's default, because all TURN
+/// clients reach the router from 127.0.0.1. It is less than half of the router's total limit on unconfirmed flows, so
+/// that one source cannot crowd out the others on the public UDP port.
 const MAX_UNCONFIRMED_FLOWS_PER_SOURCE: u32 = 2048;
 /// Limit of allocations per coturn process. There is no limit per user, because Prosody's TURN user names are only
 /// timestamps, which several participants can share.
 const MAX_ALLOCATIONS: u32 = 10_000;
 
-/// Timing of the startup probe, which delays the readiness of the whole pod.
+/// Timing of coturn's startup probe. The probe runs often, because the whole pod is unready until it succeeds.
 const STARTUP: pod::ProbeTiming = pod::ProbeTiming { period: 2, failures: 150 };
 
-/// Writes the arguments and the secret to coturn's configuration file, so that the secret is on no command line. The
-/// shell remains process 1, because coturn 4.6 has no handler for SIGTERM and would ignore the signal as process 1.
-/// It also restarts coturn, because a container restart would make the pod unready and interrupt the router's flows.
+/// The script that starts coturn. It writes its arguments and the secret to coturn's configuration file, so that the
+/// secret is on no command line.
+///
+/// The shell remains process 1, because coturn 4.6 has no handler for SIGTERM and would ignore the signal as process 1.
+/// The shell also restarts coturn if it exits, because a container restart would make the pod unready and interrupt the
+/// router's flows.
 const START_SCRIPT: &str = r#"set -e
 umask 077
 printf '%s\n' "$@" "static-auth-secret=${TURN_CREDENTIALS:?must not be empty}" > turnserver.conf
@@ -79,14 +83,16 @@ pub(crate) fn extend_router(parts: &mut pod::Parts, server: &TurnServerModel) {
 pub(crate) fn add_coturn(template: &mut PodTemplateSpec, server: &TurnServerModel, pull_policy: &str) {
     let (volumes, mounts): (Vec<Volume>, Vec<Vec<VolumeMount>>) = [
         pod::empty_dir("coturn", WORKING_DIRECTORY, Some("16Mi"), true),
-        // Kubernetes does not mount the router's service account token in a container that already uses this path.
+        // This empty directory hides the router's service account token from coturn. Kubernetes does not mount the
+        // token in a container that already uses the path.
         pod::empty_dir("coturn-no-token", "/var/run/secrets/kubernetes.io/serviceaccount", Some("1Mi"), true),
     ]
     .into_iter()
     .unzip();
 
     let mut security_context = pod::security_context();
-    // The image's executable has this file capability, so the kernel refuses to run it without the capability.
+    // coturn's executable has the file capability `NET_BIND_SERVICE`, so the kernel refuses to run it in a container
+    // that lacks this capability.
     security_context.capabilities.get_or_insert_default().add = Some(vec!["NET_BIND_SERVICE".to_owned()]);
 
     let spec = template.spec.get_or_insert_default();
@@ -95,16 +101,17 @@ pub(crate) fn add_coturn(template: &mut PodTemplateSpec, server: &TurnServerMode
         name: "coturn".to_owned(),
         image: Some(server.image.clone()),
         image_pull_policy: Some(pull_policy.to_owned()),
-        // The image's entry point would evaluate the arguments in a shell.
+        // Replace the image's entry point, which would evaluate the arguments in a shell.
         command: Some(["/bin/sh", "-c", START_SCRIPT, "coturn"].map(str::to_owned).to_vec()),
         args: Some(options(server)),
         working_dir: Some(WORKING_DIRECTORY.to_owned()),
         env: Some(vec![env::from_secret(CREDENTIALS, server.credentials.clone())]),
         resources: Some(server.resources.clone()),
         volume_mounts: Some(mounts.concat()),
-        // The kubelet cannot connect to a port on the pod's loopback interface.
+        // The probe runs a command, because the kubelet cannot connect to a port on the pod's loopback interface.
         startup_probe: Some(Probe {
-            // After a failed probe, the preStop hook would wait for a router that is not stopping.
+            // Kill coturn quickly if the probe fails. Otherwise its preStop hook would wait for the router to exit,
+            // although the router is not stopping.
             termination_grace_period_seconds: Some(1),
             ..pod::exec(&["/bin/sh", "-c", &is_listening(COTURN_PORT)], STARTUP)
         }),
@@ -114,7 +121,8 @@ pub(crate) fn add_coturn(template: &mut PodTemplateSpec, server: &TurnServerMode
     });
 }
 
-/// Makes coturn also accept credentials that were derived from the entry in another Secret, if that exists.
+/// Makes coturn also accept credentials that are derived from `TURN_CREDENTIALS` in the Secret named `secret`. Old
+/// shards still issue such credentials after the value has changed. A missing Secret or entry is ignored.
 pub(crate) fn add_secret(template: &mut PodTemplateSpec, secret: &str) {
     let containers = template.spec.iter_mut().flat_map(|spec| &mut spec.containers);
 
@@ -145,12 +153,13 @@ fn options(server: &TurnServerModel) -> Vec<String> {
         &format!("total-quota={MAX_ALLOCATIONS}"),
         "no-tcp-relay",
         "relay-ip=127.0.0.1",
-        // coturn also applies this mapping to peer addresses, and exempts its target from `denied-peer-ip`.
+        // This maps `PEER_IP` to 127.0.0.1, where the router listens. coturn applies the mapping to peer addresses too,
+        // and exempts 127.0.0.1 from `denied-peer-ip`.
         &format!("external-ip={PEER_IP}/127.0.0.1"),
         "allow-loopback-peers",
         "denied-peer-ip=0.0.0.0-255.255.255.255",
         "denied-peer-ip=::-ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff",
-        // The default is one thread for each core of the node, regardless of the container's resources.
+        // By default, coturn starts one thread for each core of the node, regardless of the container's resources.
         "relay-threads=4",
         "log-file=stdout",
         "pidfile=turnserver.pid",
@@ -160,15 +169,16 @@ fn options(server: &TurnServerModel) -> Vec<String> {
     .to_vec()
 }
 
-/// Returns a shell command that succeeds if a process in the pod listens on this TCP port. The image has no HTTP
-/// client.
+/// Returns a shell command that succeeds if a process in the pod listens on this TCP port. The command reads
+/// `/proc/net`, because coturn's image has no HTTP client.
 fn is_listening(port: i32) -> String {
     format!("grep -qs ':{port:04X} 0*:0000 0A ' /proc/net/tcp6 /proc/net/tcp")
 }
 
 /// Returns a preStop hook that delays coturn's SIGTERM until the router has drained and exited.
 ///
-/// The kernel can skip a socket while its tables change, so only three consecutive misses end the wait.
+/// The hook polls `/proc/net` for the router's admin port. The kernel can omit a socket there while its tables change,
+/// so the wait ends only after the port is missing three times in a row.
 fn wait_for_router() -> Lifecycle {
     let script = format!(
         "misses=\nwhile [ \"$misses\" != xxx ]; do\n  if {}; then misses=; else misses=x$misses; fi\n  sleep 1\ndone\n",

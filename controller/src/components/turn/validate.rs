@@ -1,4 +1,4 @@
-//! Validates `spec.turn.server`. The media routers validate the bridge settings that they depend on.
+//! Validates `spec.turn.server`. The bridge settings that TURN needs are validated in `media_router`.
 
 use k8s_openapi::api::core::v1::SecretKeySelector;
 
