@@ -44,7 +44,8 @@ impl Definition for Outside {
         validate::overlays(model, problems);
     }
 
-    /// The machines are among the XMPP clients that Prosody's NetworkPolicy admits.
+    /// Declares no listener, because Prosody's NetworkPolicy already admits the networks in `outside.from` as XMPP
+    /// clients.
     fn shard_wiring(&self, model: &ShardModel) -> Option<Wiring> {
         model.outside.as_ref()?;
         Some(Wiring { is_sidecar: true, ..Wiring::default() })

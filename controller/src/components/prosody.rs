@@ -25,7 +25,8 @@ use crate::{
     },
 };
 
-/// Returns Prosody's signalling template with the shard module, or `None` for a standalone shard.
+/// Returns Prosody's pod template with the shard module installed, or `None` for a standalone shard. The template omits
+/// the brewery module, which is not part of the signalling revision.
 ///
 /// # Errors
 /// Returns a warning about the custom setting that prevents the module's installation.
@@ -59,7 +60,8 @@ impl Definition for Prosody {
             Listener::tcp(objects::HTTP_PORT, &[Client::Pods(Component::Web), Client::Prometheus]).with_metrics("http"),
         ];
         if model.visitors.is_some() {
-            // Prosody trusts any peer on this port that claims the domain of a visitor node.
+            // Only visitor nodes may connect to this port, because Prosody trusts any peer on it that claims the domain
+            // of a visitor node.
             listeners.push(Listener::tcp(objects::S2S_PORT, &[Client::Pods(Component::Visitors)]));
         }
 

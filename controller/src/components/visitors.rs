@@ -69,7 +69,8 @@ impl Definition for Visitors {
             shared_variables: vec![
                 ("ENABLE_VISITORS", "1".to_owned()),
                 ("VISITORS_XMPP_AUTH_DOMAIN", auth_domain),
-                // The nodes have this limit too. The image's default of 30 kB/s would delay the chat of an audience.
+                // Raise the rate limit of server-to-server connections, in Prosody and in the visitor nodes. The
+                // image's default of 30 kB/s would delay the chat of an audience.
                 ("PROSODY_S2S_LIMIT", "512kb/s".to_owned()),
             ],
             exports: vec![
@@ -77,7 +78,8 @@ impl Definition for Visitors {
                 (Component::Jicofo, env::value("VISITORS_MAX_PARTICIPANTS", &visitors.after.to_string())),
                 (Component::Jicofo, env::value(objects::LIMIT_VARIABLE, &visitors.per_node.to_string())),
                 (Component::Prosody, servers(S2S_PORT)),
-                // Jigasi connects to Prosody directly and cannot reach a node, so callers must not be redirected.
+                // Jigasi connects to Prosody directly and cannot reach a visitor node, so callers must not be
+                // redirected to one.
                 (Component::Jigasi, env::value("ENABLE_VISITORS", "0")),
             ],
             ..Wiring::default()
@@ -88,7 +90,8 @@ impl Definition for Visitors {
         objects::all(context.shard)
     }
 
-    /// The nodes differ only in their index, and their number is part of Jicofo's template.
+    /// Returns the template of node 0, which represents all nodes because they differ only in their index. The number
+    /// of nodes still affects the signalling revision, through Jicofo's template.
     fn signalling_template(&self, shard: &WiredShard<'_>) -> Option<PodTemplateSpec> {
         Some(objects::template(shard, shard.model.visitors.as_ref()?, 0))
     }

@@ -1,4 +1,4 @@
-//! The Service `NAME-xmpp`.
+//! The Service `NAME-xmpp`, through which machines outside the cluster reach Prosody.
 
 use k8s_openapi::{
     api::core::v1::{Service, ServiceSpec},

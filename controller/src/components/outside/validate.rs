@@ -82,7 +82,8 @@ fn networks(from: &[String], problems: &mut Problems) -> Vec<String> {
     networks
 }
 
-/// Rejects an overlay that refers to Prosody's XMPP port by the name that it has in the first shard.
+/// Rejects a `podTemplate` overlay that refers to Prosody's XMPP port by a name such as `xmpp-0`. The overlay applies
+/// to all shards, but each shard has a different name for that port.
 pub(super) fn overlays(model: &JitsiModel, problems: &mut Problems) {
     let overlays = &model.sample.overlays;
     for overlay in overlays.all_pods.iter().chain(overlays.by_component.get(&Component::Prosody)) {
@@ -101,7 +102,8 @@ pub(super) fn ports(spec: &JitsiSpec, model: &mut JitsiModel, problems: &mut Pro
     let (Some(settings), Some(outside)) = (&spec.template.outside, &mut model.sample.outside) else { return };
 
     let max_shards = spec.autoscaling.as_ref().map_or(spec.shards, |autoscaling| autoscaling.max_shards).max(1);
-    // A new shard takes the lowest free ordinal, and each active shard can have a draining predecessor.
+    // Two ports per shard are enough, because each active shard can have one draining predecessor, and a new shard
+    // takes the lowest free ordinal.
     let recommended = max_shards.saturating_mul(2).min(MAX_PORTS);
     let ports = settings.ports.unwrap_or(recommended).clamp(1, MAX_PORTS);
 

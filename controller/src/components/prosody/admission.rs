@@ -36,7 +36,8 @@ pub(super) fn variables(spec: &ShardTemplate, problems: &mut Problems) -> BTreeM
         "setting GLOBAL_CONFIG here would disable 'accounts'; move it to 'variables'",
     );
 
-    // The image's template sets no provider for an unknown authentication type, so the global provider applies.
+    // Prosody's image does not know the type `roompin`, so it configures no authentication provider for it. Prosody
+    // then uses the provider that `accounts` sets in `GLOBAL_CONFIG`.
     let required = [("ENABLE_AUTH", "1"), ("AUTH_TYPE", "internal"), ("PROSODY_AUTH_TYPE", "roompin")];
     for (name, value) in required {
         let agrees =

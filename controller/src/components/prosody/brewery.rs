@@ -1,8 +1,8 @@
 //! A custom Prosody module that makes Jicofo reinvite participants as soon as their bridge has restarted after a crash.
 //! It also removes an idle recorder from the brewery as soon as its connection closes.
 //!
-//! The module does not justify restarting Prosody. It is not part of the signalling revision, and is not added to a
-//! Prosody that already runs without it.
+//! The module is not important enough to restart Prosody for it. It is therefore not part of the signalling revision,
+//! and is not added to a Prosody that already runs without it.
 
 use k8s_openapi::api::{
     apps::v1::StatefulSet,

@@ -23,7 +23,7 @@ pub(super) fn dependencies(ldap: &LdapSpec) -> impl Iterator<Item = Dependency> 
     password.into_iter().chain(ca)
 }
 
-/// Validates the settings, and returns them as variables of the images.
+/// Validates `spec.ldap`, and converts it to the environment variables that Jitsi's images read.
 pub(super) fn variables(ldap: &LdapSpec, problems: &mut Problems) -> BTreeMap<String, String> {
     let has_scheme =
         |scheme| ldap.url.split(' ').all(|url| url.strip_prefix(scheme).is_some_and(|host: &str| !host.is_empty()));
@@ -86,7 +86,7 @@ pub(super) fn variables(ldap: &LdapSpec, problems: &mut Problems) -> BTreeMap<St
     all.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-/// Adds the password and the authority's certificate to Prosody's pod.
+/// Adds the LDAP bind password and the CA certificate to Prosody's pod.
 pub(super) fn add(model: &ShardModel, env: &mut Vec<EnvVar>, volumes: &mut Vec<MountedVolume>) {
     let Some(ldap) = &model.ldap else { return };
     env.extend(ldap.bind_password.clone().map(|key| env::from_secret("LDAP_BINDPW", key)));

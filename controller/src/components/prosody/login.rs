@@ -1,4 +1,4 @@
-//! Rejects a spec that asks for a login but would not get it.
+//! Rejects a spec that configures a login, but whose other settings would disable or replace that login.
 //!
 //! The check reads the variables that Prosody's container actually receives, whichever fields they come from.
 
@@ -32,7 +32,8 @@ const SETTINGS: [(&str, &[&str]); 5] = [
 /// The variables of Prosody's container. The fields are in order of precedence.
 pub(crate) struct Environment {
     own: Vec<EnvVar>,
-    /// Whether `envFrom` has objects that were not read, which can override everything but `own`.
+    /// Whether `envFrom` refers to Secrets or ConfigMaps that the controller has not read. Their variables can override
+    /// all others except those in `own`.
     pub(crate) has_unknown_sources: bool,
     /// The variables from `envFrom` and `spec.variables`.
     custom: Variables,
@@ -47,7 +48,7 @@ impl Environment {
 
         let mut custom = model.variables.clone();
         let mut has_unknown_sources = false;
-        // The first source is the shared environment.
+        // Skip the first source, which is the ConfigMap with the shard's shared environment.
         for source in container.env_from.iter().flatten().skip(1) {
             let found = dependency::env_source(source).and_then(|one| existing?.variables.get(&(one.kind, one.name)));
             let prefix = source.prefix.as_deref().unwrap_or_default();
@@ -67,7 +68,8 @@ impl Environment {
         Self { own, has_unknown_sources, custom, shared: shard.shared_env }
     }
 
-    /// Returns the value that the user gave to the variable itself, as opposed to a default or a field.
+    /// Returns a variable's value from the container's `env`, from `envFrom` or from `spec.variables`. Ignores the
+    /// values that the controller adds to the shared environment, such as those derived from `spec.jwt`.
     fn explicit(&self, name: &str) -> Option<&str> {
         value(&self.own, name).or(self.custom.get(name).map(String::as_str))
     }
@@ -76,7 +78,8 @@ impl Environment {
         self.explicit(name).or(self.shared.get(name).map(String::as_str)).unwrap_or_default()
     }
 
-    /// Like [`Self::get`], but returns [`UNKNOWN`] if an object that was not read can override the value.
+    /// Like [`Self::get`], but returns [`UNKNOWN`] if an `envFrom` source that the controller has not read could
+    /// override the value.
     pub(crate) fn get_or_unknown(&self, name: &str) -> &str {
         if self.has_unknown_sources { value(&self.own, name).unwrap_or(UNKNOWN) } else { self.get(name) }
     }
@@ -93,7 +96,8 @@ impl Environment {
             .map_or("internal", |name| self.get(name))
     }
 
-    /// Returns whether free-form configuration, which the controller cannot evaluate, may choose the login.
+    /// Returns whether the user's Lua configuration in `GLOBAL_CONFIG` or `XMPP_CONFIGURATION` may select the
+    /// authentication method. The controller cannot evaluate that configuration, so it only searches for a keyword.
     pub(crate) fn has_custom_login(&self, model: &ShardModel) -> bool {
         let mentions_login = |name| self.get(name).contains("authentication");
         model.accounts.is_none() && ["GLOBAL_CONFIG", "XMPP_CONFIGURATION"].into_iter().any(mentions_login)
@@ -133,8 +137,8 @@ impl Field {
     }
 }
 
-/// Returns a warning for each login variable that another program has set in Prosody's StatefulSet. The controller owns
-/// no such entry, so it does not restore it.
+/// Returns a warning for each login variable that another program has added to Prosody's StatefulSet. The controller
+/// does not own such an entry of `env`, so applying the StatefulSet again does not remove it.
 pub(crate) fn overrides(model: &ShardModel, live: &Value) -> Vec<Problem> {
     const SWITCHES: [&str; 6] =
         ["ENABLE_AUTH", "ENABLE_GUESTS", "AUTH_TYPE", "PROSODY_AUTH_TYPE", "JWT_ALLOW_EMPTY", "JWT_AUTH_TYPE"];
@@ -147,7 +151,8 @@ pub(crate) fn overrides(model: &ShardModel, live: &Value) -> Vec<Problem> {
     foreign.map(|name| Problem { path: name.to_owned(), advice: advice.to_owned() }).collect()
 }
 
-/// Returns a spec without the parts that are known not to affect who is admitted.
+/// Returns the parts of a shard's spec that may affect who can join a conference. Comparing two results shows whether
+/// the login may have changed.
 pub(crate) fn inputs(spec: &JitsiShardSpec) -> Value {
     const OTHER_COMPONENTS: [&str; 8] = ["jvb", "media", "jibri", "sipJibri", "jigasi", "web", "subtitles", "turn"];
     const DEPLOYMENT: [&str; 7] =
@@ -166,7 +171,7 @@ pub(crate) fn inputs(spec: &JitsiShardSpec) -> Value {
     json!([template, spec.reference_revisions])
 }
 
-/// Checks the login of a shard whose components have all been validated.
+/// Checks that the configured login takes effect. All components of the shard must have been validated before.
 pub(crate) fn check(input: &SpecInput<'_>, model: &ShardModel, problems: &mut Problems) {
     let prosody = Environment::of_prosody(model, input.existing);
     let field = Field::of(input.spec);
@@ -180,7 +185,7 @@ pub(crate) fn check(input: &SpecInput<'_>, model: &ShardModel, problems: &mut Pr
         check.without_login();
     }
 
-    // Configuration that the controller cannot read may provide the login.
+    // If configuration that the controller cannot read may provide the login, the errors become warnings.
     let has_custom_login = check.prosody.has_custom_login(model);
     let may_have_login = has_custom_login || check.prosody.has_unknown_sources || model.prosody_config.is_some();
     if may_have_login {
@@ -300,7 +305,8 @@ impl Check<'_> {
         if guests_can_start {
             let advice = "guests can start conferences, because Jicofo checks no login; set ENABLE_AUTH only in 'variables', and \
                  remove JICOFO_ENABLE_AUTH";
-            // A deployment can be open on purpose, and use tokens only to identify participants.
+            // With tokens this is only a warning, because a deployment can be open on purpose and use tokens only to
+            // identify participants.
             if uses_tokens || may_be_checked_elsewhere { &mut self.warnings } else { &mut self.errors }
                 .push(advice.to_owned());
         }

@@ -27,7 +27,8 @@ pub(crate) const XMPP_PORT_NAME: &str = "c2s";
 pub(crate) const S2S_PORT: i32 = 5269;
 pub(crate) const HTTP_PORT: i32 = 5280;
 
-/// Returns the variables of a Prosody server, including its own `extra_defaults` and `passwords`.
+/// Returns the environment of the main Prosody server or of a visitor node. `extra_defaults` and `passwords` are the
+/// variables that are specific to that server.
 pub(crate) fn server_env(
     shard: &WiredShard<'_>,
     component: Component,
@@ -76,7 +77,7 @@ pub(crate) fn service_ports(model: &ShardModel, xmpp_port_name: &str) -> Vec<Ser
     ports(model, xmpp_port_name).into_iter().map(|(name, number)| service_port(name, number)).collect()
 }
 
-/// Returns the parts of a Prosody server's pod.
+/// Returns the ports, volumes and probes of the pod of the main Prosody server or of a visitor node.
 pub(crate) fn server_parts(
     shard: &WiredShard<'_>,
     component: Component,
@@ -94,8 +95,8 @@ pub(crate) fn server_parts(
     }
 }
 
-/// Returns the name of the main server's port for clients. A container can declare a port number only once, so the name
-/// that `outside` needs replaces the usual one.
+/// Returns the name of the main Prosody server's XMPP client port. With `spec.outside`, a name that is unique to the
+/// shard replaces `c2s`, because a container can declare a port number only once.
 fn xmpp_port_name(model: &ShardModel) -> String {
     outside::port::of_shard(model).unwrap_or_else(|| XMPP_PORT_NAME.to_owned())
 }
@@ -107,7 +108,8 @@ pub(crate) fn template(shard: &WiredShard<'_>, with_brewery_module: bool) -> Pod
 
     let mut volumes = server_volumes();
     if let Some(config_map) = &model.prosody_config {
-        // Replace the image's template, because `/config/conf.d` is overwritten at each start.
+        // Mount the custom file over the image's configuration template. A file in `/config/conf.d` would be
+        // overwritten at each start.
         let path = "/defaults/conf.d/jitsi-meet.cfg.lua";
         volumes.push(pod::file("prosody-config", config_map, "jitsi-meet.cfg.lua", path, None));
     }
@@ -124,7 +126,7 @@ pub(crate) fn template(shard: &WiredShard<'_>, with_brewery_module: bool) -> Pod
 
 pub(super) fn stateful_set(shard: &WiredShard<'_>, with_brewery_module: bool) -> Object {
     let template = template(shard, with_brewery_module);
-    // Validation has reported any error as a warning.
+    // If the shard module cannot be installed, Prosody runs without it. Validation has already warned about that.
     let with_shard_module = shard_module::install(shard.model, &template).ok().flatten();
 
     let spec = StatefulSetSpec {

@@ -1,6 +1,7 @@
 //! The shard module (`deploy/shard`), with which a moved meeting keeps its password, lobby and roles.
 //!
-//! Only the shards of a Jitsi get it, because the key belongs to the Jitsi.
+//! Only the shards of a Jitsi get the module. It needs a key that it shares with the proxies, and the Secret with that
+//! key belongs to the Jitsi.
 
 use std::path::Path;
 
@@ -26,7 +27,8 @@ macro_rules! files {
     ($($name:literal,)*) => { &[$(($name, include_str!(concat!("../../../../deploy/shard/", $name)))),*] };
 }
 
-/// Names and contents of the module's files. Any change replaces the shards of every user who updates.
+/// Names and contents of the module's files. They are part of the signalling revision, so after any change to them,
+/// updating the controller replaces all shards.
 const FILES: &[(&str, &str)] = files![
     "mod_roompin.lua",
     "roompin_crypto.lib.lua",
@@ -60,7 +62,8 @@ fn has_unknown_modules(model: &ShardModel) -> bool {
     !model.prosody.env_from.is_empty() && model.prosody.env.iter().all(|variable| variable.name != MODULES)
 }
 
-/// Returns the Secret with the key. It also exists if the user runs the proxies.
+/// Returns the Secret with the key that the shard module shares with the proxies. The Secret is created even if the
+/// user runs their own proxies.
 pub(super) fn secret(input: &JitsiInput<'_>) -> Object {
     let metadata = jitsi_meta(input.model, shard_key_name(&input.model.name), "module");
     opaque(metadata, [(SHARD_KEY_KEY, input.secrets.shard_key())])
@@ -107,7 +110,7 @@ pub(super) fn install(model: &ShardModel, template: &PodTemplateSpec) -> Result<
 
 fn volumes(model: &ShardModel, jitsi: &str) -> [Volume; 2] {
     let files = ConfigMapVolumeSource { name: files_name(model), ..Default::default() };
-    // A shard that has lost its Jitsi must still be able to start.
+    // The key's Secret is optional, so that Prosody can still start after the Jitsi that owns the Secret is gone.
     let key =
         SecretVolumeSource { secret_name: Some(shard_key_name(jitsi)), optional: Some(true), ..Default::default() };
 
@@ -117,7 +120,8 @@ fn volumes(model: &ShardModel, jitsi: &str) -> [Volume; 2] {
     ]
 }
 
-/// Returns mounts that overlap none of the user's, because nothing can be mounted into a read-only volume.
+/// Returns the mounts for the module's files and its key. Their paths overlap none of the user's mounts, because
+/// nothing can be mounted into a read-only volume.
 fn mounts(model: &ShardModel, template: &PodTemplateSpec) -> Result<[VolumeMount; 2], Problem> {
     let merged = overlay::apply(&model.overlays, Component::Prosody, template.clone());
     let mut containers = merged.spec.into_iter().flat_map(|pod| pod.containers);
@@ -142,14 +146,16 @@ fn mounts(model: &ShardModel, template: &PodTemplateSpec) -> Result<[VolumeMount
     Ok([read_only(VOLUME, &directory), read_only(SHARD_KEY_VOLUME, KEY_DIRECTORY)])
 }
 
-/// Enables the module in this container only, because visitor nodes read the shared environment too.
+/// Adds the module to `XMPP_MUC_MODULES` in Prosody's container. The shared environment is left unchanged, because
+/// visitor nodes read it too and do not have the module.
 fn enable(model: &ShardModel, container: &mut Container) -> Result<(), Problem> {
     let variables = container.env.get_or_insert_default();
 
     if has_unknown_modules(model) {
         variables.push(env::value(MODULES, &format!("$({MODULES})")));
 
-        // The kubelet does not expand a reference to an undefined variable, so the first source defines it.
+        // The kubelet leaves `$(XMPP_MUC_MODULES)` unexpanded if no source defines that variable. Give it an empty
+        // default in the first `envFrom` source, which all later sources override.
         let config_map_ref = Some(ConfigMapEnvSource { name: defaults_name(model), optional: None });
         container.env_from.get_or_insert_default().insert(0, EnvFromSource { config_map_ref, ..Default::default() });
     }

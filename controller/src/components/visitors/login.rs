@@ -17,7 +17,7 @@ pub(super) fn check(spec: &ShardTemplate, model: &ShardModel, nodes: &PodModel, 
     let prosody = Environment::of_prosody(model, None);
     let has_custom_sources = prosody.has_unknown_sources;
     let get = |name: &str| prosody.get(name);
-    // An unknown value requires a login and allows no guests.
+    // If a value is unknown, assume the strictest case: a login is required and guests are not allowed.
     let switch = |name: &str| prosody.get_or_unknown(name);
 
     let allows_empty_token =

@@ -17,11 +17,13 @@ use crate::{
 };
 
 const VISITORS: Component = Component::Visitors;
-/// The number of visitors after which Jicofo uses the next node. On a node, the same variable is a hard limit.
+/// The variable that limits the visitors per node. Jicofo uses the next node when this number is reached, whereas a
+/// node treats the variable as a hard limit.
 pub(super) const LIMIT_VARIABLE: &str = "VISITORS_MAX_VISITORS_PER_NODE";
 /// The image does not start without these passwords, although only Jicofo logs in to a node.
 const PASSWORDS: &[&str] = &["JICOFO_AUTH_PASSWORD", "JVB_AUTH_PASSWORD"];
-/// Kubernetes appends 11 characters to the name of a StatefulSet for a label value, which is limited to 63.
+/// Maximum length of a StatefulSet's name. Kubernetes labels each pod with `controller-revision-hash`, whose value is
+/// that name plus 11 characters, and a label value can have at most 63 characters.
 const MAX_STATEFUL_SET_NAME: usize = 52;
 
 fn service_name(model: &ShardModel, node: impl std::fmt::Display) -> String {
@@ -46,8 +48,8 @@ pub(super) fn host(model: &ShardModel, node: impl std::fmt::Display) -> String {
 pub(super) fn template(shard: &WiredShard<'_>, visitors: &VisitorsModel, node: i32) -> PodTemplateSpec {
     let model = shard.model;
 
-    // The hard limit also counts Jicofo and the conference's participants, and Jicofo keeps sending visitors when all
-    // nodes are full.
+    // A node's hard limit is higher than `perNode` for two reasons: it also counts Jicofo and the conference's
+    // participants, and Jicofo keeps sending visitors when all nodes are full.
     let limit = (2 * i64::from(visitors.per_node) + i64::from(visitors.after)).to_string();
     let index = node.to_string();
     let main_server = qualified(model, &name(&model.name, Component::Prosody));

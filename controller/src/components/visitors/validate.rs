@@ -23,7 +23,7 @@ pub(super) fn settings(input: &SpecInput<'_>, model: &ShardModel, problems: &mut
         let value = value.unwrap_or(default);
         let advice = format!("must be a number from 1 to {max}");
         problems.check((1..=max).contains(&value), &format!("{PATH}.{field}"), &advice);
-        // Objects are built during validation, even from an invalid spec.
+        // Clamp the value, because validation goes on to build objects even from an invalid spec.
         value.clamp(1, max)
     };
     let nodes = number("nodes", spec.nodes, 1, MAX_NODES);
@@ -62,8 +62,8 @@ pub(super) fn settings(input: &SpecInput<'_>, model: &ShardModel, problems: &mut
     Some(VisitorsModel { pod, nodes, after, per_node })
 }
 
-/// Rejects a custom directory above the nginx file, because a file cannot be mounted into a read-only volume. A custom
-/// file at the same path replaces the generated one.
+/// Rejects a custom volume that is mounted at a parent directory of `visitors.conf`, because that file could not be
+/// mounted into a read-only volume. A custom file at the same path is allowed, and replaces the generated one.
 fn check_web_mounts(model: &ShardModel, problems: &mut Problems) {
     let directory = Path::new(nginx::PATH).parent();
     let mounts = model.web.pod.mounts.iter().map(|mount| &mount.mount_path);
