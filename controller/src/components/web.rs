@@ -41,8 +41,9 @@ impl Definition for Web {
         Some(Wiring {
             // Allow any client, because proxies can run anywhere and the content is public.
             listeners: vec![Listener::tcp(objects::HTTP_PORT, &[Client::Anyone])],
-            // When a web pod is evicted, its clients need another web pod to resume their sessions. The controller adds
-            // a replica for each web pod on a cordoned node.
+            // Keep one web pod available, because the clients of an evicted pod need another one to resume their
+            // sessions. So that a node can still be drained, the controller adds a replica for each web pod on a
+            // cordoned node.
             budget: Some(Budget::KeepOneWhileInUse { replicas: model.web.replicas }),
             ..Wiring::default()
         })

@@ -77,7 +77,7 @@ pub(crate) fn access(model: &JitsiModel, component: Component, watched: &[(&str,
     ]
 }
 
-/// Returns a volume of a Secret that is not world-readable.
+/// Returns a volume for a Secret, with files that only their owner and group can read.
 pub(crate) fn secret_volume(volume: &str, secret: String) -> Volume {
     let source = SecretVolumeSource { secret_name: Some(secret), default_mode: Some(0o440), ..Default::default() };
     Volume { name: volume.to_owned(), secret: Some(source), ..Default::default() }

@@ -87,8 +87,10 @@ fn public_host(model: &JitsiModel) -> &str {
     host.filter(is_valid).unwrap_or(&model.sample.domain)
 }
 
-/// Returns the MUC domain, if the web application is known to support a silent rejoin. Every official release that the
-/// controller accepts does. An older application would end the meeting.
+/// Returns the MUC domain for `tunnels.rejoin`, or `None` unless the web image has the tag of an official release.
+///
+/// Every official release that the controller accepts can rejoin a room without the participant noticing. An older web
+/// application would end the meeting instead.
 fn rejoin_domain(model: &JitsiModel) -> Option<String> {
     let shard = &model.sample;
     let (_, tag) = shard.web.pod.image.rsplit('/').next()?.split_once(':')?;

@@ -53,9 +53,9 @@ pub(super) fn services(model: &JitsiModel, proxy: &ProxyModel) -> Vec<Object> {
             spec: Some(ServiceSpec {
                 type_: Some("ClusterIP".to_owned()),
                 cluster_ip: Some("None".to_owned()),
-                // A proxy becomes ready only after it has received the pins of its peers, which it finds through this
-                // Service. The Service is single-stack, like `status.podIP`, because a replica with two addresses would
-                // be contacted twice.
+                // Unready proxies are published too, because a proxy becomes ready only after it has received the pins
+                // of its peers, which it finds through this Service. The Service is single-stack, like `status.podIP`,
+                // because a replica with two addresses would be contacted twice.
                 publish_not_ready_addresses: Some(true),
                 selector: Some(jitsi_pods(model, PROXY)),
                 ports: Some(vec![service_port("mesh", MESH_PORT), service_port("admin", ADMIN_PORT)]),

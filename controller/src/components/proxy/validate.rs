@@ -141,10 +141,12 @@ pub(super) fn custom_config(model: &JitsiModel, defaults: &Defaults, problems: &
     let check = |proxy: &ProxyModel| proxy_config::check_without_files(&to_yaml(&config(model, proxy)));
     let (errors, warnings) = check(proxy);
 
-    // Without its files, the generated configuration has findings of its own.
+    // The files that the configuration refers to are not available here, so even the generated configuration has
+    // findings. Collect those, so that only the findings caused by `proxy.config` are reported.
     let generated = <[_; 2]>::from(check(&ProxyModel { config: Default::default(), ..proxy.clone() })).concat();
 
-    // Another release of the proxy may have other fields.
+    // Errors become warnings if the spec selects another release of the proxy, because that release may accept other
+    // fields than this parser.
     let tag = |image: &str| image.split('@').next()?.rsplit_once(':').map(|(_, tag)| tag.to_owned());
     let is_our_release = tag(&proxy.pod.image) == tag(&defaults.proxy_image);
 

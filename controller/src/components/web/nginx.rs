@@ -16,13 +16,14 @@ use crate::{
 /// Maximum connections of each of the four nginx workers. A participant needs two: one to nginx and one from there to
 /// Prosody.
 pub(super) const CONNECTIONS: &str = "16384";
-/// containerd limits a process to 1024 open files unless it raises the limit itself.
+/// The nginx directive that raises the limit on open files. containerd's default limit is 1024, unless a process raises
+/// it.
 const OPEN_FILES: &str = "worker_rlimit_nofile 65536;\n";
 
 /// Variables with URLs whose host names nginx resolves at run time.
 const RESOLVED_VARIABLES: [&str; 2] = ["WHITEBOARD_COLLAB_SERVER_URL_BASE", "XMPP_BOSH_URL_BASE"];
 
-/// Makes Service names in those variables fully qualified, because the nginx resolver ignores search domains.
+/// Makes the Service names in `RESOLVED_VARIABLES` fully qualified, because the nginx resolver ignores search domains.
 pub(super) fn qualify_service_names(model: &ShardModel, env: &mut [EnvVar]) {
     for variable in env.iter_mut().filter(|variable| RESOLVED_VARIABLES.contains(&variable.name.as_str())) {
         variable.value = variable.value.take().map(|url| fully_qualified(model, &url).unwrap_or(url));
@@ -66,8 +67,9 @@ pub(super) fn config_map(model: &ShardModel) -> Object {
     ConfigMap { metadata, data: Some(data), ..Default::default() }.into()
 }
 
-/// Returns the files to mount. A file is omitted if a custom mount covers the same part of the configuration, because
-/// nginx does not start if one of these directives appears twice. The file that routes visitors is never omitted.
+/// Returns the generated nginx files to mount. The files for the open-file limit and for client addresses are omitted
+/// if the user mounts their own nginx configuration in that part of the file system, because nginx does not start if
+/// one of these directives appears twice. The file that routes visitors is never omitted.
 pub(super) fn files(model: &ShardModel) -> impl Iterator<Item = WebFile> {
     let all = [
         ("/etc/nginx", "roompin-open-files", "open-files.conf", "/etc/nginx/modules-enabled/open-files.conf"),

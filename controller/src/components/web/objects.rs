@@ -28,8 +28,8 @@ pub(super) fn deployment(shard: &WiredShard<'_>) -> Object {
     let model = shard.model;
     let bosh = format!("http://{}:5280", name(&model.name, Component::Prosody));
     let defaults = [
-        // A client that knows the shard of its page leaves a meeting on any other shard, even if the room started there
-        // or has moved there.
+        // Hide the shard's name from clients. A client that knows which shard served its page leaves a meeting that is
+        // on any other shard, even if the room started there or has moved there.
         ("DEPLOYMENTINFO_SHARD", ""),
         ("WEB_CONFIG_PREFIX", REJOIN_SCRIPT),
         ("DISABLE_HTTPS", "1"),
@@ -74,14 +74,14 @@ pub(super) fn deployment(shard: &WiredShard<'_>) -> Object {
 /// Adds replicas to the Deployment, so that pods on cordoned nodes are replaced before they are evicted.
 pub(crate) fn add_replicas(deployment: &mut Object, extra: i32) {
     if let Object::Deployment(Deployment { spec: Some(spec), .. }) = deployment {
-        // Limit the number of extra pods, because they can be scheduled on a cordoned node too, for example if they
-        // tolerate its taint.
+        // At most double the replicas. The extra pods can be scheduled on a cordoned node too, for example if they
+        // tolerate its taint, and each of them would then cause yet another replica.
         spec.replicas = spec.replicas.map(|replicas| replicas.saturating_add(extra.min(replicas)));
     }
 }
 
-/// Returns the Service from whose labels the proxies read the shard's name and state. They ignore a shard without a
-/// state.
+/// Returns the web Service. The proxies read the shard's name and state from its labels, and ignore the shard if
+/// `state` is `None`.
 pub(super) fn service(model: &ShardModel, state: Option<ShardState>) -> Object {
     let mut port = service_port("http", 80);
     port.app_protocol = Some("http".to_owned());

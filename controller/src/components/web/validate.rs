@@ -24,7 +24,8 @@ pub(super) fn settings(input: &SpecInput<'_>, problems: &mut Problems) -> WebMod
     let spec = input.spec.web.as_ref();
     let external_scaling = spec.is_some_and(|web| web.external_scaling);
 
-    // With an autoscaler, the controller cannot add a pod to replace the only one on a node that is being drained.
+    // With an external autoscaler the default is two pods, because the controller then cannot add a pod to replace the
+    // only one when its node is drained.
     let replicas = spec.and_then(|web| web.replicas).unwrap_or(if external_scaling { 2 } else { 1 });
     problems.check((1..=100).contains(&replicas), "spec.web.replicas", "must be a number from 1 to 100");
 
