@@ -1,7 +1,8 @@
 //! The builder for services that run as one pod for all shards of a Jitsi: the whiteboard, Etherpad and subtitles.
 //!
 //! With a single pod, participants reach the same server through every shard, and its state outlives the shards. The
-//! Jitsi writes each service's address into the spec of its shards, so a shard treats the service as an external one.
+//! controller writes each service's address into the spec of the Jitsi's shards, so a shard treats the service as an
+//! external one.
 
 use crate::{
     api::{PodSettings, ShardTemplate},
@@ -78,7 +79,7 @@ pub(crate) static ETHERPAD: SharedService = SharedService {
 pub(crate) static SUBTITLES: SharedService = SharedService {
     descriptor: descriptor(Component::Subtitles, "spec.subtitles"),
     title: "the subtitles server",
-    // The project publishes one tag per commit, and no versions.
+    // The tag is a commit hash, because this image has no versioned releases.
     image: "docker.io/jitsi/opus-transcriber-proxy:e74cae2",
     requests: ("100m", "256Mi"),
     user: NODE_USER,
@@ -182,10 +183,12 @@ impl SharedService {
 
         let target = || Target::in_jitsi(model, component);
         let mut service = cluster_ip(target(), vec![service_port("http", self.port)]);
-        // Etherpad and the subtitles server listen on one address, which is the pod's primary one.
+        // The Service is single-stack, because Etherpad and the subtitles server listen only on the pod's primary
+        // address.
         service.spec.get_or_insert_default().ip_family_policy = Some("SingleStack".to_owned());
 
-        // Two pods at once would separate the participants of a conference, or write to the same database file.
+        // The old pod stops before the new one starts. Two pods at once would separate the participants of a
+        // conference, or write to the same database file.
         vec![service.into(), workload::deployment(target(), 1, Rollout::Recreate, pod::template(settings, parts))]
     }
 }

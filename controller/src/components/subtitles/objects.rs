@@ -36,7 +36,7 @@ pub(super) fn module_volume(model: &ShardModel) -> MountedVolume {
 pub(super) fn server_parts(model: &SubtitlesServerModel) -> Parts {
     let secret_ref = Some(SecretEnvSource { name: model.secret.clone(), optional: None });
     Parts {
-        // The default listening address does not work in IPv6 clusters.
+        // Listen on the pod's IP address, because the server's default address does not work in IPv6 clusters.
         env: vec![env::field("HOST", "status.podIP")],
         env_from: vec![EnvFromSource { secret_ref, ..Default::default() }],
         // The server's debugging options write to `/tmp`.

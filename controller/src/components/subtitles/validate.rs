@@ -45,7 +45,8 @@ pub(super) fn shard(input: &SpecInput<'_>, model: &mut ShardModel, problems: &mu
         _ => return problems.add("spec.subtitles", "set exactly one of 'secretName' and 'url'"),
     };
 
-    // The Java launcher removes the double quotes. Without them, it would interpret an apostrophe in the URL.
+    // The option is in double quotes, which the Java launcher removes. Without them, the launcher would treat an
+    // apostrophe in the URL as a quote.
     let option = format!("\"-Djicofo.transcription.url-template={url}\"");
     let mut prepend = |path: &str, pod: &mut PodModel, name: &str, value: &str, separator: char| {
         let shared = input.spec.variables.get(name);
@@ -65,7 +66,8 @@ pub(super) fn shard(input: &SpecInput<'_>, model: &mut ShardModel, problems: &mu
     };
 
     prepend("spec.jicofo.env", &mut model.jicofo, "JDK_JAVA_OPTIONS", &option, ' ');
-    // These are not shared variables, because the Prosody servers for visitors read those too and lack the module.
+    // Enable the module in Prosody's own `env` instead of the shared environment. Visitor nodes read the shared
+    // environment too, and do not have the module.
     for modules in ["XMPP_MUC_MODULES", "XMPP_BREAKOUT_MUC_MODULES"] {
         prepend("spec.prosody.env", &mut model.prosody, modules, MODULE, ',');
     }
@@ -91,7 +93,8 @@ pub(super) fn jitsi(spec: &ShardTemplate, defaults: &Defaults, model: &mut Jitsi
     }
 }
 
-/// Repeats the rules of the CRD, on which the quoting of Jicofo's option relies.
+/// Checks the URL by the same rules as the CRD. The URL is put into a quoted Java option for Jicofo, which is safe only
+/// if these rules hold.
 fn check_url(url: &str, problems: &mut Problems) {
     let rest = url.strip_prefix("ws://").or_else(|| url.strip_prefix("wss://"));
     let has_host = rest.is_some_and(|rest| rest.starts_with(|c| !"/?#".contains(c)));
