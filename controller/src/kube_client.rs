@@ -22,7 +22,7 @@ pub(crate) fn new(mut config: Config) -> kube::Result<Client> {
     config.reset_reader_on_write = true;
 
     let authority = config.cluster_url.authority().map_or("", |authority| authority.as_str());
-    // The URL may contain a user name and a password.
+    // Remove any user name and password, so that they do not appear in errors.
     let address = authority.rsplit('@').next().unwrap_or_default().to_owned();
     let explain =
         move |error: BoxError| BoxError::from(format!("request to {address} failed: {}", error_chain(&*error)));

@@ -1,4 +1,4 @@
-//! The leader's copy of the cluster, kept up to date by one watch for each kind.
+//! The leader's cache of Kubernetes objects, kept up to date by one watch for each kind.
 //!
 //! Objects are stored as JSON text, which takes a fraction of the memory of parsed objects. For kinds whose watch
 //! carries only metadata, the content of an object is stored when it is read, and dropped when the object changes.
@@ -29,7 +29,8 @@ type Objects = BTreeMap<(String, String), Entry>;
 #[derive(Default)]
 struct Kind {
     objects: Objects,
-    /// Whether the watch is running. Otherwise the objects serve only to detect changes after the next list.
+    /// Whether the watch is running, so that `objects` is up to date. If not, reads bypass `objects`, which is kept
+    /// only to find out what has changed once the kind has been listed again.
     is_current: bool,
 }
 
@@ -57,7 +58,8 @@ fn matches(meta: &ObjectMeta, selector: &str) -> bool {
 }
 
 impl WatchCache {
-    /// Returns the objects that match a label selector, or `None` if the cache cannot tell.
+    /// Returns the objects that match a label selector. Returns `None` if the caller must query the API server: the
+    /// selector is unsupported, the watch is not running, or only the metadata of a matching object is cached.
     pub(super) fn list<K: Resource + DeserializeOwned>(&self, api: &Api<K>, selector: &str) -> Option<Vec<K>> {
         let is_unsupported = selector.contains(['(', ' ']) || selector.contains("!=") || selector.contains("==");
         if is_unsupported {
@@ -79,14 +81,16 @@ impl WatchCache {
         contents.into_iter().map(|content| serde_json::from_str(&content?).ok()).collect()
     }
 
-    /// Returns an object if it is cached. Its absence proves nothing, because it may exist without the watched labels.
+    /// Returns an object if it is cached. `None` does not mean that the object is missing from the cluster, because the
+    /// watch covers only objects with certain labels.
     pub(super) fn get<K: Resource + DeserializeOwned>(&self, api: &Api<K>, name: &str) -> Option<K> {
         let key = (api.namespace().unwrap_or_default().to_owned(), name.to_owned());
         let content = self.0.lock().get(plural(api)).filter(|kind| kind.is_current)?.objects.get(&key)?.content.clone();
         serde_json::from_str(&content?).ok()
     }
 
-    /// Stores the content of an object that was read, if the watch has reported only the metadata of that version.
+    /// Adds the content of an object that was read from the API server to its cache entry. Does nothing unless the
+    /// entry has the same resource version and holds only metadata.
     pub(super) fn complete<K: Resource + Serialize>(&self, api: &Api<K>, object: &K) {
         let mut kinds = self.0.lock();
         let entry = kinds.get_mut(plural(api)).and_then(|kind| kind.objects.get_mut(&key(object.meta())));
@@ -97,8 +101,8 @@ impl WatchCache {
         }
     }
 
-    /// Lists and watches one kind until that fails. `content` returns the text to store for an object. `changed` is
-    /// called for each change, after the cache has been updated.
+    /// Lists and watches one kind until the list or the watch fails. `content` returns the text to store for an object.
+    /// `changed` is called for each change, and any read that it triggers sees the updated cache.
     pub(crate) async fn watch<K>(
         &self,
         api: &Api<K>,
@@ -119,7 +123,7 @@ impl WatchCache {
         loop {
             let event = events.try_next().await;
 
-            // Readers wait for this lock, so they cannot react to a change before it is stored.
+            // `changed` is called with this lock held, so a reader that reacts to it waits until the change is stored.
             let mut kinds = self.0.lock();
             let kind = kinds.entry(plural(api).to_owned()).or_default();
             kind.is_current &= matches!(event, Ok(Some(Event::Apply(_) | Event::Delete(_))));

@@ -1,7 +1,9 @@
-//! Runs a reconcile against the [`WatchCache`] first, and against the API server only if it has something to do.
+//! Runs a reconcile against the [`WatchCache`] first, and repeats it against the API server only if it needs to change
+//! something.
 //!
-//! Most reconciles change nothing, and so cost no request. A *cached pass* that is about to write, or to send a command
-//! to a pod, is dropped and repeated with fresh reads. A stale cache can therefore delay an action, but not cause one.
+//! The first run is called the *cached pass*. Most reconciles change nothing, and so cost no request. A cached pass
+//! that is about to write, or to send a command to a pod, is cancelled and repeated with fresh reads. A stale cache can
+//! therefore delay an action, but not cause one.
 
 use std::{fmt::Debug, sync::Arc};
 
@@ -25,7 +27,8 @@ fn cache() -> Option<Arc<WatchCache>> {
     PASS.try_with(|pass| pass.cache.clone()).ok()
 }
 
-/// Runs `reconcile` as a cached pass, and once more with a permit of `fresh_passes` if that calls [`restart_if_cached`].
+/// Runs `reconcile` with reads from the cache. If it calls [`restart_if_cached`], it is cancelled and run again with
+/// reads from the API server. `fresh_passes` limits how many of those second runs are in progress at once.
 pub(crate) async fn run<F: Future>(
     cache: Arc<WatchCache>,
     fresh_passes: Arc<Semaphore>,
@@ -41,13 +44,13 @@ pub(crate) async fn run<F: Future>(
     Box::pin(reconcile()).await
 }
 
-/// Returns whether this is a cached pass.
+/// Returns whether the current task is in a cached pass, that is, reads from the cache and must not write.
 pub(crate) fn is_cached() -> bool {
     cache().is_some()
 }
 
-/// Ends a cached pass, and otherwise does nothing. Call this before anything that must not be based on stale data, or
-/// must not happen twice.
+/// Cancels the current reconcile if it reads from the cache, so that it starts again with reads from the API server.
+/// Otherwise does nothing. Call this before anything that must not be based on stale data, or must not happen twice.
 pub(crate) async fn restart_if_cached() {
     if PASS.try_with(|pass| pass.needs_fresh_reads.notify_one()).is_ok() {
         std::future::pending::<()>().await;
@@ -76,7 +79,7 @@ where
     Ok(api.get_opt(name).await?.inspect(|object| remember(api, object)))
 }
 
-/// Offers a complete object to the cache, which has only the metadata of some kinds.
+/// Stores an object's content in the cache, if the cache has only its metadata. Does nothing outside a cached pass.
 pub(crate) fn remember<K: Resource + Serialize>(api: &Api<K>, object: &K) {
     if let Some(cache) = cache() {
         cache.complete(api, object);

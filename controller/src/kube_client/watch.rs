@@ -21,7 +21,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// A constant delay after a failed list or watch.
 ///
 /// A kube `Controller` suspends all of its triggers during the delay, including the Jicofo poller. With kube's default
-/// of up to a minute, one failing watch would suspend the others almost all of the time.
+/// backoff of up to a minute, one failing watch would suspend the other triggers almost all of the time.
 pub(crate) struct RetryDelay;
 
 impl Iterator for RetryDelay {
