@@ -86,8 +86,8 @@ impl<A: LeaseApi> Elector<A> {
             }
         }
 
-        // Another candidate can take over as soon as the lease is released, so give abandoned writes time to arrive
-        // first.
+        // A write that timed out may still be in flight. Give it time to arrive before releasing the lease, because
+        // another candidate can take over immediately after the release.
         let unanswered = *self.unanswered.lock();
         if let Some(at) = unanswered {
             sleep_until(at + self.timing.margin()).await;
@@ -185,7 +185,7 @@ impl FailureLog {
         };
 
         self.failures += 1;
-        // A single failure is harmless, and common on a busy machine.
+        // Log only from the second consecutive failure on. A single failure is harmless, and common on a busy machine.
         if self.failures > 1 && self.last_logged.as_ref() != Some(error) {
             tracing::warn!(error, "failed to {what} the lease");
             self.last_logged = Some(error.clone());

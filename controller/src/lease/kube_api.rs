@@ -90,7 +90,7 @@ impl LeaseApi for KubeLease {
 
         match result {
             Ok(lease) => self.found(lease).map(|found| found.version).map_err(|why| (WriteFailure::Unknown, why)),
-            // "Not found" means that the Lease was deleted after it was read.
+            // "Not found" is a conflict too: it means that the Lease was deleted after it was read.
             Err(kube::Error::Api(status))
                 if status.is_conflict() || status.is_already_exists() || status.is_not_found() =>
             {

@@ -279,8 +279,8 @@ impl Machine {
         Step::Sleep(self.timing.retry.min(free_at - now))
     }
 
-    /// Returns how long another candidate's record must stay unchanged before a takeover. The longer of the two lease
-    /// durations applies, because that candidate may run a different version.
+    /// Returns how long another candidate's record must stay unchanged before a takeover. The delay is based on the
+    /// longer of our lease duration and the record's, because the holder may run another version with another duration.
     fn takeover_delay(&self, record: &Record) -> Duration {
         Timing::takeover(self.timing.duration.max(record.duration))
     }
