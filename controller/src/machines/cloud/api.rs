@@ -1,4 +1,4 @@
-//! The HTTP client for one address of a cloud's API: authentication, timeouts, retries and rate limits.
+//! The HTTP client for one base URL of a cloud's API: authentication, timeouts, retries and rate limits.
 //!
 //! Requests go only to the configured address. Redirects and links in responses are never followed.
 
@@ -23,10 +23,10 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(120);
 const MAX_ATTEMPTS: u32 = 3;
 /// Delay before the first retry. It doubles for each further retry.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
-/// Pause after a 429 response that specifies none. It doubles while such responses continue.
+/// Pause after a 429 response that does not say how long to wait. It doubles with each consecutive 429 response.
 const THROTTLE_DELAY: Duration = Duration::from_secs(2);
 const MAX_THROTTLE_DELAY: Duration = Duration::from_secs(60);
-/// Longest pause that a response can request. No provider limits requests over a longer period.
+/// Upper limit on the pause that a response can request. No provider's rate limit has a window longer than this.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
 const MAX_RESPONSE_SIZE: usize = 16 << 20;
 /// Number of machines requested per page, which is DigitalOcean's maximum.
@@ -76,7 +76,8 @@ pub(super) struct Response {
     pub(super) status: StatusCode,
     pub(super) headers: HeaderMap,
     body: Bytes,
-    /// The request's credentials, which a server might quote in a response.
+    /// The request's credentials. They are redacted from error messages, because a server might quote them in its
+    /// response.
     secrets: Vec<String>,
 }
 
@@ -102,7 +103,7 @@ impl Response {
 /// A provider's interpretation of an unsuccessful response other than 429.
 pub(super) enum Outcome {
     Success,
-    /// A final failure, given as the constructor of its error.
+    /// A failure that is not retried. The function builds the `Error` from a message.
     Failure(fn(String) -> Error),
     /// A temporary failure, after which the request may have taken effect.
     Transient,
@@ -115,7 +116,8 @@ impl Outcome {
             501 => Self::Failure(Error::NotDone),
             408 | 500.. => Self::Transient,
             400.. => Self::Failure(Error::NotDone),
-            // A redirect can point to the result of a request that was carried out.
+            // The outcome of a redirect is uncertain, because it can point to the result of a request that was carried
+            // out.
             _ => Self::Failure(Error::Uncertain),
         }
     }
@@ -129,11 +131,11 @@ struct Throttle {
     count: u32,
 }
 
-/// Client for one address.
+/// The HTTP client for one base URL of a cloud's API.
 pub(super) struct Api {
     base: Uri,
     credentials: Arc<dyn Credentials>,
-    /// Created on first use, because it needs a runtime.
+    /// The HTTP client. It is created on first use, because creating it requires a Tokio runtime.
     client: OnceCell<kube::Client>,
     throttle: Mutex<Throttle>,
 }
@@ -163,7 +165,8 @@ impl Api {
 
     /// Sends a request and returns its successful response. `interpret` classifies unsuccessful responses.
     ///
-    /// A request is sent again only if it is repeatable or the connection could not be established.
+    /// After a temporary failure, the request is retried only if it is idempotent or the connection could not be
+    /// established.
     pub(super) async fn send(&self, request: &Request, interpret: fn(&Response) -> Outcome) -> Result<Response, Error> {
         let mut uncertain = None;
         let mut attempt = 0;
@@ -194,7 +197,8 @@ impl Api {
                 (Error::Uncertain(message), _) if request.method == Method::GET => Error::NotDone(message),
                 (error @ Error::Uncertain(_), _) | (error, None) => error,
                 (error, _) if request.method == Method::GET => error,
-                // The rejection of a retry does not undo an earlier attempt.
+                // An earlier attempt may have taken effect, so the outcome stays uncertain although the retry was
+                // rejected.
                 (error, Some(earlier)) => Error::Uncertain(format!("{earlier}; retry: {error}")),
             });
         }
@@ -243,12 +247,14 @@ impl Api {
         }
     }
 
-    /// Creates the HTTP client. The Kubernetes client works with any HTTPS server, which avoids a second TLS stack.
+    /// Creates the HTTP client. It is a `kube::Client`, which works with any HTTPS server, so that the program needs no
+    /// second TLS stack.
     fn create_client(&self) -> Result<kube::Client, String> {
         let origin = format!("{}://{}", self.base.scheme_str().unwrap_or("https"), self.host());
         let mut config = kube::Config::new(origin.parse::<Uri>().map_err(|error| error.to_string())?);
         config.connect_timeout = Some(CONNECT_TIMEOUT);
-        // kube would repeat any request after a 503 or 504 response, including a launch.
+        // Disable kube's retries. It would repeat any request after a 503 or 504 response, and could so launch a
+        // machine twice.
         config.default_retry = false;
 
         kube::Client::try_from(config).map_err(|error| error_chain(&error))
@@ -275,7 +281,8 @@ impl Api {
         Ok(outgoing)
     }
 
-    /// Starts the pause that a response calls for, if any, and returns its length.
+    /// Pauses further requests after a 429 response, or after a 5xx response with `Retry-After`. Returns the length of
+    /// the pause, if there is one.
     fn update_throttle(&self, response: &Response) -> Option<Duration> {
         let mut throttle = self.throttle.lock();
         let requested = || requested_delay(response.status, &response.headers, Timestamp::now());
@@ -320,7 +327,7 @@ pub(super) fn sensitive(text: &str) -> Option<HeaderValue> {
     Some(value)
 }
 
-/// Applies the timeout for all pages of a list.
+/// Runs `list`, which fetches all pages of a list, and fails if it takes longer than `LIST_TIMEOUT`.
 pub(super) async fn with_list_timeout<T>(list: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     let timed_out = |_| Err(Error::NotDone(format!("the list took longer than {} s", LIST_TIMEOUT.as_secs())));
     tokio::time::timeout(LIST_TIMEOUT, list).await.unwrap_or_else(timed_out)

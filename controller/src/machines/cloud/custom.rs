@@ -27,15 +27,17 @@ const EXIT_NOT_DONE: i32 = 75;
 const MAX_OUTPUT_SIZE: usize = 64 << 10;
 const MAX_LIST_SIZE: usize = 16 << 20;
 const MAX_ID_LENGTH: usize = 255;
-/// Parts of the names of environment variables whose values are removed from error messages.
+/// An environment variable counts as a credential if its name contains one of these words. Its value is then redacted
+/// from error messages.
 const SECRET_NAMES: [&str; 5] = ["TOKEN", "SECRET", "PASS", "KEY", "CREDENTIAL"];
-/// Shorter values are settings such as `true` rather than credentials.
+/// Minimum length of a value that is redacted. Shorter values are settings such as `true` rather than credentials.
 const MIN_SECRET_LENGTH: usize = 8;
 
 pub(super) struct Scripts {
     pub(super) launch: PathBuf,
     pub(super) list: Option<PathBuf>,
-    /// Whether the list script has jitsi-autoscaler's interface.
+    /// Whether the list script follows jitsi-autoscaler's interface, in which each call lists the machines of one
+    /// group.
     pub(super) lists_one_group: bool,
     pub(super) delete: Option<PathBuf>,
 }
@@ -48,7 +50,8 @@ pub(super) struct Custom {
     secrets: Vec<String>,
 }
 
-/// Returns the values of the variables that probably hold credentials, longest first because one may contain another.
+/// Returns the values of the variables that probably hold credentials. They are sorted longest first, so that a value
+/// that contains another one is redacted as a whole.
 fn secrets(variables: impl Iterator<Item = (String, String)>) -> Vec<String> {
     let mut secrets: Vec<_> = variables
         .filter(|(name, _)| SECRET_NAMES.iter().any(|part| name.to_uppercase().contains(part)))
@@ -63,8 +66,8 @@ fn is_valid_id(id: &str) -> bool {
     (1..=MAX_ID_LENGTH).contains(&id.len()) && !id.chars().any(char::is_control)
 }
 
-/// Returns the command for a script that acts on one machine. As in jitsi-autoscaler, each argument contains an option,
-/// a space and the value.
+/// Returns the command for a script that acts on one machine. As in jitsi-autoscaler, an option and its value are
+/// passed as a single argument, such as `"--type JVB"`.
 fn command(script: &Path, target: &Target, machine: String) -> Command {
     let mut command = Command::new(script);
     command.args([
@@ -122,7 +125,8 @@ fn parse_list(output: &[u8], owner: &str) -> Result<Vec<Machine>, String> {
     let mut machines = BTreeMap::new();
     let mut values = serde_json::Deserializer::from_slice(output).into_iter::<Value>().peekable();
 
-    // A script that ignores a failed command prints nothing, which must not be treated as an empty list.
+    // Reject empty output instead of treating it as an empty list, because a script also prints nothing if it ignores
+    // the failure of one of its commands.
     if values.peek().is_none() {
         return Err("there is no output; print [] if there are no machines".to_owned());
     }

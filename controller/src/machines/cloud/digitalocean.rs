@@ -29,8 +29,9 @@ pub(super) struct DigitalOcean {
     api: Api,
     templates: Templates,
     owner_tag: String,
-    /// Groups of the droplets that this process has created and not yet seen with a group tag, by ID. Tags are applied
-    /// after creation, and a token without the `tag:read` scope cannot see them. Such droplets must still be counted.
+    /// The group of each droplet that this process has created but not yet seen with a group tag, by droplet ID. This
+    /// lets such droplets count towards their group. The tag can be missing because DigitalOcean applies tags after
+    /// creation, or because the API token lacks the `tag:read` scope.
     untagged: Mutex<BTreeMap<u64, String>>,
 }
 
@@ -110,7 +111,8 @@ fn parse_templates(text: &str) -> Result<Templates, String> {
     Ok(templates)
 }
 
-/// Returns the name of a group in a tag. DigitalOcean ignores the case of tags and keeps their first spelling.
+/// Returns `NAME` for the tag `group:NAME`. The prefix matches in any case, because DigitalOcean treats tags that
+/// differ only in case as one tag and keeps the spelling that it saw first.
 fn group_of_tag(tag: &str) -> Option<&str> {
     let (prefix, group) = tag.split_at_checked(GROUP_TAG_PREFIX.len())?;
     prefix.eq_ignore_ascii_case(GROUP_TAG_PREFIX).then_some(group)
@@ -190,7 +192,8 @@ impl DigitalOcean {
     fn machine(&self, droplet: Droplet, groups: &[String]) -> Option<Machine> {
         let tags = droplet.tags.unwrap_or_default();
 
-        // The configuration file can add further group tags. The droplet's name then identifies the actual group.
+        // A droplet can have several group tags if the configuration file adds some. Prefer the group whose name is the
+        // prefix of the droplet's name.
         let tagged = (tags.iter().filter_map(|tag| group_of_tag(tag)))
             .map(|tag| (groups.iter().find(|group| group.eq_ignore_ascii_case(tag)), tag))
             .max_by_key(|(known, tag)| {
@@ -240,7 +243,8 @@ impl Cloud for DigitalOcean {
         }
     }
 
-    /// A droplet's name is its host name. Two groups can get the same prefix, so only the tag identifies the group.
+    /// Replaces the characters of `group` that a host name cannot contain, because a droplet's name is its host name.
+    /// Two groups can thus get the same name prefix, so only the tag identifies a droplet's group.
     fn machine_name(&self, group: &str, suffix: &str) -> String {
         let prefix = group.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
         format!("{prefix}-{suffix}").trim_start_matches('-').to_owned()
@@ -262,8 +266,8 @@ impl Cloud for DigitalOcean {
         Ok(created.droplet.id.to_string())
     }
 
-    /// Lists the whole account, because a request can filter by only one tag, and the droplets of jitsi-autoscaler
-    /// have no tag in common.
+    /// Lists all droplets of the account and filters them locally. A request can filter by only one tag, and the
+    /// droplets that jitsi-autoscaler has launched have no tag in common.
     async fn list(&self, _scope: &Scope, groups: &[String], _regions: &[String]) -> Result<Vec<Machine>, Error> {
         api::with_list_timeout(async {
             for _ in 0..=MAX_LIST_RESTARTS {
@@ -277,7 +281,7 @@ impl Cloud for DigitalOcean {
     }
 
     async fn delete(&self, _target: &Target, id: &str) -> Result<(), Error> {
-        // Without a numeric ID, the request could become a deletion by tag.
+        // Require a numeric ID. Other text could turn the URL into a request that deletes all droplets with a tag.
         let id: u64 = id.parse().map_err(|_| Error::NotDone(format!("{id:?} is not the ID of a droplet")))?;
 
         let interpret = |response: &Response| match response.status {

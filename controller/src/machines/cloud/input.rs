@@ -11,7 +11,8 @@ use std::{
 const MAX_FILE_SIZE: u64 = 4 << 20;
 /// Maximum number of characters that an error message quotes from a script or a server.
 const MAX_EXCERPT_LENGTH: usize = 300;
-/// Maximum length of a field of a group. It leaves room for a suffix or prefix in names and tags of 255 characters.
+/// Maximum length of a group's name, type or region, in bytes. Machine names and tags add a prefix or suffix to such a
+/// value, and must fit into 255 characters.
 const MAX_FIELD_LENGTH: usize = 200;
 
 /// Converts a setting to a path, and replaces a leading `~/` with the home directory.

@@ -88,7 +88,7 @@ fn check_region(region: &str) -> Result<(), String> {
 fn interpret(response: &Response) -> Outcome {
     match (response.status, response.error_field("code").as_deref()) {
         (StatusCode::CONFLICT, Some("IncorrectState" | "LockConflict")) => Outcome::Transient,
-        // Other conflicts include a retry token that an earlier launch has used.
+        // Any other conflict can mean that an earlier launch has used the same retry token, so a machine may exist.
         (StatusCode::CONFLICT, _) => Outcome::Failure(Error::Uncertain),
         _ if response.error_field("message").is_some_and(|message| message.contains("Out of host capacity")) => {
             Outcome::Failure(Error::NoCapacity)
@@ -141,7 +141,7 @@ impl Oracle {
         let signer = Arc::new(config::load(config, profile)?);
         let oracle = Self { urls, signer, owner: owner.to_owned(), regions: Mutex::default() };
 
-        // Any region reveals an invalid address.
+        // Create the clients of an arbitrary region, so that invalid URLs are reported at startup.
         oracle.create_region("us-phoenix-1")?;
         Ok(oracle)
     }
@@ -220,7 +220,8 @@ impl Cloud for Oracle {
             "instanceType": "compute",
             "launchDetails": {
                 "availabilityDomain": domain,
-                // The instance configuration might name another compartment, where no list would find the machine.
+                // Override the compartment of the instance configuration. If that were another one, listing the group's
+                // compartment would not find the machine.
                 "compartmentId": target.compartment_id,
                 "displayName": launch.name,
                 "freeformTags": {GROUP_TAG: target.group, OWNER_TAG: self.owner},
@@ -239,7 +240,7 @@ impl Cloud for Oracle {
         check_ocid("compartmentId", compartment).map_err(Error::NotDone)?;
         let region = self.region(&scope.region)?;
 
-        // In this order, new instances do not shift the pages that remain to be read.
+        // Sort by ascending creation time, so that new instances do not shift the pages that remain to be read.
         let path = format!(
             "/{API_VERSION}/instances?compartmentId={compartment}&limit={PAGE_SIZE}&sortBy=TIMECREATED&sortOrder=ASC"
         );
@@ -249,7 +250,8 @@ impl Cloud for Oracle {
         Ok(by_id.into_values().filter_map(|instance| self.machine(instance)).collect())
     }
 
-    /// Oracle also responds with 404 if a permission is missing, so 404 does not prove that the machine is gone.
+    /// Deletes an instance. A 404 response counts as a failure, because Oracle also sends it if a permission is
+    /// missing, so it does not prove that the machine is gone.
     async fn delete(&self, target: &Target, id: &str) -> Result<(), Error> {
         check_ocid("instance", id).map_err(Error::NotDone)?;
         let request = Request::delete(format!("/{API_VERSION}/instances/{id}"));

@@ -19,7 +19,8 @@ pub(crate) struct Target {
     pub(crate) instance_configuration_id: String,
 }
 
-/// The part of a cloud that one list covers. Groups of one provider with equal scopes share a list.
+/// The part of a cloud whose machines one `Cloud::list` call returns. Groups that have the same provider and scope
+/// share that call.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Scope {
@@ -27,12 +28,13 @@ pub(crate) struct Scope {
     pub(crate) compartment_id: String,
 }
 
-/// A request for one machine. Store it before the first call, and repeat it only unchanged.
+/// A request to launch one machine. The caller must store it before passing it to the provider, and must not change it
+/// when retrying.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Launch {
     pub(crate) target: Target,
-    /// The result of [`Cloud::machine_name`].
+    /// Name of the machine, as returned by [`Cloud::machine_name`].
     pub(crate) name: String,
     /// Random idempotency key of at most 64 ASCII letters, digits and hyphens.
     pub(crate) token: String,
@@ -47,7 +49,7 @@ pub(crate) struct Machine {
     pub(crate) name: String,
     /// Value of the `group` tag.
     pub(crate) group: Option<String>,
-    /// The `roompin` tag has this installation's name.
+    /// Whether the machine's `roompin` tag has this installation's name.
     pub(crate) ours: bool,
     pub(crate) power: Power,
 }
@@ -61,7 +63,8 @@ pub(crate) struct Capabilities {
     pub(crate) repeat_launch: bool,
 }
 
-/// Failure of one call. If a repeated launch fails, the outcome of the earlier calls is still unknown.
+/// Failure of one call to a provider. It describes only that call: if the retry of a launch fails, an earlier attempt
+/// may still have created the machine.
 ///
 /// Messages are single lines of bounded length and contain no credentials.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -108,14 +111,16 @@ pub(crate) trait Cloud: Send + Sync {
     /// Launches a machine with the tags `group` and `roompin`, and returns its ID.
     async fn launch(&self, launch: &Launch) -> Result<String, Error>;
 
-    /// Returns all existing machines in the scope that have a `group` tag or are [ours](Machine::ours). If a page
-    /// fails, the list fails.
+    /// Returns all existing machines in the scope that have a `group` tag or are [ours](Machine::ours). The call fails
+    /// if any page of the result cannot be read.
     ///
-    /// `groups` names the provider's groups, so that a provider whose tags ignore case can restore their spelling.
-    /// Machines of other groups are listed too. Lists can lag, so a single list does not prove that a machine is gone.
-    /// `regions` are the regions of the groups, for a provider whose scope covers all of them.
+    /// `groups` holds the names of this provider's groups, so that a provider whose tags ignore case can restore their
+    /// spelling. Machines of other groups are returned too. The cloud's data can be out of date, so a single result
+    /// does not prove that a machine is gone. `regions` holds the regions of the groups, for a provider that lists all
+    /// regions in one call.
     async fn list(&self, scope: &Scope, groups: &[String], regions: &[String]) -> Result<Vec<Machine>, Error>;
 
-    /// Deletes a machine. The caller must have verified its tags. The call is safe to repeat.
+    /// Deletes a machine. The caller must have checked from the machine's tags that it may be deleted. The call is safe
+    /// to repeat.
     async fn delete(&self, target: &Target, id: &str) -> Result<(), Error>;
 }

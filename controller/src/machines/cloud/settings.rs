@@ -15,10 +15,10 @@ use super::{
 const CUSTOM: &str = "custom";
 const DIGITALOCEAN: &str = "digitalocean";
 const ORACLE: &str = "oracle";
-/// A provider of jitsi-autoscaler that needs a launch script here.
+/// A provider that jitsi-autoscaler has but Roompin lacks. Its users need the `custom` provider with a launch script.
 const NOMAD: &str = "nomad";
 const MAX_SCRIPT_TIMEOUT_MS: u64 = 3_600_000;
-/// jitsi-autoscaler's default.
+/// The default launch script, which is the same as in jitsi-autoscaler.
 const DEFAULT_LAUNCH_SCRIPT: &str = "./scripts/custom-launch.sh";
 
 /// A flag value that is hidden from `Debug` output.
@@ -189,7 +189,7 @@ impl CloudArgs {
         let config = non_empty(self.digitalocean_config.as_ref())
             .ok_or("digitalocean requires --digitalocean-config (DIGITALOCEAN_CONFIGURATION_FILE_PATH)")?;
         let token = match non_empty(self.digitalocean_token_file.as_ref()) {
-            // The error omits the path, in case the token itself was given instead.
+            // The error omits the path, because the operator may have passed the token itself instead of a path.
             Some(path) => input::read(&input::path(path))
                 .map_err(|error| format!("--digitalocean-token-file (ROOMPIN_DIGITALOCEAN_TOKEN_FILE): {error}"))?,
             None => self.digitalocean_token.as_ref().map(|token| token.0.clone()).unwrap_or_default(),

@@ -22,7 +22,7 @@ const READ_SIZE: usize = 16 << 10;
 /// Linux's default limit on the capacity of a pipe.
 const MAX_PIPE_SIZE: usize = 1 << 20;
 
-/// The end of an output stream.
+/// The last `limit` bytes of an output stream.
 pub(super) struct Tail {
     bytes: VecDeque<u8>,
     limit: usize,

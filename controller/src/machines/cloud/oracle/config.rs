@@ -1,6 +1,6 @@
 //! Oracle's configuration file.
 //!
-//! Errors quote no values, because the files can contain a passphrase or a key where another value belongs.
+//! Error messages quote no values, because a user may have put a passphrase or a key into the wrong entry.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -28,7 +28,7 @@ fn parse_profile<'a>(text: &'a str, name: &str) -> Result<Profile<'a>, String> {
     let mut profiles = BTreeMap::<&str, Profile<'_>>::new();
     let mut current = None;
     for (line, number) in text.lines().zip(1..) {
-        // The snippet in Oracle's console ends with a comment after the value.
+        // Strip a trailing comment, because the sample configuration in Oracle's console has one after a value.
         let line = line.split(" #").next().unwrap_or_default().trim();
         if line.is_empty() || line.starts_with(['#', ';']) {
             continue;
@@ -53,7 +53,8 @@ fn parse_profile<'a>(text: &'a str, name: &str) -> Result<Profile<'a>, String> {
     };
 
     let mut profile = profiles.get(DEFAULT_PROFILE).cloned().unwrap_or_default();
-    // A profile with its own user does not inherit another profile's kind of authentication.
+    // A profile that names its own `user` does not inherit the entries of `DEFAULT` that select another kind of
+    // authentication than an API key.
     if selected.contains_key("user") {
         profile.retain(|key, _| !UNSUPPORTED_ENTRIES.contains(&key.as_str()));
     }
@@ -78,7 +79,8 @@ fn signer(profile: &Profile<'_>, name: &str, directory: &Path) -> Result<Signer,
     let key_id = [identifier("tenancy")?, identifier("user")?, identifier("fingerprint")?].join("/");
 
     let (key_file, line) = entry("key_file")?;
-    // Oracle's SDK resolves a relative path in the working directory. The fallback suits files mounted together.
+    // Like Oracle's SDK, resolve a relative path against the working directory. If no such file exists, look next to
+    // the configuration file, because the two files are often mounted together.
     let path = Some(input::path(key_file)).filter(|path| path.exists()).unwrap_or_else(|| directory.join(key_file));
     let key = input::read(&path)
         .map_err(|error| error.to_string())

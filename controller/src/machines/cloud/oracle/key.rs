@@ -10,7 +10,8 @@ use md5::{Digest, Md5};
 use pkcs8::EncryptedPrivateKeyInfo;
 use ring::signature::RsaKeyPair;
 
-/// Parses the first private key in a PEM file. Oracle's console appends a label to the file, which is ignored.
+/// Parses the first private key in a PEM file. Text after the key, such as the label that Oracle's console appends, is
+/// ignored.
 pub(super) fn parse(text: &str, passphrase: Option<&str>) -> Result<RsaKeyPair, String> {
     let mut blocks = text.split("-----BEGIN ").skip(1).filter_map(|block| block.split_once("-----"));
     let (label, rest) =

@@ -18,12 +18,12 @@ const REQUEST_TARGET: &str = "(request-target)";
 const BODY_DIGEST: &str = "x-content-sha256";
 /// The signed headers of all requests, in the order that Oracle's SDK uses.
 const HEADERS: &[&str] = &["date", REQUEST_TARGET, "host"];
-/// The further signed headers of requests with a body.
+/// The headers that are signed in addition to `HEADERS` if the request has a body.
 const BODY_HEADERS: &[&str] = &["content-length", "content-type", BODY_DIGEST];
 
 /// An API signing key.
 pub(super) struct Signer {
-    /// `TENANCY/USER/FINGERPRINT`.
+    /// The key's identifier, in the form `TENANCY/USER/FINGERPRINT`.
     pub(super) key_id: String,
     pub(super) key: RsaKeyPair,
 }
