@@ -14,7 +14,8 @@ pub(crate) struct Bridge {
     /// The name from which a router derives the bridge's ufrag prefix.
     pub(crate) name: String,
     pub(crate) group: String,
-    /// The sidecar's `privateIp`. Its `publicIp` is unsuitable, because a routed bridge advertises the router's address.
+    /// The `privateIp` that the sidecar reports. Its `publicIp` is unsuitable, because a bridge behind media routers
+    /// uses the routers' address as its public one.
     pub(crate) address: Option<IpAddr>,
     pub(crate) draining: bool,
 }
@@ -24,7 +25,7 @@ struct List {
     bridges: Vec<Bridge>,
 }
 
-/// Returns the route. `source` is called for each request.
+/// Returns the route `GET /v1/bridges`. `source` is called for each request and returns the current bridges.
 pub(crate) fn routes(source: Arc<dyn Fn() -> Vec<Bridge> + Send + Sync>) -> Router {
     let list = move || std::future::ready(([(CACHE_CONTROL, "no-store")], Json(List { bridges: source() })));
     Router::new().route("/v1/bridges", get(list))

@@ -1,7 +1,7 @@
 //! The control loop: plans one group after another, stores the result, and then calls the providers.
 //!
-//! Calls run as separate tasks, so a slow provider delays only the machines that wait for it. Planning is sequential,
-//! so the limit on all machines needs no further coordination.
+//! Calls to providers run as separate tasks, so a slow provider delays only the machines that wait for it. Groups are
+//! planned one at a time, so `--max-machines`, which applies to all groups together, needs no further coordination.
 
 mod step;
 #[cfg(test)]
@@ -23,7 +23,8 @@ use super::{
 };
 use crate::plan::machines::Outcome;
 
-/// Minimum interval between rounds, so that the results of many calls are stored together.
+/// Minimum interval between iterations of the control loop, so that the results of many provider calls are stored
+/// together.
 const MIN_ROUND_INTERVAL: Duration = Duration::from_millis(50);
 /// Time for which a shutdown waits for the results of launches and deletions.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
@@ -106,7 +107,8 @@ pub(crate) async fn run(groups: Arc<Groups>, shutdown: impl Future<Output = ()>)
     control.plan(&Vec::from_iter(groups.take_due()), false).await;
 }
 
-/// Returns a task's result. A panic in a provider is a bug, and ends the control loop so that the process restarts.
+/// Returns a task's result, or `None` if it was cancelled. A panic in the task is a bug in a provider, so it is
+/// propagated to end the control loop and make the process restart.
 fn join<T>(result: Result<T, JoinError>) -> Option<T> {
     result.map_err(|error| error.try_into_panic().map(std::panic::resume_unwind)).ok()
 }
@@ -121,7 +123,8 @@ impl Control {
         }
     }
 
-    /// Stores the locations, and detects that a directory which was not writable has recovered.
+    /// Tests whether the state directory has become writable again after a failed write, and stores the cloud locations
+    /// that are searched for orphans.
     async fn maintain_directory(&mut self) {
         if self.groups.is_unwritable() {
             let _ = self.groups.write(self.groups.lock().await, |groups| groups.store.probe()).await;
@@ -138,7 +141,8 @@ impl Control {
         }
     }
 
-    /// Plans the named groups. Without `may_call`, results are stored but no call is started.
+    /// Plans the named groups and starts the resulting launches and deletions. If `may_call` is false, the new state is
+    /// stored but nothing is launched or deleted.
     async fn plan(&mut self, names: &[String], may_call: bool) {
         if names.is_empty() {
             return;
@@ -226,7 +230,8 @@ impl Control {
         self.lists.finish(&self.groups, &request, result);
     }
 
-    /// Counts a call, and pauses the provider if its rate limit is reached.
+    /// Counts a call to a provider in the metrics. If the call was rate limited, also pauses further calls to that
+    /// provider.
     fn count(&mut self, cloud: &str, call: &str, error: Option<&cloud::Error>) {
         let result = match error {
             None => "ok",

@@ -26,7 +26,7 @@ pub(crate) const MAX_NAME_LEN: usize = 128;
 /// Maximum number of groups.
 pub(crate) const MAX_GROUPS: usize = 2000;
 
-/// Types of groups, and the kind whose rules each type follows.
+/// jitsi-autoscaler's group types, each with the kind of group whose scaling rules apply to it.
 const TYPES: [(&str, GroupKind); 7] = [
     ("JVB", GroupKind::Jvb),
     ("jibri", GroupKind::Jibri),
@@ -76,7 +76,8 @@ fn time_zone(name: &str) -> Result<String, &'static str> {
 pub(crate) struct Definition {
     /// Name of the group. It can be any text without control characters.
     pub(crate) name: String,
-    /// The group's `type` as it was written, because launch scripts and DigitalOcean's file depend on the spelling.
+    /// The group's `type` in its original spelling, because launch scripts and the DigitalOcean configuration file
+    /// depend on that spelling.
     #[serde(rename = "type")]
     pub(crate) type_name: String,
     /// The `desiredCount` with which the group was created. It applies until the first scaling decision.
@@ -107,10 +108,12 @@ impl Definition {
         };
 
         let spec = GroupSpec { kind, ..GroupSpec::default() };
-        // No valid count is negative, so the body's count always appears as an override.
+        // `replaced` records the body's `desiredCount` only if it differs from the current count. Starting from -1,
+        // which is never valid, ensures that it differs.
         let blank = Self { name: name.to_owned(), type_name: text("type").to_owned(), initial_count: -1, spec };
 
-        // jitsi-autoscaler returns a group with the options of its active period, which must not become permanent.
+        // While a scheduled period is active, jitsi-autoscaler exports that period's options as `scalingOptions`. Use
+        // the base options instead, so that the period's options do not become permanent.
         let mut body = body.clone();
         if let Some(base) = body.get("scheduledScalingBaseOptions").filter(|base| base.is_object()).cloned() {
             body["scalingOptions"] = base;
@@ -138,7 +141,7 @@ impl Definition {
                 }
             }
 
-            // One second is the shortest duration that a group can store.
+            // Raise a duration of 0 to one second, which is the shortest that a group can store.
             for duration in ["gracePeriodTTLSec", "protectedTTLSec"] {
                 if fields.get(duration) == Some(&json!(0)) {
                     fields.insert(duration.to_owned(), json!(1));
@@ -169,7 +172,7 @@ impl Definition {
         if problems.is_empty() { Ok(new) } else { Err(Refusal::Invalid(problems)) }
     }
 
-    /// Returns the kind whose rules the group follows.
+    /// Returns the kind of group, which determines the scaling rules.
     pub(crate) fn kind(&self) -> GroupKind {
         self.spec.kind
     }
@@ -199,7 +202,7 @@ impl Definition {
         self.kept("enableUntrackedThrottle").and_then(Value::as_bool).unwrap_or(true)
     }
 
-    /// Returns the input of the scaling decision.
+    /// Returns the validated settings with defaults applied, as the planner needs them.
     pub(crate) fn model(&self, defaults: &GroupDefaults) -> GroupModel {
         self.resolve(defaults).0
     }
@@ -248,7 +251,7 @@ impl Definition {
         local.map(|(_, zone)| zone).or(defaults.default_timezone.as_deref()).unwrap_or("UTC")
     }
 
-    /// Resolves the settings by the same rules as for pods.
+    /// Validates the settings and applies the defaults, by the same rules as for a group of pods.
     fn resolve(&self, defaults: &GroupDefaults) -> (GroupModel, Findings) {
         let settings =
             GroupSettings { path: "", kind: self.kind(), min: 0, max: 0, spares: None, autoscale: true, scaling: None };
@@ -262,7 +265,8 @@ impl Definition {
         for problem in problems.finish().err().map(|invalid| invalid.0).unwrap_or_default() {
             let field = problem.path.rsplit('.').next().unwrap_or_default();
             let section = if problem.path.contains("scheduledScaling") { "scheduledScaling" } else { "scalingOptions" };
-            // The bridge groups in jitsi-autoscaler's own sample files have reversed thresholds.
+            // An invalid `scaleDownThreshold` is only a warning, because the bridge groups in jitsi-autoscaler's own
+            // sample files have their scale-up and scale-down thresholds reversed.
             let list = if field == "scaleDownThreshold" { &mut findings.warnings } else { &mut findings.errors };
             list.push(Problem::body(format!("{section}.{field}"), problem.advice, None));
         }

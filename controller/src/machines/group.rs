@@ -56,7 +56,8 @@ impl StoredGroup {
         }
     }
 
-    /// Appends an entry to the audit log, and removes the items that exceed its limits.
+    /// Appends an entry to the audit log, and removes the items that are older than `AUDIT_TTL` or exceed the maximum
+    /// number.
     pub(crate) fn record(&mut self, entry: Entry, now: Timestamp) {
         self.audit.retain(|item| now.duration_since(item.at) <= AUDIT_TTL);
         self.audit.push(Item { at: now, entry });

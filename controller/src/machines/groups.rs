@@ -38,7 +38,7 @@ pub(crate) struct Settings {
     pub(crate) timeouts: Timeouts,
     /// Interval at which every group is planned.
     pub(crate) interval: Duration,
-    /// Interval at which the clouds are listed while no change is expected.
+    /// Interval at which the providers' machines are listed while no machine is expected to appear or disappear.
     pub(crate) list_interval: Duration,
     pub(crate) max_machines: usize,
     pub(crate) max_untracked: usize,
@@ -83,7 +83,8 @@ pub(crate) struct Groups {
     unwritable: AtomicBool,
     /// Names of the groups that do not exist, but that sidecars report for.
     unknown_groups: Mutex<BTreeSet<String>>,
-    /// Times of the latest message that could not be attributed to a machine, and of the latest warning about one.
+    /// The time of the latest sidecar message that could not be attributed to a machine, and the time of the latest
+    /// warning about such a message.
     unattributed: Mutex<Option<(Timestamp, Timestamp)>>,
     /// Names of the groups to plan before the next interval.
     due: Mutex<BTreeSet<String>>,
@@ -93,7 +94,8 @@ pub(crate) struct Groups {
 }
 
 impl Groups {
-    /// Locks and reads the state directory, and loads the groups file if the directory has no groups. Blocks.
+    /// Locks and reads the state directory, and loads the groups file if the directory has no groups. This function
+    /// does blocking I/O.
     pub(crate) fn open(
         settings: Settings,
         clouds: Clouds,
@@ -177,7 +179,7 @@ impl Groups {
         self.unwritable.load(Relaxed)
     }
 
-    /// Reads and validates the groups file. Returns no groups if none is configured. Blocks.
+    /// Reads and validates the groups file, with blocking I/O. Returns no groups if no file is configured.
     pub(crate) fn read_groups_file(&self) -> Result<Vec<Definition>, Error> {
         let Some(path) = &self.settings.groups_file else { return Ok(Vec::new()) };
 
@@ -205,7 +207,8 @@ impl Groups {
         }
     }
 
-    /// Notes a message that could not be attributed to a machine. Returns whether a warning is due.
+    /// Records the time of a sidecar message that could not be attributed to a machine. Returns whether the caller
+    /// should log a warning, which is at most once per `WARNING_INTERVAL`.
     pub(crate) fn note_unattributed_message(&self) -> bool {
         let mut times = self.unattributed.lock();
         let now = self.now();
@@ -248,8 +251,11 @@ impl Groups {
         .await
     }
 
-    /// Changes a group. `change` receives a copy of the stored group, which is written if it differs, and the group in
-    /// memory, which stays locked during the call. If `change` or the write fails, the stored group is unchanged.
+    /// Changes a group by calling `change`, with the group locked.
+    ///
+    /// `change` receives a copy of the stored state and the group in memory. If it modifies the copy, the copy is
+    /// written to disk and then replaces the stored state. If `change` or the write fails, the stored state is
+    /// unchanged.
     pub(crate) async fn update<T, E: From<Error>>(
         self: &Arc<Self>,
         name: &str,
@@ -263,7 +269,8 @@ impl Groups {
             let mut stored = group.stored.clone();
             let value = change(&mut stored, &mut group)?;
 
-            // After a failure, only a write can show that the disk works again.
+            // After a failed write, save even an unchanged group, because only a successful write shows that the disk
+            // works again.
             let is_changed = stored != group.stored;
             if !is_changed && !self.is_unwritable() {
                 return Ok(value);
@@ -282,7 +289,8 @@ impl Groups {
         let mut moved = false;
         if let Some(previous) = previous {
             let definition = &stored.definition;
-            // Other settings must stay editable, even if the provider's configuration no longer suits the group.
+            // Ask the provider to check the definition only if a field that it uses has changed. The other settings
+            // must stay editable, even if the provider's configuration no longer suits the group.
             let placement = |one: &Definition| (one.cloud().to_owned(), target(one, &self.settings.defaults));
             if placement(definition) != placement(&previous) {
                 self.check(definition, &self.names_in(definition.cloud())).map_err(Error::Invalid)?;
@@ -352,7 +360,7 @@ impl Groups {
         self.damaged.lock().insert(file.to_owned(), error);
     }
 
-    /// Waits for the permission to change the groups or the state directory.
+    /// Acquires the lock that serialises all changes to the groups and the state directory.
     pub(super) async fn lock(&self) -> OwnedMutexGuard<()> {
         self.writing.clone().lock_owned().await
     }

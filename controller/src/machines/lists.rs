@@ -1,4 +1,5 @@
-//! The sanity loop: lists the clouds, passes the results to the groups, and finds orphans.
+//! Periodically lists the machines of each cloud, like jitsi-autoscaler's sanity loop, and passes the results to the
+//! groups. It also finds *orphans*: machines that have this installation's tag but belong to none of its groups.
 //!
 //! All groups in one [`Location`] share a list, so the number of requests does not depend on the number of groups.
 
@@ -19,25 +20,27 @@ use super::{
 };
 use crate::plan::machines::{List, Listed, Power};
 
-/// Interval between lists while a change is expected or the list fails, for each [`MACHINES_PER_INTERVAL`] machines.
+/// Interval between list calls while a change is expected or the last call failed. It is multiplied by the number of
+/// machines divided by [`MACHINES_PER_INTERVAL`], rounded up.
 const FAST_INTERVAL: Duration = Duration::from_secs(30);
-/// Ten of DigitalOcean's pages.
+/// Number of machines for which the list interval grows by one `FAST_INTERVAL`. It equals ten pages of DigitalOcean's
+/// API.
 const MACHINES_PER_INTERVAL: usize = 2000;
-/// Time for which a location without groups and orphans is still listed.
+/// Time for which a location is still listed after its last group is gone, provided that it has no orphans.
 const UNUSED_LOCATION_TTL: Duration = Duration::from_secs(24 * 3600);
 /// Maximum number of orphans that one log line names.
 const MAX_LOGGED_ORPHANS: usize = 20;
 
 struct LocationState {
     running: bool,
-    /// End of the latest list.
+    /// Time at which the latest list call finished.
     finished: Option<Instant>,
     failed: bool,
     /// Number of machines in the latest list.
     size: usize,
     /// IDs of the machines that have this installation's tag but belong to none of its groups.
     orphans: BTreeSet<String>,
-    /// Latest time at which the location had groups or orphans.
+    /// Latest time at which the location had groups, or at which this process loaded it.
     last_used: Instant,
 }
 
@@ -48,7 +51,7 @@ impl Default for LocationState {
     }
 }
 
-/// A list to request.
+/// The arguments of one call that lists the machines in a location.
 pub(super) struct ListRequest {
     pub(super) location: Location,
     pub(super) provider: Arc<dyn Cloud>,
@@ -59,15 +62,16 @@ pub(super) struct ListRequest {
     requested: Timestamp,
 }
 
-/// The state of all locations.
+/// The state of the list calls for each cloud location.
 pub(super) struct Lists {
     locations: BTreeMap<Location, LocationState>,
-    /// The content of the file of locations, or `None` if it is damaged and must not be overwritten.
+    /// The locations that are stored in `scopes.json`, or `None` if that file is damaged and must not be overwritten.
     stored: Option<Vec<Location>>,
 }
 
 impl Lists {
-    /// Reads the locations that earlier processes used, because their orphans must still be found. Blocks.
+    /// Reads the locations that earlier processes used, because their orphans must still be found. This function does
+    /// blocking I/O.
     pub(super) fn load(groups: &Groups) -> Self {
         let stored = groups.store.load_locations().map_err(|error| {
             tracing::error!(error, "state file is damaged; orphans are found only where groups exist");
@@ -78,9 +82,10 @@ impl Lists {
         Self { locations, stored }
     }
 
-    /// Returns the lists that are due, and marks them as running. Also publishes the orphans and failures.
+    /// Returns the list calls that are due, and marks them as running. Also updates the metrics of orphans and of
+    /// failing list calls.
     pub(super) fn due(&mut self, groups: &Groups, pacing: &Pacing) -> Vec<ListRequest> {
-        // The locations that have groups, and whether one of those expects a change.
+        // The locations that have groups, each with whether any of its groups expects a machine to appear or disappear.
         let mut used = BTreeMap::<Location, bool>::new();
         let mut health = BTreeMap::<String, (bool, usize)>::new();
         for shared in groups.all() {
@@ -181,7 +186,8 @@ impl Lists {
 
             let name = group.stored.definition.name.clone();
             let machines = by_group.remove(&Some(name.clone())).unwrap_or_default();
-            // The provider may not have recognised the tag of a group that was created after the request.
+            // Skip a group that was created after the request. The provider did not know its name, and may not have
+            // recognised its tag.
             if request.groups.binary_search(&name).is_ok() {
                 group.observed.record_list((!state.failed).then_some(List { requested: request.requested, machines }));
                 groups.plan_soon(&name);

@@ -11,7 +11,8 @@ use crate::{
     metrics::{GroupSample, RestMetrics, ScalingCounters, ScalingCounts, warning_counters},
 };
 
-/// Reasons of the warnings that pods have too, so that the same alerts apply.
+/// Values of the `reason` label of the warning counter. The Kubernetes controller uses the same values, so that the
+/// same alerts work for pods and machines.
 const CALLS_CUT: &str = "DrainDeadlineExceeded";
 const RECORDING_LOST: &str = "RecordingLost";
 
@@ -143,7 +144,8 @@ pub(crate) struct MachineMetrics {
     warnings: IntCounterVec,
     /// Counters under jitsi-autoscaler's names.
     scaling: Option<ScalingCounters>,
-    /// Whether lists fail, and the number of orphans, by provider. A scrape holds the lock while it replaces series.
+    /// For each provider, whether listing its machines fails, and its number of orphans. A scrape holds this lock while
+    /// it resets and refills the gauges, so that a concurrent scrape does not see them empty.
     clouds: Mutex<BTreeMap<String, (bool, usize)>>,
 }
 
@@ -278,7 +280,7 @@ impl MachineMetrics {
         let mut families = self.registry.gather();
         drop(clouds);
 
-        // Encoding into memory fails only for a family without samples.
+        // The encoder fails only for a metric family without samples. Remove those, so that its result can be ignored.
         families.retain(|family| !family.get_metric().is_empty());
         let mut text = Vec::new();
         let _ = TextEncoder::new().encode(&families, &mut text);

@@ -7,7 +7,8 @@ use tokio::time::Instant;
 /// Number of launches and deletions that may start at once.
 const MAX_BURST: u32 = 100;
 /// Average interval between launches and deletions in a cloud. DigitalOcean allows 250 requests per minute and 5,000
-/// per hour. This interval results in at most 140 and 2,500, and leaves the rest for lists.
+/// per hour. With `MAX_BURST`, this interval permits at most 140 per minute and 2,500 per hour, which leaves the rest
+/// for listing machines.
 const CLOUD_CALL_INTERVAL: Duration = Duration::from_millis(1500);
 /// Average interval between script calls, which limits the number of processes that start together.
 const SCRIPT_CALL_INTERVAL: Duration = Duration::from_millis(50);

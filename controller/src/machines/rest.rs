@@ -102,7 +102,8 @@ impl MachineBackend {
         Ok(())
     }
 
-    /// Applies one entry of the groups file. The desired count is part of the scaling state, so it is kept.
+    /// Creates or redefines a group from its entry in the groups file. An existing group keeps its desired count,
+    /// because that count is scaling state and not a setting.
     async fn reset_group(&self, configured: &Definition) -> Result<(), Refusal> {
         let reset = self.redefine(&configured.name, |group| {
             let current = &group.stored.definition;
@@ -111,7 +112,8 @@ impl MachineBackend {
             }
 
             let mut new = Definition { initial_count: current.initial_count, ..configured.clone() };
-            // The control loop may not have acted on these requests yet.
+            // Keep a count and a scale-down protection that were requested through the API, because the control loop
+            // may not have acted on them yet.
             new.spec.desired.clone_from(&current.spec.desired);
             new.spec.protect_launches_until.clone_from(&current.spec.protect_launches_until);
             Ok(new)
@@ -120,7 +122,8 @@ impl MachineBackend {
         match reset.await {
             Err(Refusal::NotFound(_)) => self.create(configured.clone(), true).await,
             Err(refusal) => Err(refusal),
-            // An operator who has repaired an image or a script uses the reset to resume launches.
+            // Forget failed starts, because an operator who has repaired an image or a script uses the reset to resume
+            // launches.
             Ok(()) => {
                 let clear = self.groups.update(&configured.name, |stored, _| {
                     stored.state.clear_failed_starts();
@@ -219,7 +222,7 @@ impl Backend for MachineBackend {
     }
 
     fn in_sync(&self) -> Result<(), Refusal> {
-        // The records of the machines are read before the port is opened.
+        // The backend is always in sync, because the state directory is read before the server starts to listen.
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! The state directory. All functions block.
+//! The state directory. All functions do blocking I/O.
 //!
 //! | path | content |
 //! |---|---|
@@ -26,10 +26,11 @@ use super::{
 
 /// Maximum size of a file that is read. A group with 1000 machines and a full audit log takes less than 1 MiB.
 const MAX_FILE_BYTES: u64 = 32 * 1024 * 1024;
-/// Maximum length of an encoded group name. File systems allow 255 bytes.
+/// Maximum length of the percent-encoded group name in a file name. It leaves room for a hash and the extension within
+/// the 255 bytes that file systems allow.
 const MAX_STEM_LEN: usize = 200;
 
-/// A provider's name, and a part of its cloud that one list covers.
+/// A provider's name, and the part of its cloud whose machines one list call returns.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Location {
     pub(super) cloud: String,
@@ -97,8 +98,9 @@ impl Store {
         self.replace(&self.path(&group.definition.name), group)
     }
 
-    /// Writes the first groups. After a crash either all or none of them exist; otherwise the directory would no longer
-    /// be empty, and the remaining groups would never be loaded.
+    /// Writes the groups from the groups file into a directory that has none, atomically. The groups file is loaded at
+    /// startup only if there are no groups, so after a crash during a partial write the remaining groups would never be
+    /// loaded.
     pub(super) fn import(&self, groups: &[StoredGroup]) -> Result<(), String> {
         let staging = self.root.join("tmp/groups");
         let directory = self.root.join("groups");
@@ -112,7 +114,8 @@ impl Store {
                 self.write_file(&staging.join(file_name(&group.definition.name)), group)?;
             }
 
-            // A rename replaces only an empty directory, so keep files such as backups under another name.
+            // A rename can replace only an empty directory. If `groups` contains other files, such as backups, move it
+            // to `groups.N` first.
             if fs::read_dir(&directory)?.next().is_some() {
                 let unused = (1..).map(|number| self.root.join(format!("groups.{number}"))).find(|path| !path.exists());
                 fs::rename(&directory, unused.unwrap_or_default())?;
@@ -170,7 +173,8 @@ impl Store {
     }
 }
 
-/// Returns the name of a group's file. Different groups have different files, and no name leaves the directory.
+/// Returns the name of a group's file. Different groups get different names, and unsafe characters are percent-encoded,
+/// so that a name such as `../x` cannot point outside the directory.
 pub(super) fn file_name(group: &str) -> String {
     let mut stem = String::new();
     for (index, byte) in group.bytes().enumerate() {
@@ -206,7 +210,7 @@ fn read_group(path: &Path, name: &str) -> Result<StoredGroup, String> {
     }
 
     let bytes = common::text::utf8(read(path)?);
-    // A later format may have other fields, and errors about those would be misleading.
+    // Check the format version first. A later format may have other fields, and errors about those would be misleading.
     if let Ok(Header { format }) = serde_json::from_slice(&bytes)
         && format != FORMAT
     {

@@ -28,7 +28,8 @@ impl Groups {
             let snapshot = group.snapshot(timeouts, now);
             let periods = model.schedule.iter().flat_map(|schedule| &schedule.periods);
 
-            // Past failures stop mattering when no launch is needed, and no later launch would clear them.
+            // Report failures only while the group lacks machines. Otherwise they no longer matter, and there would be
+            // no further launch to reset the counts.
             let while_short = |failures| if group.summary.is_short { failures } else { 0 };
             MachineGroupSample {
                 group: GroupSample {
@@ -51,7 +52,8 @@ impl Groups {
                 unlisted: group.summary.unlisted.len(),
                 failed: group.summary.failed.len(),
                 untracked: snapshot.untracked(),
-                // Without a list, a sidecar's report is the usual way in which a machine becomes known.
+                // Count unmatched sidecars only if there is a list from the provider. Without one, it is normal that a
+                // machine is known only from its sidecar's reports.
                 unmatched_sidecars: group.observed.list().map_or(0, |_| snapshot.unmatched_sidecars().count()),
             }
         };

@@ -1,4 +1,5 @@
-//! One step of one group: runs the planner, and turns its plan into stored requests, audit entries, logs and calls.
+//! One iteration of the control loop for one group. It runs the planner, and turns the plan into stored launch
+//! requests, audit entries, log messages and calls to the provider.
 
 use std::sync::Arc;
 
@@ -24,14 +25,15 @@ use crate::{
 const SUFFIX_LEN: usize = 10;
 const TOKEN_LEN: usize = 32;
 
-/// The shares of the limits that all groups have in common.
+/// The number of new machines and of provider requests that a group may still use. Other groups draw on the same two
+/// limits.
 #[derive(Clone, Copy)]
 pub(super) struct Allowance {
     pub(super) machines: usize,
     pub(super) requests: usize,
 }
 
-/// The calls that a stored step permits.
+/// The launches and deletions to request from a provider, once the step that planned them has been stored.
 pub(super) struct Calls {
     pub(super) cloud: String,
     pub(super) provider: Arc<dyn Cloud>,
@@ -144,7 +146,7 @@ fn audit_entries(plan: &Plan, desired: i32) -> Vec<Entry> {
     }
 
     let count = plan.summary.count;
-    // The launched machines are part of the count already.
+    // `count` already includes the launched machines, but the audit entry needs the count before the launch.
     let before_launch = (count - i32::try_from(launched.len()).unwrap_or(count)).max(0);
     let mut entries = vec![
         Entry::Ended { instances: ended },
@@ -157,7 +159,8 @@ fn audit_entries(plan: &Plan, desired: i32) -> Vec<Entry> {
 }
 
 impl Step {
-    /// Publishes a step that has been stored, and returns the calls to start.
+    /// Logs the step, and applies it to the metrics and to the group's state in memory. Returns the launches and
+    /// deletions to start. The step must already be stored on disk.
     pub(super) fn commit(self, groups: &Groups, name: &str) -> Option<Calls> {
         let shared = groups.get(name)?;
         let mut group = shared.lock();

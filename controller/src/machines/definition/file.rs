@@ -11,8 +11,8 @@ use crate::rest::refusal::{Problem, Refusal};
 /// Maximum number of errors in one message.
 const MAX_ERRORS: usize = 20;
 
-/// Converts the content of a groups file: `{"groupEntries": […]}`, or the response of `GET /groups`. The error lists
-/// the line, group and field of each problem, and is meant to follow the file's name.
+/// Parses a groups file, which contains either `{"groupEntries": […]}` or the response of `GET /groups`. The error
+/// lists the line, group and field of each problem. The caller should prefix it with the file's name.
 pub(crate) fn parse_file(bytes: &[u8], defaults: &GroupDefaults) -> Result<Vec<Definition>, String> {
     let text =
         String::from_utf8(text::utf8(bytes.to_vec())).unwrap_or_else(|error| text::windows_1252(error.as_bytes()));
@@ -81,7 +81,7 @@ fn line_of(text: &str, path: &str) -> usize {
         value = child.get();
     }
 
-    // `value` is a slice of `text`.
+    // `value` is a slice of `text`, so the difference of their addresses is its byte offset.
     let offset = value.as_ptr().addr() - text.as_ptr().addr();
     text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1
 }

@@ -8,7 +8,7 @@ use crate::{
     rest::backend::InstanceState,
 };
 
-/// Cloud status of a machine that no list shows, as in jitsi-autoscaler.
+/// The `cloud_status` of a machine that is missing from the provider's list. jitsi-autoscaler uses the same value.
 const UNLISTED: &str = "unknown";
 
 /// Returns the group's machines and its pending launches. A launch has no ID yet, so its name is used instead.

@@ -1,7 +1,8 @@
 //! Handles the messages of sidecars that run on machines.
 //!
 //! A sidecar's token has no subject, and all machines share one signing key. A machine is therefore identified only by
-//! the `group` and `instanceId` of its messages. Reports are kept in memory, because sidecars repeat them every minute.
+//! the `group` and `instanceId` of its messages. Reports are not written to disk, because sidecars repeat them every
+//! minute.
 
 use std::sync::Arc;
 
@@ -25,7 +26,8 @@ use crate::{
 
 /// The group to which jitsi-autoscaler assigns a sidecar that names none.
 const DEFAULT_GROUP: &str = "default";
-/// Number of sidecars beyond `--max-machines`, in all groups together, above which unknown sidecars are ignored.
+/// Number of sidecars that the process tracks in addition to `--max-machines`, in all groups together. Once that total
+/// is reached, messages from new sidecars are ignored.
 pub(super) const MAX_EXTRA_SIDECARS: usize = 2000;
 
 /// Records a sidecar's message, and returns the pending commands of its machine.
@@ -98,7 +100,8 @@ fn identity(details: &Details) -> Identity {
     }
 }
 
-/// Returns whether a launch or a list has shown that the sidecar's machine belongs to the group.
+/// Returns whether the sidecar's machine is known to belong to the group, because the group launched it or the provider
+/// listed it there. A sidecar's own report does not count.
 fn has_machine(group: &Group, details: &Details) -> bool {
     let state = &group.stored.state;
     let record = state.machines.get(state.machine_id(instance_id(details), machine_name(details)));
@@ -134,8 +137,8 @@ fn is_full(groups: &Groups) -> bool {
     tracked >= groups.settings.max_machines.saturating_add(MAX_EXTRA_SIDECARS)
 }
 
-/// Records a poll or report in memory, and returns the machine's commands. Returns `None` if the machine has no record.
-/// Its messages are still kept, because the next plan or list may add it.
+/// Records a sidecar's poll or report in memory, and returns the commands for its machine. Returns `None` if the group
+/// does not know the machine. The message is kept even then, because the next plan or list call may add the machine.
 fn record(
     group: &mut Group,
     id: &str,
@@ -149,7 +152,8 @@ fn record(
         return None;
     }
 
-    // Media routers use the name and the address, so another sender cannot replace them while the first one reports.
+    // Several sidecars can report under one machine ID. Only the one that has reported for longest may overwrite these
+    // fields, because media routers rely on the name and the address.
     let is_oldest = group.observed.sidecar(id).is_some_and(|sidecar| sidecar.is_oldest(&identity));
     let known = group.details.entry(id.to_owned()).or_default();
     for (field, reported) in [
