@@ -53,7 +53,7 @@ const KINDS: [&str; 3] = ["Fleet", "Jitsi", "JitsiShard"];
 const WARNINGS: [&str; 6] =
     ["DrainDeadlineExceeded", "Evacuating", "NoAnswer", "RecorderFailed", "RecordingLost", "RecordingWaits"];
 
-/// The events that report what became of a recording, with their values of the `outcome` label.
+/// The reasons of the events that report the outcome of a recording, each with its value of the `outcome` label.
 const RECORDING_OUTCOMES: [(&str, &str); 6] = [
     ("RecordingStored", "stored"),
     ("RecordingIncomplete", "incomplete"),
@@ -201,7 +201,8 @@ impl Metrics {
         }
     }
 
-    /// Returns the counter of a reconciler's failed list and watch requests, which is exported from then on.
+    /// Returns the counter of a reconciler's failed list and watch requests. The first call creates the series with a
+    /// value of zero.
     pub(crate) fn watch_failures(&self, kind: &str) -> IntCounter {
         self.failures.with_label_values(&[kind, "watch"])
     }
@@ -280,7 +281,7 @@ impl Metrics {
         self.moves.update(&groups);
 
         let mut text = Vec::new();
-        // Encoding into memory fails only for a family without samples, so those families are filtered out.
+        // The encoder fails only for a metric family without samples. Remove those, so that its result can be ignored.
         let families: Vec<_> =
             self.registry.gather().into_iter().filter(|family| !family.get_metric().is_empty()).collect();
         let _ = TextEncoder::new().encode(&families, &mut text);
@@ -288,14 +289,15 @@ impl Metrics {
     }
 }
 
-// Names from earlier releases.
+// Aliases that keep the names from earlier releases available.
 #[doc(hidden)]
 pub use self::{
     GroupSample as GroupSeen, LoadSample as LoadSeen, ScalingCounts as Moved, ShardSample as Seen,
     SidecarOutcome as Heard,
 };
 
-/// Registers the counters of warnings, which pods and machines share.
+/// Registers the warning counters. The Kubernetes controller and the `machines` command export them under the same
+/// name.
 pub(crate) fn warning_counters(registry: &Registry) -> IntCounterVec {
     let help = "Warnings that the controller emitted, by reason. On Kubernetes, each is an event.";
     counters(registry, "roompin_controller_warnings_total", help, &["reason"])

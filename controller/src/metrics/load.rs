@@ -14,7 +14,7 @@ pub struct LoadSample {
     pub visitors: Vec<([String; 2], i64)>,
     /// Status of each Jitsi resource.
     pub jitsis: Vec<([String; 2], JitsiStatus)>,
-    /// Namespace, kind and name of each stalled resource, and the reason.
+    /// Namespace, kind and name of each resource whose spec cannot take effect, followed by the reason.
     pub stalled: Vec<[String; 4]>,
 }
 

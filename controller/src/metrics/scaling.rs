@@ -80,7 +80,8 @@ impl ScalingCounters {
         self.known().clear();
     }
 
-    /// Exports the counters of the given groups only.
+    /// Replaces the exported series with those of the groups in `samples`. The stored counts of all other groups are
+    /// discarded, unless `samples` is empty.
     pub(crate) fn update(&self, samples: &[GroupSample]) {
         let key = |one: &GroupSample| (one.namespace.clone(), one.shard.clone(), one.kind);
         let mut known = self.known();
