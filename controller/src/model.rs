@@ -81,12 +81,13 @@ impl Owner {
         }
     }
 
-    /// Returns the reference for an object that is deleted with this resource, but never pruned.
+    /// Returns an owner reference without the `controller` flag. Kubernetes deletes an object that has it together with
+    /// this resource, but the controller does not prune the object when it is no longer desired.
     pub(crate) fn weak_reference(&self) -> OwnerReference {
         OwnerReference { controller: None, block_owner_deletion: None, ..self.reference() }
     }
 
-    /// Returns the label that has this resource's name on its objects.
+    /// Returns the key of the label that holds this resource's name on the objects that it owns.
     pub(crate) fn label(&self) -> &'static str {
         if self.kind == "Jitsi" { JITSI_LABEL } else { SHARD_LABEL }
     }
@@ -200,7 +201,7 @@ pub struct ShardModel {
     pub common_labels: BTreeMap<String, String>,
     /// Annotations of all objects except pods.
     pub common_annotations: BTreeMap<String, String>,
-    /// Maximum duration of a drain on a node that is being removed.
+    /// Maximum time that a shard, bridge or Jigasi instance may drain while its node is being removed.
     pub node_drain_deadline: Option<Duration>,
     /// Whether the PodDisruptionBudgets are omitted.
     pub disable_disruption_budgets: bool,
@@ -244,7 +245,8 @@ pub struct ProxyModel {
     pub node_port: Option<i32>,
     /// External traffic policy of the Service.
     pub external_traffic_policy: Option<String>,
-    /// Whether the spec selects an image, which may be too old for the newest settings.
+    /// Whether the spec selects its own proxy image. That image may be an older release, so the newest settings are
+    /// omitted from the generated configuration.
     pub has_custom_image: bool,
     /// Custom configuration, merged over the generated one.
     pub config: serde_json::Map<String, serde_json::Value>,
@@ -337,7 +339,7 @@ impl JitsiModel {
         format!("{}-{ordinal}", self.name)
     }
 
-    /// Returns the region of the shard at this position.
+    /// Returns the region for the shard at index `position`. The regions are assigned in round-robin order.
     pub fn region(&self, position: usize) -> Option<&str> {
         self.regions.get(position % self.regions.len().max(1)).and_then(Option::as_deref)
     }

@@ -61,8 +61,8 @@ pub struct BridgesModel {
     pub shared: bool,
     /// Maximum time that a draining bridge may keep its conferences.
     pub deadline: Duration,
-    /// Equal to `deadline` if the spec explicitly requests the preStop hook. If `None`, bridges still get the hook,
-    /// except in an existing DaemonSet that lacks it.
+    /// Equal to `deadline` if the spec requests the preStop hook, with `gracefulShutdown` or the autoscaled strategy.
+    /// If `None`, bridges still get the hook, except in an existing DaemonSet that lacks it.
     pub graceful: Option<Duration>,
 }
 

@@ -7,8 +7,8 @@ use crate::api::BridgeServiceSpec;
 pub struct OutsideModel {
     /// Networks that may connect, in canonical CIDR notation.
     pub from: Vec<String>,
-    /// Number of ports of the Service. In the model of a Jitsi's shard this is always 1, because the Jitsi owns the
-    /// Service and only its sample shard has the real number.
+    /// Number of ports of the Service. The Jitsi owns the Service, so only `JitsiModel::sample` has the real number. In
+    /// the model of an individual shard it is always 1.
     pub ports: u32,
     /// Type of the Service.
     pub service_type: String,

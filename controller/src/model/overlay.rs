@@ -20,6 +20,7 @@ pub struct Overlays {
     /// The overlay for all pods, which is merged first.
     pub(crate) all_pods: Option<Overlay>,
     pub(crate) by_component: BTreeMap<Component, Overlay>,
-    /// Number of changes to each referenced Secret and ConfigMap. It becomes an annotation of the pods that read them.
+    /// Number of times that each referenced Secret and ConfigMap has changed. The pods that read such an object get an
+    /// annotation derived from its number, so that a change replaces them.
     pub(crate) revisions: BTreeMap<String, i64>,
 }
