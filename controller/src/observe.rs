@@ -1,5 +1,5 @@
-//! Reads the current state of the cluster. Only the first pass of a reconcile reads from the cache, and that pass
-//! cannot act.
+//! Reads the current state of the cluster. A reconcile first reads from the watch cache. If it needs to change
+//! anything, it starts again and reads from the API server (see `kube_client::pass`).
 
 mod outside;
 mod pod_view;
@@ -102,7 +102,8 @@ pub(crate) async fn data(
     kind: DependencyKind,
     name: &str,
 ) -> Result<Option<(ObjectMeta, BTreeMap<String, ByteString>)>, Error> {
-    // No object can have an invalid name, and such a name would change the meaning of the request's path.
+    // Treat an invalid name as a missing object. No object can have such a name, and characters such as `/` would
+    // change the meaning of the request's path.
     let is_invalid = !name.starts_with(|c: char| c.is_ascii_alphanumeric())
         || name.contains(|c: char| !c.is_ascii_alphanumeric() && !"-.".contains(c));
     if is_invalid {

@@ -21,7 +21,7 @@ pub(crate) fn outside_status(service: &Service) -> OutsideStatus {
     let ports: Vec<_> =
         ports.filter_map(|port| if kind == Some("NodePort") { port.node_port } else { Some(port.port) }).collect();
 
-    // The images split each entry at its first colon, so they cannot use an IPv6 address.
+    // Skip IPv6 addresses, because Jitsi's images split each `host:port` entry of `XMPP_SERVER` at its first colon.
     let host = hosts.into_iter().filter(|host| !host.contains(':')).min();
     let xmpp_server = host.map(|host| ports.iter().map(|port| format!("{host}:{port}")).collect::<Vec<_>>().join(","));
     OutsideStatus { xmpp_server, ports }

@@ -17,7 +17,7 @@ use crate::{
 pub(crate) struct PodView<'a>(pub(crate) &'a Pod);
 
 impl<'a> PodView<'a> {
-    /// Returns the port of its node on which a bridge receives media.
+    /// Returns the host port on which a bridge receives media.
     pub(crate) fn media_host_port(self) -> Option<i32> {
         let ports = main_container(self.0)?.ports.as_ref()?;
         ports.iter().find(|port| port.name.as_deref() == Some("media"))?.host_port
@@ -64,8 +64,8 @@ impl<'a> PodView<'a> {
         self.0.spec.as_ref()?.node_name.as_deref()
     }
 
-    /// Returns the pod's phase. A pod without a status is `Pending`. A pod has ended once its main container has ended
-    /// for good, even if an injected sidecar keeps it running.
+    /// Returns the pod's phase. A pod without a status is `Pending`. A pod counts as `Succeeded` or `Failed` once its
+    /// main container has exited and will not be restarted, even if an injected sidecar keeps the pod running.
     pub(crate) fn phase(self) -> &'a str {
         let phase = self.0.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or("Pending");
         let exit_code =
@@ -79,7 +79,7 @@ impl<'a> PodView<'a> {
         }
     }
 
-    /// Returns whether all containers have exited and will not be restarted.
+    /// Returns whether the pod has ended: its main container has exited and will not be restarted.
     pub(crate) fn has_terminated(self) -> bool {
         matches!(self.phase(), "Succeeded" | "Failed")
     }

@@ -44,13 +44,14 @@ pub fn recorder(pod: &Pod, revision: Option<&str>) -> Recorder {
     }
 }
 
-/// Returns whether the pod is a recorder that may hold a recording.
+/// Returns whether the pod is a recorder that may have a recording which is not stored yet: it is busy or expired, and
+/// has not reported the recording's outcome.
 pub(crate) fn holds_recording(pod: &Pod) -> bool {
     label(pod).is_some_and(|label| label != Busy::Idle)
         && PodView(pod).non_empty_annotation(RECORDING_OUTCOME).is_none()
 }
 
-/// Returns what to change if the recorder has reported that it cannot open the public URL.
+/// Returns advice for the operator if the recorder has reported that it cannot open the public URL.
 pub(crate) fn site_advice(pod: &Pod) -> Option<String> {
     let section = if PodView(pod).component() == Some("jibri") { "spec.jibri" } else { "spec.sipJibri" };
     let add_alias = format!("map it to the address of your ingress in {section}.podTemplate.spec.hostAliases");

@@ -20,7 +20,7 @@ const FAILURE_TIMEOUT: Duration = Duration::from_secs(60);
 /// equals a Deployment's progress deadline.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The steps that remain until the desired state is in effect.
+/// The steps that remain until all desired objects are applied and their pods are up to date and ready.
 #[derive(Default)]
 pub(crate) struct Rollout {
     /// Each step's description, and whether it is blocked.
@@ -81,7 +81,8 @@ impl Rollout {
         let (current, outdated): (Vec<_>, Vec<_>) =
             members().partition(|pod| pod.annotation(TEMPLATE_REVISION) == Some(revision));
 
-        // These pods take no new work, and can stay for days.
+        // Outdated pods that are draining or hold a recording do not delay the rollout. They take no new work, and can
+        // stay for days.
         let is_out_of_service =
             |pod: &&PodView<'_>| holds_recording(pod.0) || pod.annotation(DRAIN_REQUESTED) == Some("true");
         let outdated = outdated.iter().filter(|pod| !is_out_of_service(pod)).count() as u64;
@@ -151,8 +152,8 @@ fn failure(workload: &DynamicObject) -> Option<String> {
     failure["message"].as_str().map(str::to_owned)
 }
 
-/// Returns the outdated pods of StatefulSets that cannot start. A StatefulSet waits for such a pod to become ready
-/// before it replaces the pod, so a corrected spec would never take effect.
+/// Returns the StatefulSet pods that are outdated and cannot start. The caller must delete them: a StatefulSet waits
+/// for such a pod to become ready before replacing it, so a corrected spec would never take effect.
 pub(crate) fn blocking_pods<'a>(live: &LiveObjects, pods: &'a [Pod]) -> Vec<&'a Pod> {
     let is_outdated = |pod: PodView<'_>| {
         let owner = live
