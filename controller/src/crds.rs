@@ -15,8 +15,8 @@ pub fn definitions() -> [CustomResourceDefinition; 2] {
     [Jitsi::crd(), JitsiShard::crd()].map(with_default_status).map(without_repetitions)
 }
 
-/// Replaces the descriptions that other components share with `spec.jvb` by a reference to it. `kubectl apply` stores a
-/// copy of the definition in an annotation of at most 256 KiB.
+/// Shrinks a definition by replacing each field description that also occurs under `spec.jvb` with "As in spec.jvb.".
+/// The size matters because `kubectl apply` stores a copy of the definition in an annotation of at most 256 KiB.
 fn without_repetitions(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let schemas =
         crd.spec.versions.iter_mut().filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut());
@@ -46,9 +46,9 @@ fn visit_descriptions(schema: &mut JSONSchemaProps, visit: &mut impl FnMut(&mut 
     schema.properties.iter_mut().flatten().for_each(|(_, field)| visit_descriptions(field, visit));
 }
 
-/// Sets the default phase of new resources to `Pending`. The first status update can be delayed, because a new
-/// controller must acquire the lease first. Without an `observedGeneration`, Helm and Flux would take the resource for
-/// ready in the meantime.
+/// Gives new resources a default status with the phase `Pending` and an `observedGeneration` of -1. Without an
+/// `observedGeneration`, Helm and Flux would consider a resource ready before its first status update. That update can
+/// be delayed, because a new controller must acquire the lease first.
 fn with_default_status(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let schemas =
         crd.spec.versions.iter_mut().filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut());

@@ -27,7 +27,7 @@ impl Events {
         Self { recorder: Recorder::new(client, reporter), leadership, metrics }
     }
 
-    /// Logs the notes and publishes them as events of one object.
+    /// Logs the notes and publishes each as an event on the object `about`.
     pub async fn publish(&self, about: &ObjectReference, notes: &[Note]) {
         for note in notes {
             pass::restart_if_cached().await;

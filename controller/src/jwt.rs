@@ -1,8 +1,9 @@
 //! Verification of JSON Web Tokens. Only RS256 is supported.
 //!
-//! `ring` verifies the signature, since TLS depends on it already. The `jsonwebtoken` crate would add a second
-//! cryptography library (aws-lc, or the `rsa` crate with its open advisory) to save a few lines. Algorithm confusion is
-//! impossible: a token whose header does not specify RS256 is rejected before any other part is used.
+//! `ring` verifies the signature, because it is already a dependency for TLS. The `jsonwebtoken` crate would save only
+//! a few lines, and would add a second cryptography library (aws-lc, or the `rsa` crate, which has an open security
+//! advisory). Algorithm confusion is impossible: a token whose header does not specify RS256 is rejected before any
+//! other part is used.
 
 mod pem;
 

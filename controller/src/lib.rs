@@ -33,6 +33,6 @@ pub mod status;
 pub mod validate;
 pub mod webhook;
 
-// Names from earlier releases.
+// An alias that keeps the module's name from earlier releases available.
 #[doc(hidden)]
 pub use self::clients as media;
