@@ -170,7 +170,7 @@ impl Connector {
                 let detail = format!("its name {:?} is not in haproxy.peers", hello.from);
                 self.refuse(from, HaproxyRefusal::Name, &detail);
             }
-            // If the version was rejected, HAProxy immediately retries with the previous one.
+            // If `status` rejects the protocol version, HAProxy immediately reconnects and offers an older version.
             (Err(status), _) => self.refuse(from, HaproxyRefusal::Protocol, status.explanation()),
         }
     }

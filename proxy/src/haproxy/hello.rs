@@ -80,7 +80,7 @@ impl Hello {
         let (major, minor) = version.split_once('.').ok_or(Status::Version)?;
         let is_known = major == "2" && minor.parse::<u8>().is_ok_and(|minor| minor <= 1);
         if !is_known {
-            // HAProxy reacts to this status by retrying with the previous version.
+            // HAProxy reacts to `Status::Version` by reconnecting and offering an older protocol version.
             return Err(Status::Version);
         }
 

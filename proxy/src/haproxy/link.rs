@@ -29,8 +29,8 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// Time without input after which a peer that sends heartbeats is considered dead. Also the TCP user timeout for all
 /// peers.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum time to wait for a resync to end. HAProxy always ends a resync; if a peer does not, its updates are accepted
-/// after this time anyway.
+/// Maximum time to wait for a peer to end a resync. HAProxy always ends its resyncs. If a peer does not, its updates
+/// without a lifetime, which are ignored during the first resync, are accepted after this time.
 pub(super) const RESYNC_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for a single write.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -143,7 +143,7 @@ pub(super) async fn run(
     }
 
     let Link { write_tx, reporter, .. } = link;
-    // The writer exits once it has flushed its queue.
+    // Dropping the sender makes the writer task exit once it has written everything in its queue.
     drop(write_tx);
     let _ = timeout(WRITE_TIMEOUT, writer).await;
     reporter.send(Report::Down(end)).await;
@@ -246,8 +246,8 @@ impl Link {
                 }
                 if out.is_empty() { Ok(()) } else { self.write(out) }
             }
-            // Never send "resync finished". That message applies to all tables of the `peers` section, so HAProxy would
-            // not request a resync from any other peer.
+            // Always send "resync partial". "Resync finished" would apply to all tables of the `peers` section, so
+            // HAProxy would not request a resync from any other peer, although this replica has sent only one table.
             Command::EndResync => self.write(RESYNC_PARTIAL.to_vec()),
             Command::RequestResync => self.write(RESYNC_REQUEST.to_vec()),
             Command::Close => Err(CloseReason::Replaced),

@@ -10,7 +10,8 @@ pub(super) const MAX_BODY: u64 = 16 * 1024;
 const CONTROL: u8 = 0;
 const ERROR: u8 = 1;
 const STICK_TABLE: u8 = 10;
-/// Message types of the [`STICK_TABLE`] class. The last two include the entry's remaining lifetime.
+/// Message types of the [`STICK_TABLE`] class. `TIMED_UPDATE` and `NEXT_TIMED_UPDATE` include the entry's remaining
+/// lifetime.
 const UPDATE: u8 = 0x80;
 const NEXT_UPDATE: u8 = 0x81;
 const DEFINE: u8 = 0x82;
@@ -23,9 +24,9 @@ const NEXT_TIMED_UPDATE: u8 = 0x86;
 pub(super) const STRING_KEY: u64 = 6;
 /// Wire code of the four-byte integer key type.
 const NUMBER_KEY: u64 = 2;
-/// Bit of the server ID in a table's data type mask.
+/// Position of the bit that, in a table's data type mask, means that entries store a server ID.
 pub(super) const SERVER_ID: u32 = 0;
-/// Bit of the server name or address in a table's data type mask.
+/// Position of the bit that, in a table's data type mask, means that entries store a server's name or address.
 pub(super) const SERVER_KEY: u32 = 19;
 /// Bit mask of the data types that precede [`SERVER_KEY`] and are rates. A rate is encoded as three integers instead of
 /// one.

@@ -13,7 +13,7 @@ pub(crate) struct PeeringMetrics {
     updates: Counters<HaproxyUpdateOutcome>,
     /// Entries sent to HAProxy, counted once per peer.
     pub(crate) sent: IntCounter,
-    /// Room uses that were dropped because the queue was full.
+    /// Notifications of a local request for a room that were dropped because the peering task's queue was full.
     pub(crate) dropped: IntCounter,
     /// Inbound connections that were rejected.
     pub(crate) refusals: Counters<HaproxyRefusal>,

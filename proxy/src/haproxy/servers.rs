@@ -15,7 +15,7 @@ const MAX_OBSERVED: usize = 10_000;
 #[derive(Debug)]
 pub(super) struct Servers {
     listed: HashMap<String, ShardName>,
-    /// The reverse of `listed`.
+    /// The server that `haproxy.servers` assigns to each shard. This is the reverse mapping of `listed`.
     configured: HashMap<ShardName, Server>,
     /// Whether servers that are neither configured nor observed are identified by address instead of by name.
     by_address: bool,

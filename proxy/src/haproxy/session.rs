@@ -12,7 +12,7 @@ use super::message::{self, Definition, DictEntry, Message, ProtocolError, SERVER
 
 /// Maximum number of table definitions kept per peer. Beyond it, the oldest is dropped.
 const MAX_TABLES: usize = 256;
-/// Size of the server dictionary, which equals HAProxy's own limit.
+/// Number of entries in the dictionary through which a peer refers to server names by ID. HAProxy has the same limit.
 const MAX_SERVERS: usize = 128;
 /// ID under which this replica defines its table.
 const OUR_TABLE: u64 = 1;
@@ -120,7 +120,8 @@ impl Session {
             Message::ResyncRequest => Ok(Some(Event::ResyncRequested)),
             Message::ResyncEnd { complete } => {
                 let whole = self.replay_filter.end_resync() && complete;
-                // By now the peer has defined every table of the section, including empty ones.
+                // At the end of a resync, the peer has sent the definition of every table in its `peers` section, even
+                // of empty ones. A table that is still undefined therefore does not exist.
                 let result = match self.unusable_reason() {
                     Some(why) => ResyncResult::Unusable(why),
                     None if whole => ResyncResult::Complete,
@@ -186,7 +187,8 @@ impl Session {
     }
 
     fn update(&mut self, next: bool, timed: bool, body: &[u8]) -> Result<Option<Event>, ProtocolError> {
-        // Parse updates of every table, because all tables share one server dictionary.
+        // Updates of other tables must be parsed too, because they can add entries to the server dictionary, which all
+        // tables share.
         let table = self.tables.iter().find(|table| Some(table.id) == self.current).ok_or(ProtocolError::Malformed)?;
         let update = Update::read(next, timed, body, table).ok_or(ProtocolError::Malformed)?;
 

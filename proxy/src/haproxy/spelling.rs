@@ -1,9 +1,9 @@
 //! Conversion between stick table keys and room names.
 //!
-//! HAProxy sticks on the raw text of the request, so a room has one key per client encoding, whereas Roompin has a
-//! single key. A stick table key is normalised in the same way as a request. The reverse conversion yields one key per
-//! encoding in use: jitsi-meet encodes the name twice, while Jigasi and older clients encode it once (see
-//! `router_core::room`).
+//! HAProxy uses the raw text of the request as the stick table key, so a room has one key for each way in which clients
+//! encode its name, whereas Roompin has a single key. To find the room, a stick table key is normalised in the same way
+//! as a request. The reverse conversion yields one key per encoding in use: jitsi-meet percent-encodes the name twice,
+//! while Jigasi and older clients encode it once (see `router_core::room`).
 
 use std::fmt::Write as _;
 
@@ -53,7 +53,8 @@ pub(super) fn keys(key_format: HaproxyKey, name: &RoomName) -> Vec<Box<[u8]>> {
                 "" => String::new(),
                 tenant => format!("{}/", encoded(tenant, b"-_.!~*'()/", false)),
             };
-            // Mirror HAProxy's rules: convert to lower case, then replace %25 with % once.
+            // Transform the key as HAProxy's configuration does: convert it to lower case, then replace each `%25` with
+            // `%` in a single pass.
             let folded = |spelling: String| format!("{group}{}", spelling.to_lowercase().replace("%25", "%"));
             vec![folded(twice), folded(once)]
         }

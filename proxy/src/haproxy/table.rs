@@ -32,8 +32,8 @@ use super::{
 };
 use crate::{config::HaproxyKey, haproxy::table::record::RoomRecord};
 
-/// Period after a conflict during which contradicting updates are treated as stale. The two sides need a round trip to
-/// agree.
+/// Period after the resolution of a conflict during which HAProxy's updates that contradict the result are ignored.
+/// Such updates may have been sent before HAProxy received the result.
 const CONFLICT_HOLD_PERIOD: Duration = Duration::from_secs(5);
 /// HAProxy's first update for a room and a local placement count as concurrent if they are less than this far apart.
 const RACE_WINDOW: Duration = Duration::from_secs(1);
@@ -165,7 +165,7 @@ impl PeerTable {
         changed
     }
 
-    /// Describes the rooms that HAProxy still has in its table, and that have no pin.
+    /// Returns a message for each reason why unexpired entries of HAProxy's table have not become pins.
     pub(super) fn unlearned(&mut self, now: Timestamp) -> Vec<String> {
         self.unlearned.describe(now)
     }
@@ -245,7 +245,8 @@ impl PeerTable {
 
     /// Records that a local request was routed to `shard`.
     ///
-    /// The notification was queued, so an update from HAProxy may have moved the room in the meantime.
+    /// This call is delayed by a queue, so an update from HAProxy may have moved the room since the request. If the
+    /// room has a pin, the pin's shard is therefore used instead of `shard`.
     pub(super) fn used(&mut self, key: RoomKey, name: &RoomName, shard: &ShardName, now: Timestamp) {
         let keys = spelling::keys(self.key_format, name);
         if keys.is_empty() {
@@ -319,8 +320,8 @@ impl PeerTable {
         entry.refreshed_at = now;
 
         if entry.is_unconfirmed() {
-            // This replica's conflicting update may have reached HAProxy after HAProxy sent the current update, so send
-            // the agreed shard again.
+            // This replica has sent HAProxy a different shard. That update may have crossed the one being applied and
+            // overwritten HAProxy's entry, so send `shard` to restore the entry.
             entry.settled_at = Some(now);
             entry.sent_at = None;
             entry.shard = shard.clone();

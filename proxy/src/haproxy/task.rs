@@ -34,7 +34,7 @@ use crate::{
 
 /// Interval between sweeps. All entries are checked within ten seconds.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
-/// Number of ticks between status updates.
+/// Number of sweeps between two publications of the status to the metrics and the admin API.
 const TICKS_PER_VIEW: u32 = 5;
 /// Capacity of the report queue. When it is full, connections stop reading.
 const MAX_QUEUED_REPORTS: usize = 64;
@@ -199,7 +199,7 @@ impl Task {
         let Up { peer, address, dialled, commands } = up;
         tracing::info!(peer, %address, dialled, "connected to HAProxy, receiving its stick table");
 
-        // If two peers have two connections, the newer one is kept (doc/peers.txt).
+        // If this peer is already connected, close the older connection and keep the new one (doc/peers.txt).
         self.links.retain(|link| {
             let other = link.name != peer;
             if !other {
@@ -241,8 +241,8 @@ impl Task {
                 self.apply_update(&update);
             }
             Event::ResyncEnd(ResyncResult::Unusable(why)) => {
-                // The table cannot change until HAProxy restarts, which closes this connection, so do not request
-                // another resync.
+                // HAProxy's table definition cannot change until HAProxy restarts, which closes this connection. Mark
+                // the resync as complete, so that no further one is requested.
                 link.end_resync(true);
                 let table = &self.parts.config.table;
                 tracing::error!(peer = link.name, table, "cannot learn rooms from HAProxy's table: {why}");
@@ -395,7 +395,7 @@ impl Task {
         self.view.send_replace(Arc::new(view));
     }
 
-    /// Describes the rooms of HAProxy that this replica may not know.
+    /// Returns a message for each reason why this replica may lack pins for rooms that HAProxy has placed.
     fn obstacles(&mut self) -> Vec<String> {
         let describe = |PeerView { name, state, .. }: &PeerView| match state {
             PeerState::Away => Some(format!(

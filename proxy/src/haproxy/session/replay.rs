@@ -10,8 +10,8 @@ use super::UpdateIn;
 
 /// Maximum number of resync updates to remember: five times the largest table known in a Jitsi deployment.
 const MAX_TRACKED_UPDATES: usize = 1 << 20;
-/// An entry that was used within this period before the resync counts as active. Its replayed update is the first
-/// notification of that use, so it is treated as a live update.
+/// If an entry was used within this period before the resync, its replayed update is treated as a live update, because
+/// that update is the first notification of the use.
 const RECENT_USE_WINDOW: Duration = Duration::from_secs(1);
 
 /// Filter for updates that HAProxy replays after connecting.
@@ -19,9 +19,10 @@ const RECENT_USE_WINDOW: Duration = Duration::from_secs(1);
 pub(super) struct ReplayFilter {
     /// Whether the first resync has ended or timed out.
     resync_done: bool,
-    /// Whether updates without a lifetime were skipped in expectation of a resync.
+    /// Whether updates without a lifetime were ignored because the first resync had not ended yet.
     skipped: bool,
-    /// Hash of each update received with a lifetime, by update ID. The value is `None` if the entry had just been used.
+    /// Hash of each update received with a lifetime, by update ID, for recognising its replay. The value is `None` if
+    /// the entry was used within `RECENT_USE_WINDOW`, so that its replay counts as live.
     resynced: HashMap<u32, Option<u64>>,
 }
 

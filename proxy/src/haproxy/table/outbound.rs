@@ -8,8 +8,8 @@ use super::{Effect, PeerTable, UpdateOut};
 use crate::haproxy::table::record::RoomRecord;
 
 impl PeerTable {
-    /// Returns the entries that HAProxy has not confirmed, for sending after its resync has ended. With `all`, returns
-    /// every unexpired entry, for a resync that HAProxy requested.
+    /// Returns the updates to send when HAProxy has finished sending its table: the unexpired entries whose shard
+    /// HAProxy has not confirmed. With `all`, returns every unexpired entry, to answer a resync request from HAProxy.
     pub(in crate::haproxy) fn updates_for_resync(&self, all: bool, now: Timestamp) -> Vec<UpdateOut> {
         if !self.teach {
             return Vec::new();

@@ -29,10 +29,10 @@ pub(super) struct RoomRecord {
     /// Time at which this replica sent HAProxy a shard that differs from the one HAProxy had reported. `None` once
     /// HAProxy agrees.
     pub(super) sent_at: Option<Timestamp>,
-    /// Time at which the room was first learned from a live HAProxy update. A local request may have placed the room
-    /// before the resulting pin was stored.
+    /// Time at which a live update from HAProxy first reported the room. It is used to detect a race in which a local
+    /// request placed the room before the pin from that update was stored.
     pub(super) learned_at: Option<Timestamp>,
-    /// Time at which a conflict between the two placements was last resolved.
+    /// Time at which a conflict between the local pin and HAProxy's entry was last resolved by moving the pin.
     pub(super) settled_at: Option<Timestamp>,
 }
 
@@ -103,7 +103,8 @@ impl RoomRecord {
         }
 
         if self.sent_at.is_none() {
-            // The local pin itself came from HAProxy.
+            // No local placement awaits HAProxy's confirmation. If HAProxy has reported the pin's shard for one of the
+            // room's keys, the conflict is therefore between two of HAProxy's own reports.
             if other_spelling {
                 return UpdateOutcome::Split;
             }
@@ -117,13 +118,16 @@ impl RoomRecord {
         }
 
         let Some(now) = live else {
-            // A pin with epoch 0 also came from HAProxy, before this process restarted.
+            // The update is part of a resync. It wins if the room has no local tunnels and HAProxy used it more
+            // recently. It also wins over a pin with epoch 0 for which no keys are recorded, because such a pin was
+            // learned from HAProxy before this process restarted.
             let used_here = if self.is_local_use(pin.last_seen) { pin.last_seen } else { self.touched };
             let newer = touched > used_here || (pin.epoch == 0 && self.keys.is_empty());
             return if tunnels == 0 && newer { UpdateOutcome::Followed } else { UpdateOutcome::Kept };
         };
 
-        // HAProxy repeats its previous shard because it has not received the local placement yet.
+        // An echo is an update in which HAProxy repeats its previous shard because it has not received the local
+        // placement yet.
         let echo = before.is_some_and(|key| key.reported.as_ref() == Some(shard))
             && self.sent_at.is_none_or(|at| recently(at, now));
         if echo || other_spelling { UpdateOutcome::Kept } else { UpdateOutcome::Followed }

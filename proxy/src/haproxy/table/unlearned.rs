@@ -1,4 +1,5 @@
-//! Tracks the stick table entries that did not become pins. Their rooms would be placed again after a switch.
+//! Tracks the stick table entries that did not become pins. If traffic were switched from HAProxy to Roompin, their
+//! rooms would be placed anew, possibly on other shards.
 
 use std::collections::BTreeMap;
 
@@ -17,14 +18,14 @@ pub(super) enum Cause {
     UnknownServer(Server),
 }
 
-/// Each cause, with the time at which HAProxy expires the last entry that it applies to.
+/// Maps each reason why entries did not become pins to the time at which the last such entry expires in HAProxy.
 #[derive(Default)]
 pub(super) struct Unlearned(BTreeMap<Cause, Timestamp>);
 
 impl Unlearned {
     pub(super) fn record(&mut self, cause: Cause, expires: Timestamp) {
         if let Cause::UnknownServer(server) = &cause {
-            // An entry without a server only holds counters.
+            // An entry without a server does not assign its room to a shard. HAProxy only keeps counters in it.
             let is_placement = *server != Server::default();
             let has_room = self.0.len() < MAX_SERVERS || self.0.contains_key(&cause);
             if !is_placement || !has_room {
@@ -36,14 +37,16 @@ impl Unlearned {
         *latest = expires.max(*latest);
     }
 
-    /// Forgets a server that now maps to a shard. The change of shards causes a resync, which repeats its entries.
+    /// Stops reporting `server` as unknown, because it now maps to a shard. Its earlier entries are not lost: a change
+    /// of the shards triggers a resync, in which HAProxy sends them again.
     pub(super) fn resolve(&mut self, server: &Server) {
         if !self.0.is_empty() {
             self.0.remove(&Cause::UnknownServer(server.clone()));
         }
     }
 
-    /// Drops the expired causes, and describes the others with their cures.
+    /// Removes the causes whose entries have all expired. Returns a message for each remaining cause that tells the
+    /// operator how to fix it.
     pub(super) fn describe(&mut self, now: Timestamp) -> Vec<String> {
         self.0.retain(|_, expires| *expires > now);
         self.0.keys().map(Cause::describe).collect()

@@ -6,7 +6,8 @@ use tokio::{sync::mpsc, time::Instant};
 
 use super::{super::link::RESYNC_TIMEOUT, Command};
 
-/// Minimum interval between resync requests. A freshly started HAProxy is not up to date itself for a few seconds.
+/// Minimum interval between resync requests. Requests are repeated because a freshly started HAProxy reports for a few
+/// seconds that its own table is not up to date.
 const RESYNC_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A connected peer and its resync state.
@@ -18,7 +19,8 @@ pub(super) struct Peer {
     requested_at: Instant,
     /// Whether the peer has completed a resync in which it reported itself as up to date.
     pub(super) learned: bool,
-    /// Whether the shards have changed, so that another resync may resolve more servers.
+    /// Whether the shards have changed since the last resync request. Another resync may then map previously unknown
+    /// servers to shards.
     stale: bool,
     /// Whether a requested resync is still in progress.
     resync_running: bool,
@@ -38,8 +40,8 @@ impl Peer {
         }
     }
 
-    /// Requests another resync if one is needed and enough time has passed since the last request. If `shards_changed`
-    /// is true, the request stays pending until it is sent.
+    /// Requests another resync if one is needed and enough time has passed since the last request. A resync is needed
+    /// until the peer has completed one, and after a call with `shards_changed`, which is remembered until it is due.
     pub(super) fn request_resync_if_due(&mut self, shards_changed: bool) {
         self.stale |= shards_changed;
 
