@@ -36,7 +36,7 @@ mod stream;
 mod tunnel_registry;
 mod upgrade;
 
-// Names from earlier releases.
+// Re-exports that keep the module paths of earlier releases working.
 #[doc(hidden)]
 pub use haproxy_import::compat as import;
 

@@ -1,8 +1,8 @@
 //! Supervision of long-running tasks and threads, and the liveness check that results from it.
 //!
 //! Restarting the process closes its tunnels, so it is the last resort. A task that can rebuild its state is restarted
-//! after a panic ([`Tasks::restarting`]). Only a stall or the panic of an [essential](Tasks::essential) task fails the
-//! check.
+//! after a panic ([`Tasks::restarting`]). The check fails only if a task stalls, or if an [essential](Tasks::essential)
+//! task panics.
 //!
 //! A task is stalled when it blocks its thread in a deadlock or an endless loop. A task that awaits something is not
 //! stalled, so an unreachable shard, DNS server or API server never fails the check.
@@ -42,7 +42,7 @@ struct State {
     running: BTreeMap<u64, Task>,
     next_id: u64,
     panics: u64,
-    /// The first permanent failure.
+    /// The error message for the first essential task that failed. Once it is set, the liveness check always fails.
     failure: Option<String>,
 }
 
@@ -60,7 +60,7 @@ impl Tasks {
         Self { state: Mutex::new(State { running: BTreeMap::new(), next_id: 0, panics: 0, failure: None }) }
     }
 
-    /// The liveness check.
+    /// Performs the liveness check.
     ///
     /// # Errors
     /// A message that names the failed or stalled task.

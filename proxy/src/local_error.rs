@@ -32,7 +32,7 @@ pub(crate) enum LocalError {
 }
 
 impl LocalError {
-    /// Counts and logs the error, and converts it to one for which [`is_local`] holds.
+    /// Counts and logs the error, and wraps it in an `io::Error` that [`is_local`] recognises.
     pub(crate) fn record(self, address: SocketAddr) -> io::Error {
         COUNT.fetch_add(1, Relaxed);
         if let Some(times) = THROTTLE.due(Instant::now()) {
@@ -47,7 +47,7 @@ pub(crate) fn count() -> u64 {
     COUNT.load(Relaxed)
 }
 
-/// Returns whether an error of [`connect`] has a local cause. It has then been counted and logged.
+/// Returns whether an error from [`connect`] has a local cause. Such an error has already been counted and logged.
 pub(crate) fn is_local(error: &io::Error) -> bool {
     error.get_ref().is_some_and(<dyn std::error::Error + Send + Sync>::is::<LocalError>)
 }
@@ -63,8 +63,9 @@ pub(crate) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     })
 }
 
-/// Returns whether this machine has no IPv6 address from which to reach `address`. The kernel reports that like a lack
-/// of ports, but it means that the peer is unreachable. Connecting a UDP socket sends no packet and needs no TCP port.
+/// Returns whether this machine has no IPv6 address from which to reach `address`, which makes the peer unreachable.
+/// The kernel reports both this case and a lack of local ports as `EADDRNOTAVAIL`. Connecting a UDP socket tells them
+/// apart, because it needs a source address but no TCP port, and it sends no packet.
 fn lacks_source_address(address: SocketAddr) -> bool {
     address.is_ipv6() && UdpSocket::bind("[::]:0").is_ok_and(|socket| socket.connect(address).is_err())
 }

@@ -7,8 +7,8 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    // Use 4 KiB pages instead of 2 MiB ones, because tunnels are many small, short-lived allocations. The proxy also
-    // works if this call fails.
+    // Disable transparent huge pages: tunnels consist of many small, short-lived allocations, for which 2 MiB pages
+    // waste more memory than 4 KiB ones. The proxy also works if this call fails.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
 

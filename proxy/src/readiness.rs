@@ -26,7 +26,7 @@ impl Readiness {
         Self(Arc::new(Mutex::new(Reasons { waiting_for, ..Reasons::default() })))
     }
 
-    /// Stops waiting for `source`.
+    /// Removes `source` from the sources whose first response the process awaits before it becomes ready.
     pub fn clear(&self, source: &str) {
         self.with(|reasons| reasons.waiting_for.remove(source));
     }
@@ -42,7 +42,7 @@ impl Readiness {
         self.with(|reasons| reasons.joining = joining);
     }
 
-    /// Sets the reason why another replica refuses this one, or clears it with `None`.
+    /// Sets the reason why this replica cannot join the cluster, such as a rejection by a peer. `None` clears it.
     pub fn set_refused(&self, why: Option<String>) {
         self.with(|reasons| reasons.refused = why);
     }
@@ -52,7 +52,8 @@ impl Readiness {
         self.with(|reasons| reasons.media = why);
     }
 
-    /// Sets whether this replica reaches no shard while another does. Returns the previous value.
+    /// Sets whether this replica is isolated, which means that it cannot reach any shard while another replica can.
+    /// Returns the previous value.
     pub(crate) fn set_isolated(&self, isolated: bool) -> bool {
         self.with(|reasons| std::mem::replace(&mut reasons.isolated, isolated))
     }
@@ -62,7 +63,7 @@ impl Readiness {
         self.with(|reasons| reasons.draining = true);
     }
 
-    /// Released name of `set_draining`.
+    /// Alias of `set_draining`, kept because earlier releases exported this name.
     #[doc(hidden)]
     pub fn draining(&self) {
         self.set_draining();

@@ -15,7 +15,7 @@ pub(super) const STALL_SAMPLES: u32 = 60;
 pub(super) struct Stall {
     /// The task's progress at the previous sample.
     progress: u64,
-    /// Samples for which the task has been busy without progress.
+    /// Number of consecutive samples in which the task was busy and had made no progress.
     samples: u32,
 }
 
@@ -45,8 +45,8 @@ impl Tasks {
         thread::Builder::new().name("watchdog".into()).spawn(move || self.thread("watchdog", |_| watch())).map(drop)
     }
 
-    /// Samples all tasks. While any thread waits for a disk, the sample does not count against critical tasks, because
-    /// they may be running on that thread or waiting for a lock that it holds.
+    /// Checks each task for progress since the previous call. While any thread waits for a disk, critical tasks get no
+    /// closer to counting as stalled, because they may be running on that thread or waiting for a lock that it holds.
     pub(super) fn sample(&self, waits_for_disk: impl FnOnce() -> bool) {
         let suspected = self.state().running.values().any(|task| task.critical && task.stall.samples > 0);
         let excused = suspected && waits_for_disk();
@@ -79,8 +79,8 @@ impl Tasks {
     }
 }
 
-/// Returns whether a thread is in uninterruptible sleep (state `D`), which includes page faults and NFS. `threads` is
-/// the `task` directory of a process in procfs.
+/// Returns whether any thread is in uninterruptible sleep (state `D`), as when it waits for a disk, a page fault or
+/// NFS. `threads` is the `task` directory of a process in procfs.
 pub(super) fn waits_for_disk(threads: &Path) -> bool {
     let stats = fs::read_dir(threads).into_iter().flatten().flatten();
     let mut stats = stats.filter_map(|thread| fs::read_to_string(thread.path().join("stat")).ok());
