@@ -53,7 +53,8 @@ impl Write for BatchWriter {
 
 impl Drop for BatchWriter {
     fn drop(&mut self) {
-        // `tracing-appender` owns the thread, so its panic can only be observed here.
+        // The log thread belongs to `tracing-appender` and cannot be supervised. Its panic is only noticed here, when
+        // unwinding drops this writer.
         if thread::panicking() {
             TASKS.fail("log writer");
         }

@@ -20,7 +20,7 @@ use crate::clock::Clock;
 /// `tracing` target of access lines, so that `log.level` can filter them.
 pub(crate) const TARGET: &str = "roompin_access";
 
-/// The log writer, and whether the format is JSON.
+/// The writer for access lines, and a flag that is true if they are formatted as JSON.
 static SINK: OnceLock<(NonBlocking, AtomicBool)> = OnceLock::new();
 
 /// Per-thread state that is reused between lines.
@@ -101,7 +101,7 @@ impl Line<'_> {
     pub(crate) fn quoted(&mut self, name: &str, value: &str) {
         self.name(name);
 
-        // The loop has no early exit, so that the compiler can vectorise it.
+        // `fold` checks every byte instead of stopping at the first special one, so that the compiler can vectorise it.
         let is_plain = value
             .bytes()
             .fold(true, |plain, byte| plain & matches!(byte, b' '..=b'~') & (byte != b'"') & (byte != b'\\'));

@@ -12,19 +12,21 @@ use tracing_subscriber::layer::{Context, Layer};
 /// Error that pingora logs when it takes an idle upstream connection from the pool before the task watching that
 /// connection has released it. Pingora then opens a new connection, so no request fails and no action is needed.
 ///
-/// A filter directive would also drop the same module's warnings, which do indicate shard problems.
+/// The message is matched by its text, because a filter directive for pingora's module would also drop that module's
+/// warnings, which do indicate shard problems.
 const HARMLESS: &str = "failed to acquire reusable stream";
 
-/// Log target under which kube reports each failed request without its cause. Discovery reports the same failure once,
-/// with the cause.
+/// Log target under which the `kube` crate reports each failed request without its cause. These errors are redundant,
+/// because discovery reports the same failure once, with the cause.
 const KUBE_REQUESTS: &str = "kube_client::client::builder";
 
-/// Layer that hides these messages unless debug logging is enabled.
+/// Layer that hides the errors identified by `HARMLESS` and `KUBE_REQUESTS`, unless debug logging is enabled.
 pub(super) struct NoiseFilter;
 
 impl<S: Subscriber> Layer<S> for NoiseFilter {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
-        // `LevelFilter::current()` is the most verbose level of any target, so debugging any module shows the messages.
+        // `LevelFilter::current()` is the most verbose level of any target, so enabling debug logging for any module
+        // disables this filter.
         *event.metadata().level() != Level::ERROR || LevelFilter::current() >= LevelFilter::DEBUG || !is_harmless(event)
     }
 }

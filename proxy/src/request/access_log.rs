@@ -27,10 +27,10 @@ use crate::{
     routing::{PinOutcome, Routed},
 };
 
-/// Maximum number of bytes that are logged of the host and of the user agent.
+/// Maximum logged length of the host and of the user agent, in bytes.
 const MAX_HEADER_BYTES: usize = 256;
 
-/// Message of the line for a WebSocket that has opened.
+/// Log message of the access log line that is written when a WebSocket opens.
 const WEBSOCKET: &str = "websocket";
 
 struct Room(Option<RoomKey>);
@@ -48,7 +48,8 @@ fn shard_name(routed: Option<&Routed>) -> &str {
     routed.and_then(Routed::shard).map_or("-", |shard| shard.name.as_str())
 }
 
-/// Returns the path with the room name replaced by `*`. The path of a page load ends in the room name.
+/// Returns the request's path for logging. If its last segment is a room name, as in a request for a meeting's page,
+/// that segment is replaced by `*`.
 fn path_without_room<'p>(ended: &EndedRequest<'p>) -> Cow<'p, str> {
     let path = str::from_utf8(ended.request.url.path).unwrap_or("?");
     let (parent, last) = path.rsplit_once('/').unwrap_or(("", path));
@@ -60,7 +61,8 @@ fn path_without_room<'p>(ended: &EndedRequest<'p>) -> Cow<'p, str> {
             is_page || RoomName::new("", last).room() == name.room()
         }
         None if ended.is_health_check => false,
-        // A request that is redirected, denied or sent to another Jitsi can be for a room's page too.
+        // The request did not go to a shard: it was redirected, denied or sent to another Jitsi deployment. Its path
+        // may still name a room, so classify it here.
         None => {
             !matches!(room::classify(&Request::of(path.as_bytes()), &[""; 0]), Ok(Target::Roomless | Target::Bridge(_)))
         }
@@ -85,7 +87,7 @@ pub(crate) struct EndedRequest<'a> {
     pub(crate) generated_id: &'a GeneratedId,
     /// The destination, or `None` if the proxy has responded itself.
     pub(crate) routed: Option<&'a Routed>,
-    /// Index of the route that has kept the request from going to a shard.
+    /// Index in the configuration's `routes` of the route that handled the request instead of a shard.
     pub(crate) route: Option<usize>,
     /// Whether the request is a health check, regardless of its path.
     pub(crate) is_health_check: bool,
@@ -133,7 +135,8 @@ fn write_request(shared: &ProxyState, message: &str, ended: &EndedRequest<'_>) {
         line.display("room", &Room(routed.and_then(Routed::key)));
         line.quoted("shard", shard_name(routed));
 
-        // The `tunnel` line reports a WebSocket's pin, and queries that count pins must not find it twice.
+        // Omit `pin` from the `websocket` line. The `tunnel` line for the same WebSocket has it, and log queries that
+        // count pins would otherwise count it twice.
         if message != WEBSOCKET {
             line.quoted("pin", routed.map_or(PinOutcome::Roomless, |routed| routed.pin).as_str());
         }
