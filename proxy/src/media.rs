@@ -36,7 +36,7 @@ const MAX_BIND_ATTEMPTS: u32 = 1000;
 /// The sockets bound to `media.listen`, one per relay thread.
 pub(crate) struct MediaPort {
     threads: usize,
-    /// `front.freebind`
+    /// The `front.freebind` setting, which allows binding an address that is not assigned to this host.
     freebind: bool,
     /// `None` while the previous process still holds the port.
     sockets: Option<Vec<UdpSocket>>,
@@ -163,9 +163,9 @@ async fn run(mut configured: watch::Receiver<Media>, port: MediaPort, parts: &Me
         relays[usize::from(port) % public.len()].bridge_sockets.connect(client, port, bridge)
     });
     if !config.kubernetes.is_empty() {
-        // In Kubernetes, kube-proxy deletes the conntrack entries of a pod whose container has exited, so restored
-        // flows must wait for a packet from the client. Elsewhere, waiting would only prolong the interruption for
-        // clients that send little.
+        // In Kubernetes, kube-proxy deletes the conntrack entries of a pod whose container has exited, so a restored
+        // flow must not send to its client until a packet from that client has created a new entry. Outside
+        // Kubernetes, waiting would only prolong the interruption for clients that rarely send packets.
         flows.wait_for_clients();
     }
 
@@ -199,7 +199,8 @@ async fn run(mut configured: watch::Receiver<Media>, port: MediaPort, parts: &Me
     threads.stop().await;
     file.write(&flows).await;
 
-    // The order matters: the next process assumes that the flows' ports are free once the public port is free.
+    // Close the flows' sockets before the public ones. The next process assumes that the flows' ports are free as soon
+    // as it can bind the public port.
     drop(flows);
     drop(public);
     Ok(())

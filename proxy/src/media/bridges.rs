@@ -1,4 +1,4 @@
-//! Bridge discovery from the configuration file, Kubernetes pods, DNS and machines processes.
+//! Bridge discovery from the configuration file, Kubernetes pods, DNS and `roompin-controller machines`.
 
 mod known;
 mod pods;
@@ -19,7 +19,8 @@ use crate::{config::Media, liveness::TASKS, readiness::Readiness, shards::discov
 /// The running bridge sources. Dropping this value stops them.
 pub(super) struct Sources {
     fixed: Bridges,
-    /// The name and the bridges of each discovery source. Later sources take precedence.
+    /// The name and the bridges of each discovery source. If two sources list the same bridge, the later one's address
+    /// is used.
     lists: Vec<(Arc<str>, Known)>,
     inbox: mpsc::Receiver<(usize, Candidates)>,
     _tasks: JoinSet<()>,
@@ -67,13 +68,14 @@ impl Sources {
         let busy: Option<BTreeSet<_>> = metrics
             .view()
             .map(|view| view.bridges.into_iter().filter(|bridge| bridge.open > 0).map(|bridge| bridge.name).collect());
-        // Until the first sweep has counted the restored flows, any bridge may have some.
+        // `busy` is `None` until the first sweep has counted the restored flows. Until then, assume that every bridge
+        // has open flows.
         let has_open_flows = |name: &BridgeName| busy.as_ref().is_none_or(|busy| busy.contains(name));
         self.lists[number].1.update(candidates, &flows.bridges(), has_open_flows, Instant::now());
     }
 
-    /// Applies the merged bridge list to the flows and to readiness. No bridge is removed until every source has
-    /// responded, so a restart during an API server outage interrupts no conference.
+    /// Merges the bridges of all sources, passes them to `flows` and updates `readiness`. No bridge is removed until
+    /// every source has responded, so a restart during an API server outage interrupts no conference.
     pub(super) fn apply(&self, flows: &SharedFlows, readiness: &Readiness) {
         let before = flows.bridges();
         let pending = self.lists.iter().find(|(_, known)| known.listed.is_none());
@@ -89,7 +91,7 @@ impl Sources {
         }
 
         let not_ready_reason = pending.filter(|_| bridges.is_empty()).map(|(name, _)| format!("waiting for {name}"));
-        // Names that differ only in punctuation are equal, so a renamed bridge needs its own comparison.
+        // Bridge names that differ only in punctuation compare as equal, so compare their text to detect such a rename.
         let is_renamed = bridges.keys().zip(before.keys()).any(|(new, old)| new.as_str() != old.as_str());
         if bridges != *before || is_renamed {
             flows.set_bridges(bridges);

@@ -23,7 +23,7 @@ const END_REASONS: [(End, &str); 4] = [
 ];
 
 label! {
-    /// The reasons in [`Dropped`], plus two that arise in the socket layer.
+/// Reason why a packet was dropped: one of those in [`Dropped`], or `TooLong` or `SendFailed` from socket I/O.
     #[allow(unreachable_pub, reason = "the macro makes public enums")]
     DropReason {
         NoFlow = "no_flow",

@@ -33,8 +33,8 @@ const PUBLIC_TOKEN: u64 = 1 << 16;
 const STOP_TOKEN: u64 = PUBLIC_TOKEN + 1;
 /// Maximum number of packets read from one flow before the next flow is served.
 const MAX_PACKETS_PER_TURN: usize = 16;
-/// The sockets of flows are edge-triggered. Otherwise epoll would poll each socket a second time, only to find it
-/// empty.
+/// Epoll flags for the socket of a flow. It is edge-triggered, because in level-triggered mode epoll would poll the
+/// socket again after each read, only to find it empty.
 const FLOW_EVENTS: epoll::EventFlags = epoll::EventFlags::IN.union(epoll::EventFlags::ET);
 
 pub(super) type SharedFlows = Arc<Flows<Arc<UdpSocket>>>;
@@ -82,7 +82,8 @@ impl BridgeSockets {
         Ok(epoll::add(&self.epoll, socket, epoll::EventData::new_u64(port.into()), FLOW_EVENTS)?)
     }
 
-    /// Makes epoll report a flow's socket again if it still has packets, after the sockets that are already waiting.
+    /// Makes epoll report a flow's socket again if it still has packets. The socket is queued behind the other sockets
+    /// that are ready, so that it cannot starve them.
     fn rearm(&self, socket: &UdpSocket, port: u16) {
         // This only fails for a socket that is not registered.
         let _ = epoll::modify(&self.epoll, socket, epoll::EventData::new_u64(port.into()), FLOW_EVENTS);
@@ -153,7 +154,8 @@ impl Relay {
         }
     }
 
-    /// Gives each reported socket one turn. Returns `Break` if the thread must stop.
+    /// Reads a limited number of packets from each socket in `events` and relays them. Returns `Break` if the thread
+    /// must stop.
     fn serve(&mut self, batches: &mut Batches, events: impl Iterator<Item = epoll::Event>) -> ControlFlow<()> {
         let now = self.clock.now();
 
@@ -169,8 +171,9 @@ impl Relay {
                 },
             }
 
-            // The public socket is only one of thousands of polled sockets, but it receives the packets of all clients,
-            // so read it once per batch.
+            // When the slots cannot hold another read from a bridge, `read_clients` sends their packets and then reads
+            // the public socket. That socket receives the packets of all clients, so it cannot wait for its turn among
+            // thousands of flow sockets.
             if self.waiting.len() + MAX_PACKETS_PER_TURN > BATCH_SIZE {
                 self.read_clients(batches, now);
             }
@@ -204,8 +207,9 @@ impl Relay {
         let slots = &mut self.slots[self.waiting.len()..][..MAX_PACKETS_PER_TURN];
         let lengths = batches.receive_from_bridge(&socket, slots);
 
-        // Packets may remain after a full turn, or behind an error that was returned in their place. Any other read has
-        // emptied the socket, or was cut short by a new error, which raises an event of its own.
+        // The socket is edge-triggered, so it must be rearmed if packets may remain: after a read that reached the
+        // limit, or one that returned an error instead of packets (length 0). Any other read either emptied the socket
+        // or was cut short by a new error, which triggers its own epoll event.
         if matches!(lengths.len(), 0 | MAX_PACKETS_PER_TURN) {
             self.bridge_sockets.rearm(&socket, port);
         }

@@ -27,7 +27,8 @@ pub(super) const SLOT_SIZE: usize = 2048;
 /// `wmem_max`.
 const SOCKET_BUFFER_SIZE: usize = 4 << 20;
 
-/// Maximum number of packets in one segmented (GSO) send, which must stay below 64 KiB.
+/// Maximum number of packets in one send with generic segmentation offload (GSO). Their total size must stay below
+/// 64 KiB.
 const MAX_SEGMENTS: usize = 16;
 
 pub(super) type Slot = [u8; SLOT_SIZE];
@@ -42,7 +43,8 @@ fn bind(address: SocketAddr, shared: bool, freebind: bool) -> io::Result<Socket>
         socket.set_reuse_port(true)?;
         socket.set_recv_buffer_size(SOCKET_BUFFER_SIZE)?;
         socket.set_send_buffer_size(SOCKET_BUFFER_SIZE)?;
-        // A host with several addresses must reply from the address that the client sent to.
+        // Request each packet's destination address, because a host with several addresses must reply from the one
+        // that the client sent to.
         match address {
             SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?,
             SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true)?,
@@ -64,8 +66,8 @@ fn bind(address: SocketAddr, shared: bool, freebind: bool) -> io::Result<Socket>
 
 /// Binds `count` sockets to one port with `SO_REUSEPORT`, so that the kernel distributes clients among them.
 pub(super) fn public(address: SocketAddr, count: usize, freebind: bool) -> io::Result<Vec<UdpSocket>> {
-    // Bind exclusively first. Otherwise a second router would receive half of the first one's packets instead of an
-    // error.
+    // First bind once without `SO_REUSEPORT`, which fails if the port is in use. Otherwise a second media router would
+    // start without an error and receive half of the first one's packets.
     let address =
         UdpSocket::from(common::net::bind_either(address, |address| bind(address, false, freebind))?).local_addr()?;
 
@@ -114,8 +116,9 @@ impl Batches {
         received.into_iter().flatten().map(|message| (sender(&message), message.bytes)).collect()
     }
 
-    /// Receives pending packets from a flow's socket and returns their lengths. After an error, which only reports that
-    /// the bridge's host rejected an earlier packet, the result is empty even if packets are pending.
+    /// Receives pending packets from a flow's socket and returns their lengths. If the socket reports an error, the
+    /// result is empty even if packets are pending. Such an error only means that the bridge's host rejected an earlier
+    /// packet.
     pub(super) fn receive_from_bridge(&mut self, socket: &UdpSocket, slots: &mut [Slot]) -> Vec<usize> {
         let mut slices: Vec<_> = slots.iter_mut().map(|slot| [IoSliceMut::new(slot)]).collect();
         let received = recvmmsg(socket.as_raw_fd(), &mut self.from_bridge, &mut slices, MsgFlags::empty(), None);

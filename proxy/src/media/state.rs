@@ -19,8 +19,8 @@ use crate::liveness::TASKS;
 /// their timestamps have changed.
 const CHANGED_WRITE_INTERVAL: Duration = Duration::from_millis(500);
 const IDLE_WRITE_INTERVAL: Duration = Duration::from_secs(10);
-/// Maximum size of the file. 30,000 flows take about 12 MiB, and each port that is not yet reusable takes about 22
-/// bytes.
+/// Maximum size of the file. 30,000 flows take about 12 MiB. The file also lists the ports of ended flows that may not
+/// be reused yet, at about 22 bytes each.
 const MAX_BYTES: u64 = 64 << 20;
 
 pub(super) struct StateFile {
@@ -36,7 +36,8 @@ impl StateFile {
         Self { path, metrics, written: Timestamp(0), changes: 0, failing: false }
     }
 
-    /// Reads the saved flows. An invalid file is renamed rather than overwritten, in case the path is misconfigured.
+    /// Reads the saved flows. An invalid file is renamed to `*.bad` so that it is not overwritten, because a
+    /// misconfigured path may point to an unrelated file.
     pub(super) fn read(&self) -> Saved {
         let Some(path) = self.path.as_ref().filter(|path| path.is_file()) else { return Saved::default() };
         load(path).unwrap_or_else(|error| {

@@ -1,11 +1,12 @@
-//! The bridges of one source, including those that it has stopped listing. No I/O.
+//! Tracks the bridges of one discovery source, including those that the source has stopped listing. Performs no I/O.
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
 use router_core::media::{BridgeName, Bridges};
 use tokio::time::Instant;
 
-/// Number of missing bridges above which those without open flows are removed immediately.
+/// Maximum number of bridges that are kept although the source no longer lists them. Above it, those without open flows
+/// are removed without waiting for the hold-down.
 const MAX_MISSING: usize = 8192;
 
 /// The bridges in a response. A name can have several addresses, in order of preference.
@@ -21,7 +22,8 @@ pub(super) struct Known {
 }
 
 impl Known {
-    /// `inherited` are the bridges from before a restart or a reload, any of which may belong to this source.
+    /// Creates the state for a source that has not responded yet. `inherited` are the bridges from before a restart or
+    /// a reload. Any of them may belong to this source, so a source with a hold-down starts with them as missing.
     pub(super) fn new(hold_down: Option<Duration>, inherited: &Bridges) -> Self {
         let inherited = inherited.iter().filter(|_| hold_down.is_some());
         let missing = inherited.map(|(name, address)| (name.clone(), (*address, None))).collect();
@@ -32,11 +34,11 @@ impl Known {
         self.missing.iter().map(|(name, (address, _))| (name, address))
     }
 
-    /// Applies a response. A bridge keeps its address in `current` if that is among its candidates, because a change of
-    /// address ends its flows.
+    /// Applies a response from the source. If a bridge's address in `current` is still among its candidates, the bridge
+    /// keeps that address, because a change of address ends its flows.
     ///
-    /// A missing bridge is removed only by a later response, after the hold-down, and if it has no open flows. An
-    /// outage of the source therefore removes nothing.
+    /// A bridge that the response omits is kept. It is removed when a later response still omits it, the hold-down has
+    /// passed, and it has no open flows. An outage of the source therefore removes nothing.
     pub(super) fn update(
         &mut self,
         candidates: Candidates,

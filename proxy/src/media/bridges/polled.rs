@@ -18,28 +18,29 @@ use crate::{
     shards::discovery::{DiscoveryError, DiscoveryEvent, DiscoveryEvents, ProblemLog, Resolved, Targets},
 };
 
-/// Timeout for a request to the machines process, from connecting to the end of the response.
+/// Timeout for a request to `roompin-controller machines`, from connecting to the end of the response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a response. A bridge takes about 250 bytes.
 const MAX_RESPONSE_BYTES: usize = 8 << 20;
 /// Maximum number of bridges used from one response.
 const MAX_BRIDGES: usize = 4096;
-/// Maximum number of characters of a name in an error.
+/// Maximum number of characters of a bridge's name that an error message quotes.
 const MAX_QUOTED_LENGTH: usize = 80;
 
-/// The connection of a source to the router.
+/// Handle through which a discovery source sends its bridges and errors to the media router.
 #[derive(Clone)]
 pub(super) struct Reporter {
     pub(super) name: Arc<str>,
     pub(super) number: usize,
-    /// The router's own address.
+    /// The address on which the media router listens. A bridge at this address is rejected.
     pub(super) listen: SocketAddr,
     pub(super) events: DiscoveryEvents,
     pub(super) outbox: mpsc::Sender<(usize, Candidates)>,
 }
 
 impl Reporter {
-    /// Sends the bridges of a response. A failed lookup sends no list, so it changes nothing.
+    /// Sends the bridges of a response to the media router, and reports any problems. After a failed lookup no list is
+    /// sent, so the router keeps the source's previous bridges.
     async fn report(&self, log: &mut ProblemLog, result: Result<Resolved, DiscoveryError>) {
         let problems = match result {
             Ok(Resolved { targets, negative, mut problems }) => {
@@ -61,7 +62,7 @@ impl Reporter {
     }
 }
 
-/// Polls an SRV name. A bridge is named after the first label of its target.
+/// Polls a DNS SRV name. Each record yields one bridge, whose name is the first DNS label of the record's target.
 pub(super) async fn dns(source: DnsSource, reporter: Reporter) {
     let mut targets = Targets::new(source);
     let mut log = ProblemLog::default();
@@ -77,7 +78,7 @@ pub(super) async fn dns(source: DnsSource, reporter: Reporter) {
     }
 }
 
-/// Polls `GET /v1/bridges` of a machines process.
+/// Polls the `GET /v1/bridges` endpoint of `roompin-controller machines`.
 pub(super) async fn machines(source: MachinesSource, reporter: Reporter) {
     let url = format!("http://{}/v1/bridges", source.address);
     let mut log = ProblemLog::default();
@@ -92,7 +93,7 @@ pub(super) async fn machines(source: MachinesSource, reporter: Reporter) {
     loop {
         let result = fetch(&client, &url).await.and_then(|body| {
             parse(&body, &source).map_err(|error| {
-                // The error's own text could quote the whole response.
+                // Report only the line number, because the JSON error's message could quote the whole response.
                 let why = format!("the response is not a list of bridges (line {})", error.line());
                 DiscoveryError::Transport { query: url.clone(), why }
             })
@@ -128,7 +129,7 @@ async fn fetch(client: &reqwest::Client, url: &str) -> Result<Vec<u8>, Discovery
     Ok(body)
 }
 
-/// Parses a response of the machines process. Draining bridges are included, because they still have conferences.
+/// Parses a response to `GET /v1/bridges`. Draining bridges are included, because they still have conferences.
 fn parse(body: &[u8], source: &MachinesSource) -> serde_json::Result<Resolved> {
     #[derive(Deserialize)]
     struct List {
@@ -162,7 +163,8 @@ fn candidates(
     let mut names = BTreeMap::new();
     for (name, mut addresses) in targets {
         let target: String = name.chars().take(MAX_QUOTED_LENGTH).collect();
-        // A router that forwarded to itself would create a new flow for each round of the loop.
+        // Drop addresses that could lead back to this router. A packet forwarded to one would loop, and create a new
+        // flow on each pass.
         addresses.retain(|address| {
             !address.ip().is_unspecified() && !address.ip().is_multicast() && !loops_back_to(*address, listen)
         });
