@@ -1,7 +1,8 @@
 //! The meeting check, which tests whether a meeting can start on each shard. It opens no conference.
 //!
-//! `inspector` visits a shard as a browser would. `assessment` combines its observations with the shard module's
-//! report, and derives the result without I/O. `docs/reference/meeting-check.md` specifies both.
+//! `inspector` visits a shard as a browser would. `assessment` combines the inspector's observations with the report of
+//! the shard module (Roompin's Prosody module), and derives the result without I/O. `docs/reference/meeting-check.md`
+//! specifies the checks and their consequences.
 
 mod assessment;
 mod client;
@@ -46,19 +47,19 @@ const ASSESSMENT_INTERVAL: Duration = Duration::from_millis(250);
 /// Number of assessments between two pings of Jicofo.
 const ASSESSMENTS_PER_PING: u32 = 4;
 
-/// Time for testing the login again after the session has ended, before clients must wait. No Prosody restarts so
-/// quickly.
+/// Time allowed for testing a shard's login again after the check's XMPP session has ended. If the test takes longer,
+/// the login counts as unverified, which makes clients wait. Prosody cannot restart with another login this quickly.
 const RETEST_TIME: Duration = Duration::from_millis(75);
 
 /// The state of the meeting check for all shards.
 #[derive(Default)]
 pub(crate) struct MeetingCheck {
-    /// `None` disables the check.
+    /// The `jitsi` section of the configuration. `None` disables the check.
     settings: ArcSwapOption<Jitsi>,
     shards: Mutex<HashMap<ShardName, CheckedShard>>,
     /// The time at which an operator last requested new results.
     requested: Mutex<Option<Instant>>,
-    /// Wakes all inspectors together, which costs less than a timer for each.
+    /// Wakes the inspectors of all shards for their next check. One notification costs less than a timer per inspector.
     round: Notify,
     /// Requests an assessment ahead of schedule.
     urgent: Notify,
@@ -83,7 +84,8 @@ pub(crate) struct Checker {
 }
 
 impl MeetingCheck {
-    /// Applies the `jitsi` section. Call this before discovery reports the shards of the same configuration.
+    /// Applies the `jitsi` section of a configuration. Call this before discovery reports that configuration's shards,
+    /// because it determines whether new shards start as unverified.
     pub(crate) fn configure(&self, jitsi: Option<Jitsi>, routing: &Routing) {
         let requires_login = jitsi.as_ref().is_some_and(Jitsi::requires_login);
         routing.router.set_initial_fitness(if requires_login { Fitness::Unverified } else { Fitness::Fit });
@@ -103,7 +105,7 @@ impl MeetingCheck {
         self.settle(limit).await;
     }
 
-    /// Waits up to `limit` until each shard has been inspected since the last request or configuration.
+    /// Waits up to `limit` until each shard has been inspected since the last call of `refresh` or `configure`.
     pub(crate) async fn settle(&self, limit: Duration) {
         let requested = *self.requested.lock();
         let is_current =
@@ -122,7 +124,7 @@ impl MeetingCheck {
 }
 
 impl Checker {
-    /// Runs for the lifetime of the process.
+    /// Starts an inspector for each shard and assesses the shards periodically, for the lifetime of the process.
     pub(crate) async fn run(self) {
         let mut tasks = JoinSet::new();
 
@@ -217,7 +219,7 @@ impl Checker {
         }
     }
 
-    /// Passes the verdicts that have changed on to the router.
+    /// Assesses every shard, and updates the router for each shard whose fitness has changed.
     fn assess_all(&self) {
         let Routing { router, clock, .. } = &*self.routing;
         let set = router.shards();

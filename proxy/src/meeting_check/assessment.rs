@@ -1,4 +1,4 @@
-//! Decides what the observations of a shard mean. This module performs no I/O.
+//! Derives a shard's faults and fitness from what the inspector and the shard module have observed. Performs no I/O.
 
 use std::{
     fmt,
@@ -14,11 +14,11 @@ use crate::{
     shard_module::{Health, ShardReport},
 };
 
-/// Time for which rooms stay on a failing shard. It covers a restart of Jicofo or a bridge, and ends before the pages
-/// of a failed meeting reload.
+/// Time for which rooms stay on a failing shard before they may move. It is long enough for Jicofo or a bridge to
+/// restart, and short enough to end before the participants' browsers reload the failed meeting.
 const MOVE_DELAY: Duration = Duration::from_secs(20);
-/// Number of assessments for which a fault of Jicofo or the bridges is kept while it cannot be observed, as while nginx
-/// or Prosody restarts.
+/// Number of assessments for which an earlier fault of Jicofo or the bridges is still reported while their state is
+/// unknown, for example while nginx or Prosody restarts.
 const MAX_STALE_ASSESSMENTS: u32 = 40;
 
 /// A shard's login method and guest access.
@@ -30,7 +30,8 @@ pub(crate) struct Access {
 }
 
 impl Access {
-    /// Returns `None` for an authentication provider whose behaviour is unknown.
+    /// Derives the access from the shard module's report. Returns `None` if the report names an authentication provider
+    /// whose behaviour is unknown.
     fn reported(health: &Health) -> Option<Self> {
         let login = match health.authentication.as_str() {
             "anonymous" | "jitsi-anonymous" => Login::Open,
@@ -49,7 +50,7 @@ impl fmt::Display for Access {
     }
 }
 
-/// What the proxy has seen through a shard's web server. `None` means unknown.
+/// The results of inspecting a shard through its web server. A field that is `None` is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Observation {
     /// The start of the latest inspection.
@@ -58,20 +59,24 @@ pub(crate) struct Observation {
     pub(super) page_fault: Option<Fault>,
     pub(super) connection_fault: Option<Fault>,
     pub(super) access: Option<Access>,
-    /// Whether the session has ended since `access` was tested. Prosody may have restarted with another login.
+    /// Whether the check's XMPP session has ended since `access` was tested. If so, Prosody may have restarted with a
+    /// different login method.
     pub(super) is_access_stale: bool,
     /// Whether Prosody receives the client's address that the proxy forwards.
     pub(crate) sees_clients: Option<bool>,
     pub(super) jicofo: Option<bool>,
-    /// Whether Jicofo responded over HTTP. This is tested only without an XMPP session and the shard module.
+    /// Whether Jicofo responded over HTTP. This is tested only if Jicofo cannot be pinged over XMPP and the shard does
+    /// not have the shard module.
     pub(crate) jicofo_http: Option<bool>,
     pub(crate) jicofo_has_login: Option<bool>,
-    /// Whether Jicofo has denied having a login in its latest response, which may not be final.
+    /// Whether Jicofo's latest response indicated that it requires no login. A Jicofo that is still starting responds
+    /// in the same way, so `jicofo_has_login` only changes after several such responses.
     pub(super) jicofo_denies_login: bool,
 }
 
 impl Observation {
-    /// Returns whether the WebSocket was refused as by a rate limit, which clients can exhaust.
+    /// Returns whether the WebSocket handshake got status 429 or 503, which indicates a rate limit. This does not count
+    /// as a fault of the shard, because clients can exhaust such a limit.
     pub(crate) fn is_limited(&self) -> bool {
         matches!(self.connection_fault, Some(Fault::Handshake(429 | 503)))
     }
@@ -89,7 +94,7 @@ impl Observation {
     }
 }
 
-/// All that is known about a shard. `None` means "not checked".
+/// The result of the meeting check for one shard. A field that is `None` was not checked.
 #[derive(Debug)]
 pub(crate) struct Assessment {
     pub(crate) seen: Arc<Observation>,
@@ -101,9 +106,9 @@ pub(crate) struct Assessment {
     pub(crate) access: Option<Access>,
     /// Whether a guest can start a meeting although the shard has a login.
     pub(crate) guests_can_start: Option<bool>,
-    /// The way in which the shard is more open than the operator has stated.
+    /// A description of how the shard admits more clients than `jitsi.login` and `jitsi.guests` allow, if it does.
     pub(crate) exposure: Option<String>,
-    /// Whether the operator has stated a login, and the shard's is unknown.
+    /// Whether `jitsi.login` requires a login, but the shard's current login could not be verified.
     pub(crate) is_unverified: bool,
     /// Whether the shard has ever been without a fault.
     pub(crate) has_passed: bool,
@@ -111,7 +116,8 @@ pub(crate) struct Assessment {
 }
 
 impl Assessment {
-    /// Assesses a shard. A fault in `previous` is kept for a while if it can no longer be observed.
+    /// Assesses a shard. If the state of Jicofo or the bridges is unknown, their faults are carried over from
+    /// `previous`, for up to `MAX_STALE_ASSESSMENTS` assessments.
     pub(super) fn new(
         jitsi: &Jitsi,
         seen: Arc<Observation>,
@@ -147,7 +153,7 @@ impl Assessment {
         let stale_assessments = recent.filter(|_| !unseen.is_empty()).map_or(0, |it| it.stale_assessments + 1);
         faults.extend(unseen);
 
-        // The module's report is used if the login cannot be tested.
+        // If a connection fault prevents testing the login, use the login that the shard module reports.
         let reported = health.and_then(Access::reported).filter(|_| seen.connection_fault.is_some());
         let reported = reported.map(|it| seen.access.filter(|tested| tested.login == it.login).unwrap_or(it));
         let current = seen.access.filter(|_| !seen.is_access_stale).or(reported);
@@ -192,7 +198,8 @@ fn exposure(jitsi: &Jitsi, access: Access, guests_can_start: Option<bool>) -> Op
     }
 }
 
-/// The time for which a shard has been unable to carry any meeting, while another has passed.
+/// Tracks how long a failing shard has been unable to carry any meeting while another shard could start meetings. After
+/// `MOVE_DELAY`, the shard counts as broken, so that its rooms move.
 #[derive(Default)]
 pub(super) struct Outage {
     since: Option<Instant>,
@@ -200,7 +207,8 @@ pub(super) struct Outage {
 }
 
 impl Outage {
-    /// Returns the shard's verdict. `has_alternative` is whether any shard can start meetings.
+    /// Updates the outage from an assessment and returns the shard's fitness. `has_alternative` is whether any shard
+    /// can start meetings.
     pub(super) fn fitness(
         &mut self,
         shard: &Assessment,

@@ -24,9 +24,9 @@ use crate::{
     },
 };
 
-/// Timeout of each step.
+/// Timeout for one network operation, such as a connection attempt, an HTTP request or an XMPP exchange.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// Jitsi's `config.js` has about 90 KiB.
+/// Maximum size of a fetched file. For comparison, Jitsi's `config.js` has about 90 KiB.
 const MAX_FILE_BYTES: usize = 2 << 20;
 const MAX_STANZA_BYTES: usize = 64 * 1024;
 const USER_AGENT: &str = "roompin-probe";
@@ -43,7 +43,7 @@ pub(super) struct Target<'a> {
 
 pub(super) enum Failure {
     Fault(Fault),
-    /// The step has no result, for example because of a local error.
+    /// The operation failed for a reason that says nothing about the shard, such as a lack of local file descriptors.
     Inconclusive,
 }
 
@@ -61,7 +61,8 @@ fn stream_failure(error: impl fmt::Display) -> Failure {
     Fault::Stream(error.to_string()).into()
 }
 
-/// Returns `None` if the step times out.
+/// Runs `step` for up to `TIMEOUT`, and returns `None` if it times out. If the timer fires much too late, this process
+/// was stalled, so the result is `Failure::Inconclusive` instead.
 async fn timed<T>(step: impl Future<Output = Result<T, Failure>>) -> Result<Option<T>, Failure> {
     let deadline = Instant::now() + TIMEOUT;
 
@@ -86,7 +87,8 @@ impl Target<'_> {
 pub(super) struct Web(Option<SendRequest<Empty<Bytes>>>);
 
 impl Web {
-    /// Returns the status and the body. A body that is too large or incomplete is empty.
+    /// Sends a request and returns the response's status and body. A body that is too large or incomplete is returned
+    /// as empty.
     pub(super) async fn send(&mut self, target: Target<'_>, request: Builder) -> Result<(u16, Bytes), Failure> {
         let request = request
             .header(header::HOST, &target.jitsi.domain)
@@ -113,7 +115,7 @@ impl Web {
             return Ok(sender);
         }
 
-        // The task ends when the sender is dropped.
+        // The spawned task drives the connection, and ends when `sender` is dropped.
         let (sender, driver) = handshake(TokioIo::new(target.connect().await?)).await.map_err(web_failure)?;
         tokio::spawn(driver);
         Ok(sender)
@@ -123,19 +125,20 @@ impl Web {
 /// The parts of a stanza that the check evaluates.
 pub(super) struct Stanza {
     id: Option<String>,
-    /// The names of all its elements.
+    /// The names of all XML elements in the stanza, at any depth.
     elements: Vec<String>,
     offers_anonymous: bool,
 }
 
 impl Stanza {
     fn parse(text: &str) -> Option<Self> {
-        // The parser is recursive.
+        // Limit the number of tags, because the XML parser is recursive and deep nesting could overflow the stack.
         if text.matches('<').count() > 200 {
             return None;
         }
 
-        // Prosody 13 does not declare the prefix of a stream error.
+        // Prosody 13 sends stream errors without declaring their `stream:` namespace prefix, so wrap the stanza in an
+        // element that declares it.
         let wrapped = format!("<stream xmlns:stream='http://etherx.jabber.org/streams'>{text}</stream>");
         let document = roxmltree::Document::parse(&wrapped).ok()?;
         let elements = || document.descendants().filter(roxmltree::Node::is_element);
@@ -152,7 +155,8 @@ impl Stanza {
     }
 }
 
-/// An XMPP stream over a WebSocket (RFC 7395). Domains must need no escaping.
+/// An XMPP stream over a WebSocket (RFC 7395). Domains are inserted into the XML unescaped, so callers must not pass
+/// any that contain special characters.
 pub(super) struct Xmpp {
     socket: WebSocketStream<ShardStream>,
     pub(super) domain: String,
@@ -203,7 +207,7 @@ impl Xmpp {
         if response.has("host-unknown") { Err(Fault::UnknownDomain(self.domain.clone()).into()) } else { Ok(response) }
     }
 
-    /// Returns whether the shard admits a client without a password.
+    /// Tries to log in with SASL `ANONYMOUS`, which needs no password. Returns whether the shard accepted the login.
     pub(super) async fn log_in(&mut self) -> Result<bool, Failure> {
         if !self.offers_anonymous {
             return Ok(false);
@@ -220,12 +224,12 @@ impl Xmpp {
         Ok(self.is_logged_in)
     }
 
-    /// Returns the response, which may be an error, or `None` after the timeout.
+    /// Sends an XMPP ping to `to`. Returns the response, which may be an error stanza, or `None` after the timeout.
     pub(super) async fn ping(&mut self, to: &str) -> Result<Option<Stanza>, Failure> {
         self.request(&format!("type='get' to='{to}'"), "<ping xmlns='urn:xmpp:ping'/>").await
     }
 
-    /// Like [`Self::ping`], for any IQ.
+    /// Sends an IQ stanza. Returns the response, which may be an error stanza, or `None` after the timeout.
     pub(super) async fn request(&mut self, attributes: &str, payload: &str) -> Result<Option<Stanza>, Failure> {
         self.requests += 1;
         let id = self.requests.to_string();
@@ -253,7 +257,7 @@ impl Xmpp {
         .await
     }
 
-    /// Returns when the shard ends the stream.
+    /// Waits until the shard ends the stream.
     pub(super) async fn closed(&mut self) {
         while let Some(Ok(message)) = self.socket.next().await {
             if message.is_close() || message.to_text().is_ok_and(|text| text.starts_with("<close ")) {
@@ -262,7 +266,8 @@ impl Xmpp {
         }
     }
 
-    /// Sends a frame, so that a machine that has rebooted resets the connection.
+    /// Sends a WebSocket pong to detect a dead connection. If the shard's machine has rebooted, it responds with a TCP
+    /// reset.
     pub(super) fn keep_alive(&mut self) {
         let _ = self.socket.send(Message::Pong(Bytes::new())).now_or_never();
     }

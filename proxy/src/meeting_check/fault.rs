@@ -1,6 +1,6 @@
-//! The reasons why no meeting can start on a shard, and their cures.
+//! The faults that prevent meetings from starting on a shard, and advice for operators on fixing each.
 
-/// A fault of a shard. Its message is the cause.
+/// A fault that the meeting check found on a shard. Its `Display` text describes the cause to the operator.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Fault {
     #[error("the web server cannot be reached: {0}")]
@@ -30,7 +30,7 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
-    /// Returns the kind of the finding that reports the fault.
+    /// Returns the category under which `ctl status` and the `roompin_findings` metric list the fault.
     pub(crate) fn kind(&self) -> &'static str {
         match self {
             Self::WebServer(_) | Self::MissingFile(..) | Self::NoIncludes | Self::MissingComma(_) => "web",

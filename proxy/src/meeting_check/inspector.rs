@@ -22,26 +22,33 @@ use crate::{
     shard_module::FEED_HEADER,
 };
 
-/// Mean interval between inspections. Each opens a new session, because the old one survives a faulty reload of nginx.
+/// Mean interval between inspections of a healthy shard. Each inspection opens a new XMPP session, because an existing
+/// one keeps working after nginx has reloaded a faulty configuration.
 const INTERVAL: Duration = Duration::from_secs(30);
-/// The shortest interval that failed joins can cause.
+/// Minimum interval between inspections that are triggered by clients' failed joins. An inconclusive inspection is also
+/// repeated after this time.
 const SHORT_INTERVAL: Duration = Duration::from_millis(1500);
-/// The interval while a shard has another fault.
+/// Interval between inspections while a shard is rate limited, or has a fault that does not suggest a restart.
 const FAULT_INTERVAL: Duration = Duration::from_secs(8);
-/// The interval while a shard may be restarting, and the shortest one that an operator's requests can cause.
+/// Interval between inspections while a shard's fault suggests that nginx or Prosody is restarting. It is also the
+/// minimum interval between inspections that an operator requests.
 const MIN_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// Prosody logs each refused login, and changes its login only at a restart, which ends the session.
+/// Interval between tests of the login. It is long because Prosody logs each refused login. That is safe because the
+/// login method only changes when Prosody restarts, which ends the XMPP session and triggers a new test.
 const LOGIN_INTERVAL: Duration = Duration::from_secs(300);
-/// Responses after which Jicofo counts as having lost its login. It responds to pings before it has fully started.
+/// Number of consecutive `feature-not-implemented` responses to `LOGOUT` after which Jicofo counts as requiring no
+/// login. One is not enough, because Jicofo already responds to requests before it has fully started.
 const LOGIN_DENIALS: u32 = 5;
 
-/// The address of an imaginary client, from a range for documentation (RFC 5737).
+/// Client address that is sent in forwarding headers to test whether Prosody sees it. It is from a range reserved for
+/// documentation (RFC 5737).
 const CLIENT: &str = "192.0.2.1";
-/// Jicofo implements this request only if it requires a login. It then responds that the session is invalid.
+/// Request that reveals whether Jicofo requires a login. If it does, it responds with `session-invalid`, and otherwise
+/// with `feature-not-implemented`.
 const LOGOUT: &str = "<logout xmlns='http://jitsi.org/protocol/focus' session-id='roompin-probe'/>";
 
-/// Limits the connections of a round in which all shards are inspected.
+/// Limits the number of shards that are inspected at the same time, and thus the number of connections being opened.
 static INSPECTIONS: Semaphore = Semaphore::const_new(64);
 
 #[derive(Default)]
@@ -55,17 +62,20 @@ pub(super) struct Inspector {
     login_tested: Option<Instant>,
     /// The domain that admits a client without credentials.
     open_domain: Option<String>,
-    /// Consecutive responses in which Jicofo has denied having a login, or `None` if it need not be asked.
+    /// Number of consecutive responses to `LOGOUT` which indicated that Jicofo requires no login. `None` if the request
+    /// need not be sent.
     login_denials: Option<u32>,
-    /// Whether Jicofo has ever responded over HTTP, which is optional.
+    /// Whether Jicofo has responded over HTTP. Its HTTP API is optional, so a failure only counts after a success.
     has_http_api: bool,
-    /// The inspection after which that was last tried.
+    /// The value of `seen.inspected` when Jicofo was last queried over HTTP. Without `has_http_api`, it is queried only
+    /// once per inspection.
     http_tried: Option<Instant>,
     round_trip: Duration,
 }
 
 impl Inspector {
-    /// Repeats all steps when that is due, after an operator's request, and after a client has failed to join.
+    /// Inspects the shard if the interval has passed, if an operator has requested it, or if a client has failed to
+    /// join since the last inspection.
     pub(super) async fn inspect_if_due(&mut self, target: Target<'_>, requested: Option<Instant>, failed_joins: u64) {
         if self.addresses != target.addresses {
             self.addresses = target.addresses.to_vec();
@@ -108,7 +118,7 @@ impl Inspector {
         self.due = Some(started + interval);
     }
 
-    /// Returns when the shard ends the session, and never if there is none.
+    /// Waits until the shard ends the XMPP session, and then discards the session. Waits forever if there is none.
     pub(super) async fn until_session_ends(&mut self) {
         match &mut self.session {
             Some(session) => session.closed().await,
@@ -153,7 +163,8 @@ impl Inspector {
         let (config_status, config) = web.send(target, Request::get("/config.js")).await?;
         let (page_status, page) = web.send(target, Request::get("/index.html")).await?;
 
-        // The shard module responds with the address that Prosody sees.
+        // Test whether Prosody sees the forwarded client address. The shard module answers this request with the
+        // address that Prosody sees.
         if target.has_module && !target.connector.sends_proxy() {
             let request = Request::get(BOSH_PATH)
                 .header(FEED_HEADER, 1)
@@ -164,14 +175,15 @@ impl Inspector {
                 String::from_utf8_lossy(&address).parse::<IpAddr>().ok().map(|_| address == CLIENT);
         }
 
-        // After a temporary error, the last settings are a better guess than none.
+        // If `config.js` could not be fetched, keep the previous settings, because the error may be temporary.
         if config_status == 200 {
             let site = SiteConfig::parse(&String::from_utf8_lossy(&config));
             self.login_tested.take_if(|_| site != *self.seen.site);
             self.seen.site = Arc::new(site);
         }
 
-        // A shard may serve no files at all, or ask for a login first.
+        // A missing file is a fault only if the other file is served. If both fail, the shard may deliberately serve
+        // no files, or require a login for them.
         let has_directive = memmem::find(&page, b"<!--#include virtual=\"/config.js").is_some();
         self.seen.page_fault = match (config_status, page_status) {
             (403 | 404 | 500, 200) => Some(Fault::MissingFile("/config.js", config_status)),
@@ -183,7 +195,8 @@ impl Inspector {
         Ok(())
     }
 
-    /// Tests who can enter by logging in, because sites with and without tokens offer the same login mechanism.
+    /// Determines the shard's login method and guest access by trying to log in. The offered SASL mechanisms are not
+    /// enough, because open sites and sites that require a token both offer `ANONYMOUS`.
     async fn test_login(&mut self, target: Target<'_>) -> Result<Access, Failure> {
         let site = Arc::clone(&self.seen.site);
         let path = site.websocket_path();
@@ -197,7 +210,8 @@ impl Inspector {
         let has_guests = match Xmpp::open(target, path, &guest_domain).await {
             Ok(mut guest) => guest.log_in().await?,
             Err(Failure::Fault(Fault::UnknownDomain(_) | Fault::NoMechanism(_))) if !is_required => false,
-            // An open shard must be reported as open, even if it has other faults.
+            // The guest domain has a fault, but the main domain admits everybody. Record that before returning the
+            // fault, so that the missing login is still reported.
             Err(failure) if is_open => {
                 self.seen.access = Some(Self::test_token(target, path, domain).await?);
                 return Err(failure);
@@ -214,7 +228,8 @@ impl Inspector {
         Ok(Access { login: if member.offers_anonymous { Login::Jwt } else { Login::Password }, guests: has_guests })
     }
 
-    /// Distinguishes an open site from one on which tokens are optional.
+    /// Distinguishes an open site from one on which tokens are optional, by logging in with an invalid token. Only an
+    /// open site accepts that login.
     async fn test_token(target: Target<'_>, path: &str, domain: &str) -> Result<Access, Failure> {
         let ignores_token = Xmpp::open(target, &format!("{path}?token=roompin-probe"), domain).await?.log_in().await?;
         Ok(Access { login: if ignores_token { Login::Open } else { Login::Jwt }, guests: true })
@@ -245,7 +260,7 @@ impl Inspector {
         let focus = self.seen.site.focus(target.jitsi);
         let sent = Instant::now();
         let Some(response) = session.ping(&focus).await? else {
-            // The timeout counts against Jicofo only if Prosody responds at once.
+            // The ping of Jicofo timed out. Ping Prosody itself, and blame Jicofo only if Prosody responds promptly.
             let asked = Instant::now();
             session.ping(&session.domain.clone()).await?.ok_or_else(silence)?;
             self.login_denials = Some(0);
@@ -278,7 +293,8 @@ impl Inspector {
         Ok(Some(true))
     }
 
-    /// Debian's nginx forwards this path to Jicofo, which responds even if it has not logged in to Prosody.
+    /// Returns whether Jicofo responds over HTTP, or `None` if that is unknown. Debian's nginx configuration forwards
+    /// `/conference-request/v1` to Jicofo, which responds even if it has not logged in to Prosody.
     async fn ping_over_http(&mut self, target: Target<'_>) -> Option<bool> {
         if !self.has_http_api && self.http_tried == self.seen.inspected {
             return None;

@@ -24,11 +24,12 @@ const MAX_VALUE_BYTES: usize = 300;
 /// The settings that a shard gives to browsers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SiteConfig {
-    /// The known values, which need no escaping in a URL or in XML. An empty value is not set.
+    /// The settings whose values are known. Only values that need no escaping in a URL or in XML are stored. An empty
+    /// string means that the setting is known to be unset.
     values: BTreeMap<&'static str, String>,
     /// The line of the first property that follows another without a comma.
     pub(super) missing_comma: Option<usize>,
-    /// Whether the file contains Roompin's script.
+    /// Whether `config.js` contains Roompin's `roompin-e2ee` script.
     pub(crate) has_script: bool,
 }
 
@@ -69,7 +70,7 @@ impl SiteConfig {
         jitsi.xmpp_domain.as_deref().or(self.get("hosts.domain")).unwrap_or(jitsi.host_name())
     }
 
-    /// Returns Jicofo's address.
+    /// Returns Jicofo's XMPP address.
     pub(super) fn focus(&self, jitsi: &Jitsi) -> String {
         self.get("hosts.focus").map_or_else(|| format!("focus.{}", self.xmpp_domain(jitsi)), String::from)
     }
@@ -113,7 +114,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Reads what follows a mention of `config`.
+    /// Parses the property path after the identifier `config`, and records any assignment to it or deletion of it.
+    /// `previous` is the token before `config`.
     fn assignment(&mut self, previous: Token<'_>) {
         let mut path = String::from("config");
         loop {
@@ -128,7 +130,8 @@ impl<'a> Parser<'a> {
 
         match (previous, self.peek()) {
             (Word("delete"), _) => self.set(&path, Some("")),
-            // A function such as `Object.assign` may change its first argument.
+            // The value becomes unknown if it is the first argument of a function, because one such as `Object.assign`
+            // may change it, or if it is changed with `+=`.
             (Symbol('('), [Symbol(','), _]) | (_, [Symbol('+'), Symbol('=')]) => self.set(&path, None),
             (_, [Symbol('='), next]) if next != Symbol('=') => {
                 self.skip(1);
@@ -138,7 +141,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Reads a value, as far as it consists of literals.
+    /// Parses the value that is assigned to `path`. Object literals and concatenations of literals are recorded; any
+    /// other expression makes the setting unknown.
     fn value(&mut self, path: &str, depth: usize) {
         if self.peek() == [Symbol('{')] && depth < MAX_DEPTH {
             self.set(path, Some(""));
@@ -161,7 +165,7 @@ impl<'a> Parser<'a> {
             match operand {
                 Text(part) | Word(part @ ("true" | "false")) => text.push_str(part),
                 Word(number) if number.bytes().all(|byte| byte.is_ascii_digit()) => text.push_str(number),
-                // Jitsi's files use the two variables for the tenant.
+                // Jitsi's `config.js` puts the tenant into `subdir` and `subdomain`. Both are empty without a tenant.
                 Word("subdir" | "subdomain" | "undefined" | "null") => {}
                 _ => return None,
             }
@@ -175,7 +179,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Reads the rest of an object.
+    /// Parses the properties of an object literal, from after its opening brace up to and including its closing one.
     fn properties(&mut self, path: &str, depth: usize) {
         loop {
             match self.peek() {
@@ -194,7 +198,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Skips to the end of a property.
+    /// Skips the rest of a property's value. Records a missing comma if the next property begins without one.
     fn skip_expression(&mut self) {
         let mut depth = 0_usize;
         let mut is_ternary = false;
@@ -216,7 +220,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Sets the setting at `path`, or all that lie below it.
+    /// Assigns `value` to the setting at `path` and to all settings nested under it. They become unknown instead if
+    /// `value` is `None` or the current statement might not run.
     fn set(&mut self, path: &str, value: Option<&str>) {
         let is_affected =
             |setting: &&str| setting.strip_prefix(path).is_some_and(|it| it.is_empty() || it.starts_with('.'));

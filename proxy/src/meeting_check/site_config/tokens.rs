@@ -4,7 +4,7 @@
 pub(super) enum Token<'a> {
     /// A name, a keyword or a number.
     Word(&'a str),
-    /// The content of a string, with its escapes.
+    /// The content of a string literal. Escape sequences are not decoded.
     Text(&'a str),
     Symbol(char),
     Pattern,
