@@ -52,9 +52,10 @@ pub use self::{
 };
 use crate::{clock::Clock, config::HaproxyNames, liveness::TASKS, log};
 
-/// From 250 ns (a quarter of the latency budget for routing a known room) to 100 ms (a slow claim round trip).
+/// Histogram buckets for routing decisions, from 250 ns (a quarter of the latency budget for routing a known room) to
+/// 100 ms (a slow claim round trip).
 const DECISION_BUCKETS: [f64; 10] = [250e-9, 500e-9, 1e-6, 2.5e-6, 5e-6, 10e-6, 100e-6, 1e-3, 10e-3, 100e-3];
-/// From 250 µs to 10 s, which exceeds any reasonable health check timeout.
+/// Histogram buckets for health checks, from 250 µs to 10 s, which exceeds any reasonable health check timeout.
 const PROBE_BUCKETS: [f64; 9] = [0.00025, 0.001, 0.0025, 0.01, 0.05, 0.25, 1.0, 2.5, 10.0];
 
 /// The proxy's metrics.
@@ -97,7 +98,8 @@ pub struct Metrics {
     /// Requests that are waiting for their room's shard to recover.
     pub(crate) requests_waiting: IntGauge,
     pub(crate) rejoin_requests: IntCounter,
-    /// Redirects to HTTPS of requests that an untrusted peer has forwarded as HTTPS, and the last such peer.
+    /// Number of requests that were redirected to HTTPS although an untrusted peer had marked them as HTTPS in
+    /// `X-Forwarded-Proto`, which suggests a redirect loop. The address is that of the latest such peer.
     pub(crate) redirect_loops: Mutex<(u64, Option<IpAddr>)>,
     /// The error of each discovery source whose latest lookup has failed.
     pub(crate) discovery_problems: Mutex<BTreeMap<Arc<str>, String>>,
@@ -173,7 +175,7 @@ impl Metrics {
             "roompin_config_last_reload_successful",
             "0 if the last reload was refused, so the file on disk differs from the active configuration.",
         );
-        // The process has started, so the configuration was valid.
+        // Start at 1 (success): the process could only start because the configuration file was valid.
         last_reload.set(1);
 
         let probe_seconds = reg::histograms(
@@ -307,7 +309,8 @@ impl Metrics {
                 known.resize_with(index + 1, || None);
             }
 
-            // The identifier of a removed shard has been reused while tunnels to that shard were still open.
+            // If this shard has reused the ID of a removed shard that still had open tunnels, delete the removed
+            // shard's series, unless a shard of that name exists again.
             if let Some(previous) = known[index].take_if(|known| known.name != shard.name)
                 && set.by_name(previous.name.as_str()).is_none()
             {
@@ -473,7 +476,7 @@ fn unknown_name() -> ShardName {
     ShardName::new("unknown").expect("invariant: a valid name")
 }
 
-// Names from earlier releases.
+// Aliases that keep the type names of earlier releases working.
 #[doc(hidden)]
 pub use self::labels::{HaproxyUpdateOutcome as HaproxyWord, PreferenceKind as Wished};
 

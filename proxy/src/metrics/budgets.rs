@@ -1,4 +1,4 @@
-//! `roompin_budget_*` and `roompin_local_errors_total`.
+//! Metrics for resource budgets and local errors: `roompin_budget_*` and `roompin_local_errors_total`.
 
 use common::metrics as reg;
 use prometheus::{GaugeVec, IntCounter, IntGauge, Registry};

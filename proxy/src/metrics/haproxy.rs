@@ -80,7 +80,7 @@ impl Exporter<'_> {
             ),
             ("process_requests_total", "Requests and upgrades.", none(), source.requests()),
             ("process_max_fds", "Limit on open descriptors.", none(), source.sum("process_max_fds", &[])),
-            // HAProxy does not count itself as a peer.
+            // `roompin_members` includes this replica, but HAProxy does not count itself as a peer, so subtract 1.
             ("process_active_peers", "Other replicas that are alive.", none(), (cluster - 1.0).max(0.0)),
             ("process_connected_peers", "Other replicas with a link.", none(), source.sum("roompin_mesh_links", &[])),
             ("process_stopping", "1 while the proxy is not ready.", none(), f64::from(u8::from(ready < 1.0))),
@@ -91,7 +91,8 @@ impl Exporter<'_> {
         }
     }
 
-    /// Writes the response counts by class, which frontends and backends both have.
+    /// Writes the response counts by status class for `section`, which is `frontend` or `backend`. With `refusals`, the
+    /// counts include the requests that the proxy itself refused.
     fn codes(&mut self, section: &str, proxy: &str, refusals: bool) {
         let responses = CODES.map(|code| {
             let refused = if refusals { self.source.refused(code) } else { 0.0 };

@@ -110,7 +110,8 @@ label! {
 label! {
     /// Reason why a tunnel closed.
     CloseReason {
-        /// The client's connection ended first, which means that it was aborted.
+/// The client's connection ended before the shard's. This means that the client aborted it, because in a clean
+/// WebSocket close the server ends the TCP connection first.
         Client = "client",
         /// The shard's connection ended first. This includes a clean close by the client, because a WebSocket server
         /// closes the TCP connection first (RFC 6455 §7.1.1).
@@ -201,11 +202,11 @@ label! {
         Denied = "denied",
         /// A route's servers were unreachable, did not respond in time or sent an invalid response.
         RouteFailed = "route_failed",
-        /// The proxy lacks the resources, or the source has used up its share of a budget.
+/// The proxy lacks memory, file descriptors or ports, or the client address has used up its share of them.
         Overloaded = "overloaded",
-        /// The source has created more than its share of the pins in a table that is filling up.
+/// The pin table is filling up, and the client address has created more than its share of the pins.
         SourceRooms = "source_rooms",
-        /// The request is for a name in `tls.passthrough`.
+/// The request arrived on a TLS connection that the proxy terminates, but its host is in `tls.passthrough`.
         Misdirected = "misdirected",
         /// The request body exceeds the `max_body` of its route.
         BodyTooLarge = "body_too_large",

@@ -1,4 +1,4 @@
-//! `roompin_relay_*`, and the status of the servers in `tls.turn` and `tls.passthrough`.
+//! The `roompin_relay_*` metrics, and the status of the servers in `tls.turn` and `tls.passthrough`.
 #![allow(unreachable_pub, reason = "`label!` declares public enums")]
 
 use std::{collections::HashMap, sync::Arc, time::Instant};
@@ -119,7 +119,7 @@ impl RelayMetrics {
 
         let mut configured = self.configured.lock();
         for (counters, address) in &servers {
-            // The last error applies only to the previous address.
+            // If the server's address has changed, clear its last error, which concerned the previous address.
             if !configured.iter().any(|(old, old_address)| old.name == counters.name && old_address == address) {
                 *counters.error.lock() = None;
             }

@@ -1,11 +1,12 @@
-//! `roompin_route_*` and `roompin_list_*`.
+//! Metrics for routes and for the deny and ban list files: `roompin_route_*` and `roompin_list_*`.
 
 use common::metrics as reg;
 use prometheus::{IntCounterVec, Registry};
 
 use super::{Label, RequestOutcome, Success};
 
-/// Metrics for routes and list files. Their series are created on first use, because most combinations never occur.
+/// Metrics for routes and list files. A route's series are created on first use, because most combinations of route and
+/// outcome never occur.
 pub(crate) struct RouteMetrics {
     requests: IntCounterVec,
     list_reloads: IntCounterVec,

@@ -126,7 +126,8 @@ impl ShardMetrics {
         self.recent_status.lock()
     }
 
-    /// Sets the state, weight and presence gauges to the router's view of the shard.
+    /// Sets the gauges for the shard's state, its weight and whether discovery lists it. Records the time if the state
+    /// has changed.
     pub(super) fn set_state(&self, state: ShardState, weight: u32, present: bool) {
         for (gauge, each) in self.state.iter().zip(STATES) {
             gauge.set((each == state).into());
@@ -180,9 +181,10 @@ pub(super) struct ShardFamilies {
     probes: IntCounterVec,
 }
 
-/// From 100 µs (same host) to 10 s, which exceeds any reasonable `upstream.connect_timeout`.
+/// Histogram buckets for connect times, from 100 µs (same host) to 10 s, which exceeds any reasonable
+/// `upstream.connect_timeout`.
 const CONNECT_BUCKETS: [f64; 10] = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.01, 0.05, 0.25, 1.0, 10.0];
-/// From 1 ms to just above the 60 s for which Prosody holds a BOSH request.
+/// Histogram buckets for response times, from 1 ms to just above the 60 s for which Prosody holds a BOSH request.
 const RESPONSE_BUCKETS: [f64; 12] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5, 10.0, 65.0];
 
 impl ShardFamilies {

@@ -1,4 +1,4 @@
-//! `roompin_tls_*` and `roompin_http2_*`.
+//! The `roompin_tls_*` and `roompin_http2_*` metrics.
 
 use common::metrics as reg;
 use prometheus::{GaugeVec, IntCounter, IntGauge, Registry};
@@ -49,8 +49,8 @@ impl TlsMetrics {
         }
     }
 
-    /// Sets a certificate's validity in Unix seconds. Certificates come from the configuration, so label cardinality
-    /// is low.
+    /// Sets a certificate's expiry and lifetime gauges. `not_before` and `not_after` are in Unix seconds. Certificates
+    /// come from the configuration, so label cardinality is low.
     pub(crate) fn set_expiry(&self, certificate: &str, not_before: i64, not_after: i64) {
         self.lifetime.with_label_values(&[certificate]).set((not_after - not_before) as f64);
         self.expiry.with_label_values(&[certificate]).set(not_after as f64);

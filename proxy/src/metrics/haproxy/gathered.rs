@@ -72,7 +72,7 @@ impl<'a> Gathered<'a> {
                 self.sum("roompin_requests_total", &with("outcome", code))
                     + self.sum("roompin_tunnels_total", &with("outcome", "opened"))
             }
-            // A refused upgrade. Its status class is not recorded.
+            // Refused upgrades count as "other", because the status codes of their responses are not recorded.
             "other" => self.sum("roompin_tunnels_total", &with("outcome", "refused")),
             _ => self.sum("roompin_requests_total", &with("outcome", code)),
         }
