@@ -60,13 +60,14 @@ enum Command {
     Learned { pins: Vec<(RoomKey, Pin)>, ack: oneshot::Sender<()> },
     /// Sets the timeout for claims.
     ClaimTimeout(Duration),
-    /// Stops owning rooms.
+    /// Stops this replica from being an owner, which is the replica that decides where a new room is placed.
     Leave,
     /// Announces this replica's departure. Acknowledged once the announcement is sent.
     Quit(oneshot::Sender<()>),
 }
 
-/// Maximum time to wait for the departure announcement. The mesh gives its links 1.5 s to close.
+/// Maximum time to wait until this replica has announced its departure and closed its links. It exceeds the 1.5 s that
+/// the mesh allows for closing them.
 const QUIT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A replica as `GET /v1/members` shows it.
@@ -91,7 +92,7 @@ pub(crate) struct Link {
     pub(crate) lag: Duration,
 }
 
-/// Byte counts for each lane.
+/// Byte counts for a link's two send queues, the urgent lane and the bulk lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct LaneBytes {
     pub(crate) urgent: usize,
@@ -165,13 +166,13 @@ impl ClusterHandle {
     }
 
     /// Places a room that is not in the pin table or whose shard is lost, taking the request's `preference` into
-    /// account. The state machine limits the wait.
+    /// account. The caller needs no timeout, because the cluster state machine applies its own.
     ///
     /// # Errors
     /// Fails if the room cannot be placed at the moment.
     pub(crate) async fn place_room(&self, key: RoomKey, preference: Option<Preference>) -> Result<Decision, Refusal> {
         let (reply, reply_rx) = oneshot::channel();
-        // Without the task, this process is shutting down and must not place new rooms.
+        // Sending fails if the cluster task has stopped. The process is then shutting down and must not place rooms.
         self.send(Command::PlaceRoom { key, preference, reply }).await.map_err(|()| Refusal::NoShard)?;
         reply_rx.await.unwrap_or(Err(Refusal::NoShard))
     }
@@ -188,7 +189,7 @@ impl ClusterHandle {
         let _ = self.send(Command::Changed(key)).await;
     }
 
-    /// Notifies all replicas which shard served the page of a room that has no pin.
+    /// Notifies all replicas that `shard` served the web page of a room that has no pin yet.
     pub(crate) async fn page_loaded(&self, key: RoomKey, shard: ShardName) {
         let _ = self.send(Command::PageLoaded { key, shard }).await;
     }
@@ -206,7 +207,7 @@ impl ClusterHandle {
         let _ = self.send(Command::ClaimTimeout(timeout)).await;
     }
 
-    /// Makes this replica stop owning rooms.
+    /// Stops this replica from being an owner, so that the other replicas decide where new rooms are placed.
     pub(crate) async fn leave(&self) {
         let _ = self.send(Command::Leave).await;
     }

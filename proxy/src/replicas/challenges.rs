@@ -1,8 +1,8 @@
-//! Shares TLS-ALPN-01 challenges among the replicas, because the authority may connect to any of them.
+//! Shares ACME TLS-ALPN-01 challenges among the replicas, because the certificate authority may connect to any of them.
 //!
-//! The authority's handshake names only the domain, so a domain can have one challenge at a time. A replica offers its
-//! challenge to all others, and starts the validation when they have accepted it. After a refusal it withdraws the
-//! offer, and tries again after a random delay.
+//! The authority's TLS handshake names only the domain, so a domain can have only one challenge at a time. A replica
+//! offers its challenge to all other replicas, and requests the validation once they have accepted it. If one refuses,
+//! the replica withdraws the offer and tries again after a random delay.
 
 mod table;
 
@@ -22,16 +22,16 @@ use super::{
     mesh::{MeshEvent, MeshHandle},
 };
 
-/// First protocol version with these messages.
+/// First version of the mesh protocol that supports challenge messages.
 const VERSION: u16 = 5;
-/// The first byte of a frame, which is followed by a [`Message`] as JSON.
+/// First byte of a mesh frame that carries a challenge message. The rest of the frame is a [`Message`] as JSON.
 const FRAME_TYPE: u8 = 128;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The challenges that this process responds to.
+/// The challenges that this process answers when the certificate authority connects: its own and other replicas'.
 #[derive(Default)]
 pub(crate) struct Challenges {
-    /// Offers and withdrawals are sent under this lock, so that they cannot overtake each other.
+    /// Offers and withdrawals are sent while this lock is held, so that peers receive them in the order of the changes.
     table: Mutex<Table>,
 }
 
@@ -46,14 +46,16 @@ impl Challenges {
         self.table.lock().active(Instant::now()).next().is_none()
     }
 
-    /// Returns the challenge for a domain in lower case.
+    /// Returns the active challenge for `domain`. The caller must pass the domain in lower case.
     pub(crate) fn find(&self, domain: &str) -> Option<Challenge> {
         self.table.lock().active(Instant::now()).find(|challenge| challenge.domain == domain).cloned()
     }
 
-    /// Waits until all linked replicas respond to the challenge. The caller must apply a timeout.
+    /// Offers `challenge` to all linked replicas, and retries until they have all accepted it. The caller must apply a
+    /// timeout.
     pub(crate) async fn offer(&self, challenge: &Challenge, cluster: Option<&ClusterHandle>) -> Offer<'_> {
-        // A joining replica is not linked to all others yet.
+        // Wait until this replica has joined the cluster. Before that, the offer could miss replicas that are not
+        // linked yet.
         while !cluster.is_none_or(has_joined) {
             sleep(POLL_INTERVAL).await;
         }
@@ -69,7 +71,7 @@ impl Challenges {
         }
     }
 
-    /// Processes an event. Returns true if it is a message of this module, which needs no further handling.
+    /// Processes a mesh event. Returns true if it was a challenge message, which the caller need not handle further.
     pub(super) fn handle(&self, event: &MeshEvent, mesh: &MeshHandle) -> bool {
         match event {
             MeshEvent::Up(node) => {
@@ -96,7 +98,7 @@ impl Challenges {
 }
 
 impl Offer<'_> {
-    /// Sends the offer, unless the domain has another challenge.
+    /// Sends the offer to the other replicas. Returns false instead if the domain already has a different challenge.
     fn start(&self, challenge: &Challenge) -> bool {
         let mut table = self.challenges.table.lock();
         table.offer(challenge, Instant::now()).inspect(|message| self.broadcast(message)).is_some()
@@ -132,12 +134,14 @@ fn has_joined(cluster: &ClusterHandle) -> bool {
     cluster.view().members.iter().any(|member| member.own && member.state != ReplicaState::Joining)
 }
 
-/// Returns the linked replicas that know these messages. Any other would close its link.
+/// Returns the linked replicas whose protocol version supports challenge messages. An older replica would close its
+/// link on receiving one.
 fn peers(mesh: &MeshHandle) -> impl Iterator<Item = ReplicaId> {
     mesh.links().into_iter().filter(|link| link.version >= VERSION).map(|link| link.node.id)
 }
 
-/// Queues a message. If it is lost, the offer times out or expires.
+/// Queues a message for a replica, and ignores a failure. A lost offer or reply makes the offering replica time out,
+/// and after a lost withdrawal the challenge expires.
 fn send(mesh: &MeshHandle, to: ReplicaId, message: &Message) {
     let mut frame = vec![FRAME_TYPE];
     if serde_json::to_writer(&mut frame, message).is_ok() {

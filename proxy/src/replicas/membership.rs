@@ -13,7 +13,8 @@ use crate::replicas::{
     mesh::{Mesh, MeshConfig},
 };
 
-/// Maximum time that a process waits for links to the other replicas when it takes over. Claims need these links.
+/// Maximum time to wait for links to the other replicas when this process takes over from another during an upgrade.
+/// Without these links, it cannot send claims for new rooms.
 const LINK_WAIT_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -52,7 +53,8 @@ impl Membership {
     /// Leaves the cluster and releases the mesh port for another process.
     pub(crate) async fn leave(&mut self) {
         if let Some(mesh) = self.handle.mesh() {
-            // Keep the current keys and peers for a rejoin, because a reload may have changed them on all replicas.
+            // Save the mesh's current keys and peers for a rejoin. After a reload, the other replicas may no longer
+            // accept the ones that this process started with.
             self.config.keys = mesh.keys();
             (self.config.peers, self.config.servers) = mesh.peers();
         }

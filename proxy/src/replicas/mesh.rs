@@ -4,14 +4,15 @@
 //! submodules:
 //! - `settings` holds the configuration.
 //! - `noise`, `handshake` and `hello` authenticate and identify a peer.
-//! - `table` decides which connection becomes a pair's link.
+//! - `table` decides which connection between two replicas is kept as their link.
 //! - `link` sends frames (`frame`) from two queues (`lanes`).
 //! - `accept` limits the cost of unauthenticated connections.
 //! - `dial` and `peers` discover and connect to other replicas.
 //!
 //! Within a link, the frames of a lane arrive in order, or the link goes down. [`MeshEvent::Up`] precedes a replica's
-//! frames and [`MeshEvent::Down`] follows them, and the two always alternate. If the consumer stops receiving events,
-//! all links stop reading but continue writing. If it holds on to a replica's frames, only that link stops reading.
+//! frames and [`MeshEvent::Down`] follows them, and the two always alternate. If the consumer of the events stops
+//! receiving them, all links stop reading but continue writing. If the consumer does not drop the frames that it has
+//! received from one replica, only that replica's link stops reading.
 
 mod accept;
 mod advertise;
@@ -276,7 +277,8 @@ impl MeshHandle {
             }
         };
         let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, closed).await;
-        // Link tasks may still have to send their last event. They are aborted when the handle is dropped.
+        // After the timeout, link tasks are left running, because they may still have to send `MeshEvent::Down`. They
+        // are aborted when the handle is dropped.
     }
 }
 

@@ -17,33 +17,36 @@ use serde::{Deserialize, Serialize};
 
 use super::mesh::{MeshEvent, MeshHandle};
 
-/// First protocol version with these messages.
+/// First version of the mesh protocol that supports status reports.
 const VERSION: u16 = 6;
-/// The first byte of a frame, which is followed by the report as JSON.
+/// First byte of a mesh frame that carries a status report. The rest of the frame is the report as JSON.
 const FRAME_TYPE: u8 = 130;
-/// Each replica reports once per second.
+/// Age at which a peer's report no longer shows that the peer can serve clients. Replicas report once per second.
 const REPORT_TTL: Duration = Duration::from_secs(4);
-/// More shards might not fit into a frame, and are only counted.
+/// Maximum number of shards that a report lists. A longer list might not fit into a frame, so above this limit only the
+/// number of shards is sent.
 const MAX_LISTED_SHARDS: usize = 256;
-/// A smaller difference between two clocks may be a delay of the report.
+/// Difference between two replicas' clocks that is tolerated, because a delayed report can cause an apparent difference
+/// of this size.
 pub(crate) const CLOCK_TOLERANCE: Duration = Duration::from_secs(10);
 
-/// The facts on which all replicas must agree.
+/// A replica's settings and shards, which must be the same on all replicas.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize)]
 #[serde(default)]
 pub(crate) struct Setup {
-    /// Values by the name of their field in the configuration.
+    /// The values of the compared settings, keyed by the name of the configuration field.
     pub(crate) settings: BTreeMap<String, String>,
     pub(crate) shard_count: usize,
-    /// `None` if there are too many.
+    /// The shards by name, or `None` if there are more than `MAX_LISTED_SHARDS`.
     pub(crate) shards: Option<BTreeMap<String, ShardIdentity>>,
 }
 
-/// The server that a replica means by a shard's name.
+/// Identifies the server behind a shard's name, so that replicas can detect that they use one name for different
+/// servers.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(crate) struct ShardIdentity {
     pub(crate) address: SocketAddr,
-    /// Identifies the run of the shard module.
+    /// ID of the running instance of the shard module (Roompin's Prosody module), or `None` if it is unknown.
     pub(crate) boot: Option<String>,
 }
 
@@ -69,9 +72,9 @@ pub(crate) struct Condition {
     pub(super) has_joined: bool,
     /// Whether the replica is ready and reaches a shard.
     pub(super) can_serve: bool,
-    /// Whether it reaches no shard, although another replica does.
+    /// Whether the replica cannot reach any shard although another replica can.
     pub(crate) is_isolated: bool,
-    /// See [`router_core::router::Router::is_complete`].
+    /// Whether the replica has the pins of all recent rooms. See [`router_core::router::Router::is_complete`].
     #[serde(default)]
     pub(crate) has_complete_pins: bool,
 }
@@ -80,7 +83,8 @@ pub(crate) struct Condition {
 struct Report {
     time_ms: u64,
     condition: Condition,
-    /// Sent on a new link, and whenever it changes.
+    /// The sender's settings and shards. They are included only in the first report after a link is established or they
+    /// have changed. `None` means that the previous ones still apply.
     setup: Option<Setup>,
 }
 
@@ -89,7 +93,7 @@ struct Report {
 pub(crate) struct PeerReport {
     received: Instant,
     pub(crate) condition: Condition,
-    /// The difference between its clock and ours.
+    /// The absolute difference between that replica's clock and the local one, including the report's transit time.
     pub(crate) clock_offset: Duration,
     pub(crate) setup: Option<Setup>,
 }
@@ -101,7 +105,7 @@ pub(crate) struct Reports(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     own: Option<Setup>,
-    /// The replicas that have received `own`.
+    /// The replicas to which the current value of `own` has been sent.
     informed: Vec<ReplicaId>,
     peers: HashMap<ReplicaId, PeerReport>,
 }
@@ -134,7 +138,7 @@ impl Reports {
         }
     }
 
-    /// Processes an event. Returns true if it is a message of this module.
+    /// Processes a mesh event. Returns true if it was a status report, which the caller need not handle further.
     pub(super) fn handle(&self, event: &MeshEvent, now: Timestamp) -> bool {
         match event {
             MeshEvent::Frame { from, bytes } if bytes.first() == Some(&FRAME_TYPE) => {
@@ -165,7 +169,8 @@ impl Reports {
         self.0.lock().peers.values().any(|peer| peer.condition.can_serve && peer.received.elapsed() < REPORT_TTL)
     }
 
-    /// Returns the smallest difference from the clock of a replica that has the pin table.
+    /// Returns the smallest difference between the local clock and that of a peer that has finished joining, or `None`
+    /// if no such peer has reported.
     pub(super) fn clock_offset(&self) -> Option<Duration> {
         self.0.lock().peers.values().filter(|peer| peer.condition.has_joined).map(|peer| peer.clock_offset).min()
     }

@@ -1,7 +1,8 @@
 //! Shares the state of interrupted XMPP sessions among the replicas, because a client may resume through any of them.
 //!
-//! The state contains the room's name, which the mesh must not reveal. It is therefore encrypted, and only the replica to
-//! which the client presents its session ID can read it. If it is lost, the client reloads when its room moves.
+//! The state contains the room's name, which must not be revealed to the other replicas. It is therefore encrypted with
+//! a key derived from the session ID, so only the replica to which the client presents that ID can read it. If the
+//! state is lost, the client has to reload the page when its room moves.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -15,21 +16,21 @@ use router_core::cluster::Lane;
 
 use super::{ClusterHandle, mesh::MeshEvent};
 
-/// First protocol version with these messages.
+/// First version of the mesh protocol that supports sharing session states.
 const VERSION: u16 = 6;
-/// The first byte of a frame, which is followed by the index and the encrypted state.
+/// First byte of a mesh frame that carries a session's state. It is followed by the `Index` and the encrypted state.
 const FRAME_TYPE: u8 = 129;
-/// Jitsi's Prosody keeps an interrupted session for the same time.
+/// Time for which a session's state is kept. It equals the time for which Jitsi's Prosody keeps an interrupted session.
 const SESSION_TTL: Duration = Duration::from_secs(60);
-/// Memory for all states, which is enough for about 40,000 sessions.
+/// Maximum memory for all stored states, in bytes. It is enough for about 40,000 sessions.
 const MAX_BYTES: usize = 16 << 20;
-/// Memory of an entry, apart from its state.
+/// Bytes that each entry counts against `MAX_BYTES` in addition to the size of its state.
 const ENTRY_BYTES: usize = 200;
 
-/// Identifies a session without revealing its key.
+/// Hash of a `SessionKey`. It identifies a session without revealing the key that decrypts its state.
 type Index = [u8; 16];
 
-/// The key of a session's state. It is derived from the random ID with which the session is resumed.
+/// The key that encrypts a session's state. It is derived from the random ID with which the client resumes the session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SessionKey([u8; 32]);
 
@@ -47,7 +48,7 @@ impl SessionKey {
         UnboundKey::new(&CHACHA20_POLY1305, &self.0).ok().map(LessSafeKey::new)
     }
 
-    /// Returns a random nonce, followed by the ciphertext and its tag.
+    /// Encrypts `state`. Returns a random nonce, followed by the ciphertext and its authentication tag.
     fn seal(self, state: &[u8]) -> Option<Vec<u8>> {
         let nonce: [u8; 12] = rand::random();
         let mut data = state.to_vec();
@@ -83,12 +84,14 @@ impl SuspendedSessions {
         let Some(mesh) = cluster.and_then(ClusterHandle::mesh) else { return };
         let frame = Bytes::from([&[FRAME_TYPE][..], &key.index(), &sealed].concat());
         for link in mesh.links().iter().filter(|link| link.version >= VERSION) {
-            // The bulk lane is too small for all sessions of a failed shard.
+            // Use the urgent lane. When a shard fails, all its sessions are interrupted at once, and their states would
+            // overflow the smaller bulk lane.
             let _ = mesh.send(link.node.id, Lane::Urgent, frame.clone());
         }
     }
 
-    /// Processes an event. Returns true if it is a message of this module.
+    /// Stores the session state in a mesh event. Returns false if the event carries none, so that the caller must
+    /// handle it.
     pub(super) fn handle(&self, event: &MeshEvent) -> bool {
         let MeshEvent::Frame { bytes, .. } = event else { return false };
         let Some(body) = bytes.strip_prefix(&[FRAME_TYPE]) else { return false };
@@ -103,7 +106,7 @@ impl SuspendedSessions {
 struct Table {
     /// The latest state of each session, and its expiry.
     states: HashMap<Index, (Bytes, Instant)>,
-    /// The expiry, key and memory of each insertion, oldest first.
+    /// The expiry time, index and size in bytes of each insertion, oldest first. Entries are evicted in this order.
     insertions: VecDeque<(Instant, Index, usize)>,
     bytes: usize,
 }

@@ -41,8 +41,7 @@ use crate::{
     tunnel_registry::Tunnels,
 };
 
-/// Interval between ticks. It is a fifth of the interval that the state machine requires, because ticks also drive the
-/// claim timeouts.
+/// Interval between ticks of the state machine. It is short because the state machine checks claim timeouts on ticks.
 const TICK_INTERVAL: Duration = Duration::from_millis(10);
 /// Number of ticks between tunnel reports and view updates.
 const TICKS_PER_REPORT: u32 = 100;
@@ -76,9 +75,9 @@ struct Task {
     view: watch::Sender<Arc<View>>,
     linked: Arc<AtomicBool>,
     reports: Arc<Reports>,
-    /// The time since which only other replicas reach a shard.
+    /// The time since which this replica has been unable to reach any shard while another replica could.
     isolated_since: Option<Instant>,
-    /// Reason shown by `/readyz` while a peer rejects this replica.
+    /// Reason shown by `/readyz` while this replica cannot join because a peer rejects it or its clock is wrong.
     refused: Option<String>,
     /// Whether the membership has changed since the view was last published.
     members_changed: bool,
@@ -188,7 +187,8 @@ impl Task {
 
         match event {
             MeshEvent::Up(node) => {
-                // The peer must be able to compare the clocks before it asks for a snapshot.
+                // Send the report, which contains the local time, first. A joining peer must be able to check its clock
+                // against it before requesting a snapshot of the pins.
                 self.send_report();
                 self.handle(Input::LinkUp(node));
             }
@@ -220,8 +220,8 @@ impl Task {
 
     fn apply_output(&mut self, output: Output) {
         match output {
-            // If a message cannot be sent, the periodic repair makes up for it. Only an oversized message is lost
-            // permanently.
+            // A failed send is not retried, because replicas periodically compare their tables and exchange what is
+            // missing. Only an oversized message is lost permanently, so only that is logged.
             Output::Send { to, lane, message } => {
                 if self.mesh.send(to, lane, Bytes::from(message.encode())) == Sent::TooLong
                     && let Some(times) = self.oversized.due(Instant::now())
@@ -281,8 +281,8 @@ impl Task {
             ClusterEvent::MemberDown(node) => {
                 self.record_event(Severity::Bad, format!("replica {} is down", node.address));
                 tracing::warn!(replica = %node.id, address = %node.address, "replica down");
-                // Close the link and dial again. TCP retransmissions on the old connection back off exponentially, so
-                // dialling recovers sooner.
+                // Close the link so that it is dialled again. A new connection recovers sooner than the old one, whose
+                // TCP retransmissions back off exponentially.
                 self.mesh.close(node.id);
             }
             ClusterEvent::MemberState(id, state) => {

@@ -1,4 +1,4 @@
-//! Decides which challenge a domain has, without I/O.
+//! Tracks the challenges that replicas have offered, and allows only one per domain at a time. Performs no I/O.
 
 use std::{
     collections::HashMap,
@@ -27,11 +27,11 @@ pub(super) enum Message {
     Withdraw,
 }
 
-/// At most one challenge of each replica.
+/// The active challenges: this replica's own, and at most one that it has accepted from each other replica.
 #[derive(Default)]
 pub(super) struct Table {
     own: Option<Challenge>,
-    /// The number of this replica's last offer, and the replies to it.
+    /// The ID of this replica's latest offer. `replies` records whether each peer has accepted that offer.
     id: u64,
     replies: HashMap<ReplicaId, bool>,
     accepted: HashMap<ReplicaId, (Challenge, Instant)>,
@@ -43,12 +43,14 @@ impl Table {
         self.own.iter().chain(accepted.map(|(challenge, _)| challenge))
     }
 
-    /// Equal challenges do not conflict. An authority may give the same one to several replicas.
+    /// Returns whether a different challenge is active for the same domain. An identical one is no conflict, because a
+    /// certificate authority may give the same challenge to several replicas.
     fn conflicts(&self, new: &Challenge, now: Instant) -> bool {
         self.active(now).any(|old| old.domain == new.domain && old != new)
     }
 
-    /// Sets this replica's challenge, and returns the message for all others. Returns `None` after a conflict.
+    /// Sets this replica's challenge, and returns the offer to send to the other replicas. Returns `None` if a
+    /// different challenge is active for the same domain.
     pub(super) fn offer(&mut self, challenge: &Challenge, now: Instant) -> Option<Message> {
         self.own = (!self.conflicts(challenge, now)).then(|| challenge.clone());
         self.id += 1;
@@ -87,7 +89,7 @@ impl Table {
         None
     }
 
-    /// Forgets a replica whose link is down. It repeats its offer on a new link.
+    /// Removes the challenge and the reply of a peer whose link is down. The peer repeats its offer when it reconnects.
     pub(super) fn forget(&mut self, peer: ReplicaId) {
         self.accepted.remove(&peer);
         self.replies.remove(&peer);

@@ -66,8 +66,8 @@ impl HalfOpen {
         self.0.lock()
     }
 
-    /// Starts a handshake, and evicts the oldest one if too many are in progress. A replica completes its handshake in
-    /// milliseconds, so a slow connection does not come from a replica.
+    /// Starts a handshake, and aborts the oldest one if too many are in progress. A replica completes its handshake in
+    /// milliseconds, so the oldest connection is unlikely to come from a replica.
     fn spawn(&self, shared: &Arc<Shared>, stream: TcpStream, from: SocketAddr, slot: HalfOpenSlot) {
         let serial = slot.serial;
         let mut open = self.lock();
@@ -104,7 +104,7 @@ async fn handle_connection(shared: Arc<Shared>, mut stream: TcpStream, from: Soc
         Ok(accepted) => {
             let Accepted { session, registration, verdict } = *accepted;
             let node = registration.node;
-            // The verdict is the first message sent on the link.
+            // The link task sends the verdict, the handshake's final message, before any frames.
             shared.spawn(shared.link().run(stream, session, registration, verdict));
             tracing::debug!(replica = %node.id, %from, "accepted a mesh connection");
             Outcome::Linked
@@ -143,7 +143,7 @@ async fn run_handshake(shared: &Shared, stream: &mut TcpStream, slot: HalfOpenSl
                         let verdict = handshake::sealed_verdict(&mut session, Verdict::Accepted);
                         return Ok(Box::new(Accepted { session, registration, verdict }));
                     }
-                    // The table owns the sender, so this cannot fail while the table exists.
+                    // The table owns the sending side of `changes`, so waiting cannot fail while the table exists.
                     Admission::Wait => changes.changed().await.map_err(|_| Outcome::Leaving)?,
                     Admission::Duplicate(tag) => break Verdict::Duplicate(tag),
                     Admission::Rejected(reason) => break Verdict::Rejected(reason),

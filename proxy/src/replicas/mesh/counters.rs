@@ -34,8 +34,8 @@ pub enum Outcome {
     Malformed,
     /// The handshake timed out.
     Timeout,
-    /// The peer closed the connection during the handshake. On its first attempt, the dialling side also reports a
-    /// wrong key as this outcome.
+    /// The peer closed the connection during the handshake. The dialling side cannot tell this from a wrong key on its
+    /// first attempt, and reports `WrongKey` only from the second attempt on.
     Closed,
     /// There were too many unauthenticated connections, and this one was the oldest.
     Evicted,

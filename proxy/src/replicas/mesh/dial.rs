@@ -125,7 +125,8 @@ impl Targets {
         map.insert(address, (target, task.abort_handle()));
     }
 
-    /// Removes a target that is neither listed nor requested. Returns whether it was removed.
+    /// Removes the target if discovery no longer lists it and it has no recent dial request. Returns whether it was
+    /// removed.
     fn retire(&self, target: &Target) -> bool {
         let mut map = self.lock();
         let unwanted = !target.listed.load(Ordering::Relaxed) && !target.is_requested();
@@ -135,7 +136,7 @@ impl Targets {
         unwanted
     }
 
-    /// Returns the listed addresses at which the latest attempt has failed, with its outcome.
+    /// Returns each discovered address whose latest dial attempt failed, with the outcome of that attempt.
     pub(super) fn failures(&self) -> Vec<(SocketAddr, Outcome)> {
         let map = self.lock();
         let listed = map.values().filter(|(target, _)| target.listed.load(Ordering::Relaxed));
@@ -170,10 +171,12 @@ struct Dialler {
     target: Arc<Target>,
     /// Replica that last responded at this address.
     last_peer: Option<ReplicaId>,
-    /// Replica and tag of a link that the peer still holds but this replica has lost.
+    /// The peer's ID and the link's tag (its connection identifier), if the peer still holds a link that this replica
+    /// has lost. The next hello names the tag, so that the peer drops that link.
     lost: Option<(ReplicaId, u64)>,
     backoff: Backoff,
-    /// Whether to try the previous key next, because the peer may not have the current one yet.
+    /// Whether the next attempt uses the previous pre-shared key. During a key rotation, the peer may not have the
+    /// current key yet.
     previous: bool,
     last: Option<Outcome>,
     /// Time at which the address became unreachable, and whether a warning has been logged.
@@ -219,7 +222,7 @@ impl Dialler {
                     () = tokio::time::sleep(delay) => {}
                     () = self.target.wake.notified() => self.backoff.reset(),
                 }
-                // The peer may have connected to us in the meantime.
+                // The peer may have dialled this replica during the backoff delay.
                 if self.shared.table.is_linked(self.target.address, self.last_peer) {
                     continue;
                 }
@@ -268,7 +271,8 @@ impl Dialler {
         let mut stream = loop {
             match tokio::time::timeout(shared.limits.connect, local_error::connect(self.target.address)).await {
                 Ok(Ok(stream)) => break stream,
-                // The peer has not been tried, so there is no outcome to record.
+                // A local error, such as a lack of file descriptors, says nothing about the peer. Retry without
+                // recording an outcome.
                 Ok(Err(error)) if local_error::is_local(&error) => tokio::time::sleep(shared.limits.backoff_min).await,
                 _ => return Outcome::Unreachable,
             }

@@ -28,8 +28,8 @@ pub(super) struct Authenticated {
     pub(super) hello: Hello,
 }
 
-/// Length of the pause between the two parts of the first message. A peer that closes the connection during the pause
-/// has not seen the key, so the key is not the cause.
+/// Pause between the two parts of the first message when `dial` checks for a wrong key. A peer that closes the
+/// connection during the pause has received nothing that depends on the key, so a wrong key cannot be the cause.
 const EARLY_CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Asserts that the bytes read from an unauthenticated peer stay well below the limit of 4 KiB.
@@ -74,9 +74,10 @@ pub(super) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
 
 /// Runs the dialler's side of the handshake until the peer's hello is received.
 ///
-/// A replica with a different key closes the connection without responding, and so does an intermediary such as a
-/// sidecar whose replica is absent. Set `check_key` after such a close to distinguish the two. The first message is
-/// then sent in two parts: only a replica waits for the second part, so a close after that part means a wrong key.
+/// A replica with a different key closes the connection without responding. So does an intermediary, such as a sidecar
+/// proxy whose replica is not running. After such a close, set `check_key` on the next attempt to tell them apart. The
+/// first message is then sent in two parts with a pause. Only a replica waits for the second part, so a close after
+/// that part means a wrong key.
 pub(super) async fn dial<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     key: &MeshKey,

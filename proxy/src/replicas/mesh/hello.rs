@@ -24,7 +24,8 @@ pub(super) struct Hello {
     pub(super) node: Node,
     /// Fingerprint of the key with which room names are hashed.
     pub(super) room_key: u64,
-    /// Tag of a previous link between the two replicas that the sender has lost, or 0 for none.
+    /// Tag (connection identifier) of an earlier link that the sender has lost but the receiver may still hold, or 0
+    /// for none. The receiver replaces a link with this tag.
     pub(super) lost: u64,
 }
 
@@ -99,7 +100,7 @@ impl Hello {
 pub(super) enum Verdict {
     /// The connection is accepted as the link between the two replicas.
     Accepted,
-    /// A link with this tag already exists.
+    /// The acceptor already has a link to the dialler. The value is that link's tag (connection identifier).
     Duplicate(u64),
     /// The connection is rejected for this reason.
     Rejected(Outcome),

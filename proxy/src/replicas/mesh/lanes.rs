@@ -66,7 +66,7 @@ pub struct LaneBounds {
     /// Capacity of the urgent lane. The default of 4 MiB holds over 100,000 placements, which covers a peer that is
     /// slow for several seconds.
     pub urgent: usize,
-    /// Capacity of the bulk lane. The default of 256 KiB holds eight chunks.
+    /// Capacity of the bulk lane. The default of 256 KiB holds eight chunks of a pin table snapshot.
     pub bulk: usize,
 }
 

@@ -35,8 +35,8 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_UNSENT_BYTES: u32 = 16 * 1024;
 /// Time for a closing link to flush its urgent frames and for the peer to close its side.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Maximum number of bytes from one replica that the consumer may hold before the link stops reading. The limit equals
-/// four snapshot chunks, and bounds both the memory use and the lag of a joining replica.
+/// Maximum total size of one replica's frames that have been delivered as events but not dropped yet. At this limit,
+/// the link stops reading. It equals four snapshot chunks, and bounds the memory use and the lag of a joining replica.
 const MAX_UNCONSUMED_BYTES: usize = 128 * 1024;
 /// Size of the read buffer, which lets one read return several small messages.
 const READ_BUFFER: usize = 16 * 1024;
@@ -77,7 +77,7 @@ enum LinkEnd {
     Panicked,
 }
 
-/// A decrypted message, with the buffer permit that it holds until all its frames are dropped.
+/// A decrypted message and its share of `MAX_UNCONSUMED_BYTES`, which is released once all its frames are dropped.
 struct DecryptedMessage {
     plain: Vec<u8>,
     _permit: OwnedSemaphorePermit,
@@ -97,8 +97,8 @@ pub(super) struct Link {
 }
 
 impl Link {
-    /// Runs a link until it closes. Sends `first` (the verdict, if any), then reports [`MeshEvent::Up`], the frames and
-    /// [`MeshEvent::Down`].
+    /// Runs a link until it closes. First writes `first`, which is the handshake's verdict on the accepting side and
+    /// empty on the dialling side. Then reports [`MeshEvent::Up`], the received frames and [`MeshEvent::Down`].
     pub(super) async fn run(self, stream: TcpStream, session: Session, registration: LinkRegistration, first: Vec<u8>) {
         let LinkRegistration { node, tag, lanes, replaced: before, ended } = registration;
         let (read, mut write) = stream.into_split();
@@ -112,7 +112,8 @@ impl Link {
         }
 
         if let Some(before) = before {
-            // Wait for the replaced link to finish. It signals this by dropping the sender.
+            // Wait until the link that this one replaces has reported its last event, so that the events stay in order.
+            // That link then drops the sending side of `before`.
             let _ = before.await;
         }
 

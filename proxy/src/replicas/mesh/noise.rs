@@ -6,10 +6,11 @@
 //!   distribute, with nothing to verify them against.
 //! - Ephemeral keys provide forward secrecy: stealing the key later does not decrypt recorded traffic.
 //! - With `psk0`, the first message proves possession of the key. An unauthenticated client is rejected after one hash,
-//!   before any Diffie-Hellman operation and without a response. With `psk2`, any 32 bytes would trigger both.
-//! - The first message can be recorded and replayed. The same process detects the replay ([`ReplayCache`]). Another
-//!   process sends one fixed-size response, which is encrypted to a private key that the attacker lacks. No link
-//!   results, because that requires a third message under the new keys.
+//!   before any Diffie-Hellman operation and without a response. With `psk2`, any 32 bytes would trigger such an
+//!   operation and a response.
+//! - The first message can be recorded and replayed. The process that received the original detects the replay
+//!   ([`ReplayCache`]). Any other process sends one fixed-size response, which only the holder of the original
+//!   ephemeral private key can decrypt. No link results, because that requires a third message under the new keys.
 
 use std::{
     collections::{HashSet, VecDeque},

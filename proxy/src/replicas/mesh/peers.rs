@@ -48,8 +48,8 @@ pub(super) async fn run(shared: Arc<Shared>, targets: Arc<Targets>, mut peers: w
         let mut addresses = resolver.addresses(&list);
         let complete = resolver.is_complete(&list);
 
-        // Retry early if a name has no addresses, because the records of its replicas, including this one, may be about
-        // to appear.
+        // Retry early if a name has had no DNS response yet, or if there are neither addresses nor links. When replicas
+        // are starting, their DNS records may be about to appear.
         let retries_early = !complete || (addresses.is_empty() && !list.is_empty() && shared.table.is_empty());
         let early_delay = retries_early.then(|| backoff.next(rand::random()));
 
@@ -111,7 +111,7 @@ impl PeerResolver {
                     self.failing.remove(name);
                     self.known.insert(name.to_owned(), addresses);
                 }
-                // Keep the last known addresses.
+                // After a failed lookup, `known` keeps the name's previous addresses.
                 Err(error) => {
                     if self.failing.insert(name.to_owned()) {
                         tracing::warn!(name, %error, "DNS lookup for cluster.peers failed");

@@ -1,16 +1,17 @@
-//! Registry of links, and the rules that decide which connection becomes a pair's link.
+//! Registry of links, and the rules that decide which connection between two replicas is kept as their link.
 //!
 //! These rules keep exactly one stable link per pair. Each is applied atomically under the lock.
 //! 1. Once a dialler knows the peer's ID, it continues only if it has no link to that replica and no other dial to it
 //!    in progress. It then *claims* the replica until the dial ends.
 //! 2. An acceptor that already has a link responds with "duplicate".
-//! 3. An acceptor that has a claim but no link waits for its own dial to end if it has the smaller ID, and ignores the
-//!    claim if it has the larger ID. Of two simultaneous dials, the one from the smaller ID therefore wins. The other
-//!    is rejected only once the link exists, and becomes the link if the first dial fails.
+//! 3. If an acceptor has no link but has itself claimed the dialler, both replicas are dialling each other. The
+//!    acceptor then waits for its own dial to end if it has the smaller ID, and ignores its claim if it has the larger
+//!    ID. The dial from the smaller ID therefore wins. The other dial is rejected only once the link exists, and
+//!    becomes the link if the winning dial fails.
 //! 4. An accepted dialler replaces any link that it has, because an acceptor accepts only when it has none.
-//! 5. A dialler that receives "duplicate" but has no link dials again and sends the tag of the lost link. If that tag
-//!    matches the acceptor's link, the acceptor drops the link. A half-open connection therefore cannot keep a pair
-//!    disconnected.
+//! 5. A "duplicate" response carries the tag (connection identifier) of the acceptor's link. A dialler that has lost
+//!    that link dials again and sends the tag back. If the tag matches the acceptor's link, the acceptor drops the
+//!    link. A half-open connection therefore cannot keep a pair disconnected.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -114,7 +115,8 @@ impl Table {
         self.changed.subscribe()
     }
 
-    /// Claims a replica for a dial in progress (rule 1).
+    /// Records that a dial to the replica `id` is in progress, until the returned guard is dropped. Fails if there is
+    /// already a link or another dial to that replica (rule 1 in the module documentation).
     pub(super) fn claim(self: &Arc<Self>, id: ReplicaId) -> Result<DialClaim, Outcome> {
         let mut inner = self.lock();
         if inner.leaving {
@@ -126,7 +128,8 @@ impl Table {
         Ok(DialClaim { table: Arc::clone(self), id })
     }
 
-    /// Decides whether an inbound connection becomes the link (rules 2, 3 and 5).
+    /// Decides whether an inbound connection becomes the link to its replica (rules 2, 3 and 5 in the module
+    /// documentation).
     pub(super) fn admit(&self, me: ReplicaId, other: &Hello, version: u16, tag: u64) -> Admission {
         let mut inner = self.lock();
         let id = other.node.id;
@@ -215,7 +218,7 @@ pub(super) struct DialClaim {
 }
 
 impl DialClaim {
-    /// Registers the dialled connection as the link (rule 4).
+    /// Registers the dialled connection as the link, replacing any existing one (rule 4 in the module documentation).
     pub(super) fn succeed(self, node: Node, version: u16, tag: u64) -> Result<LinkRegistration, Outcome> {
         let mut inner = self.table.lock();
         if inner.leaving {

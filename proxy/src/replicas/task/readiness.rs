@@ -1,4 +1,5 @@
-//! Keeps a replica unready while the others would serve its clients better.
+//! Marks this replica as not ready while a peer rejects it, its clock is wrong, or only other replicas can reach the
+//! shards.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +8,8 @@ use router_core::cluster::{Input, ReplicaState};
 use super::Task;
 use crate::replicas::reports::{CLOCK_TOLERANCE, Condition};
 
-/// If all shards fail, the replicas notice it at slightly different times.
+/// Time for which only other replicas must be able to reach a shard before this replica becomes unready. The delay
+/// avoids a false alarm when all shards fail, which the replicas notice at slightly different times.
 const ISOLATION_DELAY: Duration = Duration::from_secs(3);
 
 impl Task {
@@ -44,7 +46,8 @@ impl Task {
         self.refused = why;
     }
 
-    /// Suspends joining, and returns the clock's offset, if the replicas would treat each other's pins as expired.
+    /// Checks whether the local clock differs so much from the other replicas' that they would treat each other's pins
+    /// as expired. If so, suspends joining the cluster and returns the difference. Otherwise lets joining continue.
     pub(super) fn check_clock(&mut self) -> Option<Duration> {
         let (ttl, _) = self.parts.router.limits();
         let offset = self.reports.clock_offset().filter(|offset| *offset >= ttl.max(CLOCK_TOLERANCE));
