@@ -1,4 +1,5 @@
-//! Replaces files atomically and durably. Only their owner may read them. All functions block.
+//! Replaces files atomically and durably. The new files are readable only by their owner. All functions do blocking
+//! I/O.
 
 use std::{
     fs::{self, File},
@@ -7,7 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The new content of a file, in a temporary file that has not replaced it yet.
+/// The new content of a file, held in a temporary file until `commit` moves it into place.
 #[derive(Debug)]
 pub struct Staged {
     temporary: PathBuf,
@@ -15,8 +16,9 @@ pub struct Staged {
 }
 
 impl Staged {
-    /// Lets `write` fill `temporary`, and syncs that file. A leftover file from a killed process is overwritten, so two
-    /// writers must not share it.
+    /// Stages new content for `path`: calls `write` to fill the file `temporary`, and then syncs that file. An existing
+    /// file at `temporary`, such as one left by a killed process, is overwritten. Two concurrent writers must therefore
+    /// use different temporary paths.
     ///
     /// # Errors
     /// Fails if the file cannot be written.
@@ -37,12 +39,12 @@ impl Staged {
         }
     }
 
-    /// Deletes the temporary file to free its space, since the disk may be full.
+    /// Discards the new content. The temporary file is deleted to free its space, since the disk may be full.
     pub fn abandon(self) {
         drop(fs::remove_file(&self.temporary));
     }
 
-    /// Replaces the file, so that readers see either the old or the new content in full.
+    /// Renames the temporary file to the target path, so that readers see either the old or the new content in full.
     ///
     /// # Errors
     /// Fails if the file cannot be renamed, or its directory cannot be synced.

@@ -41,8 +41,8 @@ use tokio::{
 
 use crate::net;
 
-/// Time that a new connection gets to send its first request once the server is draining. The request may already be in
-/// transit.
+/// Time that a draining server waits for the first request on a new connection before closing it. The client may
+/// already have sent that request.
 const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay after a failed accept. When file descriptors are exhausted, retrying immediately would only waste CPU.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -96,8 +96,8 @@ impl Server {
         Self { precheck: Box::new(precheck), ..self }
     }
 
-    /// Serves until `drain` completes. It then closes the listener and the idle connections, and returns when the
-    /// requests in flight have finished or [`Limits::drain_timeout`] has passed.
+    /// Serves connections until `drain` completes. The server then closes the listener and the idle connections, and
+    /// returns when the requests in flight have finished or [`Limits::drain_timeout`] has passed.
     ///
     /// Dropping the future closes all connections immediately.
     pub async fn serve(self, listener: TcpListener, drain: impl Future<Output = ()>) {
@@ -147,7 +147,7 @@ impl Server {
         peer: SocketAddr,
         mut draining: watch::Receiver<bool>,
     ) {
-        // A failure only affects latency.
+        // The error is ignored, because a connection without `TCP_NODELAY` only has a higher latency.
         let _ = stream.set_nodelay(true);
 
         let request_seen = AtomicBool::new(false);
@@ -185,7 +185,8 @@ impl Server {
                 () = close_due => {}
             }
 
-            // hyper would wait for the rest of an incomplete first request head until the head timeout.
+            // Drop a connection that has not sent a complete request yet. In a graceful shutdown, hyper would wait for
+            // the rest of the first request head until the head timeout.
             if !request_seen.load(Relaxed) {
                 return Ok(());
             }

@@ -10,7 +10,8 @@ const LEVELS: [(&str, &[&str]); 6] = [
     ("trace", &["trace", "all"]),
 ];
 
-/// Modules that may be named without a level. Other module names are recognised by an underscore or a path separator.
+/// Words that are accepted as module names when a directive has no level. Any other word without a level counts as a
+/// module name only if it contains an underscore or a path separator.
 const MODULES: [&str; 8] = ["common", "controller", "h2", "hyper", "kube", "pingora", "proxy", "rustls"];
 
 /// Log targets of earlier releases, and the modules that write their messages now.
@@ -29,8 +30,8 @@ const MOVED_TARGETS: [(&str, &str); 9] = [
 /// Converts a user's log filter to a `tracing` filter, such as `info` or `warn,proxy=debug`.
 ///
 /// # Errors
-/// If a bare word is neither a level nor a known module. `tracing` would treat it as a module name, so a typo would
-/// silence all other logs.
+/// Fails if a directive is a single word that is neither a level nor a known module. `tracing` would treat that word as
+/// a module name, so a mistyped level would silence all logs.
 pub fn parse(text: &str) -> Result<String, String> {
     let level = |word: &str| {
         let matches = |aliases: &[&str]| aliases.iter().any(|known| known.eq_ignore_ascii_case(word));
@@ -59,13 +60,14 @@ pub fn parse(text: &str) -> Result<String, String> {
 
     let directives = text.split(',').map(directive).collect::<Result<Vec<_>, _>>()?;
 
-    // The user's own directives come last, so that they take precedence.
+    // The user's own directives come last, so that they override the ones generated for moved log targets.
     let mut all: Vec<_> = directives.iter().flat_map(|directive| for_moved_targets(directive)).collect();
     all.extend(directives);
     Ok(all.join(","))
 }
 
-/// Returns the directives that apply `directive` to messages that have moved out of its module.
+/// Returns a copy of `directive` for each log target that has moved out of the module that `directive` names (see
+/// `MOVED_TARGETS`). Each copy names the new target, so that the filter still covers the same messages.
 fn for_moved_targets(directive: &str) -> impl Iterator<Item = String> {
     let (module, rest) = directive.split_at(directive.find(['=', '[']).unwrap_or(directive.len()));
     let has_left = move |(old, new): &(&str, &str)| old.starts_with(module) && !new.starts_with(module);

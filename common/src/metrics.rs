@@ -1,4 +1,5 @@
-//! Functions that create a Prometheus metric and register it in one step. A plural name creates a family with labels.
+//! Functions that create a Prometheus metric and register it in one step. The functions with plural names, such as
+//! `counters`, create a metric family with labels.
 //!
 //! # Panics
 //! Every function panics if a name, label or bucket is invalid, or if the name is already registered. Pass only
@@ -17,8 +18,8 @@ fn add<C: Collector + Clone + 'static>(registry: &Registry, metric: prometheus::
     metric
 }
 
-/// Registers a collector and logs its metrics at trace level. A scrape omits families without series, so the metrics
-/// reference is generated from these events.
+/// Registers a collector and logs each of its metrics at trace level. The reference page for the metrics is generated
+/// from these log events, because a scrape omits the families that have no series yet.
 fn register(registry: &Registry, collector: impl Collector + 'static) {
     if tracing::enabled!(tracing::Level::TRACE) {
         for (description, family) in collector.desc().into_iter().zip(collector.collect()) {

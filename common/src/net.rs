@@ -1,4 +1,4 @@
-//! Listening sockets, where `[::]` means all IPv4 and IPv6 addresses of this machine.
+//! Creates listening sockets. The address `[::]` stands for all IPv4 and IPv6 addresses of this machine.
 
 use std::{
     io,

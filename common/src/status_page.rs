@@ -1,8 +1,8 @@
 //! Static files and event streams for the status pages of the proxy and the controller. Each program supplies the data
 //! that its page shows.
 //!
-//! The files are served unchanged, with no build step, external resources or inline code. The content security policy
-//! enforces this in the browser.
+//! The files are served unchanged, with no build step. They use no external resources and no inline code, and the
+//! content security policy makes the browser refuse both.
 
 mod stream;
 mod trends;
@@ -77,7 +77,7 @@ pub struct Page {
 }
 
 impl Page {
-    /// Builds the response to `GET /` with this HTML.
+    /// Builds the response to `GET /`, with `text` as its HTML body.
     pub fn html(text: impl Into<Body>) -> Response {
         static_response("text/html; charset=utf-8", text.into())
     }

@@ -25,7 +25,8 @@ use tokio::{
 
 /// Maximum number of concurrent streams.
 pub const MAX_VIEWERS: usize = 32;
-/// Maximum number of messages queued for a slow viewer. A viewer that lags further gets a new snapshot.
+/// Maximum number of messages queued for a slow viewer. A viewer that lags further skips them and gets a new snapshot
+/// of the page's data instead.
 const MAX_QUEUED_MESSAGES: usize = 16;
 /// Lifetime of a stream, after which the page reconnects. It is shorter than the connection's maximum lifetime, so that
 /// the stream ends cleanly.
@@ -55,8 +56,8 @@ impl Viewers {
         let _ = self.messages.send(message.into());
     }
 
-    /// Subscribes to all later messages. Call this and take the snapshot under the lock that is held while messages are
-    /// produced, so that no update is missed or delivered twice.
+    /// Subscribes to all later messages. The caller must subscribe and take the viewer's initial snapshot while holding
+    /// the lock under which messages are produced. Otherwise an update could be missed or delivered twice.
     #[must_use]
     pub fn follow(&self) -> Receiver<Arc<str>> {
         self.messages.subscribe()
