@@ -63,7 +63,8 @@ pub struct Import {
 }
 
 impl Import {
-    /// Writes the result to `out` or a file if `validate` accepts the Jitsi, and the report to `err`.
+    /// Runs the import and writes the report to `err`. If `validate` accepts the resulting Jitsi, the YAML is written
+    /// to the file that `--out` names, or else to `out`.
     pub fn run(&self, validate: Validate, out: &mut impl Write, err: &mut impl Write) -> ExitCode {
         let converted = self.convert(validate, err).map_err(|message| (EXIT_CONFIG, message));
         match converted.and_then(|yaml| self.write(&yaml, out).map_err(|message| (EXIT_CANTCREAT, message))) {

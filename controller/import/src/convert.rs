@@ -9,7 +9,8 @@ use crate::{
     translate::{Rejected, translate},
 };
 
-/// Maximum number of attempts. Each leaves out at least one more setting that the controller rejects.
+/// Maximum number of attempts to build a valid Jitsi. Each retry omits at least one more setting that the controller
+/// has rejected.
 const MAX_ATTEMPTS: usize = 32;
 
 /// The controller's findings about a valid Jitsi.
@@ -18,13 +19,14 @@ pub struct Accepted {
     pub warnings: Vec<String>,
     /// The login that the Jitsi requires.
     pub access: Access,
-    /// Whether `access` holds regardless of the values and files that the controller does not evaluate.
+    /// Whether `access` is certain. It is not if the login depends on something that the controller cannot evaluate,
+    /// such as a variable with an unknown value or a mounted configuration file.
     pub is_access_certain: bool,
     /// The ports that must be open, as a sentence.
     pub ports: String,
 }
 
-/// The login that participants need. The text names the credential, such as "a valid token".
+/// The login that participants need. The string in a variant describes the credential, such as "a valid token".
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Access {
     /// No login is needed to start a meeting.
@@ -44,8 +46,8 @@ pub(crate) struct Converted {
     pub(crate) accepted: Accepted,
 }
 
-/// Converts the files, given as name and text, into a Jitsi called `name`. A setting that the controller rejects is
-/// left out, and becomes a decision.
+/// Converts the files, each given as its name and text, into a Jitsi called `name`. A setting that the controller
+/// rejects is left out, and the report asks the operator to decide about it.
 pub(crate) fn convert(
     source: Option<Source>,
     files: &[(String, String)],
@@ -80,7 +82,8 @@ pub(crate) fn convert(
     }
 }
 
-/// Returns the settings from which the field of a problem was imported.
+/// Returns the input settings that produced the field which `problem` is about. `problem` is a validation error or
+/// warning of the form `FIELD: MESSAGE`.
 fn causes<'a>(problem: &str, report: &'a Report) -> Vec<&'a Origin> {
     let (subject, advice) = problem.split_once(": ").unwrap_or((problem, ""));
     let contains = |outer: &str, inner: &str| {
@@ -88,7 +91,8 @@ fn causes<'a>(problem: &str, report: &'a Report) -> Vec<&'a Origin> {
     };
 
     let is_cause = |origin: &Origin, field: &str| {
-        // Problems of the login name all variables as their field. Leaving one out could weaken the login.
+        // Errors about the login name `spec.variables` as a whole. No setting is blamed for them, because that setting
+        // would be left out, which could weaken the login.
         if subject == "spec.variables" {
             false
         } else if field.ends_with(".env") {
@@ -103,7 +107,7 @@ fn causes<'a>(problem: &str, report: &'a Report) -> Vec<&'a Origin> {
     carried.map(|(origin, _)| origin).collect()
 }
 
-/// Prefixes a problem with the setting from which its field was imported.
+/// Prefixes a validation error or warning with the input settings that caused it, if there are one or two of them.
 pub(crate) fn locate(problem: &str, report: &Report) -> String {
     match causes(problem, report)[..] {
         [origin] => format!("{origin}: {problem}"),

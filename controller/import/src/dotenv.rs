@@ -11,7 +11,8 @@ use crate::{
 pub(crate) fn is_env_file(text: &str) -> bool {
     let lines: Vec<_> = text.lines().map(str::trim_end).filter(|line| !is_ignored(line.trim_start())).collect();
 
-    // YAML has colons, and indented lines can be part of a text in it.
+    // Two kinds of line do not count, because YAML has them too: `NAME: VALUE`, and indented lines, which can be part
+    // of a multi-line YAML string.
     let is_assignment = |line: &str| {
         !line.starts_with(' ') && assignment(line).is_some_and(|(name, _)| !line.starts_with(&format!("{name}:")))
     };
@@ -47,7 +48,8 @@ pub(crate) fn parse(file: &str, text: &str, settings: &mut Settings, report: &mu
             report.push((Origin::new(file, line, ""), unread_line(content)));
         }
 
-        // A quoted value can span lines. Only a comment can follow it.
+        // Continue at the line after the end of the value, which can span several lines if it is quoted. Only a comment
+        // can follow the closing quote, so the rest of that line is skipped.
         let end = rest[length..].find('\n').map_or(rest.len(), |offset| length + offset + 1);
         next_line += rest[..end].matches('\n').count() as u64;
         rest = &rest[end..];
@@ -70,18 +72,19 @@ fn unread_line(line: &str) -> Verdict {
     Verdict::decision_about(may_restrict_access(line), "not imported, because the line is not of the form NAME=VALUE")
 }
 
-/// Splits a line into the name and the rest of the line after the separator.
+/// Splits an assignment into the variable's name and the text after the separator. Returns `None` for any other line.
 fn assignment(line: &str) -> Option<(&str, &str)> {
     let line = line.trim_start();
     let line = line.strip_prefix("export").filter(|rest| rest.starts_with([' ', '\t'])).unwrap_or(line);
 
-    // Compose also accepts a colon.
+    // Docker Compose accepts `NAME: VALUE` as well as `NAME=VALUE`.
     let with_colon =
         line.split_once(": ").filter(|(name, _)| name.chars().all(|c| is_name_character(c) && !c.is_lowercase()));
     let (name, raw) = with_colon.or_else(|| line.split_once('='))?;
     let name = name.trim();
 
-    // The second line of a wrapped base64 secret must not appear in the report as a name.
+    // The last line of a wrapped base64 secret can end in `=` and so look like an assignment. It is rejected, because
+    // the report would otherwise print it as a variable's name.
     let may_be_secret = name.chars().any(char::is_lowercase) && matches!(raw.trim(), "" | "=");
     let is_valid_name = !name.is_empty() && name.chars().all(is_name_character);
     (is_valid_name && !may_be_secret).then_some((name, raw))
@@ -91,7 +94,7 @@ fn is_name_character(character: char) -> bool {
     character.is_ascii_alphanumeric() || character == '_'
 }
 
-/// An unquoted and expanded value.
+/// A variable's value, after its quotes have been removed and its references to other variables have been expanded.
 #[derive(Default)]
 struct Parsed {
     text: String,
@@ -148,13 +151,15 @@ impl Parsed {
         Ok(if quote.is_some() { misquoted } else { parsed })
     }
 
-    /// Appends the variable whose name starts `input`, and returns the rest of the input.
+    /// Expands a reference to a variable. `input` is the text after the `$`. Appends the variable's value from
+    /// `earlier`, and returns the text after the reference.
     fn expand<'a>(&mut self, input: &'a str, earlier: &Settings) -> &'a str {
         let start = input.strip_prefix('{').unwrap_or(input);
         let (name, rest) = start.split_at(start.find(|next| !is_name_character(next)).unwrap_or(start.len()));
         let rest = if input.starts_with('{') { rest.strip_prefix('}') } else { Some(rest) };
 
-        // Compose would consult its own environment, which is unknown here, so even a fallback is a guess.
+        // For a variable that the files do not define, Compose would consult its own environment, which is unknown
+        // here. Even the default in `${NAME:-default}` would be a guess, so such a value is marked as a placeholder.
         let (Some(found), Some(rest)) = (earlier.0.get(&path(name)), rest) else {
             self.defect = Some(template::PLACEHOLDER);
             self.text.push('$');

@@ -52,7 +52,8 @@ pub(crate) struct Draft {
     /// The setting that determines each field.
     origins: BTreeMap<String, Origin>,
     variables: BTreeMap<(Scope, String), (Content, Origin)>,
-    /// The variables that a list of `EnvVar`s has set, so that they already took precedence over `envFrom`.
+    /// The variables that came from a list of `EnvVar`s. They already overrode `envFrom` in the old installation, so
+    /// putting them in `env` does not change their precedence.
     pub(crate) listed_variables: BTreeSet<Origin>,
 }
 
@@ -62,12 +63,13 @@ pub(crate) struct Imported {
     /// The Secret and the ConfigMap, if the Jitsi needs them.
     pub(crate) others: Vec<Value>,
     pub(crate) report: Report,
-    /// The number of shards to set after the blocking decisions, if there are any.
+    /// The intended number of shards, if the Jitsi is written with `shards: 0` because the operator must first make a
+    /// blocking or required decision.
     pub(crate) withheld_shards: Option<u64>,
 }
 
 impl Imported {
-    /// Returns the Jitsi with the shards that it has once the decisions are made.
+    /// Returns the Jitsi with its intended number of shards, even if open decisions have set `shards` to 0.
     pub(crate) fn intended_jitsi(&self) -> Value {
         let mut jitsi = self.jitsi.clone();
         if let Some(shards) = self.withheld_shards {
@@ -120,7 +122,8 @@ impl Draft {
         self.report.extend(earlier.map(|(_, origin)| (origin, OVERRIDDEN)));
     }
 
-    /// Returns the value that Prosody receives, which is empty if the variable is unset and `None` if it is hidden.
+    /// Returns the value of the variable `name` in Prosody's environment. The result is an empty string if the variable
+    /// is unset, and `None` if its value is secret, comes from another object or is missing.
     fn prosody_value(&self, name: &str) -> Option<&str> {
         match [Some("prosody"), None].into_iter().find_map(|scope| self.variables.get(&(scope, name.to_owned()))) {
             None => Some(""),
@@ -129,13 +132,14 @@ impl Draft {
         }
     }
 
-    /// Keeps a login that is configured but not enabled, which the controller accepts only with an explicit choice.
+    /// Handles a login that is configured while `ENABLE_AUTH` is unset. The controller accepts such a login only if
+    /// `ENABLE_AUTH` is explicit, so this sets the variable to `0` and reports a blocking decision.
     fn disabled_login(&mut self) {
         if self.prosody_value("ENABLE_AUTH") != Some("") {
             return;
         }
 
-        // This value is the default, so it is no sign of a login.
+        // `AUTH_TYPE=internal` is the default, so it does not indicate that a login is configured.
         let is_internal = |content: &Content| matches!(content, Content::Plain(text) if text == "internal");
         let unused =
             self.variables.extract_if(.., |(_, name), (content, _)| name == "AUTH_TYPE" && is_internal(content));
@@ -152,8 +156,8 @@ impl Draft {
         self.set_variable(&Origin::new("default", 0, "ENABLE_AUTH"), None, "ENABLE_AUTH", Content::Plain("0".into()));
     }
 
-    /// Replaces Prosody's user database, which a shard does not keep, with `accounts`. Other logins remain variables,
-    /// so that the images interpret them exactly as before.
+    /// Converts a login against Prosody's user database to the `accounts` field, because a shard does not keep that
+    /// database. Other login methods stay configured by variables, so that the images interpret them exactly as before.
     fn accounts(&mut self) {
         const LOGIN: [&str; 4] = ["ENABLE_AUTH", "ENABLE_GUESTS", "AUTH_TYPE", "PROSODY_AUTH_TYPE"];
 
@@ -212,7 +216,7 @@ impl Draft {
                     self.set(&origin, &["variables".to_owned(), name], text.into());
                     continue;
                 }
-                // The kubelet expands references in `env`.
+                // The kubelet expands `$(NAME)` in `env` values, so each `$` is escaped.
                 Content::Plain(text) => json!({"name": name, "value": text.replace('$', "$$")}),
                 Content::Reference(source) => json!({"name": name, "valueFrom": source}),
                 Content::Secret(text) => {
@@ -243,7 +247,7 @@ impl Draft {
         secrets
     }
 
-    /// Gives the Jitsi a domain that cannot exist if the files have none.
+    /// Sets the placeholder domain `meet.invalid` if the files name no domain, and asks the operator for the real one.
     fn default_domain(&mut self) {
         if self.spec.get("domain").is_some() {
             return;
@@ -268,7 +272,8 @@ impl Draft {
         report.extend(origins.into_iter().map(|(field, origin)| (origin, Verdict::Carried(field))));
         report.sort();
 
-        // The settings of a section share one name, so remove duplicates to report the section in one line.
+        // A verdict on a whole section is recorded once for each setting in it, under the section's name. Remove these
+        // duplicates, so that the section takes one line of the report.
         let mut seen = BTreeSet::new();
         report.retain(|(origin, verdict)| {
             origin.name.is_empty() || seen.insert((origin.file.clone(), origin.name.clone(), verdict.clone()))

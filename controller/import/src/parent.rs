@@ -1,4 +1,5 @@
-//! Finds the values of a Jitsi chart among those of a parent chart, which has them under the chart's name or an alias.
+//! Finds the values of a Jitsi chart inside the values of a parent chart. A parent nests them under the Jitsi chart's
+//! name or under an alias.
 
 use std::{
     cmp::Reverse,
@@ -10,13 +11,14 @@ use crate::{
     setting::{Path, Setting},
 };
 
-/// The top-level keys that only one chart has, for jitsi-helm, jitsi-scaler and Element's chart.
+/// Top-level keys that identify jitsi-helm. The next two constants identify jitsi-scaler and Element's chart.
 pub(crate) const HELM_KEYS: &[&str] = &["publicURL", "enableAuth", "enableGuests", "extraCommonEnvs", "websockets"];
 pub(crate) const SCALER_KEYS: &[&str] = &["shard0", "shard1", "shard2", ".jitsiDefaults"];
 pub(crate) const ELEMENT_KEYS: &[&str] = &["PUBLIC_URL", "shardCount", "uvs", "JVB_STUN_SERVERS"];
 /// The top-level keys that the charts share, and that other applications do not have.
 const COMPONENT_KEYS: &[&str] = &["jvb", "jicofo", "prosody", "jibri", "jigasi"];
-/// The other sections of the charts that can contain the keys above, for example as variables.
+/// Further top-level sections of the Jitsi charts. The search for the chart's values does not descend into them,
+/// because they can contain the identifying keys too, for example as names of variables.
 const OTHER_SECTIONS: &[&str] = &["web", "global", "haproxy", "etherpad", "excalidraw", "coturn", "transcriber"];
 
 const LOGIN_KEYS: &[&str] = &["enableAuth", "enableGuests", "extraCommonEnvs"];
@@ -27,22 +29,24 @@ const MAX_PARENTS: usize = 3;
 /// Returns how strongly a key suggests that its map holds the values of a Jitsi chart.
 pub(crate) fn weight(key: &str) -> usize {
     match key {
-        // jitsi-scaler repeats the values of jitsi-helm under each shard, and often under an anchor.
+        // jitsi-scaler nests the values of jitsi-helm under each shard, and often under a YAML anchor. Its own keys
+        // must outweigh those nested values.
         _ if SCALER_KEYS.contains(&key) => 100,
         _ if HELM_KEYS.contains(&key) || ELEMENT_KEYS.contains(&key) => 3,
         _ => COMPONENT_KEYS.contains(&key).into(),
     }
 }
 
-/// The place of the chart's values.
+/// The location of the Jitsi chart's values within a set of Helm values.
 #[derive(Default)]
 pub(crate) struct Place {
     pub(crate) prefix: Path,
-    /// Strength of the evidence, which is 0 if the values have no characteristic key.
+    /// Strength of the evidence that the chart's values are at `prefix`. It is 0 if no key suggests a Jitsi chart.
     pub(crate) score: usize,
 }
 
-/// Finds the most likely place. `known` is its prefix in an earlier file.
+/// Returns the key prefix under which `paths` most likely hold the Jitsi chart's values. `known` is the prefix that was
+/// found in an earlier file.
 pub(crate) fn locate<'a>(paths: impl Iterator<Item = &'a Path>, known: &[String]) -> Place {
     let mut keys = BTreeMap::<&[String], BTreeSet<&str>>::new();
     for path in paths {
@@ -60,14 +64,16 @@ pub(crate) fn locate<'a>(paths: impl Iterator<Item = &'a Path>, known: &[String]
         let evidence: usize = keys.into_iter().map(weight).sum();
         let is_named = prefix.last().is_some_and(|key| CHART_NAMES.contains(&key.as_str()) || prefix == known);
 
-        // A parent can also have settings of its own under the name "jitsi".
+        // A parent chart can have settings of its own under a key such as `jitsi`. The name therefore counts for little
+        // unless the keys below it also suggest a Jitsi chart.
         let bonus = if evidence > 0 { 4 } else { 1 };
         Place { prefix: prefix.to_vec(), score: evidence + usize::from(is_named) * bonus }
     });
     places.max_by_key(|place| (place.score, Reverse(place.prefix.len()))).unwrap_or_default()
 }
 
-/// Returns the settings below `prefix` and the global ones, with paths as the chart sees them. Reports the others.
+/// Returns the settings that the Jitsi chart receives: those below `prefix`, with the prefix removed, and those below
+/// `global`. All other settings are added to `report`.
 pub(crate) fn extract(settings: Vec<(Path, Setting)>, prefix: &[String], report: &mut Report) -> Vec<(Path, Setting)> {
     let mut own = Vec::new();
     let mut reported = BTreeSet::new();
@@ -81,7 +87,8 @@ pub(crate) fn extract(settings: Vec<(Path, Setting)>, prefix: &[String], report:
             continue;
         }
 
-        // A login outside the chosen place may belong to a second Jitsi, or show that the choice is wrong.
+        // A login setting outside `prefix` needs a blocking decision: it may belong to a second Jitsi, or show that the
+        // wrong prefix was chosen.
         let login_key = path.iter().position(|key| LOGIN_KEYS.contains(&key.as_str()));
         let (length, verdict) = match login_key {
             Some(index) => {

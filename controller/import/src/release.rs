@@ -24,7 +24,7 @@ pub(crate) struct Release {
 
 pub(crate) enum Layer {
     Values(Vec<(Path, Setting)>),
-    /// Values that are elsewhere. `name` is `None` if the form of the reference is not supported.
+    /// A reference to values in another file or object. `name` is `None` if the form of the reference is not supported.
     Reference {
         origin: Origin,
         name: Option<String>,
@@ -42,7 +42,8 @@ pub(crate) fn merge(mut releases: Vec<(usize, Release)>, report: &mut Report) ->
         let of_file = releases.extract_if(.., |(file, _)| *file == first_file).map(|(_, release)| release);
         let Some((release, place)) = choose(of_file.collect(), known_prefix.as_deref(), report) else { continue };
 
-        // Values without a characteristic key do not show whether there is a parent chart.
+        // Values with a score of 0 have no key that identifies a Jitsi chart. They do not show whether there is a
+        // parent chart, so they neither set nor contradict the known prefix.
         let has_other_parent =
             place.score > 0 && known_prefix.replace(place.prefix.clone()).is_some_and(|known| known != place.prefix);
         if has_other_parent {
@@ -72,7 +73,8 @@ fn not_given(name: Option<&str>) -> Verdict {
     Verdict::Blocking(format!("it names values that were not read; {advice}"))
 }
 
-/// Moves the values that a release names to their place in that release, if they are among the inputs.
+/// Replaces each reference in a release with the values that it names, if those values are among the inputs. They then
+/// no longer count as a release of their own.
 fn resolve_references(releases: &mut Vec<(usize, Release)>) {
     let is_reference = |layer: &Layer| matches!(layer, Layer::Reference { .. });
     let mut plain: Vec<_> = releases.extract_if(.., |(_, release)| !release.layers.iter().any(is_reference)).collect();
@@ -93,10 +95,12 @@ fn resolve_references(releases: &mut Vec<(usize, Release)>) {
     releases.append(&mut plain);
 }
 
-/// Returns the index of the release whose path shares the longest end with `name`. One path must be the end of the
-/// other, because the two can be relative to different directories. Returns `None` if the best match is ambiguous.
+/// Returns the index of the candidate whose path has the most trailing components in common with `name`. One path must
+/// be a suffix of the other. They need not be equal, because they can be relative to different directories. Returns
+/// `None` if no candidate matches, or if the best match is ambiguous.
 fn best_match(name: &str, candidates: &[(usize, Release)]) -> Option<usize> {
-    // Argo CD names the root of another repository with a variable.
+    // Yields a path's components from the last one backwards. It stops at `.`, `..` or a variable such as `$values`,
+    // with which Argo CD names the root of another repository.
     fn from_end(path: &str) -> impl Iterator<Item = &str> {
         path.rsplit('/').take_while(|part| !["", ".", ".."].contains(part) && !part.starts_with('$'))
     }
@@ -112,7 +116,7 @@ fn best_match(name: &str, candidates: &[(usize, Release)]) -> Option<usize> {
     first.filter(|_| first == lengths.iter().rposition(|length| length == longest))
 }
 
-/// Chooses the release of a file that most likely is the Jitsi, and reports the other candidates.
+/// Chooses, among the releases of one file, the one that is most likely the Jitsi. The others are added to `report`.
 fn choose(releases: Vec<Release>, known_prefix: Option<&[String]>, report: &mut Report) -> Option<(Release, Place)> {
     let locate = |release: Release| {
         let values = release.layers.iter().filter_map(|layer| match layer {
@@ -130,7 +134,8 @@ fn choose(releases: Vec<Release>, known_prefix: Option<&[String]>, report: &mut 
     let chosen = candidates.next();
 
     for (release, place) in candidates {
-        // A document of plain values has no name, and may consist of keys that every chart has.
+        // A document of plain values, recognised by its unnamed origin, may be the Jitsi's even with a score of 0,
+        // because it may use only keys that every chart has.
         let is_plain = release.origin.name.is_empty();
         let has_references = release.layers.iter().any(|layer| matches!(layer, Layer::Reference { .. }));
 

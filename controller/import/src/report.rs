@@ -40,9 +40,11 @@ pub(crate) enum Verdict {
     /// An input whose content the importer does not see. The end of the report lists it.
     Unread(&'static str),
     Decision(String),
-    /// A decision about a setting that may restrict access. The Jitsi gets no shards, so that nobody can join.
+    /// A decision about a setting that may restrict access. The Jitsi is written with no shards, so that nobody can
+    /// join until the operator has decided.
     Blocking(String),
-    /// A decision without which no meeting can start. The Jitsi gets no shards, so that it does not appear to work.
+    /// A decision that the operator must make before any meeting can start. The Jitsi is written with no shards, so
+    /// that it does not appear to work.
     Required(&'static str),
 }
 

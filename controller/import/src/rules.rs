@@ -1,8 +1,9 @@
 //! The tables that assign an action to each chart value and variable.
 //!
-//! A row lists patterns, separated by spaces. A pattern matches a path and everything below it. `@` matches a
-//! component, and stands for it in the action's field. `*` matches any part of a key, and may occur twice. The first
-//! matching row applies. Rows are applied in order, so a later row wins if two of them set the same field or variable.
+//! A row lists patterns, separated by spaces. A pattern matches a path and everything below it. `@` matches the name of
+//! a component, and an `@` in the action's field is replaced with that name. `*` matches any part of a key, and may
+//! occur twice in one key. Each setting gets the action of the first row that matches it. The actions run in the order
+//! of their rows, so the later row wins if two settings set the same field or variable.
 
 use self::Action::{
     Advise, Block, Decide, Domain, Environment, EnvironmentSources, Field, Hosts, IngressTls, Jigasi, Joined,
@@ -24,24 +25,26 @@ pub(crate) enum Action {
     Joined(&'static str, &'static str),
     /// Translates a map or list of variables with [`VARIABLES`].
     Environment,
-    /// Translates a list of ConfigMaps and Secrets with variables.
+    /// Translates an `envFrom` list, which names the ConfigMaps and Secrets that supply variables.
     EnvironmentSources,
-    /// Stores the value under a ConfigMap key, and names the ConfigMap in a field.
+    /// Stores the value in a ConfigMap. The arguments are the key in that ConfigMap, and the field of the spec that is
+    /// set to refer to the ConfigMap.
     WebFile(&'static str, &'static str),
     Domain,
     Hosts,
     IngressTls,
     Jigasi,
     JwtSecret,
-    /// Applies the first action to true, and the second to false.
+    /// Applies the first action if the value is true, and the second if it is false.
     Switch(&'static Action, &'static Action),
     /// Applies the first action to a value that matches one of the patterns, and the second to any other.
     Matches(&'static str, &'static Action, &'static Action),
-    /// Applies the first action to a list of modules that the Prosody image contains, and the second to any other.
+    /// Applies the first action if the Prosody image contains every module that the value lists, and the second
+    /// otherwise.
     Modules(&'static Action, &'static Action),
     /// Applies an action to a value that names other objects, and reports that those were not read.
     Refer(&'static Action),
-    /// Applies an action, and also reports a decision.
+    /// Applies an action, and also reports the text as a decision for the operator.
     Advise(&'static Action, &'static str),
     Skip(&'static str),
     Decide(&'static str),
@@ -50,7 +53,7 @@ pub(crate) enum Action {
 }
 
 impl Action {
-    /// Returns whether some value leads to a decision that may restrict access.
+    /// Returns whether this action is `Block`, or selects `Block` for some values of the setting.
     pub(crate) fn can_block(self) -> bool {
         match self {
             Block(_) => true,
@@ -64,11 +67,12 @@ pub(crate) type Rule = (&'static str, Action);
 
 pub(crate) const COMPONENTS: [&str; 6] = ["web", "prosody", "jicofo", "jvb", "jibri", "jigasi"];
 
-/// The suffixes of the objects with which old versions of jitsi-helm connect Prosody to the other components.
+/// Name suffixes of the ConfigMaps and Secrets that old versions of jitsi-helm create to connect Prosody to the other
+/// components.
 pub(crate) const CHART_OBJECTS: [&str; 6] = ["common", "jicofo", "jvb", "jibri", "jigasi", "transcriber"];
 pub(crate) const REGISTERED_USERS: &str =
     "registered users are not imported; list them in the Secret that 'accounts.secretName' names";
-/// The spellings of false in the images.
+/// The values that the Jitsi images treat as false, separated by spaces.
 const FALSE: &str = "0 f F false FALSE False";
 const OFFICIAL_IMAGES: &str =
     "jitsi jitsi/* ghcr.io/jitsi ghcr.io/jitsi/* docker.io/jitsi docker.io/jitsi/* *.docker.io/jitsi/*";
@@ -275,7 +279,8 @@ const DOCKER: &[Rule] = &[
     ("*", Environment),
 ];
 
-/// The variables that are not simply passed on. Here, `Environment` passes a variable on.
+/// Rules for the environment variables that need more than being copied to the Jitsi. In this table, the action
+/// `Environment` copies the variable unchanged.
 pub(crate) const VARIABLES: &[Rule] = &[
     ("PUBLIC_URL", Domain),
     ("TZ", Text("timezone")),

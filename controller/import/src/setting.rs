@@ -9,14 +9,16 @@ use crate::report::{EMPTY, OVERRIDDEN, Origin, Report};
 /// Maximum size of a file, and of its contents after aliases or variables have been expanded.
 pub(crate) const MAX_BYTES: usize = 1 << 20;
 
-/// A scalar, a list or an empty map. Helm merges maps, but replaces a list as a whole.
+/// One value from the input: a scalar, a list or an empty map. Other maps are split into one setting for each entry,
+/// because Helm merges maps but replaces a list as a whole.
 #[derive(Clone, Debug)]
 pub(crate) struct Setting {
     pub(crate) origin: Origin,
     pub(crate) value: Value,
-    /// The value includes that of a confidential variable.
+    /// Whether a confidential variable was expanded into the value.
     pub(crate) has_secret: bool,
-    /// The reason why the value is not the one that the old installation uses, if the parser found one.
+    /// The reason why `value` cannot be imported, if the parser found that the old installation uses a different value.
+    /// For example, `value` may be a placeholder.
     pub(crate) defect: Option<&'static str>,
 }
 
@@ -68,7 +70,7 @@ pub(crate) fn path(dotted: &str) -> Path {
 pub(crate) struct Settings(pub(crate) BTreeMap<Path, Setting>);
 
 impl Settings {
-    /// Adds a setting, and reports those that it replaces.
+    /// Adds a setting, and reports the earlier settings that it replaces. An empty map is only reported, not added.
     pub(crate) fn insert(&mut self, path: Path, setting: Setting, report: &mut Report) {
         if setting.value.is_object() {
             report.push((setting.origin, EMPTY));
@@ -88,7 +90,7 @@ impl Settings {
         above.chain(below.cloned()).collect()
     }
 
-    /// Returns whether a Helm template treats a setting as true, unless the setting is missing or empty.
+    /// Returns whether a Helm template treats the setting at `dotted` as true, or `None` if it is missing or empty.
     pub(crate) fn is_on(&self, dotted: &str) -> Option<bool> {
         let setting = self.0.get(&path(dotted)).filter(|setting| !setting.is_empty())?;
         Some(setting.value != false && setting.value != 0)

@@ -1,4 +1,5 @@
-//! Determines the settings that take effect in each source: the merged files and the source's defaults.
+//! Determines the settings in effect in the old installation: the merged files, plus the defaults of its source (a Helm
+//! chart or docker-jitsi-meet).
 
 use std::fmt;
 
@@ -37,19 +38,19 @@ impl fmt::Display for Source {
     }
 }
 
-/// The settings that take effect in a source.
+/// The settings in effect in the old installation, including the defaults of its source.
 pub(crate) struct Input {
     pub(crate) source: Source,
     pub(crate) settings: Settings,
-    /// The verdicts on everything else in the files.
+    /// The verdicts on the parts of the files that are not in `settings`.
     pub(crate) report: Report,
 }
 
-/// The paths that only one chart has, besides its top-level keys.
+/// Nested paths that identify jitsi-helm, in addition to the top-level keys in `parent::HELM_KEYS`.
 const HELM_PATHS: &[&str] = &["web.ingress", "jvb.publicIPs", "jvb.publicIP", "jvb.useNodeIP", "jvb.UDPPort"];
 const ELEMENT_PATHS: &[&str] = &["jvb.nodeportPrefix", "prosody.globalModules", "prosody.globalConfig"];
 
-// These are the defaults that differ from the controller's.
+// The defaults of each source, as YAML. Only those that differ from the controller's defaults are listed.
 const HELM_DEFAULTS: &str = "
 enableAuth: false
 enableGuests: true
@@ -83,7 +84,7 @@ const SWITCHES: &str = "coturn.enabled etherpad.enabled excalidraw.enabled jibri
     global.releaseSecretsOverride.enabled prosody.persistence.enabled prosody.metrics.enabled \
     jicofo.metrics.enabled jvb.metrics.enabled";
 
-/// Parses the files, given as name and text. Without `source`, the files must show which it is.
+/// Parses the files, each given as its name and text. If `source` is `None`, it is detected from the files.
 pub(crate) fn load(source: Option<Source>, files: &[(String, String)]) -> Result<Input, String> {
     let normalise = |text: &str| text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
     let files: Vec<_> = files.iter().map(|(file, text)| (file.clone(), normalise(text))).collect();
@@ -134,7 +135,8 @@ fn is_jitsi_variable(name: &str) -> bool {
     name != "TZ" && !readers(name).is_empty() || mentions(name, &["jitsi", "jvb", "jicofo"])
 }
 
-/// Returns the chart to which the values belong, if they show it or `given` names it.
+/// Returns the chart that the values configure: `given`, or else the chart that their keys identify. Fails if the keys
+/// contradict `given`, or if `given` is `None` and the keys do not identify exactly one chart.
 fn chart(given: Option<Source>, settings: &Settings) -> Result<Source, String> {
     let charts = [
         (Source::JitsiHelm, [parent::HELM_KEYS, HELM_PATHS].concat()),
@@ -182,7 +184,7 @@ fn effective(source: Source, mut settings: Settings, report: &mut Report) -> Res
     for switch in SWITCHES.split(' ') {
         if let (Some((section, _)), None | Some(false)) = (switch.rsplit_once('.'), settings.is_on(switch)) {
             let section = path(section);
-            // Element's chart derives its URL from the hosts even without an Ingress.
+            // `ingress.hosts` is kept, because Element's chart derives its URL from it even if the Ingress is disabled.
             let ignored =
                 settings.0.extract_if(.., |path, _| path.starts_with(&section) && *path != ["ingress", "hosts"]);
             report.extend(ignored.map(|(_, setting)| (setting.origin, Verdict::Unneeded("its section is disabled"))));

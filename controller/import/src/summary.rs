@@ -64,14 +64,14 @@ fn decisions(report: &Report) -> Vec<(&Verdict, Vec<&Origin>)> {
 
     let mut groups: Vec<_> = groups.into_iter().collect();
     for (_, origins) in &mut groups {
-        // Defaults come last.
+        // Settings from the files come before the source's defaults, which have line 0.
         origins.sort_by_key(|origin| origin.line == 0);
     }
     groups.sort_by_key(|(verdict, origins)| (verdict.withholds_shards(), origins.first().copied()));
     groups
 }
 
-/// Names the source, and describes the differences that belong to no setting.
+/// Returns a note that names the source, and lists the changes from the old installation that no single setting causes.
 fn general_note(converted: &Converted) -> String {
     let is_kept = |variable: &str| !converted.imported.sets_other_than_true(variable);
     let features: Vec<_> = FEATURES.iter().filter(|(_, variable)| is_kept(variable)).map(|(name, _)| *name).collect();

@@ -12,7 +12,8 @@ const DELIMITERS: [(&str, &str); 5] = [("__", "__"), ("%", "%"), ("@", "@"), ("$
 /// The openings of statements and expressions in Go, Jinja and Terraform templates.
 const DIRECTIVES: [&str; 5] = ["{{", "{%", "{#", "%{", "${"];
 
-/// The verdict on a line that a template engine replaces with other lines, or uses to select them.
+/// Returns the verdict on a template directive: a line that a template engine expands, or that controls which other
+/// lines it outputs.
 pub(crate) fn directive_verdict() -> Verdict {
     Verdict::blocking("this line of a template was not evaluated; import the rendered file instead")
 }
@@ -23,11 +24,11 @@ pub(crate) fn is_directive(line: &str) -> bool {
 
 /// Returns whether a text contains a placeholder, other than a shell variable.
 pub(crate) fn has_placeholder(text: &str) -> bool {
-    // A Lua table of tables also starts with two braces.
+    // A nested Lua table such as `{{a = 1}}` also has double braces. Its `=` distinguishes it from a template.
     let is_expression = |inner: &str| inner.contains(":=") || !inner.contains('=');
     let has_expression = text.starts_with("{{") || between(text, "{{", "}}").any(is_expression);
 
-    // Longer texts may be HTML.
+    // `<name>` counts as a placeholder only in a single line without a closing tag, because other text may be HTML.
     let is_name =
         |inner: &str| !inner.is_empty() && inner.chars().all(|c| c.is_alphanumeric() || "_-.:/# ".contains(c));
     let has_name = !text.contains('\n') && !text.contains("</") && between(text, "<", ">").any(is_name);
@@ -46,7 +47,8 @@ pub(crate) fn has_placeholder(text: &str) -> bool {
 pub(crate) fn has_shell_variable(text: &str) -> bool {
     let starts_with_capitals = |name: &str| name.chars().take(2).filter(char::is_ascii_uppercase).count() == 2;
 
-    // Longer texts may be JavaScript or nginx configuration, whose own variables are in lower case.
+    // Multi-line text may be JavaScript or nginx configuration, which have lower-case `${name}` variables of their own.
+    // In such text, only names that start with capitals count.
     let is_short = !text.contains('\n');
     let has_braces = between(text, "${", "}").any(|name| is_short || starts_with_capitals(name));
 
@@ -69,7 +71,8 @@ fn between<'a>(text: &'a str, opening: &'a str, closing: &'a str) -> impl Iterat
     })
 }
 
-/// Makes a template valid YAML with the same line numbers. Returns the text, and the lines that were removed.
+/// Turns a template into valid YAML with the same line numbers, by blanking its directives and quoting its expressions.
+/// Returns the YAML and the numbers of the blanked lines.
 pub(crate) fn mask(text: &str) -> (String, Vec<u64>) {
     let mut masked = String::new();
     let mut directives = Vec::new();
@@ -85,12 +88,14 @@ pub(crate) fn mask(text: &str) -> (String, Vec<u64>) {
     (masked, directives)
 }
 
-/// Replaces the value of a line if it has an expression, which need not be a valid scalar.
+/// If the value in a YAML line contains a template expression, returns the line with a quoted placeholder as its value.
+/// The expression itself may not be valid YAML.
 fn quote_expression(line: &str) -> Option<String> {
     let expression = DIRECTIVES.iter().filter_map(|opening| line.find(opening)).min()?;
     let before = &line[..expression];
 
-    // A flow collection cannot be shortened, and a comment need not be.
+    // Leave the line unchanged if the expression may be in a flow collection, which would lose its closing bracket, or
+    // in a comment, which is valid anyway.
     if before.contains(['[', '{', '#']) {
         return None;
     }
@@ -99,8 +104,9 @@ fn quote_expression(line: &str) -> Option<String> {
     Some(format!("{} '{{{{ }}}}'", &line[..=separator]))
 }
 
-/// Returns the here-documents of the Helm releases for Jitsi in a Terraform file as YAML with the same line numbers,
-/// and the lines that set other values. Returns `None` for another file.
+/// Extracts Helm values from the `helm_release` resources for Jitsi in a Terraform file. Returns their here-documents
+/// as YAML with the same line numbers, and the numbers of the lines that set values in another way. Returns `None` if
+/// the text has no `helm_release` resource.
 pub(crate) fn terraform(text: &str) -> Option<(String, Vec<u64>)> {
     const OTHER_VALUES: [&str; 5] = ["set", "dynamic", "postrender", "file(", "yamlencode("];
 

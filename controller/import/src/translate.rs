@@ -20,7 +20,8 @@ const UNKNOWN_VARIABLE: &str = "the current images do not use it; if your own fi
 /// The settings that the controller does not accept, each with the reason.
 pub(crate) type Rejected = BTreeMap<Origin, String>;
 
-/// Converts the input into a Jitsi called `name`. A setting that cannot be converted becomes a decision.
+/// Converts the input into a Jitsi called `name`. If a setting cannot be converted, the report asks the operator to
+/// decide about it.
 pub(crate) fn translate(input: &Input, name: &str, rejected: &Rejected) -> Imported {
     let mut draft = Draft::new(name, input.report.clone());
     let source = input.source;
@@ -35,7 +36,8 @@ pub(crate) fn translate(input: &Input, name: &str, rejected: &Rejected) -> Impor
         let scope = rules::component(path);
         let (action, length) = found.map_or_else(|| unknown(path), |(row, length)| (rules[row].1, length));
 
-        // An empty string overrides another value of a variable, and turns STUN off.
+        // Empty settings are skipped, except where an empty string has an effect: it overrides another value of a
+        // variable, and as a list of STUN servers it turns STUN off.
         let is_significant = setting.value == "" && matches!(action, Action::Environment | Action::List(_));
         if setting.is_empty() && !is_significant {
             draft.note(&setting.origin, EMPTY);
@@ -48,12 +50,14 @@ pub(crate) fn translate(input: &Input, name: &str, rejected: &Rejected) -> Impor
     draft.finish()
 }
 
-/// Returns the action for a value that no rule matches, and the number of keys of its section.
+/// Returns the action for a setting that no rule matches, and the number of leading keys of `path` that name the
+/// setting's section in the report.
 fn unknown(path: &[String]) -> (Action, usize) {
     let name = path.join(".");
     let length = if rules::component(path).is_some() { path.len().min(3) } else { 1 };
 
-    // A fork of the chart may configure these two components in any way.
+    // Any unknown setting of Prosody or Jicofo may restrict access, because a fork of the chart can configure them in
+    // any way.
     let is_signalling = name.starts_with("prosody.") || name.starts_with("jicofo.");
     let may_block = is_signalling || may_restrict_access(&name);
 
@@ -69,7 +73,7 @@ struct Step<'a> {
     /// The path of the setting in its chart, or the name of its variable.
     name: &'a str,
     scope: Scope,
-    /// The keys below the pattern that matched.
+    /// The keys of the setting's path that follow the part which the rule's pattern matched.
     rest: &'a [String],
     /// The name of the variable, if the action comes from [`VARIABLES`].
     variable: Option<&'a str>,
@@ -174,7 +178,8 @@ impl Step<'_> {
         }
     }
 
-    /// Reports a verdict for the whole section that the pattern matched, so that a section takes one line.
+    /// Reports a verdict under the name of the section that the rule's pattern matched, instead of the setting's full
+    /// name. All settings of that section then share one line of the report.
     fn note(self, verdict: Verdict, draft: &mut Draft) {
         let mut origin = self.setting.origin.clone();
         origin.name.truncate(origin.name.len() - self.rest.iter().map(|key| key.len() + 1).sum::<usize>());
@@ -276,7 +281,9 @@ impl Step<'_> {
         }
     }
 
-    /// Makes a variable wait for its value, because leaving it out could weaken the login. Returns the advice.
+    /// Makes a variable whose value is unknown refer to a missing key of the Secret, so that no container that needs it
+    /// starts until the operator adds the key. Leaving the variable out could weaken the login. Returns the advice for
+    /// the report.
     fn demand(self, scope: Scope, name: &str, reason: &str, draft: &mut Draft) -> String {
         draft.set_variable(&self.setting.origin, scope, name, Content::Missing);
 
@@ -288,7 +295,8 @@ impl Step<'_> {
         )
     }
 
-    /// Translates a list of `EnvFromSource`s. Old charts list their own objects there, which the controller replaces.
+    /// Translates a list of `EnvFromSource`s. Entries that name the ConfigMaps and Secrets of an old chart itself are
+    /// dropped, because the controller creates its own.
     fn environment_sources(self, draft: &mut Draft) -> Result<(), String> {
         let is_own = |source: &Value| {
             let name = source["secretRef"]["name"].as_str().or(source["configMapRef"]["name"].as_str());
@@ -323,7 +331,8 @@ impl Step<'_> {
         self.set("domain", host.into(), draft)
     }
 
-    /// Translates a host, or a list of hosts or Ingress rules. Element's chart prefers the first host to its URL.
+    /// Translates a host, or a list of hosts or Ingress rules. For Element's chart the first host always becomes the
+    /// domain, because that chart prefers it to `PUBLIC_URL`.
     fn hosts(self, draft: &mut Draft) -> Result<(), String> {
         let value = &self.known()?.value;
         let rules = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);

@@ -13,7 +13,8 @@ static READERS: LazyLock<BTreeMap<&str, Vec<&str>>> = LazyLock::new(|| {
     readers
 });
 
-/// The variables that the programs read themselves, and that the images' templates and scripts do not mention.
+/// The variables that Jicofo and the bridge read directly. `variables.json` lacks them, because the images' templates
+/// and scripts do not mention them.
 const READ_DIRECTLY: [(&str, &str); 2] = [("jicofo", "TZ JICOFO_MAX_MEMORY"), ("jvb", "TZ VIDEOBRIDGE_MAX_MEMORY")];
 
 /// The Prosody modules that the image contains, and that deployments enable by name.
@@ -26,7 +27,7 @@ const ACCESS_WORDS: &str = "auth jwt ldap token oidc keycloak saml sso_ matrix_ 
 
 /// Returns whether a name suggests a setting that restricts access.
 pub(crate) fn may_restrict_access(name: &str) -> bool {
-    // These are the XMPP domains, whose names restrict nothing.
+    // Names such as `XMPP_AUTH_DOMAIN` contain one of the `ACCESS_WORDS`, but only set an XMPP domain.
     let name = name.to_ascii_lowercase();
     if name.starts_with("xmpp") && name.ends_with("domain") {
         return false;

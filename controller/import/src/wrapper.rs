@@ -18,17 +18,17 @@ use crate::{
 
 #[derive(Clone, Copy, PartialEq)]
 enum Role {
-    /// Values as a map or as text, or a list of those and of file names.
+    /// The key holds values, as a map or as YAML text. It can also hold a list of such values and of file names.
     Values,
     /// The names of files, ConfigMaps or Secrets with values.
     References,
     /// Single values, as with `helm --set`.
     Parameters,
-    /// Values from elsewhere in the document, or another way to merge them.
+    /// The key takes values from elsewhere in the document, or changes how values are merged. It is not evaluated.
     Unevaluated,
 }
 
-/// The keys of a release, from the lowest to the highest precedence.
+/// The keys with which deployment tools pass values to a release, from the lowest to the highest precedence.
 const RELEASE_KEYS: [(Role, &str); 6] = [
     (Role::References, "valuesFrom valueFiles valuesFile values_files"),
     (Role::Values, "values valuesContent valuesInline valuesObject release_values"),
@@ -42,9 +42,9 @@ const CHART_KEYS: [&str; 3] = ["chart", "chartRef", "chart_ref"];
 /// The keys with which a release or its document changes the chart's output.
 const PATCH_KEYS: &str = "postRenderers postRenderer post_renderer patches patchesStrategicMerge patchesJson6902 \
     strategicMergePatches jsonPatches replacements components";
-/// The kinds of objects that cannot affect who joins.
+/// The kinds of Kubernetes objects that cannot affect who can join a meeting. The report does not mention them.
 const HARMLESS_KINDS: [&str; 4] = ["Namespace", "HelmRepository", "OCIRepository", "GitRepository"];
-/// Words of which the values of a Jitsi, or the release around them, contain at least one.
+/// Words that suggest a Jitsi. A release or a stored set of values is read only if it mentions one of them.
 const JITSI_WORDS: &[&str] = &[
     "jitsi",
     "jvb",
@@ -57,14 +57,15 @@ const JITSI_WORDS: &[&str] = &[
     "extracommonenvs",
     "shard0",
 ];
-/// Each embedded document has its own limits, so their number must be limited too.
+/// Maximum number of YAML texts embedded in the strings of one file. The parser's size limits apply to each text
+/// separately, so their number must be limited too.
 const MAX_EMBEDDED_DOCUMENTS: usize = 32;
 /// Maximum number of keys in the name of a parameter.
 const MAX_PARAMETER_DEPTH: usize = 32;
 
 const UNEVALUATED: &str = "it can change the chart's values or objects, but is not evaluated; carry its effect over";
 
-/// Returns the releases in a file that may be a Jitsi. A file of plain values counts as one.
+/// Returns those releases in a file that may be a Jitsi. A file of plain Helm values counts as one release.
 pub(crate) fn releases(file: &str, text: &str, report: &mut Report) -> Result<Vec<Release>, String> {
     Reader { file, report, embedded_documents: 0 }.read_file(text)
 }
@@ -115,7 +116,8 @@ impl Reader<'_> {
             return Ok(releases);
         }
 
-        // A kustomization can patch a release that is in another file.
+        // A kustomization can patch a release that is in another file, so its patches are reported even though it
+        // contains no release.
         let lists_resources = document.get("resources").is_some_and(|list| matches!(list.content, Content::List(_)));
         let kind = kind.or(lists_resources.then_some("Kustomization").filter(|_| !holds_values(document)));
         if kind == Some("Kustomization") {
@@ -194,12 +196,14 @@ impl Reader<'_> {
         let fields: Vec<_> = keys.filter_map(|(role, key)| Some((role, key, node.get(key)?))).collect();
         let Some((_, first_key, first_field)) = fields.first() else { return Ok(None) };
 
-        // Other documents have keys such as `values` and `secrets` too.
+        // Documents that are not releases can also have keys such as `values` and `secrets`, so further evidence is
+        // required.
         let names_chart = CHART_KEYS.iter().any(|key| node.get(key).is_some());
         let has_specific_key = fields.iter().any(|(_, key, _)| *key != "values" && key.contains("alue"));
         let has_chart_values = node.get("values").is_some_and(holds_values);
 
-        // Argo CD and Flux name the chart beside the map. The neighbours in a list are other releases.
+        // Argo CD and Flux name the chart in the parent map, so that map is examined too. A parent that is a list is
+        // not, because its other items are other releases.
         let surroundings = ancestors.last().filter(|parent| matches!(parent.content, Content::Map(_))).unwrap_or(node);
         let is_helm_section = surroundings.get("helm").is_some_and(|helm| std::ptr::eq(helm, *node));
         let is_helm_object = surroundings.get("kind").and_then(Node::text).is_some_and(|kind| kind.starts_with("Helm"));
@@ -275,7 +279,7 @@ impl Reader<'_> {
             return None;
         }
 
-        // Flux names an object and its key.
+        // An entry of Flux's `valuesFrom` names a ConfigMap or Secret, and the key in it that holds the values.
         let object = item.get("name").and_then(Node::text).filter(|_| key == "valuesFrom");
         let object_key = item.get("valuesKey").and_then(Node::text).unwrap_or("values.yaml");
         let name = object.map(|object| format!("{object}/{object_key}")).or(item.text().map(str::to_owned));

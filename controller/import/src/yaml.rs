@@ -18,7 +18,8 @@ use crate::{
 
 const MAX_DEPTH: usize = 32;
 const MAX_NODES: usize = 50_000;
-/// Each setting stores its whole path, so long keys would multiply the memory use.
+/// Maximum length of a setting's dotted path. Each setting stores its whole path, so long keys would multiply the
+/// memory use.
 const MAX_PATH_BYTES: usize = 512;
 
 #[derive(Clone, Debug)]
@@ -44,7 +45,7 @@ pub(crate) enum Content {
 pub(crate) enum Position {
     /// The text begins after this many lines.
     After(u64),
-    /// The text is encoded in this line.
+    /// The whole text is stored in this one line of the file, for example as base64.
     Within(u64),
 }
 
@@ -57,7 +58,8 @@ impl Position {
     }
 }
 
-/// Returns the documents that are not empty. A template is read without its directives, which are reported.
+/// Parses `text` and returns its non-empty documents. If it is not valid YAML, it is parsed again as a template: the
+/// directives are removed and added to `report`.
 pub(crate) fn parse(file: &str, text: &str, position: Position, report: &mut Report) -> Result<Vec<Node>, String> {
     let invalid = |line, reason: &str| format!("{file}:{}: {reason}", position.line(line));
 
@@ -76,7 +78,7 @@ pub(crate) fn parse(file: &str, text: &str, position: Position, report: &mut Rep
         }
     };
 
-    // YAML takes a no-break space for a part of the key, which would silently change the structure.
+    // YAML treats a no-break space in the indentation as part of the key, which would silently change the structure.
     if documents.iter().any(Node::has_indented_key) {
         let (line, reason) = bad_indentation(text, u64::MAX).unwrap_or((1, UNUSUAL_SPACE));
         return Err(invalid(line, reason));
@@ -98,7 +100,7 @@ fn documents(text: &str) -> Result<Vec<Node>, serde_saphyr::Error> {
     serde_saphyr::from_str_multiple_with_options(text, options)
 }
 
-/// Replaces the parser's message, which can quote a password.
+/// Returns a fixed message for a parse error. The parser's own message is not used, because it can quote a password.
 fn describe(error: &serde_saphyr::Error) -> &'static str {
     match error {
         serde_saphyr::Error::AliasError { error, .. } => describe(error),
@@ -145,7 +147,7 @@ impl Node {
         entries.into_iter().flatten().map(|(key, node)| (key.as_str(), node))
     }
 
-    /// Returns the items of a list. Any other node counts as its own only item.
+    /// Returns the items of a list. For any other node, returns a slice that contains just that node.
     pub(crate) fn items(&self) -> &[Self] {
         match &self.content {
             Content::List(items) => items,
@@ -284,7 +286,7 @@ impl<'de> Visitor<'de> for ContentVisitor {
                 continue;
             }
 
-            // In Helm, unlike in the YAML specification, a merge overrides the keys that precede it.
+            // In Helm, unlike in the YAML specification, the entries merged with `<<` override the keys before it.
             for merged in node.items().iter().rev() {
                 let Content::Map(merged) = &merged.content else {
                     return Err(A::Error::custom("only maps can be merged"));
