@@ -7,12 +7,13 @@
 //! Invariants, checked by `simulation`:
 //! 1. A bridge that has or may have participants is deleted only after it was given [`Rules::drain_deadline`] to drain
 //!    and [`Rules::stop_deadline`] to shut down. An unresponsive bridge is not considered empty.
-//! 2. At most [`Rules::max`] pods are not terminated. Pod ordinals stay below `max`, so even two controllers with stale
-//!    views cannot exceed the limit: one of them finds the name in use.
+//! 2. At most [`Rules::max`] pods exist, not counting terminated ones. Pod ordinals stay below `max`, so even two
+//!    controllers with stale views cannot exceed the limit: one of them finds the name in use.
 //! 3. The last active bridge is not drained for a scale-down, a template change or a cordon while it may have
 //!    participants. Its replacement starts first.
 //! 4. A drain is cancelled in preference to creating a bridge, unless shutdown has already been requested.
-//! 5. A bridge that drains without a recorded reason is undrained, so no bridge is left draining.
+//! 5. If a bridge reports drain mode but its pod records no drain, drain mode is disabled, so that no bridge is left
+//!    draining by accident.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -96,7 +97,7 @@ pub fn plan(rules: &Rules, bridges: &[Bridge], now: Timestamp) -> Plan {
     }
 }
 
-// Names from earlier releases.
+// Aliases that keep the names from earlier releases available.
 #[doc(hidden)]
 pub use self::{
     BridgeDrainState as Memory, BridgeStatus as Stand, MAX_REPORT_AGE as FRESH, PodPhase as Pod, STUCK_TIMEOUT as STUCK,

@@ -1,7 +1,7 @@
 //! Eviction rules for a shard on a node that is being drained.
 //!
-//! A web pod is stateless: another one starts first, and then the old one may be evicted. Prosody and Jicofo hold the
-//! conferences, so their disruption budgets refuse evictions while the Jitsi replaces the whole shard.
+//! A web pod is stateless, so it may be evicted once a replacement pod has started. Prosody and Jicofo hold the
+//! conferences, so their disruption budgets refuse evictions while the controller replaces the whole shard.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -13,8 +13,8 @@ use crate::elapsed;
 /// because the cluster may have capacity for those pods but not for a whole new shard.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Time for which a shard or bridge drains if its machine is about to end. The proxies and Jicofo need it to stop
-/// selecting them.
+/// Drain time for a shard or bridge whose node is interrupted, that is, whose machine is about to be terminated. The
+/// proxies and Jicofo need this long to stop selecting the shard or bridge.
 const INTERRUPTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the time for which a shard or bridge on a cordoned node may drain, if the node limits that time.
@@ -22,7 +22,8 @@ pub fn node_deadline(interrupted: bool, configured: Option<Duration>) -> Option<
     if interrupted { Some(INTERRUPTION_TIMEOUT) } else { configured }
 }
 
-/// Converts a node's `deadline`, which counts from the announcement of its removal, to the time that a drain may take.
+/// Returns how long a drain that began at `drain_started` may take, if it must end `deadline` after the node's removal
+/// was `announced`. A drain that starts late still gets `INTERRUPTION_TIMEOUT`, or `deadline` if that is shorter.
 pub fn time_to_drain(deadline: Duration, announced: Timestamp, drain_started: Timestamp) -> Duration {
     let remaining =
         deadline.saturating_add(elapsed(drain_started, announced)).saturating_sub(elapsed(announced, drain_started));
@@ -36,7 +37,7 @@ pub struct Cordoned {
     pub signalling_nodes: BTreeSet<String>,
     /// Number of web pods on cordoned nodes.
     pub web_pods: i32,
-    /// Whether the machine of one of the signalling nodes is about to end.
+    /// Whether the machine of one of the `signalling_nodes` is about to be terminated.
     pub interrupted: bool,
 }
 

@@ -61,8 +61,8 @@ impl Autoscaling {
             i32::try_from(shards.iter().filter(|shard| pick(shard)).count()).unwrap_or(i32::MAX)
         };
         let count = before.map_or_else(|| number(Shard::active), |(desired, _)| desired);
-        // Shards that are still starting are counted too. Otherwise, another shard would be added after each grace
-        // period for as long as no node has capacity.
+        // Shards that are still starting count as serving. Otherwise the stress would stay high while no node has
+        // capacity for them, and another shard would be added after each grace period.
         let serving_shards = (count - number(|shard| shard.active() && shard.announced && !reports_load(shard))).max(1);
 
         let demand = self.demand(shards);

@@ -7,8 +7,8 @@
 //! shard is then deleted regardless, and an event reports what was interrupted.
 //!
 //! Pins outlive their conferences by minutes, and a pinned room could still start on the shard. So if pins remain, the
-//! shard must be quiet for longer and is then marked `down`, which makes the proxies place those rooms again. It is
-//! drained when every proxy has confirmed that and it is still quiet.
+//! shard must be quiet for longer and is then marked `down`, which makes the proxies pin those rooms to other shards.
+//! The shard is drained when every proxy reports it as down and it is still quiet.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{Note, count, elapsed, format_duration};
 
-/// Minimum time between the first and the last observation of a quiet shard.
+/// Time for which a shard must be observed quiet, with no conference and no tunnel, before it counts as drained.
 pub const QUIET_PERIOD: Duration = Duration::from_secs(15);
 /// Time for which a shard with idle pins must be quiet before it is marked `down`. If a participant's request has just
 /// pinned a room, a tunnel or a conference appears within this time.
@@ -31,7 +31,7 @@ pub const STABILITY_PERIOD: Duration = Duration::from_secs(45);
 
 /// Time after the deadline that the proxies have to move the remaining rooms.
 const EVACUATION_TIMEOUT: Duration = Duration::from_secs(180);
-/// Minimum number of participants that are moved per second.
+/// Minimum number of participants that are moved to other shards per second after the drain deadline.
 const MIN_EVACUATION_RATE: u64 = 20;
 
 /// Validates Jicofo's conference count. Zero is accepted only if `stable` is true: see [`STABILITY_PERIOD`].
@@ -139,13 +139,13 @@ pub struct Outcome {
     pub deadline_at: Option<Timestamp>,
     /// Events to publish.
     pub notes: Vec<Note>,
-    /// Whether the proxies must stop routing pinned rooms to the shard, which is empty.
+    /// Whether the shard is empty and must be marked `down`, so that the proxies stop routing pinned rooms to it.
     pub closed: bool,
 }
 
 impl Outcome {
-    /// Returns the value for the shard's state label, if the drain overrides the state that would otherwise be
-    /// published.
+    /// Returns `Down` if the drain requires that value in the shard's state label, or `None` if the drain does not
+    /// override the label.
     pub fn state(&self) -> Option<ShardState> {
         self.closed.then_some(ShardState::Down)
     }
@@ -227,8 +227,8 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
             _ => Note::normal("Drained", "The shard has no participants left."),
         });
     }
-    // A drained shard can get participants again, for example through an operator's pin. Reset the flag so that the
-    // event is published again.
+    // A drained shard can get participants again, for example through an operator's pin. `over` is then reset, so that
+    // the event for the end of the drain is published again.
     over &= progress.is_over();
 
     Outcome {
@@ -240,8 +240,9 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
     }
 }
 
-/// If the rooms of an overdue shard can still be moved, returns the number of participants to move per second, and the
-/// outcome that replaces `overdue` meanwhile.
+/// Plans the move of the remaining rooms to other shards after the drain deadline. Returns the number of participants
+/// to move per second, and the outcome to use instead of `overdue` during the move. Returns `None` if the drain is not
+/// overdue, no tunnel is left, or `EVACUATION_TIMEOUT` has passed since the deadline.
 #[must_use]
 pub fn evacuation(overdue: &Outcome, input: &DrainInput<'_>) -> Option<(u64, Outcome)> {
     let tunnels = proxy_views(input).map(|shard| shard.tunnels).max().filter(|tunnels| *tunnels > 0)?;
@@ -340,7 +341,8 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
             waiting.push(format!("{} to end", count(*number, "conference")));
             interrupted.push(count(*number, "conference"));
         }
-        // No proxy routes to the shard. The check below also requires that its tunnels have closed.
+        // Jicofo need not respond if every proxy treats the shard as down, because none of them routes to it. The check
+        // below still requires that the shard's tunnels have closed.
         Err(_) if reports.proxies_expected && is_down_everywhere(input) => {}
         Err(why) => {
             waiting.push(format!("jicofo to respond ({why})"));

@@ -11,8 +11,9 @@
 //! - [`machines`]: which virtual machines to launch, shut down and delete.
 //! - [`report`]: the status that an instance reports.
 //!
-//! This crate keeps no state between reconciles. Persistent state, such as the time a drain started or a shard became
-//! empty, is stored in the resource's status, so that another replica can resume where this one stopped.
+//! Persistent state, such as the time a drain started or a shard became empty, is not kept in this crate. The caller
+//! stores it, in a resource's status, in pod annotations or on disk, so that another process can resume where this one
+//! stopped.
 //!
 //! This crate is internal. Other programs use its stable items through `controller::plan`.
 

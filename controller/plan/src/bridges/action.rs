@@ -18,7 +18,7 @@ pub enum Action {
         name: String,
         /// Media port, if the controller allocates ports.
         port: Option<Port>,
-        /// Value to record on the pod for [`super::Bridge::attempt`].
+        /// Number of preceding failed starts, to be recorded on the pod and read back as [`super::Bridge::attempt`].
         attempt: u32,
         /// End of the pod's scale-down protection.
         protected_until: Option<Timestamp>,
@@ -58,8 +58,8 @@ pub enum Action {
         name: String,
         /// UID of the pod.
         uid: String,
-        /// Value of `gracePeriodSeconds`; 0 if there is no process to wait for, as on a lost node. Always set, because
-        /// the pod's own grace period is hours long.
+        /// Value of `gracePeriodSeconds`; 0 if there is no process to wait for, as on a lost node. Every deletion sets
+        /// it, because the grace period in the pod's spec is hours long.
         grace: u32,
     },
     /// Publish an event about something that happened in this reconcile. The next reconcile does not repeat the event.

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{Note, elapsed, format_duration};
 
-/// Reason of the event for bridges on a cordoned node that cannot be replaced.
+/// Reason of the event that is published when bridges on a cordoned node cannot be replaced.
 pub const NODE_DRAIN_BLOCKED: &str = "NodeDrainBlocked";
 
 /// The decision for one bridge.
@@ -39,7 +39,7 @@ pub(super) struct GroupDecision {
     pub(super) wait: bool,
     /// Number of active bridges after the chosen removals. Bridges whose drain is being cancelled do not count yet.
     pub(super) ready: i32,
-    /// Whether no bridge is active but one is starting. An empty draining bridge is kept until the new one is ready.
+    /// Whether no bridge is active but one is about to be. Draining bridges are then not shut down yet.
     pub(super) hold: bool,
     /// Status messages that describe what the group is waiting for.
     pub(super) waiting: Vec<String>,
@@ -122,8 +122,8 @@ impl<'a> Chooser<'a> {
         self.choice.decisions[index] = decision;
     }
 
-    /// Removes the bridges for which an operator requested a drain, regardless of the desired count. A draining bridge
-    /// still gets conferences while no other bridge is available.
+    /// Removes the bridges for which an operator requested a drain, regardless of the desired count. This is safe even
+    /// for the last bridge, because a draining bridge still gets conferences while no other bridge is available.
     fn remove_requested(&mut self) {
         for (index, status) in self.undecided().collect::<Vec<_>>() {
             if status.bridge.asked && matches!(status.state, State::Starting | State::Active | State::Stuck) {
@@ -151,8 +151,8 @@ impl<'a> Chooser<'a> {
     }
 
     /// Returns the number of bridges allowed above the desired count, so that replacements can start before the old
-    /// bridges drain. One extra bridge is allowed for each bridge on a cordoned node, because it delays the node's
-    /// drain, and one for all outdated bridges together.
+    /// bridges drain. Each bridge on a cordoned node allows one extra bridge, because the node's drain waits for it.
+    /// All outdated bridges together allow only one.
     fn surge(&self) -> i32 {
         let (cordoned, outdated): (Vec<_>, Vec<_>) = self
             .undecided()
@@ -179,8 +179,9 @@ impl<'a> Chooser<'a> {
             }
         }
 
-        // The number of missing bridges, not counting the extra ones allowed for replacements. If no pod can be
-        // created, an outdated bridge is better than none.
+        // `shortfall` is the number of bridges missing from the desired count, without the extra ones allowed for
+        // replacements. If no pod can be created to cover it, drains of outdated bridges are cancelled too, because an
+        // outdated bridge is better than none.
         let mut shortfall = need - (target - self.desired);
         for (index, status) in draining.iter().filter(|(_, status)| !status.fits() && !status.bridge.cordoned) {
             let needs_outdated = shortfall > 0 && self.free_slots == 0;
@@ -283,8 +284,8 @@ impl<'a> Chooser<'a> {
             )
         });
 
-        // An empty bridge can free its resources immediately. For a bridge with participants, wait until the scheduling
-        // timeout in case a node is added for its replacement.
+        // If no replacement can start, an empty bridge is removed immediately to free its resources (`full`). A bridge
+        // with participants waits for the scheduling timeout (`blocked`), in case a node is added for its replacement.
         let full = self.blocked(Duration::ZERO);
         let blocked = self.blocked(SCHEDULING_TIMEOUT);
         let frees_capacity =
@@ -331,11 +332,11 @@ impl<'a> Chooser<'a> {
     }
 
     /// Handles a group without an active bridge by cancelling the drain of a bridge that has participants. If a
-    /// bridge's participant count is unknown, its drain is cancelled only when no other bridge is starting. Other
-    /// draining bridges are kept until the starting one is ready.
+    /// bridge's participant count is unknown, its drain is cancelled only when no other bridge is starting. If no drain
+    /// is cancelled here and another bridge is about to become active, the draining bridges are kept until then.
     fn keep_one_active(&mut self) {
-        // Do not keep a draining bridge until its replacement is ready if the replacement needs that bridge's
-        // resources.
+        // During an in-place replacement, an unschedulable pod does not count as about to become ready. It needs the
+        // resources of the draining bridge, so keeping that bridge would block it.
         let timeout = if self.in_place() { Duration::ZERO } else { SCHEDULING_TIMEOUT };
         let expected_ready = self.undrained > 0 || self.expected_ready(timeout) > 0 || self.choice.create > 0;
         let in_use = self
@@ -352,7 +353,8 @@ impl<'a> Chooser<'a> {
         }
     }
 
-    /// Reports the bridges that cannot be replaced. `frees_capacity` is true if removing one lets another start.
+    /// Adds warnings about the `outdated` and `cordoned` bridges that cannot be replaced. `frees_capacity` is true if
+    /// removing an old bridge would let a new one start.
     fn report_blocked(&mut self, outdated: i32, cordoned: i32, frees_capacity: bool) {
         let cause = if self.unschedulable_bridges().next().is_some() {
             "no node fits".to_owned()
@@ -421,8 +423,8 @@ impl<'a> Chooser<'a> {
             self.statuses.iter().filter(|other| other.living()).partition(is_unscheduled);
         let placed: Vec<i32> = placed.into_iter().filter_map(|other| Some(other.bridge.port?.number)).collect();
 
-        // Only the pod with the highest port tries further ports. If all pods did so, they would keep conflicting with
-        // each other.
+        // Among the unscheduled pods, only the one with the highest port tries further ports. If all of them did so,
+        // they would keep conflicting with each other.
         let ahead = waiting.into_iter().filter_map(|other| Some((other.bridge.port?, &other.bridge.name)));
         let first = ahead.max_by_key(|(port, name)| (!port.shared, port.number, Reverse(*name)));
         let leads = first.is_some_and(|(_, name)| *name == status.bridge.name);
@@ -430,7 +432,7 @@ impl<'a> Chooser<'a> {
     }
 
     /// Returns whether new bridges are unable to start, because the group has its maximum number of pods or because
-    /// pods have stayed unschedulable until the timeout.
+    /// pods have been unschedulable for at least `timeout`.
     fn blocked(&self, timeout: Duration) -> bool {
         let unschedulable = self.unschedulable_bridges().next().is_some();
         let failing = self.statuses.iter().any(|status| create::in_backoff(status, self.now));

@@ -12,7 +12,7 @@ const INITIAL_BACKOFF: Duration = Duration::from_secs(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(300);
 /// A pod older than this does not count as having failed at startup.
 const STARTUP_FAILURE_WINDOW: Duration = Duration::from_secs(600);
-/// Upper limit of the attempt counter.
+/// Upper limit of `Bridge::attempt`, the count of failed starts that determines the backoff.
 const MAX_ATTEMPTS: u32 = 16;
 
 /// Returns whether the bridge exited without a shutdown request or deletion.
@@ -41,7 +41,7 @@ pub(super) fn next_retry(statuses: &[BridgeStatus<'_>], now: Timestamp) -> Optio
 }
 
 /// Returns actions that create up to `count` pods, limited by the number of unused pod names. `deleted` holds the names
-/// of terminated pods that earlier actions delete.
+/// of terminated pods that earlier actions of this plan delete. Those names can be reused.
 pub(super) fn create_pods(
     rules: &Rules,
     statuses: &[BridgeStatus<'_>],

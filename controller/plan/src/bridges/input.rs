@@ -34,14 +34,15 @@ pub struct Bridge {
     pub uid: String,
     /// Creation time of the pod.
     pub created: Timestamp,
-    /// Number of preceding pods that failed right after starting, as given by [`super::Action::Create`]. 0 if not recorded.
+    /// Number of preceding pods that failed right after starting, as given by [`super::Action::Create`]. It is 0 if the
+    /// pod does not record it.
     pub attempt: u32,
     /// Phase of the pod.
     pub pod: PodPhase,
     /// Reason why no node fits the pod, if it is [`PodPhase::Unschedulable`].
     pub obstacle: Obstacle,
-    /// Start time of the current process (the container's `startedAt`). A restarted process has lost all earlier
-    /// commands.
+    /// Start time of the bridge's current process (the container's `startedAt`). A restarted process has forgotten the
+    /// drain and shutdown commands that were sent before this time.
     pub started: Option<Timestamp>,
     /// Whether the bridge was ever ready or sent a report, and so may have participants. True if the bridge is ready
     /// now, if its state label was ever set to `active`, or if its pod carries a report.
@@ -54,7 +55,7 @@ pub struct Bridge {
     pub node: Option<String>,
     /// Whether the node is cordoned. False if the node cannot be read.
     pub cordoned: bool,
-    /// Time for which the bridge may drain, if the removal of its node limits that time.
+    /// Maximum duration of the bridge's drain, if its node is being removed and sets such a limit.
     pub node_deadline: Option<Duration>,
     /// Time at which the node became unreachable. If the node is known to be deleted, this is the pod's creation time.
     pub lost: Option<Timestamp>,
@@ -94,7 +95,7 @@ pub enum Obstacle {
     /// Insufficient resources, or an unknown reason. The pod may fit once another pod is deleted.
     #[default]
     Room,
-    /// Like `Room`, but on some nodes the pod's host port is in use.
+    /// The pod's host port is in use on some nodes. As with `Room`, the pod may fit once another pod is deleted.
     Port,
     /// The nodes' labels or taints exclude the pod, so deleting other pods does not help.
     Nodes,
@@ -122,8 +123,8 @@ pub struct Rules {
     pub prefix: String,
     /// Desired number of bridges.
     pub desired: i32,
-    /// Maximum number of pods, including draining ones. For a `static` group, set it to `desired + 1` to leave capacity
-    /// for a replacement.
+    /// Maximum number of pods, including draining ones. For a group with the `static` strategy, set it to `desired + 1`
+    /// to leave capacity for a replacement.
     pub max: i32,
     /// Whether pods are created and removed to reach the desired count.
     pub launch: bool,

@@ -15,10 +15,11 @@ use super::{
 };
 use crate::{Note, count, elapsed, format_duration};
 
-/// Time for which a bridge must be empty before the next step, as shown by at least two reports. This is three times
-/// the interval at which a bridge reports its drain mode to Jicofo.
+/// Time for which a bridge must be empty, as shown by at least two reports, before it is shut down, and again before it
+/// is deleted. This is three times the interval at which a bridge reports its drain mode to Jicofo.
 pub(super) const QUIET_PERIOD: Duration = Duration::from_secs(15);
-/// Time after which Jicofo knows about a drain, and no longer moves participants back to the bridge.
+/// Time from the start of a drain until Jicofo is sure to know about it. Participants are moved only after this delay,
+/// because Jicofo could otherwise move them back to the same bridge.
 const DRAIN_PROPAGATION_DELAY: Duration = Duration::from_secs(10);
 /// Time after which a pod on a lost node is deleted. By then its participants have been moved or have left.
 pub(super) const LOST_NODE_TIMEOUT: Duration = Duration::from_secs(300);
@@ -129,9 +130,12 @@ impl Lifecycle<'_> {
         }
     }
 
-    /// Keeps a terminating bridge in drain mode while it has participants. Its preStop hook enables drain mode only
-    /// once, and a reconcile whose cache did not show the deletion yet may have disabled it again. The participants
-    /// move at the node's deadline, because a node autoscaler may delete the pod long before that.
+    /// Handles a bridge whose pod is being deleted, and keeps it in drain mode while it has participants. The pod's
+    /// preStop hook enables drain mode only once, and a reconcile whose cache did not show the deletion yet may have
+    /// disabled it again.
+    ///
+    /// The participants are moved when the node's deadline passes, not when the pod is deleted, because a node
+    /// autoscaler may delete the pod long before that deadline.
     fn terminating(&mut self) {
         let accepts_conferences = self.status.fresh.is_some_and(|report| report.drain == Some(false));
         if accepts_conferences && self.status.people().is_some_and(|participants| participants > 0) {
@@ -242,13 +246,14 @@ impl Lifecycle<'_> {
         self.is_replaced_in_place() || elapsed(quiet, at.min(self.now)) >= QUIET_PERIOD
     }
 
-    /// Returns whether the replacement is waiting for this bridge's resources. In that case the shard may have no other
-    /// bridge, so waiting for Jicofo to switch to another bridge would only lengthen the outage.
+    /// Returns whether this bridge's replacement is waiting for its resources. The quiet period is then skipped: the
+    /// shard may have no other bridge, so waiting for Jicofo to switch to one would only lengthen the outage.
     fn is_replaced_in_place(&self) -> bool {
         self.drain_state.reason.as_deref() == Some(reason::IN_PLACE)
     }
 
-    /// Returns whether the participants move at the deadline. They always do if their node is about to go away.
+    /// Returns whether participants are moved to other bridges at the drain deadline. If the removal of the node limits
+    /// the drain, they are moved even with the policy `Never`.
     fn moves_at_deadline(&self) -> bool {
         self.rules.move_endpoints != MoveEndpoints::Never || self.status.bridge.node_deadline.is_some()
     }
@@ -295,8 +300,9 @@ impl Lifecycle<'_> {
         let quiet = self.drain_state.quiet_since.filter(|quiet| *quiet >= stopped);
         let empty = quiet.is_some();
 
-        // The bridge is empty and accepts no participants. Its process exits within a minute, but with some images the
-        // container keeps running and may start a new bridge that is not draining.
+        // A bridge that stays empty after the shutdown request is deleted without waiting for it to exit. Its process
+        // exits within a minute, but with some images the container keeps running and may start a new bridge that is
+        // not draining.
         let last = fresh.filter(|report| reports_shutdown && report.endpoints == Some(0)).and_then(|report| report.at);
         // The bridge sets `shutting_down` itself when it is empty and accepts no participants.
         let confirmed = self.is_replaced_in_place() && fresh.is_some_and(|report| report.shutting_down == Some(true));

@@ -27,13 +27,13 @@ pub struct Ports {
 pub struct Port {
     /// Port number.
     pub number: i32,
-    /// Whether other bridges of the group used this port when it was chosen. If so, the port is free only on nodes that
-    /// run none of those bridges.
+    /// Whether other bridges of the group already used this port when it was chosen for this bridge. If so, the port is
+    /// free only on nodes that run none of those bridges.
     pub shared: bool,
 }
 
 impl Ports {
-    /// Returns the number of bridges on each port of the range that is in use.
+    /// Counts the bridges on each port, given one port for each bridge in `by`. Ports outside the range are ignored.
     fn used(self, by: &[i32]) -> BTreeMap<i32, usize> {
         let mut used = BTreeMap::new();
         for port in by.iter().filter(|port| (self.first..=self.last).contains(*port)) {
@@ -42,8 +42,8 @@ impl Ports {
         used
     }
 
-    /// Returns the port for an additional bridge: an unused port, or else the least used one, so that nodes fill
-    /// evenly.
+    /// Returns the port for a new bridge, given the ports of the group's other bridges. This is an unused port while
+    /// the group may use more ports, and otherwise the least used one, so that nodes fill evenly.
     pub(super) fn next(self, group: &[i32]) -> Port {
         let used = self.used(group);
         let new = (self.first..=self.last).find(|port| !used.contains_key(port)).filter(|_| used.len() < self.most);
@@ -56,8 +56,9 @@ impl Ports {
     /// Returns the port to try instead of `taken`, or `None` to wait for a node. `waited` is the time for which no node
     /// has had `taken` free.
     ///
-    /// `placed` holds the ports of the group's scheduled pods. `leads` is true for the one pod that searches for a free
-    /// port; the other unscheduled pods follow it.
+    /// `placed` holds the ports of the group's scheduled pods. `leads` is true for the one unscheduled pod that
+    /// searches for a free port. The others wait, and switch to the ports of the scheduled pods once the group uses its
+    /// maximum number of ports.
     pub(super) fn alternative(self, taken: Port, placed: &[i32], leads: bool, waited: Duration) -> Option<Port> {
         let used = self.used(placed);
         let is_used = |port: &i32| used.contains_key(port);
@@ -69,12 +70,13 @@ impl Ports {
             return None;
         }
         if taken.shared && !is_used(&taken.number) {
-            // The bridge of this group that used the port has been deleted, and the scheduler may not have retried this
-            // pod since then.
+            // The pod shared `taken` with a bridge of this group that has since been deleted. The port may be free now
+            // without the scheduler having retried the pod, so choose as for a new bridge instead of moving up.
             return Some(self.next(placed));
         }
 
-        // A lower port was in use when it was tried, but it may be free by now, so try it again after the timeout.
+        // The ports below `taken` were in use when they were tried, but may be free by now. If no higher port is left,
+        // try them again after `SCHEDULING_TIMEOUT`.
         let retry_lower =
             || (self.first..taken.number).find(|port| !is_used(port)).filter(|_| waited >= SCHEDULING_TIMEOUT);
         let number = (taken.number + 1..=self.last).find(|port| !is_used(port)).or_else(retry_lower)?;

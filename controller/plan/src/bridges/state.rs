@@ -11,7 +11,8 @@ use crate::{elapsed, report::Report};
 pub const MAX_REPORT_AGE: Duration = Duration::from_secs(90);
 /// Time after which a bridge that is not ready is replaced.
 pub const STUCK_TIMEOUT: Duration = Duration::from_secs(900);
-/// Time after its start at which a process that has never been ready or responsive is assumed to have no participants.
+/// A bridge that has been neither ready nor responsive for this long since it started is assumed to have no
+/// participants.
 const NEVER_READY_TIMEOUT: Duration = Duration::from_secs(120);
 /// Maximum plausible clock skew. A timestamp further in the future is treated as invalid.
 pub(super) const MAX_CLOCK_SKEW: Duration = Duration::from_secs(3600);
@@ -83,8 +84,8 @@ impl BridgeStatus<'_> {
     }
 
     /// Returns whether the bridge may have participants, because it was once ready or has sent a report. This includes
-    /// a bridge that was ready only briefly between two reconciles, in which case its Ready condition changed after the
-    /// process started.
+    /// a bridge that was ready only briefly between two reconciles. Such a bridge is recognised by a Ready condition
+    /// that last changed after the process started.
     #[must_use]
     pub fn served(&self) -> bool {
         let was_ready = match (self.bridge.pod, self.bridge.started) {
