@@ -2,17 +2,19 @@
 //!
 //! One call of [`plan`] has four steps:
 //!
-//! 1. `inventory` and `forget` update the records from the results of calls, the provider's list and the reports.
+//! 1. `inventory` and `forget` update the machines' records from the results of launch and delete calls, the cloud
+//!    provider's list of machines, and the sidecars' reports.
 //! 2. `scale` runs the scaling decision, and selects the surplus and the failed machines.
 //! 3. `remove` finds the machines that are unusable, and those whose shutdown is complete.
 //! 4. `launch` limits the number of new machines.
 //!
 //! The caller must store the changed [`GroupState`] before it executes the plan. `simulation` checks these invariants:
 //!
-//! 1. A launch never takes a group above its maximum. Stopped machines and launches with an unknown result count.
-//! 2. A machine that may have participants is not deleted before its deadline, nor without a report.
+//! 1. A launch never takes a group above its maximum. Stopped machines and launches with an unknown result count
+//!    towards that maximum.
+//! 2. A machine that may have participants is not deleted before its deadline, nor without the deletion being reported.
 //! 3. Only machines of this installation are deleted, and only while the provider's list is current.
-//! 4. Once the faults have ended, every machine has a record and no surplus machine remains.
+//! 4. Once the simulated faults have ended, every machine has a record and no surplus machine remains.
 //! 5. A scale-down leaves a working instance, and a group without one gets one as soon as its limits allow.
 
 mod forget;
@@ -52,11 +54,12 @@ use super::{
 pub struct Plan {
     /// Number of machines to launch. Record each with [`GroupState::begin_launch`].
     pub launch: usize,
-    /// Names of the pending launches to repeat with their tokens.
+    /// Names of the pending launches whose call must be repeated. Each call reuses the token of its launch, so that it
+    /// cannot create a second machine.
     pub repeat: Vec<String>,
     /// IDs of the machines to delete.
     pub delete: Vec<String>,
-    /// IDs of the machines among them that may still be in use.
+    /// The IDs in `delete` whose machines may still be in use.
     pub cut: Vec<String>,
     pub events: Vec<Event>,
     /// The change of the desired count, if any.
@@ -71,11 +74,11 @@ pub struct Summary {
     pub options: Option<Options>,
     /// Number of machines and launches that count towards the desired number.
     pub count: i32,
-    /// Whether the group still needs a new machine to work.
+    /// Whether fewer machines work than the group needs.
     pub is_short: bool,
     pub idle: i32,
     pub busy: i32,
-    /// Mean stress of the machines that stay.
+    /// Mean stress of the working machines that are not shutting down.
     pub stress: Option<f64>,
     /// Reason for the desired count.
     pub why: String,
@@ -85,15 +88,15 @@ pub struct Summary {
     pub outage: bool,
     /// IDs of the machines that should be gone, but that this process must not or cannot delete.
     pub undeletable: Vec<String>,
-    /// IDs of the machines among them that may be in use, but cannot receive the shutdown command.
+    /// The IDs in `undeletable` whose machines may be in use, but cannot receive the shutdown command.
     pub unreachable: Vec<String>,
-    /// IDs of the bridges that have long been missing from some of their shards.
+    /// IDs of the bridges that have not joined all of their shards for at least half of the silence timeout.
     pub not_joined: Vec<String>,
     /// IDs of the machines that may exist, although the provider's list does not show them.
     pub unlisted: Vec<String>,
     /// IDs under which sidecars have reported for some time, although the provider's list has no such machine.
     pub unmatched: Vec<String>,
-    /// IDs of the machines whose sidecars have long reported that the instance does not work.
+    /// IDs of the machines whose sidecars have reported for the whole silence timeout that the instance does not work.
     pub failed: Vec<String>,
     /// Whether the provider's list should be refreshed soon, because a change is expected.
     pub wants_list: bool,
@@ -106,8 +109,10 @@ impl Observed {
     }
 }
 
-/// Plans one step for a group. `state` should be a copy that replaces the original once it is stored. If storing fails,
-/// the plan must be discarded. The changes to `observed` are valid in either case.
+/// Plans one step for a group, and updates `state` and `observed`.
+///
+/// Pass a copy of the group's state, and replace the original only once the copy has been stored. If storing fails, the
+/// plan must be discarded. The changes to `observed` are valid in either case.
 pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) -> Plan {
     let paused = observed.detect_pause(input.timeouts, input.now);
     state.clamp_times(input.model.grace, input.now);
@@ -190,7 +195,7 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
         launch::expire_failed_starts(input, state);
     }
 
-    // After a dry run, the first real start must still keep the machines that it finds.
+    // `keep_existing` stays set during a dry run, so that the first real run still keeps the machines that it finds.
     state.keep_existing &= input.dry_run && state.scaling.heard == scaled.decision.memory.heard;
     state.scaling = scaled.decision.memory;
     state.outdated_max = scaled.outdated_max;
@@ -215,7 +220,8 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
         plan.events.push(Event::Retired { id, reason });
     }
 
-    // Launches take precedence, because participants may be waiting for them.
+    // Launches get the provider's rate limit before repeats and deletions, because participants may be waiting for the
+    // new machines.
     let mut requests = input.free_requests.saturating_sub(launch);
     plan.launch = launch;
     plan.repeat = repeat.into_iter().take(requests).collect();

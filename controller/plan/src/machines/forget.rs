@@ -11,13 +11,14 @@ use super::{
 };
 use crate::elapsed;
 
-/// Time for which a silent machine that no list shows is kept during an outage, or while deleting it fails. After that
-/// it is assumed to be gone, because otherwise a group whose only machine has failed would never recover.
+/// Time for which the record of a silent machine is kept if no list can show whether the machine exists, and either
+/// most sidecars are silent (an outage) or deleting the machine fails. After that the machine is assumed to be gone,
+/// because otherwise a group whose only machine has failed would never recover.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Maximum length of [`GroupState::recently_lost`].
 const MAX_RECENTLY_LOST: usize = 100;
 
-/// Removes the launches and records of machines that do not exist.
+/// Removes the records of machines that no longer exist, and the pending launches that have expired.
 pub(super) fn forget(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) -> Vec<Event> {
     let snapshot = Snapshot::new(state, observed, input.timeouts, input.now);
     let mut events: Vec<_> =
@@ -30,7 +31,8 @@ pub(super) fn forget(input: &Input<'_>, state: &mut GroupState, observed: &mut O
         let last_call = match observed.launches.get(name) {
             Some(Call::Running { .. }) => continue,
             Some(Call::Finished(_, at)) => observed.since.max(*at),
-            // The call of an earlier process, such as a script, may have continued after that process was killed.
+            // An earlier process made this call. A launch script, for example, may have kept running after that process
+            // was killed, so the timeout starts no earlier than this process did.
             None => launch.started.max(observed.since),
         };
         let expired = if input.provider.list {
@@ -59,8 +61,9 @@ pub(super) fn forget(input: &Input<'_>, state: &mut GroupState, observed: &mut O
 
     for (name, started) in expired_launches {
         state.launches.remove(&name);
-        // Without a list, the launch may have created a machine that never reported. A few failures must not block a
-        // group. Further ones count towards the maximum, so that a broken script cannot leak machines without end.
+        // Without a list, the launch may have created a machine that never reported. The first few such launches are
+        // forgotten, so that they do not block the group. Further ones are recorded as machines and count towards the
+        // maximum, so that a broken script cannot leak machines without end.
         if has_list {
             let is_empty = observed.list().is_some_and(|list| list.machines.is_empty());
             events.push(if is_empty { Event::Lost { id: name } } else { Event::LaunchExpired { name } });
@@ -92,10 +95,12 @@ fn removal(input: &Input<'_>, snapshot: &Snapshot<'_>, machine: &Machine<'_>) ->
             return None;
         }
 
-        // The list has been wrong about this machine, so it must first show that it finds others like it.
+        // If no list has ever shown this machine, its absence counts only once the list shows another machine that is
+        // at least as new. That proves that the list includes newly launched machines.
         let is_proof = |other: &Machine<'_>| other.listed.is_some() && other.record.created >= record.created;
         return match record.unlisted {
-            // An empty list may cover the wrong place, so it only confirms what was expected.
+            // An empty list may be for the wrong region or tag, so it proves the removal only of a machine that has
+            // received the shutdown command.
             None if snapshot.machines.iter().any(|one| one.listed.is_some()) || machine.received_command() => {
                 Some(removed())
             }
@@ -115,7 +120,8 @@ fn removal(input: &Input<'_>, snapshot: &Snapshot<'_>, machine: &Machine<'_>) ->
     }
 
     if machine.is_deletable(input.provider) {
-        // A delete script may fail because the machine has deleted itself.
+        // A delete script may keep failing because the machine has already deleted itself, so the record is dropped
+        // after a long silence.
         let is_blocked = snapshot.observed.deletion_is_failing(id);
         let has_worked = record.reported || record.confirmed.is_some();
         return (is_blocked && has_worked && machine.silence >= OUTAGE_TIMEOUT).then(lost);
@@ -125,8 +131,8 @@ fn removal(input: &Input<'_>, snapshot: &Snapshot<'_>, machine: &Machine<'_>) ->
     }
 
     if record.is_starting() {
-        // The record counts towards the maximum until a later machine shows that launches work. Otherwise a broken
-        // image would cause launches without end, and nothing would delete the machines.
+        // The record of a machine that never reported is kept, and counts towards the maximum, until a newer machine
+        // reports. Otherwise a broken image would cause launches without end, and nothing would delete the machines.
         let is_superseded = || snapshot.machines.iter().any(|one| one.reporting && one.record.created > record.created);
         return (record.failed_to_start() && is_superseded()).then(lost);
     }
@@ -141,8 +147,9 @@ fn removal(input: &Input<'_>, snapshot: &Snapshot<'_>, machine: &Machine<'_>) ->
     snapshot.trusts_silence().then(lost)
 }
 
-/// Gives up one silent machine if no list can show that it is gone, and the maximum has long prevented the launch that
-/// would test whether sidecars can report.
+/// Drops the record of one long-silent machine during an outage, to make room for a probe: a launch that tests whether
+/// sidecars can report. This happens only if the group is at its maximum and the provider has no list that could show
+/// that the machine is gone.
 fn room_for_probe(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Option<Event> {
     let is_full = usize::try_from(input.model.options.max).is_ok_and(|max| snapshot.state.size() >= max);
     let is_probing =
@@ -154,7 +161,8 @@ fn room_for_probe(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Option<Event> {
     needs_room.then(|| Event::Lost { id: machine.id.to_owned() })
 }
 
-/// Returns whether the next list is expected to differ from the latest one, or to confirm that a machine is gone.
+/// Returns whether the provider's list of machines should be refreshed soon, because it is expected to change or to
+/// confirm that a machine is gone.
 pub(super) fn wants_list(input: &Input<'_>, state: &GroupState, observed: &Observed) -> bool {
     let is_changing = |machine: &Machine<'_>| {
         let fell_silent = machine.sidecar.is_some() && !machine.reporting && machine.silence < input.timeouts.silence;

@@ -9,7 +9,8 @@ use crate::scaling::GroupModel;
 /// Timeouts that apply to all groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
-    /// Time after the start in which the sidecars of existing machines report, and nothing is changed.
+    /// Time after the process starts during which nothing is changed, so that the sidecars of existing machines can
+    /// report first.
     pub initial_wait: Duration,
     /// Time for which a launch counts as a machine although the provider's list does not show it.
     pub launch: Duration,
@@ -19,9 +20,10 @@ pub struct Timeouts {
     pub silence: Duration,
     /// Time for which a machine may keep its participants after the shutdown command.
     pub drain: Duration,
-    /// Maximum age of a list on which launches and deletions are based.
+    /// Maximum age of the provider's list of machines. Launches and deletions wait while the list is older.
     pub list: Duration,
-    /// Time between two plans above which the process is assumed to have been suspended, or its clock to have jumped.
+    /// If more than this time passes between two plans, the process is assumed to have been suspended, or its clock to
+    /// have jumped.
     pub pause: Duration,
 }
 
@@ -51,10 +53,10 @@ impl Default for Timeouts {
 pub struct Provider {
     pub list: bool,
     pub delete: bool,
-    /// Whether repeating a launch with its token cannot create a second machine.
+    /// Whether a launch call can be repeated with the same idempotency token without creating a second machine.
     pub repeat_launch: bool,
-    /// Whether a sidecar's report proves that a machine exists. This applies to scripts, because jitsi-autoscaler does
-    /// not tag the machines that a script launches.
+    /// Whether a sidecar's report is enough to create a record for its machine. This is true for the provider that runs
+    /// scripts, because jitsi-autoscaler does not tag the machines that a script launches.
     pub adopts: bool,
 }
 
@@ -64,9 +66,10 @@ pub struct Input<'a> {
     pub model: &'a GroupModel,
     pub provider: Provider,
     pub timeouts: &'a Timeouts,
-    /// The group's instance configuration. Changing it outdates the machines, and ends the backoff after failed starts.
+    /// ID of the instance configuration from which machines are launched. Changing it makes the existing machines
+    /// outdated, and ends the backoff after failed starts.
     pub image: &'a str,
-    /// Whether bridges are configured with addresses at which no shard is expected.
+    /// Whether bridges may be configured with more shards than exist, so that joining only some of them is not a fault.
     pub allows_unused_shards: bool,
     /// Number of machines without a sidecar at which launches pause, or `None` if they never do.
     pub max_untracked: Option<usize>,
@@ -74,7 +77,8 @@ pub struct Input<'a> {
     pub free_machines: usize,
     /// Number of calls that the provider's rate limit allows now.
     pub free_requests: usize,
-    /// Latest time at which a sidecar was refused, or named the wrong group. It may run on any machine.
+    /// Latest time at which a sidecar's message was refused or named the wrong group. That sidecar may run on any
+    /// machine, including one that appears to be silent.
     pub unattributed_message: Option<Timestamp>,
     pub dry_run: bool,
     pub now: Timestamp,

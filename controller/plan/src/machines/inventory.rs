@@ -18,13 +18,13 @@ use crate::elapsed;
 pub enum Event {
     /// A launch has resulted in a machine.
     Launched { id: String },
-    /// The list shows that a launch with an unknown result has created no machine.
+    /// The provider's list shows that a launch with an unknown result has created no machine.
     LaunchExpired { name: String },
     /// An existing machine was found.
     Adopted { id: String },
     /// A machine was marked for shutdown.
     Retired { id: String, reason: Reason },
-    /// A machine that was marked for shutdown because of its silence reports again, and stays.
+    /// A machine that was marked for shutdown because it was silent has reported again, so its shutdown is cancelled.
     Recovered { id: String },
     /// A machine no longer exists.
     Removed { id: String },
@@ -42,7 +42,8 @@ pub(super) fn add(input: &Input<'_>, state: &mut GroupState, observed: &Observed
         apply_list(state, list, input.now, &mut events);
     }
 
-    // A sidecar can report before its launch call returns, or before the first list shows its machine.
+    // A sidecar can report before its launch call returns, or before the first list shows its machine. Unknown sidecars
+    // are therefore adopted only when no launch call is running and the first list has arrived.
     let is_complete = Observed::running(&observed.launches) == 0 && (!input.provider.list || observed.list().is_some());
     if input.provider.adopts && is_complete {
         for (id, sidecar) in observed.sidecars.iter().filter(|(_, one)| one.is_reporting(input.timeouts, input.now)) {
@@ -50,7 +51,8 @@ pub(super) fn add(input: &Input<'_>, state: &mut GroupState, observed: &Observed
         }
     }
 
-    // An unknown configuration is assumed to be the current one, so that only a later change outdates the machine.
+    // A machine whose instance configuration is unknown is assumed to have the current one, so that only a later change
+    // makes it outdated.
     for record in state.machines.values_mut() {
         record.configuration.get_or_insert_with(|| input.image.to_owned());
     }
@@ -59,7 +61,8 @@ pub(super) fn add(input: &Input<'_>, state: &mut GroupState, observed: &Observed
     apply_reports(input, state, observed, &mut events);
     note_doubts(input, state, observed);
 
-    // Machines without a record show that the stored state is outdated, and so is its desired count.
+    // If machines without a record are found before the first scaling decision, the stored state is outdated. Its
+    // desired count is then outdated too, and must not cause those machines to be shut down.
     state.keep_existing |= !observed.decided && events.iter().any(|event| matches!(event, Event::Adopted { .. }));
     events
 }
@@ -87,7 +90,9 @@ fn apply_reports(input: &Input<'_>, state: &mut GroupState, observed: &Observed,
             events.push(Event::Recovered { id: id.clone() });
         }
 
-        // A sidecar caches its statistics, so the first report after a true confirmation can still show use.
+        // Discard a shutdown confirmation that later reports contradict. A sidecar caches its statistics, so the first
+        // report after a true confirmation can still show use. If the sidecar reports a shutdown, use therefore counts
+        // only after a delay.
         let is_stopping = sidecar.stopping_since.is_some();
         record.confirmed.take_if(|at| {
             let is_used_after = |delay| sidecar.used.is_some_and(|used| used >= *at && elapsed(*at, used) >= delay);
@@ -97,7 +102,9 @@ fn apply_reports(input: &Input<'_>, state: &mut GroupState, observed: &Observed,
     }
 }
 
-/// Marks the machines for which absence from the list, or silence, has turned out to mean nothing.
+/// Marks the machines that may still be running although the list lacks them or they are silent. `unlisted` is set if
+/// the sidecar of an absent machine still reports, and `possibly_reported` if a silent machine may be reporting under
+/// another ID.
 fn note_doubts(input: &Input<'_>, state: &mut GroupState, observed: &Observed) {
     let snapshot = Snapshot::new(state, observed, input.timeouts, input.now);
     let shared = snapshot.machines.iter().filter(|one| one.reporting).filter_map(|one| one.sidecar?.shared_since());
@@ -108,11 +115,12 @@ fn note_doubts(input: &Input<'_>, state: &mut GroupState, observed: &Observed) {
         let has_reported = machine.sidecar.map(|one| one.last_seen) >= observed.list().map(|list| list.requested);
         let is_dropped = machine.follows_list(input.provider) && has_reported && snapshot.is_absent(machine);
         let may_report = if machine.record.reported {
-            // A sidecar can choose a new ID when it restarts.
+            // A sidecar can choose a new ID when it restarts, so one that appeared after this machine's last report may
+            // be the same sidecar.
             let is_successor = |since| machine.sidecar.is_some_and(|sidecar| sidecar.last_seen <= since);
             newest.is_some_and(|since| is_successor(since) || machine.record.possibly_reported.is_some())
         } else {
-            // If the image has a fixed ID, a new machine reports under an ID that is already known.
+            // If the machine image has a fixed sidecar ID, a new machine reports under the ID of an existing one.
             let names_it = |other: &Machine<'_>| {
                 other.reporting && other.sidecar.is_some_and(|one| one.has_sender_named(&machine.record.name))
             };
@@ -139,8 +147,8 @@ fn apply_calls(state: &mut GroupState, observed: &Observed, events: &mut Vec<Eve
     for (name, call) in &observed.launches {
         match call {
             Call::Finished(Outcome::Refused, _) => drop(state.launches.remove(name)),
-            // A script that prints the same text after every launch has returned no ID. Merging its machines into one
-            // record would cause launches without end, so the launch stays pending.
+            // If another launch has already returned this ID, the script probably prints the same text every time.
+            // Merging its machines into one record would cause launches without end, so the launch stays pending.
             Call::Finished(Outcome::Done(id), at)
                 if state.machines.get(id).is_none_or(|known| known.origin != Origin::Launched) =>
             {
@@ -157,8 +165,8 @@ fn apply_calls(state: &mut GroupState, observed: &Observed, events: &mut Vec<Eve
     }
 }
 
-/// Converts a pending launch into the record of machine `id`. A slow or repeated call may have created the machine
-/// only just before `at`, so its timeouts count from there.
+/// Converts a pending launch into the record of machine `id`. The machine's timeouts count from `at`, not from the
+/// start of the launch, because a slow or repeated call may have created the machine only just before `at`.
 fn complete_launch(state: &mut GroupState, name: &str, id: &str, origin: Origin, at: Timestamp) -> Option<Event> {
     let launch = state.launches.remove(name)?;
     let record = state.machines.entry(id.to_owned()).or_insert_with(|| Record::new(name, origin, at));
@@ -179,7 +187,8 @@ fn apply_list(state: &mut GroupState, list: &List, now: Timestamp, events: &mut 
     for (id, listed) in &list.machines {
         events.extend(complete_launch(state, &listed.name, id, Origin::Launched, now));
         if !state.machines.contains_key(id) {
-            // A launch script may have printed something other than the ID. The random name identifies the machine.
+            // A launch script may have printed something other than the machine's ID, so its record has the wrong key.
+            // Find that record by the machine's random name, and move it to the listed ID.
             let is_same = |(other, record): &(&String, &Record)| {
                 record.unlisted == Some(Unlisted::Never)
                     && record.name == listed.name
@@ -218,14 +227,15 @@ fn adopt(input: &Input<'_>, state: &mut GroupState, id: &str, sidecar: &Sidecar)
             return None;
         }
     } else if state.recently_lost.iter().all(|lost| lost != id) {
-        // Without a list, a new sidecar is attributed to a launch that has none. If that is wrong, the launched machine
-        // is adopted when it reports, and the count is correct again.
+        // Without a list, a new sidecar is attributed to a pending launch. If that guess is wrong, the launched machine
+        // is adopted when its own sidecar reports, and the number of machines is correct again.
         let earlier = state.launches.iter().find(|(_, launch)| launch.started <= sidecar.first_seen);
         if let Some(launch) = named_launch.or(earlier.map(|(name, _)| name)).cloned() {
             return complete_launch(state, &launch, id, Origin::Reported, input.now);
         }
 
-        // A delete script needs the ID that the launch script printed, so that ID is never replaced.
+        // Otherwise the sidecar may belong to a starting machine, whose record then takes the sidecar's ID. This is not
+        // done if the provider can delete machines, because a delete script needs the ID from the launch script.
         let is_candidate = |record: &Record| {
             !input.provider.delete
                 && record.is_starting()

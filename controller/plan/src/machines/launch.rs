@@ -18,26 +18,27 @@ const CALL_BACKOFF: (Duration, Duration) = (Duration::from_secs(10), Duration::f
 const START_BACKOFF: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(3600));
 /// Delay before a launch with an unknown result is repeated.
 const REPEAT_DELAY: Duration = Duration::from_secs(30);
-/// Maximum number of availability domains in a region. If one is full, the others are tried without a delay.
+/// Maximum number of availability domains in a region. After a launch fails because its domain is full, the backoff
+/// applies only once this many attempts have failed, so that the other domains are tried without a delay.
 const MAX_DOMAINS: u32 = 3;
 
 /// Reason why a group does not reach its desired count.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Limit {
     Disabled,
-    /// The actions that a dry run omits.
+    /// This is a dry run. The text lists the actions that it omits.
     DryRun(String),
     NoList,
-    /// The group's maximum.
+    /// The group has reached its maximum number of machines, which is the given value.
     Maximum(i32),
-    /// The desired count equals the maximum during a replacement.
+    /// A replacement needs one extra machine, but the desired count already equals the maximum.
     NoRoomToReplace,
     MaxMachines,
-    /// The number of machines without a sidecar.
+    /// Too many machines have no reporting sidecar. The value is their number.
     Untracked(usize),
-    /// The current delay between launches.
+    /// New machines keep failing to start. The value is the current delay between launches.
     FailedStarts(Duration),
-    /// The current delay between launch calls.
+    /// Launch calls keep failing. The value is the current delay between them.
     FailedCalls(Duration),
     Throttled,
 }
@@ -79,7 +80,8 @@ pub(super) fn expire_failed_starts(input: &Input<'_>, state: &mut GroupState) {
     state.failed_starts.take_if(|failed| elapsed(failed.last, input.now) > START_BACKOFF.1);
 }
 
-/// Returns whether to launch a machine during an outage. If it reports, the silent machines have really failed.
+/// Returns whether to launch a machine as a probe while most sidecars are silent (an outage). If the new machine
+/// reports, then reports can reach this process, and the silent machines have really failed.
 pub(super) fn needs_probe(input: &Input<'_>, snapshot: &Snapshot<'_>) -> bool {
     let in_phase = |phase| snapshot.machines.iter().filter(move |machine| machine.phase() == phase);
     snapshot.state.launches.is_empty()
@@ -101,7 +103,8 @@ pub(super) fn allowed(input: &Input<'_>, snapshot: &Snapshot<'_>, missing: usize
         limits.push((0, Limit::NoList));
     }
 
-    // A sidecar without a record is a further machine, unless it runs on one that does not report.
+    // A sidecar without a record runs either on an unknown machine, or on a recorded one that appears to be silent.
+    // `existing` is the smallest number of machines that explains both the records and the reports.
     let unrecorded = snapshot.unmatched_sidecars().filter(|(id, ..)| !state.machines.contains_key(*id)).count();
     let existing = state.size().max(unrecorded + snapshot.machines.iter().filter(|one| one.reporting).count());
     limits.push((group_max.saturating_sub(existing), Limit::Maximum(max)));
@@ -139,7 +142,8 @@ pub(super) fn allowed(input: &Input<'_>, snapshot: &Snapshot<'_>, missing: usize
     (number.min(free_calls), tightest.map(|(_, limit)| limit))
 }
 
-/// Returns the names of the launches to repeat with their tokens.
+/// Returns the names of the launches whose result is unknown and whose call should be repeated now, with the same
+/// idempotency token.
 pub(super) fn repeats(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Vec<String> {
     if !input.provider.repeat_launch || !snapshot.has_current_list(input.provider) {
         return Vec::new();

@@ -1,6 +1,7 @@
 //! The number of shards that a bridge has joined.
 
-/// A bridge's counts of brewery rooms, of which each shard has one. The statistics do not name the shards.
+/// The number of shards that a bridge has joined, and the number that it is configured with. The bridge's statistics
+/// give these as counts of brewery rooms, of which each shard has one. They do not name the shards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Membership {
     pub joined: u64,
@@ -12,13 +13,15 @@ impl Membership {
         self.configured.saturating_sub(self.joined)
     }
 
-    /// Returns whether the bridge has joined all of its shards. A bridge that has just started reports none.
+    /// Returns whether the bridge has joined all of its shards, and at least one. A bridge that has just started
+    /// reports no configured shards, which does not count as complete.
     pub(super) fn is_complete(self) -> bool {
         self.joined > 0 && self.missing() == 0
     }
 
-    /// Returns whether another bridge shows that the fault is this bridge's. An outage of a shard affects all bridges
-    /// alike, and a bridge that knows of more shards proves nothing by joining them.
+    /// Returns whether the bridge `other` has joined shards that this bridge should have joined too. The fault is then
+    /// this bridge's, because an outage of a shard would affect all bridges alike. It proves nothing if `other` has
+    /// joined more shards only because it is configured with more.
     pub(super) fn lags_behind(self, other: Self) -> bool {
         other.joined > self.joined && (other.missing() < self.missing() || self.configured == 0)
     }

@@ -39,7 +39,7 @@ pub struct Listed {
     pub power: Power,
 }
 
-/// The machines that have the group's tag.
+/// The provider's list of the machines that have the group's tag.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct List {
     /// Time at which the first page was requested.
@@ -65,9 +65,10 @@ pub enum Outcome {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Call {
     Running {
-        /// Whether an earlier call has failed or has an unknown result.
+        /// Whether an earlier call for the same machine has failed or has an unknown result.
         repeated: bool,
-        /// Value of [`Observed::failed_calls`] at the start of the call.
+        /// Number of failed rounds in [`Observed::failed_calls`] when the call started. Calls that start with the same
+        /// number form one round, so their failures count only once.
         round: u32,
     },
     Finished(Outcome, Timestamp),
@@ -80,11 +81,11 @@ pub struct Observed {
     pub(super) since: Timestamp,
     /// Time of the latest plan.
     planned: Timestamp,
-    /// Start of the initial wait.
+    /// Start of the initial wait, during which nothing is changed so that existing sidecars can report.
     pub(super) waiting_since: Timestamp,
     /// Start of the current period in which at least half of the sidecars report.
     pub(super) healthy_since: Timestamp,
-    /// Whether a scaling decision has been stored since the start, outside of an outage.
+    /// Whether this process has stored a scaling decision that it made while at least half of the sidecars reported.
     pub(super) decided: bool,
     /// The latest successful list, followed by the one before it.
     pub(super) lists: [Option<List>; 2],
@@ -92,14 +93,15 @@ pub struct Observed {
     pub(super) list_failed: bool,
     /// Sidecars by machine ID, including those that match no machine.
     pub(super) sidecars: BTreeMap<String, Sidecar>,
-    /// Latest time at which a sidecar that matches no machine reported use. Unlike the records, this stays current
-    /// while the disk is full.
+    /// Latest time at which a sidecar that matches no machine reported participants, calls or a recording. This time is
+    /// kept in memory, so unlike the stored records it stays current while the disk is full.
     pub(super) unmatched_seen: Option<Timestamp>,
     /// Launch calls by machine name.
     pub(super) launches: BTreeMap<String, Call>,
     /// Delete calls by machine ID.
     pub(super) deletions: BTreeMap<String, Call>,
-    /// Number of consecutive rounds of launch calls that failed, and the time of the latest failure.
+    /// Number of consecutive rounds of launch calls that failed, and the time of the latest failure. Concurrent calls
+    /// form one round.
     pub(super) failed_calls: (u32, Timestamp),
     /// Whether the latest launch failed only for lack of capacity.
     pub(super) lacks_capacity: bool,
@@ -133,8 +135,9 @@ impl Observed {
         self.lists[0].as_ref()
     }
 
-    /// Returns whether two consecutive lists, both requested at least `lag` after `since`, lack an entry. One list is
-    /// not enough, because an entry is skipped if another one is deleted between two pages.
+    /// Returns whether `contains` is false for both of the latest two lists, and both were requested at least `lag`
+    /// after `since`. One list is not enough, because a paginated list can skip a machine if another one is deleted
+    /// between two pages.
     pub(super) fn lists_lack(&self, since: Timestamp, lag: Duration, contains: impl Fn(&List) -> bool) -> bool {
         let lacks = |list: &List| list.requested >= since && elapsed(since, list.requested) >= lag && !contains(list);
         self.lists.iter().all(|list| list.as_ref().is_some_and(lacks))
@@ -154,7 +157,7 @@ impl Observed {
     pub fn record_list(&mut self, list: Option<List>) {
         self.list_failed = list.is_none();
         if let Some(list) = list {
-            // An empty list that is followed by machines may have been wrong.
+            // The previous list is discarded if it was empty and the new one is not, because it may have been wrong.
             let is_empty = list.machines.is_empty();
             self.lists[1] = self.lists[0].replace(list).filter(|previous| is_empty || !previous.machines.is_empty());
         }
@@ -190,13 +193,15 @@ impl Observed {
         }
     }
 
-    /// Notes which bridges lack shards that other bridges have joined, and which instances work.
+    /// Updates each sidecar's `lagging_since`, which is set while its bridge lacks shards that other bridges have
+    /// joined, and its `working_since`, which is set while its instance works.
     pub(super) fn assess_sidecars(&mut self, state: &GroupState, timeouts: &Timeouts, now: Timestamp) {
         let current = |sidecar: &Sidecar| sidecar.membership().filter(|_| sidecar.is_reporting(timeouts, now));
         let all: BTreeSet<_> = self.sidecars.values().filter_map(current).collect();
 
         for (id, sidecar) in &mut self.sidecars {
-            // The successors of a bridge may have other shards, so it is enough that it serves any.
+            // A bridge that is marked for replacement may be configured with other shards than the new bridges. It is
+            // therefore compared with them only if it has joined no shard at all.
             let is_replaced = state.machines.get(id).is_some_and(|record| record.replace);
             let compared = current(sidecar).filter(|own| !is_replaced || own.joined == 0);
 
@@ -214,8 +219,8 @@ impl Observed {
         }
     }
 
-    /// Restarts all timeouts if the process was suspended or its clock has jumped. The process received no reports in
-    /// that time, so a sidecar's silence proves nothing.
+    /// Restarts all timeouts and returns true if the process was suspended or its clock has jumped. A suspended process
+    /// receives no reports, so a sidecar's silence during that time proves nothing.
     pub(super) fn detect_pause(&mut self, timeouts: &Timeouts, now: Timestamp) -> bool {
         let previous = std::mem::replace(&mut self.planned, now);
         let paused = now.duration_since(previous).unsigned_abs() > timeouts.pause;
@@ -234,7 +239,8 @@ impl Observed {
         paused
     }
 
-    /// Returns the time since `start` in which this process has been listening.
+    /// Returns the time elapsed since `start`, counting only the period in which this process has been able to receive
+    /// reports without interruption.
     pub(super) fn listened(&self, start: Timestamp, now: Timestamp) -> Duration {
         elapsed(start.max(self.since), now)
     }
@@ -256,7 +262,7 @@ impl Observed {
         self.lacks_capacity = outcome == Outcome::NoCapacity;
         let outcome = if self.lacks_capacity { Outcome::Refused } else { outcome };
 
-        // The refusal of a repeated call does not prove that the first call failed.
+        // If a repeated call is refused, the first call may still have created a machine, so the result stays unknown.
         *call = Call::Finished(if repeated && outcome == Outcome::Refused { Outcome::Uncertain } else { outcome }, now);
     }
 
@@ -285,17 +291,19 @@ impl Observed {
         calls.values().filter(|call| matches!(call, Call::Running { .. })).count()
     }
 
-    /// Removes the entries that the stored state no longer refers to.
+    /// Removes the calls and sidecars that `state` no longer refers to, and moves future timestamps back to `now`.
     pub(super) fn prune(&mut self, state: &GroupState, timeouts: &Timeouts, now: Timestamp) {
         self.launches.retain(|name, call| state.launches.contains_key(name) || matches!(call, Call::Running { .. }));
         self.deletions.retain(|id, _| state.machines.contains_key(id));
         self.sidecars.retain(|id, sidecar| {
-            // An entry whose machine is known by now under another ID is a leftover.
+            // A sidecar without a record is kept until it falls silent, unless it now matches a machine with another
+            // ID. Its entry under the old ID is then obsolete.
             let is_unmatched = || state.machine_id(id, sidecar.name.as_deref()) == id;
             state.machines.contains_key(id) || (elapsed(sidecar.last_seen, now) < timeouts.silence && is_unmatched())
         });
 
-        // If the clock was set back, these periods start again instead of lasting until the clock has caught up.
+        // If the clock was set back, move future timestamps to `now`. The timeouts that count from them then start
+        // again, instead of lasting until the clock has caught up.
         let calls = self.launches.values_mut().chain(self.deletions.values_mut()).filter_map(|call| match call {
             Call::Finished(_, at) => Some(at),
             Call::Running { .. } => None,
