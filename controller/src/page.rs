@@ -73,7 +73,8 @@ pub fn start(source: Source) -> (Router, PageUpdater) {
     routes(Live::new(Arc::new(move |now| live::cluster_view(&source, now))))
 }
 
-/// Like [`start`], for the groups of machines of the installation `name`.
+/// Like [`start`], but the page shows groups of virtual machines instead of a Kubernetes cluster. `name` is the name of
+/// the installation.
 pub(crate) fn start_for_machines(name: String, groups: Arc<Groups>) -> (Router, PageUpdater) {
     routes(Live::new(Arc::new(move |now| machines::view(&name, &groups, now))))
 }

@@ -5,6 +5,6 @@
 pub(crate) use controller_plan::*;
 pub use controller_plan::{Note, bridges, demand, drain, recorders, report, scaling, shard, shards};
 
-// Names from earlier releases.
+// Aliases that keep the names from earlier releases available.
 #[doc(hidden)]
 pub use controller_plan::group;

@@ -80,16 +80,16 @@ impl ShardPods {
         }
     }
 
-    /// Returns whether Jicofo has really lost its bridges. `since` is the time at which it started to report zero
-    /// bridges. A Jicofo that has just restarted also reports zero, but only because it has not discovered the bridges
-    /// yet.
+    /// Returns whether a count of zero bridges means that Jicofo has lost its bridges. A Jicofo that has just restarted
+    /// also reports zero, but only because it has not discovered the bridges yet. `since` is the time at which Jicofo
+    /// started to report zero.
     #[must_use]
     pub fn has_lost_bridges(&self, since: Option<Timestamp>) -> bool {
         self.steady || since.is_some_and(|since| since >= self.changed + DEAD_BRIDGE_TTL)
     }
 
-    /// Returns the reasons why these components are not ready, in parentheses for appending to a sentence. The result
-    /// is empty if Kubernetes reports no reason.
+    /// Returns the reasons why these components are not ready, in parentheses and with a leading space, so that the
+    /// text can be appended to a sentence. The text is empty if Kubernetes reports no reason.
     #[must_use]
     pub fn reasons<'a>(&self, components: impl Iterator<Item = &'a str>) -> String {
         let mut all: Vec<&str> = components.filter_map(|one| self.trouble.get(one)).map(String::as_str).collect();

@@ -21,8 +21,8 @@ use crate::lease;
 
 /// Interval at which the view is rebuilt.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
-/// Interval between samples of the load history, in seconds. Participant counts in the status are not updated more
-/// often than this.
+/// Interval between samples of the load history, in seconds. A shorter interval would gain little, because the
+/// controller normally updates the participant counts in a shard's status only once a minute.
 const TREND_INTERVAL_SECS: i64 = 60;
 /// Number of trend samples to keep (six hours).
 const MAX_TREND_SAMPLES: usize = 360;
@@ -111,7 +111,8 @@ pub(super) fn cluster_view(source: &Source, now: Timestamp) -> PageView {
 impl Latest {
     /// Stores the next view and returns the message to broadcast.
     fn update(&mut self, view: PageView, at: i64) -> String {
-        // Objects that existed before the initial sync produce no events.
+        // Compare only with a view from after the initial sync of the watch caches. Otherwise every existing object
+        // would be logged as new.
         if let Some(before) = self.view.as_ref().filter(|before| before.waits.is_none()) {
             self.event_log.record_changes(before, &view, at);
         }

@@ -14,7 +14,7 @@ use crate::{
     },
 };
 
-/// Builds the view of the installation `name`.
+/// Builds the status page's view of all groups of machines. `name` is the name of the installation.
 pub(super) fn view(name: &str, groups: &Groups, now: Timestamp) -> PageView {
     let settings = &groups.settings;
     let leads = format!("machines of {name}{}", if settings.dry_run { " (dry run)" } else { "" });
@@ -67,7 +67,7 @@ fn problems_of(group: &Group) -> impl Iterator<Item = String> {
     of_machines.chain(outage).chain(limit).map(|problem| format!("{}: {problem}.", group.stored.definition.name))
 }
 
-/// Returns the remarks beside a machine's name.
+/// Returns the remarks that the page shows beside a machine's name, such as "outdated" or the reason for a shutdown.
 fn remarks(machine: &Machine<'_>, snapshot: &Snapshot<'_>, is_recorder: bool, image: &str) -> Option<String> {
     let mut remarks = Vec::new();
     if let Some(shards) = machine.membership() {
@@ -104,7 +104,7 @@ fn rows(group: &Group, groups: &Groups, now: Timestamp) -> Vec<InstanceRow> {
         let name = &machine.record.name;
         let report = machine.report();
         rows.push(InstanceRow {
-            // Names of machines are not always unique.
+            // Row keys must be unique, so use the machine's ID if an earlier machine has the same name.
             key: if names.insert(name) {
                 format!("{group_name}/{name}")
             } else {

@@ -50,7 +50,7 @@ pub(super) struct MachineTotals {
 pub(super) struct ShardRow {
     pub(super) key: String,
     pub(super) phase: String,
-    /// Next step that the controller is waiting for.
+    /// Description of what the controller is waiting for in this shard (`status.waitingFor`).
     pub(super) why: Option<String>,
     pub(super) people: Option<i64>,
     pub(super) conferences: Option<i64>,
@@ -85,7 +85,7 @@ pub(super) struct InstanceRow {
     pub(super) kind: &'static str,
     pub(super) shard: String,
     pub(super) state: &'static str,
-    /// Reason for the drain.
+    /// Reason why a pod is draining, or the remarks about a machine.
     pub(super) why: Option<String>,
     pub(super) stress: Option<f64>,
     pub(super) endpoints: Option<u64>,
