@@ -23,9 +23,10 @@ pub struct LeaderCache {
     groups: Mutex<BTreeMap<(String, GroupKind), GroupCache>>,
     /// Time at which participant counts were last written to the status of a Jitsi or shard, by resource UID.
     counts_written: Mutex<BTreeMap<String, Timestamp>>,
-    /// Time of the last reconcile and recent samples of the demand for shards, by Jitsi UID.
+    /// For each Jitsi, by UID: the time of its last reconcile, and recent samples of its demand for shards.
     demand: Mutex<BTreeMap<String, (Timestamp, Samples)>>,
-    /// The optional kinds that the cluster supports, and the time at which they were read.
+    /// The optional resource kinds (PodMonitor, HTTPRoute) that the cluster supports, and the time at which that was
+    /// checked.
     pub(super) kinds: Mutex<Option<(tokio::time::Instant, Kinds)>>,
     pub(super) nodes: Nodes,
     pub(super) refusals: Refusals,
@@ -38,7 +39,7 @@ pub struct LeaderCache {
 /// Cached state of one group.
 #[derive(Debug, Default)]
 struct GroupCache {
-    /// Load samples of the group's instances, covering its scaling periods.
+    /// Load samples of the group's instances, going back as far as the scaling decision needs.
     samples: Samples,
     /// Time and result of the last poll, by pod UID.
     reports: BTreeMap<String, (Timestamp, Option<Report>)>,
@@ -81,7 +82,7 @@ impl LeaderCache {
         work(samples)
     }
 
-    /// Removes all groups of a shard.
+    /// Removes the cached state of all groups of the shard with this UID.
     pub(super) fn forget(&self, shard: &str) {
         self.all().retain(|(uid, _), _| uid != shard);
     }
@@ -123,7 +124,8 @@ impl LeaderCache {
         (elapsed(*at, now) < max_age).then(|| report.clone())
     }
 
-    /// Stores poll results. Also evicts pods that are not in `existing`, and expired groups.
+    /// Stores the poll results of a group's pods. Also evicts the group's results for pods that are not in `existing`,
+    /// and every group that has not been reconciled for `ENTRY_TTL`.
     pub(super) fn store_reports(
         &self,
         shard: &str,
@@ -143,8 +145,8 @@ impl LeaderCache {
         reports.retain(|pod, _| existing.contains(pod));
     }
 
-    /// Returns the notes about those ongoing problems that the previous reconcile did not find. After a change of
-    /// leader, each ongoing problem is reported once more.
+    /// Records a group's ongoing problems, and returns those that the previous reconcile did not find, so that each
+    /// problem is reported once. A new leader starts with an empty cache and reports them once more.
     pub(super) fn newly_ongoing(&self, shard: &str, kind: GroupKind, ongoing: &[Note]) -> Vec<Note> {
         let mut all = self.all();
         let cached = all.entry((shard.to_owned(), kind)).or_default();

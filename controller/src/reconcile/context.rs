@@ -18,7 +18,8 @@ use crate::{
 
 /// Maximum number of resources whose consecutive failures are tracked.
 const MAX_TRACKED_RESOURCES: usize = 10_000;
-/// Time for which a cached pass relies on the API server's list of kinds.
+/// Time for which the list of optional resource kinds is reused by reconciles that read from the watch cache. A
+/// reconcile with fresh reads always queries the API server.
 const KINDS_TTL: Duration = Duration::from_secs(30);
 
 /// State shared by all reconciles.
@@ -44,7 +45,8 @@ pub struct Context {
 }
 
 impl Context {
-    /// Updates the number of consecutive failures of a resource.
+    /// Increments a resource's number of consecutive failures if its reconcile `failed`, and resets the number
+    /// otherwise.
     pub fn count(&self, uid: Option<String>, failed: bool) {
         let mut all = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
         let uid = uid.unwrap_or_default();
@@ -68,7 +70,7 @@ impl Context {
         retry_after(error, failures.saturating_sub(1))
     }
 
-    /// Returns the optional kinds that the cluster supports.
+    /// Returns which of the optional resource kinds (PodMonitor, HTTPRoute) the cluster supports.
     pub(super) async fn kinds(&self) -> Result<Kinds, apply::Error> {
         let known = self.fleet.kinds.lock().filter(|(at, _)| pass::is_cached() && at.elapsed() < KINDS_TTL);
         if let Some((_, kinds)) = known {

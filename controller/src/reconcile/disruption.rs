@@ -1,6 +1,7 @@
-//! Lifts Karpenter's `do-not-disrupt` annotation from a pod that may leave its node.
+//! Removes Karpenter's `do-not-disrupt` annotation from a pod once the pod may be evicted.
 //!
-//! Karpenter neither evicts such a pod nor removes its node, so the node would stay half drained for ever.
+//! Karpenter neither evicts a pod with this annotation nor removes its node, so the node would otherwise stay half
+//! drained for ever.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::Patch};
@@ -13,10 +14,12 @@ use crate::{
 };
 
 const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
-/// Annotation on a pod whose protection must be restored if its node stays.
+/// Annotation that marks a pod whose `do-not-disrupt` annotation the controller has removed. The controller restores
+/// `do-not-disrupt` on such a pod if the eviction is no longer allowed.
 const LIFTED: &str = "apps.jit.si/disruption-allowed";
 
-/// Lifts or restores a pod's annotation.
+/// Removes the pod's `do-not-disrupt` annotation if eviction is `allowed`. Otherwise restores the annotation, if the
+/// controller removed it earlier.
 pub(super) async fn allow(context: &Context, pod: &Pod, allowed: bool) -> Result<(), Error> {
     let (remove, add) = if allowed { (DO_NOT_DISRUPT, LIFTED) } else { (LIFTED, DO_NOT_DISRUPT) };
     if PodView(pod).annotation(remove) != Some("true") || PodView(pod).is_deleting() {

@@ -1,10 +1,10 @@
 //! Reconciler for the bridge, recorder and Jigasi groups of one shard. It polls every pod, plans, updates the status
 //! and executes the plan.
 //!
-//! It is separate from [`super::shard`], which never modifies these pods: Prosody and Jicofo change a few times a year,
-//! whereas this loop runs every [`GROUP_POLL_INTERVAL`]. It writes only pods, their dependent objects and
-//! `status.groups`, under its own field manager. State that must survive a restart is stored in those objects.
-//! [`super::LeaderCache`] holds only the reports that the leader received in the last few minutes.
+//! This reconciler is separate from [`super::shard`], which never modifies these pods: Prosody and Jicofo change a few
+//! times a year, whereas this loop runs every [`GROUP_POLL_INTERVAL`]. The loop writes only pods, their dependent
+//! objects and `status.groups`, under its own field manager. State that must survive a restart is stored in those
+//! objects. [`super::LeaderCache`] holds only the reports that the leader received in the last few minutes.
 
 mod act;
 pub(super) mod balancer;
@@ -60,7 +60,8 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
 
     let is_retained = retained::is_retained(&shard);
     let model = match model {
-        // In this model recording is disabled, so recorders finish and are not replaced.
+        // A deleted shard that remains only for its recordings gets a default model. Recording is disabled in that
+        // model, so the recorders finish and are not replaced.
         _ if is_retained => {
             Box::new(ShardModel { name: name.clone(), namespace: namespace.clone(), ..ShardModel::default() })
         }
@@ -90,8 +91,8 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         .any(|pod| pod.owner_references().iter().any(|owner| Some(&owner.uid) == shard.metadata.uid.as_ref()));
     let awaits_env = env.is_none() && !has_own_pods && !is_retained;
     if awaits_env {
-        // The shard reconciler is about to create the ConfigMap. A pod created earlier would count as outdated and be
-        // replaced.
+        // The shard reconciler is about to create the ConfigMap with the shared environment. A pod that was created
+        // before the ConfigMap would count as outdated and be replaced.
         return Ok(Action::requeue(Duration::from_secs(1)));
     }
 
@@ -108,7 +109,7 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         now,
     };
 
-    // A change in the nodes of the shard's pods triggers the shard reconciler.
+    // Record which of the nodes that run the shard's pods are cordoned. A change triggers the shard reconciler.
     let nodes: Vec<&str> = pods.iter().filter_map(|pod| PodView(pod).node_name()).collect();
     let nodes = context.fleet.nodes.states(&context.client, &nodes, now).await;
     context.fleet.nodes.record_shard(&owner.uid, &nodes, now);
@@ -156,7 +157,7 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
     let transitions = transitions.chain(recorders.iter().map(|plan| (plan.kind, plan.period_changed)));
     transitions.filter(|(_, changed)| *changed).for_each(|(kind, _)| ctx.count_schedule_transition(kind));
 
-    // Recorders go first, because isolating a busy recorder is the most urgent action.
+    // Recorders go first, because the most urgent action is to label a busy recorder, which protects it from deletion.
     for planned in recorders {
         let kind = planned.kind;
         let result = recorders::execute(&ctx, planned).await;

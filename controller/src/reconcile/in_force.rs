@@ -27,9 +27,11 @@ use crate::{
     validate::{Defaults, Existing, Invalid},
 };
 
-/// Fields that apply even while the rest of the spec is invalid. The API server has validated them completely.
+/// Spec fields whose current values apply even while the rest of the spec is invalid. This is safe because the API
+/// server validates these fields completely.
 const CONTROLS: [&str; 6] = ["paused", "suspend", "shards", "drain", "standby", "retire"];
-/// Paths under which the checks report a login that would admit too many people.
+/// Spec paths of the login settings. A validation problem at one of these paths means that the login could admit users
+/// who should be refused.
 const LOGIN_PATHS: [&str; 5] = ["spec.jwt", "spec.jwt.secret", "spec.ldap", "spec.accounts", "spec.variables"];
 
 /// A resource with the spec that is in force.
@@ -39,18 +41,20 @@ pub(super) struct InForce<K: Specified> {
     pub(super) model: Option<Box<K::Model>>,
     /// The reason why the resource's own spec is not in force.
     pub(super) rejection: Option<Rejection>,
-    /// Checksum of everything that a rollout puts into effect.
+    /// Checksum of all inputs whose change starts a rollout: the spec without `CONTROLS` and `groups`, the revisions of
+    /// the referenced Secrets and ConfigMaps, and the default images.
     pub(super) revision: String,
 }
 
-/// Whether a reconciler also stores what it has read. Only one reconciler of each resource does.
+/// Whether `read` also stores the valid spec and the revisions of its references. Only one reconciler of each resource
+/// stores them.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Access {
     ReadOnly,
     ReadWrite,
 }
 
-/// The parts in which a Jitsi and a shard differ.
+/// The operations that `read` needs from a resource, and that a Jitsi and a JitsiShard implement differently.
 pub(super) trait Specified:
     Resource<DynamicType = (), Scope = NamespaceResourceScope> + DeserializeOwned
 {
@@ -123,7 +127,8 @@ pub(super) async fn read<K: Specified>(
     };
 
     let owner = Owner { kind: K::kind(&()).into_owned(), name: name.to_owned(), uid: object.uid().unwrap_or_default() };
-    // A Jitsi stores the state for its shards, and gives them only valid specs.
+    // A shard that belongs to a Jitsi needs no stored state of its own. The Jitsi stores the last valid spec, and gives
+    // its shards only valid specs.
     let is_of_jitsi = owner.kind == "JitsiShard"
         && (ownership::is_generated(&object.metadata)
             || object.owner_references().iter().any(|one| one.kind == "Jitsi"));
@@ -152,7 +157,8 @@ pub(super) async fn read<K: Specified>(
     let mut model = validated.ok();
     let mut has_usable_references = true;
     if let Some(rejection) = &mut rejection {
-        // A shard in service keeps running if one of its Secrets is deleted.
+        // A Jitsi's shard has no stored spec. Once it is in service, its own spec serves as the last valid one, so that
+        // the shard keeps running if one of its Secrets is deleted.
         let in_service = (is_of_jitsi && object.data["status"]["state"].is_string()).then(|| spec.clone());
         if let Some(earlier) = state.spec.clone().or(in_service).map(|earlier| with_controls_of(earlier, &object.data))
             && let Ok(parsed) = with_spec::<K>(&object, &earlier)
@@ -191,7 +197,7 @@ pub(super) async fn read<K: Specified>(
         K::complete(model, &revisions, warning);
     }
 
-    // Overrides of a group's size are scaling, not a rollout.
+    // `groups` only overrides how the groups scale. Leave it out of the revision, so that a change starts no rollout.
     settings.as_object_mut().map(|settings| settings.remove("groups"));
     let Defaults { registry, tag, proxy_image, .. } = &context.defaults;
     let revision = build::checksum(&(settings, revisions, registry, tag, proxy_image));
@@ -230,7 +236,10 @@ fn with_spec<K: DeserializeOwned>(object: &DynamicObject, spec: &Value) -> Resul
     serde_json::from_value(document).map_err(|error| error.to_string())
 }
 
-/// Returns the last valid spec with the [`CONTROLS`] of the resource. `shards` has no meaning beside `autoscaling`.
+/// Returns the last `valid` spec with the current values of the resource's [`CONTROLS`].
+///
+/// `shards` has no meaning in a spec with `autoscaling`. It is therefore omitted if the valid spec has `autoscaling`.
+/// If only the current spec has `autoscaling`, `shards` is taken from `status.desiredShards` or `minShards`.
 fn with_controls_of(valid: Value, resource: &Value) -> Value {
     let mut current = resource["spec"].clone();
 

@@ -50,7 +50,7 @@ struct JicofoRecord {
     has_responded: bool,
     busy: Option<bool>,
     load: Option<Load>,
-    /// UIDs of the bridge pods that were working when last observed. The value is the time at which the pod
+    /// The bridge pods that were working when last observed, by UID. The value is the time at which the pod
     /// disappeared, or `None` if the pod still exists.
     bridges: BTreeMap<String, Option<Timestamp>>,
 }
@@ -66,7 +66,8 @@ pub(super) struct JicofoHistory {
     pub(super) busy: Option<bool>,
     /// Number of working bridges whose pods disappeared recently. Jicofo may not have noticed yet.
     pub(super) vanished: u64,
-    /// Jicofo's bridge count predates a Prosody restart. The count stays stale until Jicofo has logged in again.
+    /// Whether Jicofo's bridge count predates a restart of Prosody. The count stays stale until Jicofo has logged in
+    /// again.
     pub(super) outdated: bool,
 }
 
@@ -127,7 +128,7 @@ impl JicofoPoller {
         self.all().get(shard).is_some_and(|record| record.busy == Some(false))
     }
 
-    /// Returns whether the latest poll of the shard's Jicofo has failed.
+    /// Returns whether the latest poll of the shard's Jicofo has failed although an earlier poll succeeded.
     pub(super) fn is_unresponsive(&self, shard: &str) -> bool {
         self.all().get(shard).is_some_and(|record| record.health == JicofoHealth::Unresponsive && record.has_responded)
     }

@@ -36,7 +36,7 @@ use crate::{
     status::{new_stall, new_warnings},
 };
 
-/// Requeue interval while the plan depends on the time.
+/// Requeue interval while the plan can change merely because time passes, for example while a shard is failing.
 const TIMER_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Reconciles one Jitsi resource.
@@ -135,8 +135,9 @@ impl JitsiReconciler<'_> {
         self.defer_shards_with_turn(&mut plan, &view);
         let objects = self.shared_objects();
 
-        // Persist a new desired count before acting on it, or the next leader would revert the change. The status write
-        // triggers another reconcile.
+        // If the autoscaler has just changed the desired number of shards, the plan is not executed yet. The number
+        // must first be stored in the status, or the next leader would revert the change. The status write triggers
+        // another reconcile, which executes the plan.
         let written = self.write_objects(&objects, &plan, regions, change.is_none(), &mut refusals).await;
         // A conflict is retried immediately. After any other error the status is still written, because it must reflect
         // the current state of the shards.

@@ -1,5 +1,5 @@
-//! Handles resources that the API server accepts but the controller cannot parse. This happens because parts of the
-//! schema are open, and because CRDs change between releases.
+//! Handles resources that the API server accepts but the controller cannot parse. This happens because parts of the CRD
+//! schema accept arbitrary fields, and because CRDs change between releases.
 
 use kube::{
     Resource,

@@ -1,7 +1,7 @@
 //! Reads the nodes that run the pods, to detect nodes that are being removed, unreachable or deleted.
 //!
-//! Nodes are cluster-scoped, so a namespaced controller may lack permission to read them. They are then assumed to be
-//! healthy. A node drain is still blocked by the disruption budget, and a pod that disappears is still replaced.
+//! Nodes are cluster-scoped, so a namespaced controller may lack permission to read them. All nodes are then assumed to
+//! be healthy. Even then, the disruption budget blocks a node drain, and a pod that disappears is replaced.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,7 +24,8 @@ const STALE_TTL: Duration = Duration::from_secs(300);
 const FORBIDDEN_RETRY_DELAY: Duration = Duration::from_secs(300);
 /// Maximum number of concurrent requests.
 const MAX_CONCURRENT_READS: usize = 16;
-/// Taints that announce the removal of a node. Those that only name a candidate or a recommendation are omitted.
+/// Taints that announce the removal of a node. Taints that only mark a node as a candidate for removal, or only
+/// recommend its removal, are not listed.
 const REMOVAL_TAINTS: [&str; 9] = [
     "karpenter.sh/disrupted",
     "karpenter.sh/disruption",
@@ -43,13 +44,14 @@ const INTERRUPTION_TAINT: &str = "aws-node-termination-handler/spot-itn";
 pub(super) struct NodeState {
     /// The node is cordoned, or its removal has been announced in another way.
     pub(super) cordoned: bool,
-    /// The node's machine ends within about two minutes, whatever its pods do.
+    /// The node's machine will be stopped within about two minutes, as a spot machine is. Its pods cannot delay that.
     pub(super) interrupted: bool,
     /// The node does not exist.
     pub(super) gone: bool,
     /// Time at which the node became unreachable.
     pub(super) unreachable_since: Option<Timestamp>,
-    /// Time at which this process first saw the node cordoned. Most announcements have no timestamp.
+    /// Time at which this process first saw the node cordoned. The actual time is unknown, because most ways to
+    /// announce a node's removal have no timestamp.
     pub(super) cordoned_since: Option<Timestamp>,
 }
 
@@ -67,7 +69,7 @@ pub(super) struct Nodes(Mutex<NodeCache>);
 struct NodeCache {
     states: BTreeMap<String, (Timestamp, NodeState)>,
     forbidden_at: Option<Timestamp>,
-    /// Time of the latest check and the cordoned nodes, by the UID of each shard that has pods on such nodes.
+    /// For each shard that has pods on cordoned nodes, by UID: the time of the latest check, and those nodes.
     shards: BTreeMap<String, (Timestamp, BTreeMap<String, NodeState>)>,
     changed_shards: BTreeSet<String>,
 }
@@ -82,7 +84,8 @@ impl Nodes {
         self.known().forbidden_at.is_some_and(|at| elapsed(at, now) < FORBIDDEN_RETRY_DELAY)
     }
 
-    /// Records the nodes of a shard's pods.
+    /// Records which of the `nodes` that run a shard's pods are cordoned, and marks the shard as changed if those nodes
+    /// differ from the previous call.
     pub(super) fn record_shard(&self, shard: &str, nodes: &BTreeMap<String, NodeState>, now: Timestamp) {
         let mut known = self.known();
         let mut cordoned = nodes.clone();
@@ -163,7 +166,8 @@ fn node_state(node: Option<&Node>) -> NodeState {
 
     let interrupted = has_taint(INTERRUPTION_TAINT)
         || conditions.iter().any(|one| match (&*one.type_, &*one.status) {
-            // AKS announces the eviction of a spot machine. It uses the same condition for mere recommendations.
+            // AKS announces the eviction of a spot machine with this condition. It also sets the condition for mere
+            // recommendations, so check the message.
             ("PreemptionScheduled", "True") => one.message.as_ref().is_some_and(|text| text.starts_with("Preempt")),
             // The kubelet announces a shutdown, as on GKE's spot machines.
             ("Ready", "False") => one.message.as_ref().is_some_and(|text| text.contains("node is shutting down")),

@@ -12,7 +12,8 @@ use crate::{api::GroupKind, plan::elapsed};
 /// message may differ for every request, and each status change would trigger another reconcile.
 const MESSAGE_TTL: Duration = Duration::from_secs(300);
 
-/// The latest rejection of each group, by shard UID and kind. The kind `None` stands for the shard's other objects.
+/// The message of the rejected write of each group, by shard UID and group kind. The kind `None` stands for the shard's
+/// objects that belong to no group.
 #[derive(Debug, Default)]
 pub(super) struct Refusals(Mutex<BTreeMap<Key, (Timestamp, String)>>);
 

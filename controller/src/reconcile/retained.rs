@@ -1,8 +1,8 @@
 //! Keeps a deleted shard for as long as its recorders hold recordings.
 //!
-//! Such a shard loses its workloads like any other, and no longer counts as part of its Jitsi. It keeps only its
-//! recorders and the objects that they need, so a bucket that is down for days neither loses a recording nor delays an
-//! upgrade.
+//! Such a shard loses its workloads like any other deleted shard, and no longer counts as part of its Jitsi. It keeps
+//! only its recorders and the objects that they need. A storage bucket can therefore be down for days without losing a
+//! recording or delaying an upgrade.
 
 use std::collections::BTreeSet;
 
@@ -21,10 +21,10 @@ use crate::{
 };
 
 const REASON: &str = "RecordingsWaiting";
-/// The components whose objects and pods remain.
+/// Values of the component label whose objects and pods are kept while a deleted shard holds recordings.
 const RETAINED: [&str; 6] = ["jibri", "sip-jibri", "protection", "env", "secrets", build::passwords::COMPONENT];
 
-/// Returns whether the shard remains only for its recordings.
+/// Returns whether the shard has been deleted and remains only because its recorders hold recordings.
 pub(super) fn is_retained(shard: &JitsiShard) -> bool {
     let ready = shard.status.as_ref().and_then(|status| find(&status.conditions, kinds::READY));
     shard.metadata.deletion_timestamp.is_some() && ready.is_some_and(|ready| ready.reason == REASON)
@@ -39,8 +39,9 @@ fn is_needed(object: &impl ResourceExt) -> bool {
     object.labels().get("app.kubernetes.io/component").is_some_and(|component| RETAINED.contains(&component.as_str()))
 }
 
-/// Reduces a deleted shard to its recorders if they hold recordings, and returns whether they do. `version` is the
-/// shard's current resourceVersion.
+/// Returns whether the recorders of a deleted shard hold recordings. If they do, this also updates the shard's status
+/// and deletes everything except the recorders and the objects that they need. `version` is the shard's current
+/// resourceVersion.
 pub(super) async fn retain(
     context: &Context,
     shard: &JitsiShard,
@@ -56,7 +57,8 @@ pub(super) async fn retain(
     pods.retain(|pod| pod.owner_references().iter().any(|owner| owner.uid == uid));
 
     let mut old = shard.status.clone().unwrap_or_default();
-    // The group reconciler lists a recording until it has reported the outcome.
+    // Also wait for the recordings in `status.groups`. The group reconciler lists each one there until it has reported
+    // the recording's outcome.
     let unreported = std::mem::take(&mut old.groups).into_iter().flat_map(|group| group.recordings.into_values());
     let holders: BTreeSet<_> =
         pods.iter().filter(|pod| holds_recording(pod)).map(ResourceExt::name_any).chain(unreported).collect();

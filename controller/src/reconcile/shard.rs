@@ -5,8 +5,9 @@
 //! 2. The status, which holds the drain state, before the proxies learn that a shard is ready again.
 //! 3. The objects, including the state label on the web Service that the proxies read.
 //!
-//! When a deleted shard has finished draining, step 3 instead removes the finalizer, with the resourceVersion that was
-//! found empty as a precondition. No objects are applied then, so that a rejected write cannot block the deletion.
+//! When a deleted shard has finished draining, step 3 instead removes the finalizer. That write fails if the shard's
+//! resourceVersion has changed since the shard was found to be empty. No objects are applied then, so that a rejected
+//! write cannot block the deletion.
 
 mod cordon;
 mod evacuation;
@@ -50,7 +51,7 @@ use crate::{
     status::{kinds, true_since},
 };
 
-/// Drain deadline for a shard whose spec is invalid.
+/// Drain deadline for a shard that has no valid spec to take the deadline from.
 const FALLBACK_DRAIN_DEADLINE: Duration = Duration::from_secs(4 * 3600);
 /// Requeue interval while a component is not ready. This loop does not watch pods, so it polls for the cause.
 const NOT_READY_INTERVAL: Duration = Duration::from_secs(10);
@@ -70,13 +71,15 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         return Ok(Action::await_change());
     }
 
-    // A second pass would wait for Jicofo's timeout again, and so delay the reaction to a failure.
+    // Switch to fresh reads at once instead of trying the watch cache first. If the reconcile had to be repeated after
+    // polling an unresponsive Jicofo, it would wait for the timeout twice and react later to the failure.
     if deleting || context.fleet.focus_watch.is_unresponsive(&shard.uid().unwrap_or_default()) {
         pass::restart_if_cached().await;
     }
 
     let owner = observe::owner(&context.client, shard).await?;
-    // The proxies are deleted with the Jitsi, so its shards are unreachable and need no drain.
+    // No drain is needed if the Jitsi is gone: its proxies are deleted with it, so the shard is unreachable. A shard
+    // that remains only for its recordings has nothing left to drain either.
     if deleting && (matches!(owner, OwnerState::Gone) || retained::is_retained(shard)) {
         return finish_deletion(&context, shard, shard.resource_version()).await;
     }
@@ -89,8 +92,9 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
     ShardReconciler::new(&context, found, owner).await?.run().await
 }
 
-/// Lets Kubernetes remove a deleted shard that has no conferences, unless it holds recordings. `version` is a
-/// resourceVersion precondition.
+/// Removes the finalizer from a deleted shard that needs no further drain, so that Kubernetes can remove the shard.
+/// While the shard holds recordings, the finalizer stays, unless the namespace is being deleted. The write fails if the
+/// shard's resourceVersion is no longer `version`.
 async fn finish_deletion(context: &Context, shard: &JitsiShard, version: Option<String>) -> Result<Action, Error> {
     if retained::retain(context, shard, version.clone()).await? {
         if !finalizer::is_namespace_terminating(&context.client, &shard.namespace().unwrap_or_default()).await? {
@@ -164,7 +168,9 @@ impl ShardReconciler<'_> {
         }
 
         if should_drain {
-            // A shard that is down is deleted without Jicofo's confirmation, so a brief failure must not mark it down.
+            // A draining shard that is marked down is deleted without Jicofo's confirmation that it is empty, so a
+            // brief failure must not mark it down. A shard is marked down only if `elsewhere` is true, so set that only
+            // once the shard counts as lost.
             view.elsewhere = Health::of(shard, now) == Health::Lost;
         } else if shard::state(&view) != shard::state(&View { elsewhere: false, ..view }) {
             view.elsewhere = observation::elsewhere(context, shard).await?;
@@ -196,7 +202,7 @@ impl ShardReconciler<'_> {
         let mut notes = std::mem::take(&mut drain.notes);
         notes.extend(self.notes(&status));
 
-        // The group reconciler owns `groups`, so they are neither compared nor written here.
+        // The group reconciler owns `status.groups`, so that field is neither compared nor written here.
         let before = shard.status.clone().map(|before| ShardStatus { groups: Vec::new(), ..before });
         let written = status::write(context, shard, before.as_ref(), &status).await?;
         context.events.publish(&shard.object_ref(&()), &notes).await;
@@ -243,7 +249,8 @@ impl ShardReconciler<'_> {
 
         let announced = true_since(&self.status.conditions, kinds::CORDONED).unwrap_or(now);
         let started = self.status.drain_started_at.as_ref().map_or(now, |time| time.0);
-        // A deadline that moved into the past would leave no time to move the rooms.
+        // The node's deadline can shorten the drain, but must not move the drain deadline into the past. Rooms are
+        // moved only for a limited time after the deadline, and that time could then be over already.
         let earliest = self.status.drain_deadline_at.as_ref().map_or(now, |time| time.0.min(now));
 
         time_to_drain(of_node, announced, started).max(elapsed(started, earliest)).min(model.drain_deadline)
@@ -258,8 +265,10 @@ impl ShardReconciler<'_> {
         let wanted = signalling_revision(model);
         let running = self.running_revision();
 
-        // `disableGracefulUpgrade` lets the user's changes interrupt conferences, but not a new module from an update of
-        // the controller. The Jitsi does not replace such a shard, so it waits until it is empty, like a standalone one.
+        // With `disableGracefulUpgrade`, the user's changes are applied at once and may interrupt conferences. That
+        // does not extend to a new version of Prosody's shard module, which comes with an update of the controller. The
+        // Jitsi does not replace the shard in this mode, so that change waits until the shard is empty, as in a
+        // standalone shard.
         let has_same_spec = running.as_deref().map(without_module) == Some(without_module(&wanted));
 
         shard::signalling(&Change {

@@ -67,7 +67,7 @@ impl WithCounts for JitsiStatus {
     }
 }
 
-/// Writes the status if an update is due, with the resourceVersion that was read as a precondition. Returns the
+/// Writes the status if an update is due. The write fails if the object has changed since it was read. Returns the
 /// object's current resourceVersion.
 pub(super) async fn write<K, S>(
     context: &Context,
@@ -97,7 +97,8 @@ where
     Ok(version)
 }
 
-/// Writes the status of a resource that has no spec in force. Returns whether the status changed.
+/// Writes the rejection to the status of a resource that has no valid spec, neither a current nor an earlier one.
+/// Returns whether the status changed.
 pub(super) async fn write_rejection<K>(
     context: &Context,
     meta: &ObjectMeta,
@@ -113,7 +114,7 @@ where
 
     let mut new = json!(old);
     let before: Vec<Condition> = serde_json::from_value(new["conditions"].take()).unwrap_or_default();
-    // The other conditions are dropped, because nothing keeps them up to date.
+    // Keep only the conditions that report the rejection, because nothing would keep the others up to date.
     new["conditions"] = json!(conditions(&before, rejection.facts(), meta.generation, context.now()));
     new["observedGeneration"] = json!(meta.generation);
     new["phase"] = json!(Phase::Invalid);
@@ -129,8 +130,9 @@ where
     put::<K>(context, meta, &new).await.map(|_| true)
 }
 
-/// Writes the status, with the resourceVersion that was read as a precondition. The response is parsed as a dynamic
-/// object, because its spec may be malformed. A cached pass may call this only for changed counts.
+/// Writes the status, with the resourceVersion in `meta` as a precondition. The response is parsed as a dynamic object,
+/// because its spec may be malformed. A reconcile that reads from the watch cache may call this only if nothing but the
+/// participant counts has changed.
 pub(super) async fn put<K>(
     context: &Context,
     meta: &ObjectMeta,

@@ -1,7 +1,8 @@
 //! The state that the controller stores for a Jitsi or a standalone shard: the last valid spec, and the revisions of
 //! the Secrets and ConfigMaps that it refers to.
 //!
-//! The state is in a Secret, because the checksum of a weak password reveals it, and because backups omit the status.
+//! The state is stored in a Secret and not in the status, because a weak password can be recovered from its checksum,
+//! and because backups omit the status.
 
 use std::collections::BTreeMap;
 
@@ -25,8 +26,8 @@ use crate::{
 };
 
 const KEY: &str = "state.json";
-/// Number of stored references above which those that the spec no longer has are dropped. Below it they are kept,
-/// because an earlier spec can return while its shards still run.
+/// Number of stored references above which the references that the current spec does not use are dropped. Up to this
+/// number they are kept, because the user can revert to an earlier spec while that spec's shards still run.
 const MAX_REFERENCES: usize = 1000;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -53,7 +54,8 @@ impl StoredState {
         live.look_for(&context.client, namespace, &[(GroupVersionKind::gvk("", "v1", "Secret"), name(owner))]).await?;
         live.retain_own(owner);
 
-        // The state of a deleted resource of the same name may still await garbage collection.
+        // Ignore a Secret with another owner. It is the state of a deleted resource of the same name, and awaits
+        // garbage collection.
         let secret = live.typed::<Secret>("Secret", &name(owner)).filter(|secret| {
             ownership::is_orphan(&secret.metadata) || secret.owner_references().iter().any(|one| one.uid == owner.uid)
         });
@@ -82,7 +84,9 @@ impl StoredState {
         apply::apply(&context.client, &context.leadership, &self.live, &[&secret]).await.map(drop)
     }
 
-    /// Reads the referenced objects and counts their changes. A generated object among them is released from its owner.
+    /// Reads the referenced Secrets and ConfigMaps, and increments the revision of each reference whose data has
+    /// changed. If the controller generated one of these objects, its owner reference is removed, so that the object is
+    /// not deleted with the Jitsi or shard that it was generated for.
     pub(super) async fn sync_references(
         &mut self,
         context: &Context,
@@ -110,7 +114,8 @@ impl StoredState {
                     .entry(reference.to_string())
                     .or_insert_with(|| (current.clone().unwrap_or_default(), 0));
 
-                // Missing data does not count as a change, because new pods could not start without it.
+                // A missing object or key does not count as a change. A change would replace the pods, and the new pods
+                // could not start without the data.
                 if let Some(current) = current.filter(|current| current != known) {
                     pass::restart_if_cached().await;
                     *known = current;

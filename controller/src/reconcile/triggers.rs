@@ -17,7 +17,8 @@ pub fn reconcile_triggers(context: Arc<Context>) -> impl Stream<Item = ()> + Sen
     changed_shards(context).map(drop)
 }
 
-/// Polls every Jicofo periodically, and yields the UIDs of the shards whose Jicofo or nodes have changed.
+/// Polls every Jicofo periodically, and yields the UIDs of the shards to reconcile: those whose Jicofo has changed its
+/// health or got its first conference, and those whose cordoned nodes have changed.
 pub(crate) fn changed_shards(context: Arc<Context>) -> impl Stream<Item = BTreeSet<String>> + Send {
     stream::repeat(()).filter_map(move |()| {
         let context = context.clone();

@@ -1,7 +1,8 @@
 //! Executes a group's plan action by action. Every write requires leadership.
 //!
-//! State is persisted on a pod before the pod receives a command. If an action fails, the remaining actions for the
-//! same pod are deferred to the next reconcile, which sees the outcome. Actions for other pods continue.
+//! A pod's new state is stored in its annotations before the pod receives a command. If an action fails, the remaining
+//! actions for the same pod are left to the next reconcile, which plans from the pod's actual state. Actions for other
+//! pods continue.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -159,7 +160,8 @@ pub(super) async fn move_participants(ctx: &GroupContext<'_>, pod: &Pod) -> Resu
     pass::restart_if_cached().await;
 
     let name = &pod.name_any();
-    // The brewery MUC has the same name on every XMPP server that the bridge connects to.
+    // The bridge has the same address in the brewery (the MUC in which Jicofo discovers bridges) on every XMPP server
+    // that it connects to, so one address works for every Jicofo.
     let address = build::brewery_address(ctx.model, name);
     let serves = PodView(pod).annotation(SERVES);
     let ips = match (serves, &ctx.model.jitsi) {
@@ -318,7 +320,8 @@ impl PlanExecutor<'_> {
             return Ok(());
         };
 
-        // The state also depends on other objects, such as the pod's node.
+        // The state label also depends on other objects, such as the pod's node, and the patch's preconditions do not
+        // cover those. A change of the label must therefore be based on fresh reads, not on the watch cache.
         if metadata["labels"].get(STATE_LABEL).is_some() {
             pass::restart_if_cached().await;
         }
@@ -328,7 +331,8 @@ impl PlanExecutor<'_> {
         self.patch(&name, &uid, metadata).await
     }
 
-    /// Patches a pod's metadata, with the UID and resourceVersion that were read as preconditions.
+    /// Patches a pod's metadata. The patch fails if the pod's UID or resourceVersion has changed since this reconcile
+    /// last read or patched the pod.
     async fn patch(&mut self, name: &str, uid: &str, mut metadata: Value) -> Result<(), Error> {
         metadata["uid"] = json!(uid);
         metadata["resourceVersion"] = json!(self.version(name));

@@ -1,8 +1,9 @@
 //! Manages the load balancer in front of the bridges: resolves its address, assigns a port to each bridge, and deletes
 //! its Service.
 //!
-//! The Service is created with the objects that the shards share. This module adds the ports, under a separate field
-//! manager. Ports are never removed, because many load balancers briefly interrupt traffic when their ports change.
+//! The Service is created together with the other objects that the shards share. This module adds the ports, under a
+//! separate field manager. Ports are never removed, because many load balancers briefly interrupt traffic when their
+//! ports change.
 
 use std::collections::BTreeSet;
 
@@ -23,8 +24,8 @@ use crate::{
     reconcile::{Context, Error},
 };
 
-/// Returns the label key and name of the resource whose bridges share one load balancer: the Jitsi, or a standalone
-/// shard.
+/// Returns the label key and value that select all bridges behind one load balancer. The value is the name of the
+/// Jitsi, or of the shard if the shard is standalone.
 fn scope<'a>(ctx: &'a GroupContext<'_>) -> (&'static str, &'a str) {
     match &ctx.model.jitsi {
         Some(jitsi) => (JITSI_LABEL, jitsi),

@@ -28,11 +28,13 @@ use crate::{
     validate::Strategy,
 };
 
-/// Maximum time from the shutdown request until the bridge is deleted. It covers the minute in which Jicofo moves the
-/// remaining participants, and the JVM's exit. In some images the container keeps running after the bridge has exited.
+/// Maximum time from the shutdown request until the bridge's pod is deleted. It covers the minute in which Jicofo moves
+/// the remaining participants, and the JVM's exit. The limit is needed because in some images the container keeps
+/// running after the bridge has exited.
 pub(super) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Returns the bridge group. Returns `None` if a DaemonSet runs the bridges and no pods of an earlier strategy remain.
+/// Returns the bridge group. Returns `None` if a DaemonSet runs the bridges and none of the pods remain that the
+/// controller created itself under an earlier `strategy`.
 ///
 /// # Errors
 /// Fails if a request to the API server fails.
@@ -186,7 +188,8 @@ pub(super) async fn repair_services(ctx: &GroupContext<'_>) -> Result<(), Error>
             continue;
         }
 
-        // A restored Service can have another node port than its bridge advertises. It is then created again.
+        // A Service that was restored from a backup can have a different node port from the one that its bridge
+        // advertises. Such a Service is deleted, and the next reconcile creates it with the advertised port.
         let has_its_port =
             |pod: &Pod| build::advertised_port(&ctx.model.bridges, pod).is_none_or(|own| Some(own) == port(service));
         match ctx.pods_of(GroupKind::Jvb).find(|pod| pod.name_any() == name && has_its_port(pod)) {

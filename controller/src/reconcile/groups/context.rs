@@ -21,8 +21,9 @@ pub(super) struct GroupContext<'a> {
     pub(super) model: &'a ShardModel,
     /// All pods with the shard's label.
     pub(super) pods: &'a [Pod],
-    /// Whether the shared environment ConfigMap, which pods read at startup, matches the model. While an update is
-    /// deferred to protect conferences, new pods must not be annotated with a revision that they did not load.
+    /// Whether the shared environment ConfigMap, which pods read at startup, matches the model. It does not match while
+    /// its update is deferred to protect conferences. New pods then load the old environment, so they must not be
+    /// annotated with the desired revision.
     pub(super) env_current: bool,
     /// The passwords that the shard's Prosody uses, if they come from `existingSecret`.
     pub(super) passwords: Option<&'a Secret>,
@@ -55,8 +56,8 @@ impl<'a> GroupContext<'a> {
         })
     }
 
-    /// Renames the planned pods whose names are in use by pods outside the group. A terminating pod can outlive an
-    /// earlier shard of the same name by hours.
+    /// Renames each planned pod whose name is in use by a pod outside the group. Such a pod can belong to a deleted
+    /// shard of the same name, because a terminating pod can outlive its shard by hours.
     pub(super) fn avoid_taken_names<'b>(&self, kind: GroupKind, planned: impl Iterator<Item = &'b mut String>) {
         let planned: Vec<_> = planned.collect();
         let existing: Vec<_> = self.pods.iter().map(ResourceExt::name_any).collect();

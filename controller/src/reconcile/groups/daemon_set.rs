@@ -14,12 +14,14 @@ use crate::{
     reconcile::{disruption, error::Error, nodes::NodeState},
 };
 
-/// Keeps each bridge in drain mode for as long as its node is cordoned. One failure does not affect the other bridges.
+/// Keeps each bridge of the DaemonSet in drain mode for as long as its node is cordoned. A failure for one bridge does
+/// not affect the others.
 pub(super) async fn follow_nodes(ctx: &GroupContext<'_>, nodes: &BTreeMap<String, NodeState>) -> Result<(), Error> {
     let of_daemon_set = ctx.pods.iter().filter(|pod| pod.owner_references().iter().any(|one| one.kind == "DaemonSet"));
     let bridges: Vec<_> =
         of_daemon_set.map(PodView).filter(|pod| pod.component() == Some("jvb") && !pod.is_deleting()).collect();
-    // Without another bridge, Jicofo would move the participants back to the same one.
+    // Move participants only if some bridge is ready and not draining. Otherwise Jicofo would move them back to the
+    // bridge that they came from.
     let may_move = bridges.iter().any(|pod| pod.is_ready() && pod.annotation(DRAIN_SINCE).is_none());
 
     let mut result = Ok(());

@@ -113,7 +113,8 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>) ->
     });
 
     let options = decision.options;
-    // A fixed-size group's maximum is not a capacity limit, so allow one surge pod for replacements.
+    // In a group of fixed size, the maximum is only the desired size and not a capacity limit. Allow one extra pod, so
+    // that a replacement can start before the old pod stops.
     let surge = i32::from(!group.scaling.autoscale && options.min == options.max);
     let rules = Rules {
         desired: decision.desired,
@@ -222,7 +223,8 @@ async fn poll_pods(ctx: &GroupContext<'_>, kind: GroupKind, pods: &[&Pod]) -> BT
     known
 }
 
-/// Stores the current load of the active pods, and returns all samples within the scaling periods.
+/// Stores the current load of the active pods, and returns all stored samples that are recent enough for the scaling
+/// decision.
 fn samples(ctx: &GroupContext<'_>, group: &Group<'_>, bridges: &[Bridge]) -> Vec<Sample> {
     // As in jitsi-autoscaler, pods that are starting or draining are excluded.
     let stays = |bridge: &&Bridge| !bridge.deleting && !is_leaving(bridge);

@@ -25,7 +25,8 @@ use crate::{
 
 /// Annotation that tells cluster autoscalers whether they may evict the pod.
 const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
-/// Time before the end of a bridge's grace period at which its participants are moved.
+/// Time that is reserved for moving the participants off a terminating bridge. The move starts this long before the
+/// pod's termination grace period ends.
 const MOVE_TIME: Duration = Duration::from_secs(30);
 
 /// Desired state that a pod is compared with to determine whether the pod is outdated.
@@ -36,12 +37,13 @@ pub(super) struct Desired<'a> {
     pub(super) ports: Option<Ports>,
     pub(super) balancer: &'a BalancerAddress,
     pub(super) node_drain_deadline: Option<Duration>,
-    /// If false, a change of the desired state is deferred and no pod counts as outdated.
+    /// Whether pods are compared with this state at all. It is false while new pods could not match the state either,
+    /// because the shared environment is outdated or the load balancer has no address. No pod counts as outdated then.
     pub(super) settled: bool,
 }
 
-/// Returns the phase of a bridge or Jigasi. Unlike a recorder, it counts as starting only once its pod is running, and
-/// its readiness comes from the `Ready` condition.
+/// Returns the phase of a bridge or Jigasi pod. Unlike a recorder, such a pod counts as starting only once it is
+/// running, and its readiness comes from the `Ready` condition.
 fn bridge_phase(pod: PodView<'_>, created: Timestamp) -> PodPhase {
     let since = |kind: &str| pod.condition_changed_at(kind).unwrap_or(created);
     match pod.phase() {
@@ -73,12 +75,14 @@ fn drain_time(pod: PodView<'_>, node: NodeState, configured: Option<Duration>) -
     let announced = node.cordoned_since?;
     let started = pod.parsed_annotation(DRAIN_SINCE).unwrap_or(announced);
 
-    // A new leader sees the announcement late. If the announcement caused the drain, it came no later than the drain.
+    // `announced` is the time at which this process first saw the node cordoned, which is too late after a change of
+    // leader. If the cordon caused the drain, the node was cordoned no later than the drain started.
     let is_cause = pod.annotation(DRAIN_REASON).is_none_or(|why| why == reason::CORDONED);
     let announced = if is_cause { announced.min(started) } else { announced };
 
     let of_node = node_deadline(node.interrupted, configured).map(|time| time_to_drain(time, announced, started));
-    // Karpenter shortens the grace period to the time that the node has left.
+    // A terminating pod is killed at its deletion timestamp, so the drain must end before then. Karpenter shortens the
+    // pod's grace period to the time that the node has left.
     let killed_at = pod.0.metadata.deletion_timestamp.as_ref();
     let of_pod = killed_at.map(|killed_at| elapsed(started, killed_at.0).saturating_sub(MOVE_TIME));
 
@@ -136,7 +140,7 @@ pub(super) fn bridge(
         node_deadline: drain_time(view, node_state, desired.node_drain_deadline),
         lost: if node_state.gone { Some(created) } else { node_state.unreachable_since },
         node,
-        // Ignore a port that was allocated from a different range.
+        // Ignore the pod's host port if it was allocated from a port range other than the one that is now configured.
         port: taken
             .filter(|_| {
                 let first = view.parsed_annotation(FIRST_PORT);
@@ -151,8 +155,8 @@ pub(super) fn bridge(
             protected_until: view.parsed_annotation(PROTECTED_UNTIL),
         },
         asked: view.annotation(DRAIN_REQUESTED) == Some("true"),
-        // Use the newer report, because the sidecar may reach the controller even if the controller cannot reach the
-        // pod.
+        // Use the newer of the polled report and the one in the pod's annotation. The sidecar's reports may reach the
+        // controller even if the controller cannot reach the pod.
         report: match (polled_report, written) {
             (Some(polled_report), Some(written)) if written.at > polled_report.at => Some(written),
             (Some(polled_report), _) => Some(polled_report),
@@ -173,8 +177,9 @@ pub(super) fn drain_annotations(state: &BridgeDrainState) -> Value {
     })
 }
 
-/// Returns whether evictions must be refused: the bridge may have participants, or new conferences need it until the
-/// controller has replaced it.
+/// Returns whether evictions of the bridge must be refused. That is the case if it may have participants. It is also
+/// the case for an active bridge that the controller can replace, because new conferences need the bridge until its
+/// replacement runs.
 pub(super) fn is_protected(bridge: &Bridge, state: State, participants: Option<u64>, is_replaceable: bool) -> bool {
     let over = matches!(state, State::Ended | State::Lost);
     let is_needed = state == State::Active && is_replaceable;

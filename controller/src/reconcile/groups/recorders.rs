@@ -1,8 +1,8 @@
 //! Plans the Jibri and SIP Jibri groups: polls every pod, records its state on the pod, creates missing recorders and
 //! deletes finished ones.
 //!
-//! Only the leader runs this. Webhooks from recorders are handled by whichever replica receives them
-//! ([`crate::rest::webhook`]); this sweep catches state changes that no webhook reported.
+//! Only the leader runs this code. Webhooks from recorders are handled by whichever replica receives them
+//! ([`crate::rest::webhook`]). The polls in this module catch state changes that no webhook reported.
 
 mod act;
 
@@ -49,8 +49,8 @@ pub(super) struct RecorderPlan {
     pub(super) period_changed: bool,
 }
 
-/// Polls and plans one recorder group, without modifying the cluster. Returns `None` if the group is disabled and has
-/// no pods.
+/// Polls and plans one recorder group, without modifying the cluster. Returns `None` if the group is disabled, has no
+/// pods, and has no recording whose outcome is still to be reported.
 pub(super) async fn plan_group(ctx: &GroupContext<'_>, kind: GroupKind) -> Option<RecorderPlan> {
     let wanted = build::recorders_of(ctx.model, kind);
     let found = observe(ctx, kind).await;
@@ -165,8 +165,8 @@ async fn observe(ctx: &GroupContext<'_>, kind: GroupKind) -> Vec<Recorder> {
     let cache = &ctx.context.fleet;
     let shard = ctx.shard.uid().unwrap_or_default();
     for one in &mut found {
-        // One failed poll does not make a recorder unresponsive. A recent poll response still shows that the recorder
-        // is alive, as a recent webhook report does.
+        // Fall back to the cached response of an earlier poll, so that one failed poll does not make a recorder count
+        // as unresponsive. Like a recent webhook report, a recent poll response shows that the recorder is alive.
         let before = cache.cached_report(&shard, kind, &one.uid, now, REPORT_TIMEOUT).flatten();
         let newer = |before: &Report| one.report.as_ref().is_none_or(|report| report.at < before.at);
         if let Some(before) = before.filter(newer) {
@@ -210,8 +210,9 @@ fn decide(
     })
 }
 
-/// Returns the availability samples within the scaling periods. Recorders that did not respond add no sample, because
-/// their state is unknown.
+/// Stores a sample of each recorder's availability (1 if it is a spare, 0 if it is busy or unhealthy), and returns all
+/// stored samples that are recent enough for the scaling decision. Recorders that did not respond add no sample,
+/// because their state is unknown.
 fn samples(
     ctx: &GroupContext<'_>,
     model: &scaling::GroupModel,

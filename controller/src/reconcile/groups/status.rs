@@ -40,7 +40,7 @@ pub(super) async fn write(ctx: &GroupContext<'_>, mut groups: Vec<GroupStatus>) 
     let document = json!({
         "apiVersion": JitsiShard::api_version(&()),
         "kind": JitsiShard::kind(&()),
-        // The UID protects a newer shard with the same name.
+        // With the UID, the write fails instead of changing a newer shard that has the same name.
         "metadata": {"name": name, "uid": uid},
         "status": {"groups": groups},
     });
@@ -59,7 +59,8 @@ pub(super) async fn write(ctx: &GroupContext<'_>, mut groups: Vec<GroupStatus>) 
     Ok(())
 }
 
-/// Returns whether the changes justify a status write now.
+/// Returns whether the group statuses must be written now. A change of only `stress` or `why` is written at most once
+/// per `STRESS_WRITE_INTERVAL`, and any other change immediately.
 fn is_due(
     before: &[GroupStatus],
     groups: &[GroupStatus],

@@ -20,8 +20,9 @@ use crate::{
 };
 
 impl JitsiReconciler<'_> {
-    /// Adopts the shards that have lost their owner, as in a restore. A shard of which only the objects remain is
-    /// created again, because the proxies still route to its Service. Returns whether anything was written.
+    /// Adopts the shards that have lost their owner reference, as happens in a restore from a backup. If a JitsiShard
+    /// is missing but its web Service remains, the JitsiShard is created again, because the proxies still route to that
+    /// Service. Returns whether anything was written.
     pub(super) async fn adopt_shards(&self) -> Result<bool, apply::Error> {
         let client = &self.context.client;
         let model = &self.model;
@@ -57,8 +58,8 @@ impl JitsiReconciler<'_> {
         Ok(written)
     }
 
-    /// Executes the plan. Events for successful actions are published even if another action fails, because those
-    /// actions are not planned again. `regions` are those of the shards that stay.
+    /// Executes the plan. Events for successful actions are published even if another action fails, because the
+    /// successful actions are not planned again. `regions` holds the region of each shard that stays in service.
     pub(super) async fn execute(&self, plan: &Plan, regions: Vec<Option<String>>) -> Result<(), apply::Error> {
         let mut notes_to_publish = Vec::new();
         let done = self.act_all(plan, regions, &mut notes_to_publish).await;
@@ -98,7 +99,8 @@ impl JitsiReconciler<'_> {
             }
             Action::Drain(name) | Action::StandBy(name) | Action::Undrain(name) => {
                 let Some(shard) = named(name) else { return Ok(()) };
-                // Patch only these fields, because an outdated shard must keep its old template.
+                // Patch only `drain` and `standby` instead of applying the desired spec, because an outdated shard must
+                // keep its old template.
                 let drain = matches!(action, Action::Drain(_));
                 let patch = json!({
                     "metadata": {"resourceVersion": shard.resource_version()},
@@ -163,7 +165,8 @@ impl JitsiReconciler<'_> {
         document
     }
 
-    /// Applies the desired shard. For an existing shard, the resourceVersion that was read is a precondition.
+    /// Creates or updates a shard with server-side apply. An update fails if the shard has changed since `old` was
+    /// read.
     async fn apply_shard(
         &self,
         name: &str,

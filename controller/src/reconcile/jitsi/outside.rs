@@ -1,4 +1,4 @@
-//! Keeps the Service for machines outside the cluster in line with the shards that exist.
+//! Maintains the Service through which machines outside the cluster connect to the shards. It has one port per shard.
 //!
 //! A bridge that loses its XMPP connection loses its conferences, so a port stays open for as long as its shard exists.
 
@@ -21,7 +21,8 @@ impl JitsiReconciler<'_> {
         self.shards_in_namespace.iter().filter(|shard| self.owns(shard) && shard.spec.template.outside.is_some())
     }
 
-    /// Extends the desired ports by the open ports of existing shards, and warns about shards that have no port.
+    /// Raises the desired number of ports so that no open port of an existing shard is closed, and adds a warning for
+    /// each shard that has no port.
     pub(super) fn fit_outside_ports(&mut self) {
         let Some(desired) = self.model.sample.outside.as_ref().map(|outside| outside.ports) else { return };
         let open = self.outside_service().and_then(|service| service.spec?.ports).map_or(0, |ports| ports.len());
@@ -45,7 +46,8 @@ impl JitsiReconciler<'_> {
         }
     }
 
-    /// Returns the Service if a shard still uses it. That includes the shards that drain after `outside` was removed.
+    /// Returns the Service for machines outside the cluster if a shard still uses it. Shards that are draining after
+    /// `outside` was removed from the Jitsi's spec still use it.
     pub(super) fn outside_service_in_use(&self) -> Option<Object> {
         self.shards_with_outside().next()?;
         self.outside_service().map(Object::from)

@@ -56,8 +56,9 @@ impl JitsiReconciler<'_> {
         Ok(plan_observed(wanted, shards, &reserved))
     }
 
-    /// Returns the ordinals of all shards in the namespace, and of deleted shards whose pods cannot terminate. Such a pod
-    /// blocks its name, and would join the new shard if its node returned.
+    /// Returns the ordinals that a new shard must not get: those of all shards in the namespace, and those of deleted
+    /// shards that have a pod stuck in termination. Such a pod keeps its name in use, and would join the new shard if
+    /// its node came back.
     async fn reserved_ordinals(&self) -> Result<BTreeSet<u32>, apply::Error> {
         let context = self.context;
         let now = context.now();
@@ -79,8 +80,9 @@ impl JitsiReconciler<'_> {
     }
 }
 
-/// Reserves ordinals so that the next shards get the free host ports of a DaemonSet. A shard's port follows from its
-/// ordinal modulo the number of `ports`.
+/// Adds to `reserved` the ordinals that would give a new shard's bridge DaemonSet a host port that is already taken,
+/// until every free port has an ordinal. A shard's port follows from its ordinal modulo `ports`, the number of host
+/// ports.
 fn reserve_colliding(reserved: &mut BTreeSet<u32>, existing: impl Iterator<Item = u32>, ports: u32) {
     let mut taken: BTreeSet<_> = existing.filter_map(|ordinal| ordinal.checked_rem(ports)).collect();
 

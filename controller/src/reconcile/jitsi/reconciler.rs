@@ -31,8 +31,8 @@ pub(super) struct JitsiReconciler<'a> {
     pub(super) live: LiveObjects,
     /// All shards in the namespace. Shards of other owners are included, because a new shard cannot use their names.
     pub(super) shards_in_namespace: Vec<JitsiShard>,
-    /// Names of the shards that cannot be parsed, or that remain only for their recordings. They are skipped, so that
-    /// they do not block the other shards.
+    /// Names of the shards that cannot be parsed, or that are deleted and remain only for their recordings. The plan
+    /// ignores these shards, so that they do not block the others, but a new shard cannot use their names.
     pub(super) reserved_names: Vec<String>,
 }
 
@@ -99,7 +99,8 @@ impl<'a> JitsiReconciler<'a> {
         number.parse().ok().filter(|ordinal: &u32| ordinal.to_string() == number)
     }
 
-    /// Returns the desired spec and signalling revision of a shard in this region.
+    /// Returns the desired spec of a shard in this region, and its signalling revision: the checksum of the settings
+    /// whose change restarts Prosody or Jicofo.
     pub(super) fn desired_spec(&self, region: Option<&str>) -> (JitsiShardSpec, String) {
         let spec = self.model.shard_spec(region);
         let mut sample = JitsiShard::new(&self.model.shard_name(0), spec.clone());

@@ -16,8 +16,8 @@ use crate::{
 
 impl JitsiReconciler<'_> {
     /// Builds the status. `refused` is a write that the API server rejected. `proxy` describes a proxy or media router
-    /// that is not ready yet. `turn` describes what the TURN server and the shared services lack. The Jitsi is
-    /// available without those, because most participants do not need them.
+    /// that is not ready yet. `turn` describes what the TURN server and the shared services are waiting for. The Jitsi
+    /// counts as available without the TURN server and the shared services, because most participants do not need them.
     pub(super) fn status(
         &self,
         view: &[Shard],
@@ -33,7 +33,8 @@ impl JitsiReconciler<'_> {
             i32::try_from(view.iter().filter(|shard| pick(shard)).count()).unwrap_or(i32::MAX)
         };
 
-        // If a shard is paused or its spec has just changed, only its conditions show whether it accepts conferences.
+        // The phase of a shard that is paused, or whose spec has just changed, does not show whether the shard accepts
+        // conferences. Use its `Available` condition in those cases.
         let accepts_conferences = |shard: &Shard| {
             let mut all = owned.iter().filter(|one| one.name_any() == shard.name).filter_map(|one| one.status.as_ref());
             all.any(|status| holds(&status.conditions, kinds::AVAILABLE))
@@ -215,14 +216,15 @@ impl JitsiReconciler<'_> {
     }
 }
 
-/// Repeats a shard's message about the ports that its bridges have taken.
+/// Returns the message of a shard's `BridgesAvailable` condition, prefixed with the shard's name, if the shard's
+/// bridges use host ports other than the configured one.
 fn additional_ports(shard: &JitsiShard) -> Option<String> {
     let condition = find(&shard.status.as_ref()?.conditions, kinds::BRIDGES)?;
     (condition.reason == ADDITIONAL_PORTS).then(|| format!(" {}: {}", shard.name_any(), condition.message))
 }
 
-/// Returns the `VisitorsAvailable` condition. It holds if a shard has visitor nodes and no shard has lost one. Nodes
-/// that are starting together with their shard do not count as lost.
+/// Returns the `VisitorsAvailable` condition. It is true if at least one shard has all of its visitor nodes ready and
+/// no shard has lost a visitor node. Visitor nodes that are starting together with their shard do not count as lost.
 fn visitors_condition(shards: &[&JitsiShard]) -> Fact {
     let statuses = || shards.iter().filter_map(|shard| Some((shard, shard.status.as_ref()?)));
     let available = statuses().filter(|(_, status)| holds(&status.conditions, kinds::VISITORS)).count();

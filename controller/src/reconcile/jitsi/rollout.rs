@@ -1,4 +1,4 @@
-//! Determines what remains until a Jitsi's spec is in effect.
+//! Determines which steps remain until a Jitsi's spec has been rolled out to all of its shards and shared objects.
 
 use kube::ResourceExt;
 
@@ -16,8 +16,11 @@ use crate::{
 };
 
 impl JitsiReconciler<'_> {
-    /// Returns the remaining steps, and deletes pods that block them. Once a revision is in effect, scaling and
-    /// failures do not start a new rollout. `missing` describes optional components that are not ready.
+    /// Returns the steps that remain until the current spec is rolled out, and deletes outdated pods that block the
+    /// rollout. `missing` describes optional components that are not ready.
+    ///
+    /// Once the status records the current revision as rolled out, only a write that the API server `refused` counts as
+    /// a step. Later scaling and pod failures therefore do not appear as a new rollout.
     pub(super) async fn follow_rollout(
         &self,
         objects: &JitsiObjects,
@@ -45,7 +48,7 @@ impl JitsiReconciler<'_> {
 
         let selector = format!("{JITSI_LABEL}={},!{SHARD_LABEL}", model.name);
         let pods = observe::pods(&context.client, &model.namespace, &selector).await?;
-        // Without a shard, the proxies never become ready.
+        // The proxies never become ready without a shard, so do not wait for the shared objects if no shard is desired.
         if model.shards > 0 {
             rollout.add_objects(&self.live, &objects.all(), &pods, context.now());
         }
@@ -84,8 +87,8 @@ impl JitsiReconciler<'_> {
         is_pending.then(|| (format!("{name} to apply the latest changes"), false))
     }
 
-    /// Keeps the shards without TURN in service until a newly enabled TURN server runs. Their replacements would
-    /// advertise a server that refuses connections.
+    /// Replaces the plan with an empty one while a newly enabled TURN server is not running yet, so that the shards
+    /// without TURN stay in service. Their replacements would advertise a server that refuses connections.
     pub(super) fn defer_shards_with_turn(&self, plan: &mut Plan, view: &[Shard]) {
         let routers = self.live.get("Deployment", &build::name(&self.model.name, Component::Media));
         let has_service = self.live.get("Service", &build::name(&self.model.name, Component::Turn)).is_some();

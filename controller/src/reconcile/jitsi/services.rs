@@ -22,9 +22,9 @@ use crate::{
 };
 
 impl JitsiReconciler<'_> {
-    /// Removes a new service's address from the desired shards while an outdated shard without it still accepts new
-    /// rooms. The proxies place a pad or a whiteboard like a new room, so some would reach that shard and fail. Returns
-    /// the titles of the affected services.
+    /// Removes the address of a newly enabled service from the desired shard spec while an outdated shard that lacks
+    /// the address still accepts new rooms. The proxies assign a pad or a whiteboard to a shard like a new room, so
+    /// some would reach the outdated shard and fail. Returns the titles of the deferred services.
     pub(super) fn defer_new_services(&mut self, view: &[Shard]) -> Vec<&'static str> {
         let mut deferred = Vec::new();
         for (service, variable) in self.web_services() {
@@ -47,8 +47,8 @@ impl JitsiReconciler<'_> {
         deferred
     }
 
-    /// Removes the address of each Service that did not exist at the start of this reconcile from the desired shards.
-    /// Call this after a failure to apply the Services.
+    /// Removes a service's address from the desired shard spec if its Service did not exist at the start of this
+    /// reconcile. Call this after a failure to apply the Services.
     pub(super) fn defer_missing_services(&mut self) {
         for (service, variable) in self.web_services() {
             if self.live.get("Service", &service.name(&self.model.name)).is_none() {
@@ -57,7 +57,8 @@ impl JitsiReconciler<'_> {
         }
     }
 
-    /// Returns the desired services to which the web servers forward requests, and the variables with their addresses.
+    /// Returns the desired services to which the web servers forward requests, each with the name of the variable that
+    /// holds its address.
     fn web_services(&self) -> Vec<(&'static SharedService, &'static str)> {
         let model = &self.model;
         let used =
@@ -71,7 +72,8 @@ impl JitsiReconciler<'_> {
         services::ALL.into_iter().filter(|service| !service.is_desired(&self.model) && exists(service)).collect()
     }
 
-    /// Returns placeholders for the objects of disabled services that must not be pruned yet.
+    /// Returns the objects of disabled services that still have clients and so must not be pruned yet. The objects are
+    /// placeholders that have only a kind and a name.
     pub(super) async fn services_in_use(&self) -> Result<Vec<Object>, apply::Error> {
         let mut in_use = Vec::<Object>::new();
         for service in self.obsolete_services() {
@@ -95,14 +97,16 @@ impl JitsiReconciler<'_> {
             return Ok(false);
         }
 
-        // A web pod outlives the spec that it was created from, and its container may restart in the meantime.
+        // An old web pod can still have the service's URL after the shard's spec has dropped it. If its container
+        // restarts, nginx needs the Service in order to start.
         let selector = format!("{JITSI_LABEL}={},app.kubernetes.io/component=web", model.name);
         let pods = observe::pods(&self.context.client, &model.namespace, &selector).await?;
         let url = service.url(&model.name, &model.sample);
         Ok(pods.iter().any(|pod| has_variable_with_value(pod, &url)))
     }
 
-    /// Describes each desired service that has no ready pod or is `deferred`.
+    /// Describes each desired service that has no ready pod, or whose title is in `deferred` because outdated shards
+    /// must drain before the service is offered.
     pub(super) async fn missing_services(&self, deferred: &[&str]) -> Result<Vec<String>, apply::Error> {
         let mut missing = Vec::new();
         for service in services::ALL.into_iter().filter(|service| service.is_desired(&self.model)) {

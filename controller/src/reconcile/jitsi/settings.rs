@@ -1,5 +1,5 @@
-//! Copies the settings that restart nothing to every shard, including those that keep an old template until they have
-//! been replaced.
+//! Copies settings whose change restarts no pod (`paused`, drain and scaling settings) from a Jitsi to all of its
+//! shards. This includes outdated shards, which otherwise keep their old template until they are replaced.
 
 use kube::{ResourceExt, api::Patch};
 use serde_json::{Map, Value, json};
@@ -44,7 +44,8 @@ impl JitsiReconciler<'_> {
         refusals.end()
     }
 
-    /// Copies the scaling settings of each component, unless they only make sense with the rest of the new template.
+    /// Copies each component's scaling settings from `desired` to the shard's `spec`. Settings that depend on the rest
+    /// of the new template are skipped, such as those of a component that is being enabled or disabled.
     fn copy_scaling(&self, shard: &JitsiShard, desired: &Value, spec: &mut Value) {
         for component in SCALED_COMPONENTS {
             let old = &spec[component];
@@ -52,7 +53,8 @@ impl JitsiReconciler<'_> {
 
             let differs = SCALING_SETTINGS.iter().any(|field| old[field] != new[field]);
             let has_daemon_set = [old, new].iter().any(|settings| settings["strategy"]["type"] == "daemonset");
-            // The new template may get its bridges from somewhere else.
+            // Zero replicas are not copied, because the new template may get its bridges from a source that the old
+            // template lacks.
             let removes_all_pods = new["strategy"]["replicas"] == 0;
             if !differs || shard.spec.drain || old["enabled"] != new["enabled"] || has_daemon_set || removes_all_pods {
                 continue;

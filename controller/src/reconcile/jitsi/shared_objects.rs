@@ -65,8 +65,9 @@ impl JitsiReconciler<'_> {
         Ok(())
     }
 
-    /// Returns the objects that must not be pruned even if they are not `desired`. After the exposure or `turn.server`
-    /// changes, the routers and each of their Services remain until the last bridge that uses them is deleted.
+    /// Returns the objects that must not be pruned even if they are not `desired`. After the bridges' exposure or
+    /// `turn.server` changes, the media routers and each of their Services remain until the last bridge that uses them
+    /// is deleted.
     async fn still_in_use(&self, desired: &[&Object]) -> Result<Vec<Object>, apply::Error> {
         let jitsi = &self.model.name;
         let named = |name| ObjectMeta { name: Some(name), ..ObjectMeta::default() };
@@ -93,8 +94,9 @@ impl JitsiReconciler<'_> {
         Ok(in_use)
     }
 
-    /// Lets Karpenter evict the media routers on nodes that are being removed. An evicted router forwards its calls
-    /// until they end. Returns whether there are routers, whose nodes must be checked again.
+    /// Removes Karpenter's `do-not-disrupt` annotation from the media routers on nodes that are being removed, so that
+    /// Karpenter can evict them. An evicted router forwards its calls until they end. Returns whether the Jitsi has
+    /// routers, in which case the caller must repeat this check periodically.
     pub(super) async fn release_routers(&self) -> Result<bool, apply::Error> {
         let context = self.context;
         let model = &self.model;
@@ -143,7 +145,8 @@ impl JitsiReconciler<'_> {
         Ok(is_pending.then(|| format!("an address for Service {name}, from your cluster's load balancer")))
     }
 
-    /// Returns `Some` if the component is needed but has no ready pod. The text holds any known reasons.
+    /// Returns `Some` if the component is needed but has no ready pod. The text gives the reasons in parentheses, or is
+    /// empty if no reason is known.
     pub(super) async fn why_unready(&self, component: Component) -> Result<Option<String>, apply::Error> {
         let model = &self.model;
         let ready = observe::counts(&self.live, &model.name, component).is_some_and(|counts| counts.ready > 0);

@@ -11,10 +11,12 @@ use crate::{
     status::{Fact, kinds},
 };
 
-/// The components that only a replacement of the shard can move. Visitor nodes have the same budget as Prosody.
+/// The components whose pods can leave a node only if the whole shard is replaced. Visitor nodes are included, because
+/// they have the same disruption budget rule as Prosody.
 pub(super) const SIGNALLING: [Component; 3] = [Component::Prosody, Component::Visitors, Component::Jicofo];
 
-/// Reads the nodes of the web, Prosody and Jicofo pods. Returns `None` if the controller is not allowed to read nodes.
+/// Returns which of the shard's web, Prosody and Jicofo pods run on cordoned nodes. Returns `None` if the controller is
+/// not allowed to read nodes.
 pub(super) async fn observe(context: &Context, pods: &[Pod], now: Timestamp) -> Option<Cordoned> {
     let scheduled = |component: Component| {
         let of_component = pods.iter().map(PodView).filter(move |pod| pod.component() == Some(component.as_str()));
@@ -27,7 +29,7 @@ pub(super) async fn observe(context: &Context, pods: &[Pod], now: Timestamp) -> 
 
     let is_cordoned = |name: &&str| nodes.get(*name).is_some_and(|node| node.cordoned);
     let is_unreachable = |name: &&str| nodes.get(*name).is_some_and(NodeState::is_unreachable);
-    // Kubernetes would replace a web pod on an unreachable node only after five minutes.
+    // Count the web pods on unreachable nodes too, because Kubernetes would replace them only after five minutes.
     let web_pods = scheduled(Component::Web).filter(|name| is_cordoned(name) || is_unreachable(name)).count();
 
     (!context.fleet.nodes.is_forbidden(now)).then(|| Cordoned {

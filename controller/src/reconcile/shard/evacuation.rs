@@ -14,7 +14,9 @@ use crate::{
 };
 
 impl ShardReconciler<'_> {
-    /// Starts the evacuation, or restarts it if its proxy has ended. Returns `false` if waiting for it is pointless.
+    /// Requests that a proxy move the shard's rooms to other shards. Each reconcile repeats the request, so the
+    /// evacuation restarts on another proxy if the first one has terminated. Returns `false` if the rooms cannot be
+    /// moved, because the shard has no Jitsi or the proxy refused the request.
     pub(super) async fn request_evacuation(&self, rate: u64) -> Result<bool, Error> {
         let OwnerState::Alive(jitsi) = &self.owner else { return Ok(false) };
         pass::restart_if_cached().await;

@@ -69,7 +69,8 @@ fn document(version: Option<String>, finalizers: &[String]) -> Value {
     patch
 }
 
-/// Returns whether the namespace is terminating. A dry-run create detects this without permission to read namespaces.
+/// Returns whether the namespace is terminating. The check creates a ConfigMap as a dry run, which the API server
+/// rejects in a terminating namespace. It therefore needs no permission to read namespaces.
 pub(super) async fn is_namespace_terminating(client: &Client, namespace: &str) -> Result<bool, apply::Error> {
     let api: Api<ConfigMap> = Api::namespaced(client.clone(), namespace);
     let mut dry_run_object = ConfigMap::default();
@@ -83,8 +84,8 @@ pub(super) async fn is_namespace_terminating(client: &Client, namespace: &str) -
     }
 }
 
-/// Removes the finalizers of all shards if the namespace is terminating. This runs on shutdown, because no other
-/// controller will start in that namespace.
+/// Removes the finalizers of all shards if the namespace is terminating. This runs when the controller shuts down,
+/// because no new controller pod can start in a terminating namespace to remove them later.
 ///
 /// # Errors
 /// Fails if the shards cannot be listed or a finalizer cannot be removed.

@@ -1,6 +1,7 @@
-//! Keeps Prosody from restarting while a Secret or ConfigMap would give it a broken login, such as an empty JWT key.
+//! Keeps Prosody from restarting while a Secret or ConfigMap would give it broken login settings, such as an empty JWT
+//! key.
 //!
-//! A Prosody that is already running has read the earlier values, and continues.
+//! A Prosody that is already running has read the earlier, valid settings, and is left running.
 
 use std::time::Duration;
 
@@ -17,12 +18,14 @@ use crate::{
     status::{kinds, true_since},
 };
 
-/// Time within which a restart is noticed. The condition `Stalled` can be older than the broken login, so its age alone
-/// does not show which values Prosody has read.
+/// Time within which the controller notices a restart of Prosody. A Prosody that has run for longer is assumed to have
+/// read valid login settings. Comparing its start time with the `Stalled` condition is not enough, because that
+/// condition can be older than the broken settings.
 const DETECTION_TIME: Duration = Duration::from_secs(120);
 
 impl ShardReconciler<'_> {
-    /// Scales Prosody to zero or back. Returns whether it must stay stopped.
+    /// Scales Prosody to zero replicas if it would run with broken login settings, and back to one replica once they
+    /// are valid. Returns whether Prosody must stay stopped.
     pub(super) async fn guard_login(&self) -> Result<bool, Error> {
         let name = build::name(&self.shard.name_any(), Component::Prosody);
         let is_broken = self.rejection.as_ref().is_some_and(|rejection| rejection.breaks_login);

@@ -17,7 +17,7 @@ use crate::{
 };
 
 impl ShardReconciler<'_> {
-    /// Returns the desired objects, or `None` if no spec is in force.
+    /// Returns the desired objects, or `None` if the shard has no valid spec, neither a current nor an earlier one.
     pub(super) fn desired_objects(&self, state: Option<ShardState>) -> Option<Box<ShardObjects>> {
         let model = &*web_scaling::with_current_replicas(self.model.as_ref()?, &self.live);
         let copy = self.live.typed("Secret", &build::passwords::name(model));
@@ -159,8 +159,8 @@ impl ShardReconciler<'_> {
         kinds.filter_map(|kind| self.live.get(kind, &name)).cloned().map(build::Object::from).collect()
     }
 
-    /// Updates only the state label that the proxies read. Nothing else can be applied for a shard with an invalid
-    /// spec.
+    /// Updates only the web Service's state label, which the proxies read. This is used for a shard without any valid
+    /// spec, whose objects cannot be built.
     async fn publish_state(&self, state: Option<ShardState>) -> Result<(), Error> {
         let service = name(&self.shard.name_any(), Component::Web);
         let (Some(state), true) = (state, self.live.get("Service", &service).is_some()) else { return Ok(()) };

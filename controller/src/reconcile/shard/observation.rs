@@ -44,8 +44,8 @@ pub(super) struct ShardObservation {
     pub(super) reports: Option<Reports>,
 }
 
-/// Queries the shard's pods, Jicofo and the proxies. `published_state` was read before these queries, so no response is
-/// older than that state.
+/// Queries the shard's pods, Jicofo and the proxies. `published_state` is the state that the web Service's label shows
+/// to the proxies. The caller reads it before these queries, so that no response predates that state.
 pub(super) async fn observe_shard(
     context: &Context,
     shard: &JitsiShard,

@@ -26,7 +26,7 @@ pub(super) struct ShardReconciler<'a> {
     pub(super) owner: OwnerState,
     pub(super) kinds: build::Kinds,
     pub(super) live: LiveObjects,
-    /// The desired state, or `None` if no spec is in force.
+    /// The desired state, or `None` if the shard has no valid spec, neither a current nor an earlier one.
     pub(super) model: Option<Box<ShardModel>>,
     pub(super) rejection: Option<Rejection>,
     /// Checksum of the settings that are in force.
@@ -71,7 +71,8 @@ impl<'a> ShardReconciler<'a> {
         let published_state = observe::published_state(&live, &name);
         let observation = observation::observe_shard(context, &shard, &owner, &live, published_state).await?;
 
-        // A failed poll does not show that the calls have ended, but a failed pod does.
+        // If polling Jicofo fails, assume that an occupied shard still has calls as long as the Jicofo and Prosody pods
+        // are ready. A failed poll does not show that the calls have ended, but a failed pod does.
         let ready = observe::component_health(&live, &name);
         let has_conferences =
             observation.reports.as_ref().is_some_and(|reports| matches!(reports.conferences, Ok(1..)));
@@ -93,13 +94,15 @@ impl<'a> ShardReconciler<'a> {
         })
     }
 
-    /// Returns the signalling revision that Prosody and Jicofo run.
+    /// Returns the signalling revision (the checksum of their settings) with which Prosody and Jicofo are running.
     pub(super) fn running_revision(&self) -> Option<String> {
         match (&self.owner, self.status.signalling_revision.as_deref()) {
-            // The Jitsi uses the revision in the status to decide whether to replace the shard.
+            // Use the revision in the status for a Jitsi's shard, because the Jitsi uses the same value to decide
+            // whether to replace the shard.
             (OwnerState::Alive(_) | OwnerState::Gone, Some(decided)) => Some(decided.to_owned()),
-            // A restored shard has no status. In a standalone shard, the revision in the status may never have been
-            // applied, and participants may have joined since it was recorded.
+            // Otherwise read the revision from the workloads. A shard that was restored from a backup has no status. In
+            // a standalone shard, the revision in the status may never have been applied, and participants may have
+            // joined since it was recorded.
             (_, decided) => observe::signalling_revision(&self.live, &self.shard.name_any(), decided),
         }
     }

@@ -73,7 +73,8 @@ impl ShardReconciler<'_> {
         };
 
         if let Some(rejection) = readiness.rejection {
-            // A Jitsi reports the error itself, and needs the phase to know whether its shard accepts conferences.
+            // A Jitsi's shard keeps its phase once it is published to the proxies. The Jitsi reports the invalid spec
+            // itself, and needs the phase to know whether the shard accepts conferences.
             if matches!(self.owner, OwnerState::None) || self.published_state.is_none() {
                 phase = Phase::Invalid;
             }
@@ -267,7 +268,8 @@ impl ShardReconciler<'_> {
         }
     }
 
-    /// Describes the changes of other programs that remain in effect.
+    /// Returns a warning for each change that another program has made to the shard's workloads and that the controller
+    /// has not reverted.
     fn drift_warnings(&self) -> Vec<Problem> {
         let prosody = self.live.get("StatefulSet", &build::name(&self.shard.name_any(), Component::Prosody));
         let overrides =
@@ -323,7 +325,7 @@ impl ShardReconciler<'_> {
 
         let stopping = self.observation.stopping_bridges;
         let stopping = (stopping > 0).then(|| format!("{} shutting down", count(stopping, "bridge")));
-        // If no pod was created, only the group's status has the cause.
+        // If no bridge pod could be created, no pod reports a cause, so fall back to the bridge group's status.
         let group = self.status_groups().find(|group| group.kind == GroupKind::Jvb);
         let of_group = group.and_then(|group| group.waiting_for.clone());
         let cause = shard_pods.trouble.get("jvb").cloned().or(of_group);
@@ -344,7 +346,8 @@ impl ShardReconciler<'_> {
         notes.extend(now.filter(|_| now != before).map(|text| Note::warning("SiteUnreachable", text)));
 
         if matches!(self.owner, OwnerState::None) || !self.drift_warnings().is_empty() {
-            // A Jitsi publishes the warnings about its spec once for all of its shards.
+            // A Jitsi publishes the warnings about its spec once for all of its shards. A shard therefore publishes
+            // warnings only if it is standalone or another program has changed its workloads.
             notes.extend(new_warnings(&self.status.conditions, &status.conditions));
         }
 

@@ -1,4 +1,4 @@
-//! Determines what remains until a shard's spec is in effect.
+//! Determines which steps remain until a shard's spec has been rolled out to all of its objects and pods.
 
 use k8s_openapi::api::apps::v1::Deployment;
 
@@ -12,7 +12,10 @@ use crate::{
 };
 
 impl ShardReconciler<'_> {
-    /// Returns the remaining steps. Once a revision is in effect, scaling and failures do not start a new rollout.
+    /// Returns the steps that remain until the current spec is rolled out.
+    ///
+    /// Once the status records the current revision as rolled out, only a rejected write or a deferred restart of
+    /// Prosody and Jicofo counts as a step. Later scaling and pod failures therefore do not appear as a new rollout.
     pub(super) fn rollout(&self, objects: Option<&ShardObjects>, signalling: &Signalling) -> Rollout {
         let mut rollout = Rollout::default();
         let (Some(model), Some(objects)) = (&self.model, objects) else { return rollout };
@@ -32,7 +35,8 @@ impl ShardReconciler<'_> {
         }
 
         let mut web = objects.web.clone();
-        // The number of pods is no longer applied once it has been handed over to an autoscaler.
+        // Once an external autoscaler has taken over `replicas`, the web Deployment is applied without that field.
+        // Remove the field here too, or the Deployment would never count as applied.
         if model.web.external_scaling
             && !self.live.is_applied(&web)
             && let Object::Deployment(Deployment { spec: Some(spec), .. }) = &mut web
@@ -52,7 +56,7 @@ impl ShardReconciler<'_> {
         let groups = [bridges, jigasi, recorders(GroupKind::Jibri), recorders(GroupKind::SipJibri)];
 
         for (group, revision) in groups.into_iter().flatten().filter(|(group, _)| group.launch) {
-            // A schedule can lower the minimum.
+            // A schedule can lower the desired count below the group's minimum. Wait only for the lower number then.
             let scheduled = self.status_groups().find(|status| status.kind == group.kind && group.schedule.is_some());
             let minimum = group.options.min.min(scheduled.map_or(i32::MAX, |status| status.desired));
             rollout.add_group(group.kind, (&revision, minimum), pods, refusals.get(uid, group.kind), now);

@@ -1,4 +1,5 @@
-//! Reports the readiness of a shard's visitor nodes, and protects them while a change is deferred.
+//! Reports the readiness of a shard's visitor nodes, and determines which objects must stay unchanged while a restart
+//! of Prosody is deferred.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt;
@@ -10,7 +11,7 @@ use crate::{
     status::{Fact, kinds},
 };
 
-/// The visitor nodes of the spec that is in effect.
+/// Desired and ready counts of a shard's visitor nodes, and the number of visitors that they can hold.
 pub(super) struct VisitorNodes {
     pub(super) counts: Counts,
     pub(super) capacity: Option<i64>,
@@ -23,8 +24,8 @@ impl VisitorNodes {
 }
 
 impl ShardReconciler<'_> {
-    /// Returns the state of the nodes, if the shard has any. Unless the current spec `is_applied`, the desired numbers
-    /// are those of the previous status.
+    /// Returns the state of the visitor nodes, if the shard has any. The desired count and the capacity come from the
+    /// current spec if that spec `is_applied`, and otherwise from the previous status.
     pub(super) fn visitor_nodes(&self, is_applied: bool) -> Option<VisitorNodes> {
         let (desired, capacity) = match &self.model {
             Some(model) if is_applied => model.visitors.as_ref().map(|all| (all.nodes, Some(all.capacity())))?,
@@ -44,7 +45,7 @@ impl ShardReconciler<'_> {
         Some(VisitorNodes { counts: Counts { desired, ready }, capacity })
     }
 
-    /// Returns the reason that Kubernetes reports for a node that is not ready, for appending to a sentence.
+    /// Returns the reason that Kubernetes reports for a visitor node that is not ready, for appending to a sentence.
     pub(super) fn why_no_visitor_node(&self) -> String {
         self.observation.shard_pods.reasons([Component::Visitors.as_str()].into_iter())
     }
@@ -62,8 +63,9 @@ impl ShardReconciler<'_> {
 
     /// Returns whether `object` must not be written while a restart of Prosody is deferred.
     ///
-    /// A new node would start with the old shared environment and never reread it. Prosody's Service and NetworkPolicy
-    /// must keep the ports and clients of the running pod, which `visitors` and `outside` change.
+    /// A new visitor node would start with the old shared environment and never reread it. Prosody's Service and
+    /// NetworkPolicy must keep the ports and clients of the running pod, and a change of `spec.visitors` or
+    /// `spec.outside` would alter those.
     pub(super) fn depends_on_prosody_restart(&self, object: &Object) -> bool {
         let prosody = build::name(&self.shard.name_any(), Component::Prosody);
         let exists = |kind: &str| self.live.get(kind, &prosody).is_some();

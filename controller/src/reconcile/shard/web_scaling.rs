@@ -1,7 +1,8 @@
 //! Leaves the number of web pods to an autoscaler, for `web.externalScaling`.
 //!
-//! When the only owner of `replicas` stops applying the field, Kubernetes resets it to 1. The controller therefore
-//! first applies the current value as a second field manager, which owns the field until the autoscaler changes it.
+//! When the only field manager that owns `replicas` stops applying the field, Kubernetes resets it to 1. The controller
+//! therefore first applies the current value under a second field manager, which owns the field until the autoscaler
+//! changes it.
 
 use std::borrow::Cow;
 
@@ -26,7 +27,8 @@ fn existing(model: &ShardModel, live: &LiveObjects) -> Option<Deployment> {
     live.typed("Deployment", &name(&model.name, Component::Web))
 }
 
-/// Returns the model with the autoscaler's number of web pods, from which the disruption budget is derived.
+/// Returns the model with `web.replicas` set to the Deployment's current value if an external autoscaler controls it.
+/// The disruption budget of the web pods is derived from that number.
 pub(super) fn with_current_replicas<'a>(model: &'a ShardModel, live: &LiveObjects) -> Cow<'a, ShardModel> {
     let mut model = Cow::Borrowed(model);
     if model.web.external_scaling
@@ -37,8 +39,8 @@ pub(super) fn with_current_replicas<'a>(model: &'a ShardModel, live: &LiveObject
     model
 }
 
-/// Removes `replicas` from the `desired` Deployment, once another field manager owns the field. A new Deployment keeps
-/// it as its initial number of pods.
+/// Makes sure that another field manager owns `replicas`, and then removes the field from the `desired` Deployment. If
+/// the Deployment does not exist yet, the field stays, to set the initial number of pods.
 pub(super) async fn release_replicas(
     context: &Context,
     model: &ShardModel,

@@ -62,7 +62,7 @@ pub(in crate::reconcile::groups) async fn execute(
         let Some(recorder) = found.iter().find(|recorder| recorder.uid == uid) else { continue };
         let deleted = delete(ctx, &api, recorder, why).await;
         if !matches!(deleted, Ok(true)) {
-            // The next attempt reports the deletion.
+            // The pod was not deleted, so drop the event that announces its deletion. The next attempt publishes it.
             notes.retain(|note| Some(note) != deletion_event(recorder, why).as_ref());
         }
 
@@ -132,8 +132,8 @@ async fn mark_all(
     let mut patches = Vec::new();
     for one in found.iter().filter(|one| !one.deleting) {
         let busy = marks.iter().find(|(uid, _)| *uid == one.uid).map(|(_, busy)| *busy);
-        // Unchanged reports are not written: polling shows that the recorder is alive, and its webhooks keep the
-        // annotation current.
+        // An unchanged report is not written just to refresh its timestamp. The poll itself shows that the recorder is
+        // alive, and the recorder's webhooks keep the timestamp in the annotation current.
         let pod = pods.get(&one.uid).copied();
         let old = pod.map(PodView).and_then(PodView::report);
         let changed_report =
@@ -186,9 +186,9 @@ async fn mark_one<'a>(
     (one, busy, response)
 }
 
-/// Deletes the pod with this UID, and returns whether it was deleted. A surplus recorder is first fetched and polled
-/// again, and is deleted only if its pod has not changed since that check. If a recording starts between the check and
-/// the deletion, the preStop hook lets the recording finish.
+/// Deletes the recorder's pod, and returns whether it was deleted. A surplus or outdated recorder is first fetched and
+/// polled again. It is deleted only if it is still free and its pod has not changed since that check. If a recording
+/// starts between the check and the deletion, the preStop hook lets the recording finish.
 async fn delete(ctx: &GroupContext<'_>, api: &Api<Pod>, recorder: &Recorder, why: DeleteReason) -> Result<bool, Error> {
     let name = recorder.name.as_str();
     let uid = recorder.uid.as_str();
@@ -205,8 +205,8 @@ async fn delete(ctx: &GroupContext<'_>, api: &Api<Pod>, recorder: &Recorder, why
 
     let params = DeleteParams {
         preconditions: Some(Preconditions { uid: Some(uid.to_owned()), resource_version: version }),
-        // The kubelet ignores a shorter grace period for a terminating pod, so such a pod is removed from the API
-        // server, which frees its name and its requested resources.
+        // The kubelet ignores a shorter grace period for a pod that is already terminating. Such a pod is therefore
+        // force-deleted from the API server, which frees its name and its requested resources.
         grace_period_seconds: if recorder.deleting { Some(0) } else { why.grace() },
         ..DeleteParams::default()
     };
