@@ -12,7 +12,8 @@ use crate::{
 /// participants, and time for the JVM to exit.
 pub(crate) const EXIT_MARGIN_SECONDS: i64 = 120;
 
-/// The revision of a pod that was created while the shared environment in the cluster was outdated.
+/// Placeholder revision for a pod that is created while the shared environment ConfigMap is outdated. It matches no
+/// desired revision, so the pod is replaced after the ConfigMap has been updated.
 pub(crate) const UNSETTLED: &str = "unsettled";
 
 /// The settings that are specific to one bridge or Jigasi pod.
@@ -28,7 +29,7 @@ pub struct InstanceSettings {
     pub balancer: BalancerAddress,
     /// Shards that the pod serves in addition to its own.
     pub serves: Vec<String>,
-    /// Number of preceding pods that failed right after they were created.
+    /// Number of earlier attempts to start this instance in which the pod failed right after its creation.
     pub attempt: u32,
     /// Time until which the pod is protected from scale-down.
     pub protected_until: Option<jiff::Timestamp>,

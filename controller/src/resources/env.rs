@@ -26,8 +26,8 @@ pub(crate) fn from_shared(model: &ShardModel) -> EnvFromSource {
     }
 }
 
-/// Returns a variable with a value. The kubelet expands `value`, so text from a resource must pass through [`literal`]
-/// or [`with_references`].
+/// Returns a variable with a value. The kubelet expands `$(NAME)` and `$$` in `value`, so text from a Jitsi or
+/// JitsiShard must first be escaped with [`literal`] or [`with_references`].
 pub(crate) fn value(variable: &str, value: &str) -> EnvVar {
     EnvVar { name: variable.to_owned(), value: Some(value.to_owned()), value_from: None }
 }
@@ -57,12 +57,13 @@ pub(crate) fn set_default(env: &mut Vec<EnvVar>, variable: EnvVar) {
     }
 }
 
-/// Adds `item` to the front of the list in the variable `name`, which is part of a component's custom `env`. If `env`
-/// lacks the variable, the rest of the list is `shared`, its value in the shared environment.
+/// Prepends `item` to the list in the variable `name` of a component's custom `env`. If `env` lacks the variable, it is
+/// first added with the value `shared`, which is the variable's value in the shared environment.
 ///
 /// Returns false, and changes nothing, if the variable reads its value from another object.
 pub(crate) fn prepend(env: &mut Vec<EnvVar>, name: &str, item: &str, separator: char, shared: Option<&String>) -> bool {
-    // The kubelet does not expand the shared environment, so that value must be escaped here.
+    // The kubelet does not expand values in the shared environment, but it does expand those in `env`. The copied value
+    // must therefore be escaped.
     set_default(env, value(name, &literal(shared.map_or("", String::as_str))));
     let Some(variable) = env.iter_mut().find(|one| one.name == name && one.value_from.is_none()) else { return false };
 

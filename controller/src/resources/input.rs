@@ -12,8 +12,8 @@ pub(crate) struct ShardContext<'a> {
     pub(crate) state: Option<ShardState>,
     /// The existing StatefulSet of Prosody.
     pub(crate) running: Option<&'a StatefulSet>,
-    /// The signalling revision. It is set on workloads and not on their pod templates, so that a new revision alone
-    /// restarts no pods.
+    /// The signalling revision: the checksum of the settings whose change restarts Prosody or Jicofo. It is set on
+    /// workloads and not on their pod templates, so that a new revision alone restarts no pods.
     pub(crate) revision: &'a str,
 }
 

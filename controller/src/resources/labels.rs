@@ -130,7 +130,8 @@ pub(crate) fn jitsi_meta(model: &JitsiModel, name: String, component: &str) -> O
     with_defaults(meta, &model.sample.common_labels, &model.sample.common_annotations)
 }
 
-/// Restores the common annotations of an object whose component has set annotations of its own.
+/// Adds `commonLabels` and `commonAnnotations` to an object again, because a component that sets its own annotations
+/// may have overwritten them. The object's existing entries take precedence.
 pub(crate) fn with_common(model: &ShardModel, mut object: Object) -> Object {
     *object.meta_mut() =
         with_defaults(std::mem::take(object.meta_mut()), &model.common_labels, &model.common_annotations);

@@ -1,4 +1,4 @@
-//! PodMonitors for the Prometheus operator, derived from the wiring of the components.
+//! PodMonitors for the Prometheus operator, derived from the ports that each component declares in its `Wiring`.
 
 use kube::core::{ApiResource, DynamicObject};
 use serde_json::json;
@@ -13,7 +13,8 @@ use crate::model::ShardModel;
 /// Returns the PodMonitor of a component if metrics are enabled, the PodMonitor CRD is installed, and the component
 /// allows connections from Prometheus.
 ///
-/// `model` provides the metrics settings. For a component that belongs to a Jitsi, `model` is the Jitsi's sample shard.
+/// `model` provides the metrics settings. For a component that exists once per Jitsi, `model` is the representative
+/// shard that is built from the Jitsi's template (`JitsiModel::sample`).
 pub(crate) fn pod_monitor(model: &ShardModel, target: Target, wiring: &Wiring, kinds: Kinds) -> Option<Object> {
     if !model.metrics || !kinds.pod_monitor {
         return None;

@@ -11,7 +11,7 @@ use crate::{
     model::{Component, Overlay, Overlays},
 };
 
-/// Returns the template of a component's pods with the overlay for all pods and the component's overlay merged in.
+/// Merges two overlays into a component's pod template: first the overlay for all pods, then the component's own.
 /// Checksums and revisions must be computed from the result.
 pub(crate) fn apply(overlays: &Overlays, component: Component, template: PodTemplateSpec) -> PodTemplateSpec {
     let merged = stages(overlays, component, &template).pop().map_or(template, |(_, merged)| merged);
@@ -26,7 +26,8 @@ pub(crate) fn apply_to_object(overlays: &Overlays, component: Component, mut obj
     object
 }
 
-/// Returns each overlay that applies to a component, with the template that results from it and the preceding overlay.
+/// Applies a component's overlays one after the other, and returns each overlay with the template as it is after that
+/// step.
 pub(crate) fn stages<'a>(
     overlays: &'a Overlays,
     component: Component,
@@ -43,7 +44,8 @@ pub(crate) fn stages<'a>(
     }
 
     for spec in stages.iter_mut().filter_map(|(_, merged)| merged.spec.as_mut()) {
-        // With the default policy, such a pod would use the node's resolver, which cannot resolve Services.
+        // With the default DNS policy, a pod on the host network would use the node's resolver, which cannot resolve
+        // Services.
         if spec.host_network == Some(true) && spec.dns_policy.is_none() {
             spec.dns_policy = Some("ClusterFirstWithHostNet".to_owned());
         }
@@ -57,7 +59,8 @@ pub(crate) fn merged(template: &PodTemplateSpec, patch: &Map<String, Value>) -> 
     serde_json::from_value(merge::object("", Some(json!(template)), patch).into())
 }
 
-/// Returns the patch of the overlay for all pods, without the containers of other components.
+/// Returns the patch of the overlay that applies to all pods, without its entries for built-in containers that this
+/// `template` does not have. Those entries are meant for other components.
 fn without_other_containers(overlay: &Overlay, template: &PodTemplateSpec) -> Map<String, Value> {
     let containers =
         template.spec.iter().flat_map(|spec| spec.containers.iter().chain(spec.init_containers.iter().flatten()));

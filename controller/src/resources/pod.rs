@@ -115,7 +115,8 @@ pub(crate) fn template(model: &PodModel, parts: Parts) -> PodTemplateSpec {
             priority_class_name: model.priority_class.clone(),
             service_account_name: model.service_account.clone().or(parts.service_account),
             automount_service_account_token: Some(parts.token),
-            // Kubernetes would add variables named after Services, which could collide with `JVB_PORT`.
+            // Service links would add environment variables that are named after Services and could collide with
+            // `JVB_PORT`.
             enable_service_links: Some(false),
             image_pull_secrets: non_empty(model.pull_secrets.clone()),
             termination_grace_period_seconds: parts.grace,
@@ -167,7 +168,8 @@ pub(crate) fn safe_to_evict(volumes: &str) -> Labels {
     Labels::from([("cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes".to_owned(), volumes.to_owned())])
 }
 
-/// Returns the container that runs a pod's component. A service mesh can inject others in front of it.
+/// Returns the container that runs a pod's component. It is found by name if possible, because a service mesh can
+/// inject other containers in front of it.
 pub(crate) fn main_container(pod: &Pod) -> Option<&Container> {
     let containers = &pod.spec.as_ref()?.containers;
     let component = pod.metadata.labels.as_ref().and_then(|labels| labels.get("app.kubernetes.io/component"));

@@ -1,4 +1,4 @@
-//! NetworkPolicies and PodDisruptionBudgets, derived from the wiring of the components.
+//! NetworkPolicies and PodDisruptionBudgets, derived from what each component declares in its `Wiring`.
 
 use k8s_openapi::{
     api::{
@@ -53,7 +53,8 @@ pub(crate) fn for_shard(shard: &WiredShard<'_>, in_use: bool) -> Vec<Object> {
     policies
 }
 
-/// Returns the policy and the budget of a component whose pods belong to the Jitsi.
+/// Returns the NetworkPolicy and the PodDisruptionBudget of a component that exists once per Jitsi and not in each
+/// shard.
 pub(crate) fn for_jitsi(model: &JitsiModel, component: Component, wiring: &Wiring) -> Vec<Object> {
     let target = || Target::in_jitsi(model, component);
     let pods = |client: Component| jitsi_pods(model, client);
@@ -102,7 +103,8 @@ impl Peers<'_> {
         }
     }
 
-    /// Returns `None` if no client may connect, because a rule without peers would admit all clients.
+    /// Returns the ingress rule for a listener. Returns `None` if no client may connect, because a rule without peers
+    /// would admit all clients.
     fn rule(&self, listener: &Listener) -> Option<NetworkPolicyIngressRule> {
         let from = if listener.clients.contains(&Client::Anyone) {
             None

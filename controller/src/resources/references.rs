@@ -1,4 +1,5 @@
-//! Finds the Secrets and ConfigMaps that a pod reads when it starts, and changes its template when they change.
+//! Finds the Secrets and ConfigMaps that a pod reads only at startup. When one of them changes, an annotation in the
+//! pod template changes too, so that the pod is replaced.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,7 +12,8 @@ use serde_json::{Value, json};
 use super::object::checksum;
 use crate::model::Component;
 
-/// Volumes that are read at each use, so that a change needs no restart.
+/// Name of the volume with the user accounts. Like the two volumes below, it is read at each use, so a change of its
+/// contents needs no restart.
 pub(crate) const ACCOUNTS_VOLUME: &str = "accounts";
 pub(crate) const BUCKET_KEYS_VOLUME: &str = "roompin-bucket-keys";
 pub(crate) const SHARD_KEY_VOLUME: &str = "roompin-shard-key";
@@ -31,7 +33,7 @@ impl fmt::Display for Reference {
     }
 }
 
-/// Returns the references whose changes reach the component's pods only through a restart.
+/// Returns the Secrets and ConfigMaps in the template whose changes take effect only when the component's pods restart.
 pub(crate) fn of(component: Component, template: &PodTemplateSpec) -> BTreeSet<Reference> {
     let mut found = BTreeSet::new();
     let Some(pod) = &template.spec else { return found };
@@ -42,7 +44,7 @@ pub(crate) fn of(component: Component, template: &PodTemplateSpec) -> BTreeSet<R
     for volume in pod.volumes.iter().flatten() {
         let mut mounts = containers().flat_map(|container| container.volume_mounts.iter().flatten());
         let is_updated_by_kubelet = !mounts.any(|mount| mount.name == volume.name && mount.sub_path.is_some());
-        // Media routers read their certificate again, and restarting them can interrupt calls.
+        // Media routers reload their certificate while they run, and restarting them can interrupt calls.
         let is_read_again = component == Component::Media
             || [ACCOUNTS_VOLUME, BUCKET_KEYS_VOLUME, SHARD_KEY_VOLUME].contains(&volume.name.as_str());
         if !(is_updated_by_kubelet && is_read_again) {
@@ -80,8 +82,8 @@ fn collect(value: &Value, found: &mut BTreeSet<Reference>) {
     }
 }
 
-/// Annotates the template with the revisions of its references. A template whose references have never changed gets no
-/// annotation, so it equals that of a release that did not track them.
+/// Annotates the template with a checksum of the revisions of its Secrets and ConfigMaps. If none of them has ever
+/// changed, no annotation is added, so that upgrading from a release without this annotation restarts no pods.
 pub(crate) fn stamp(
     component: Component,
     mut template: PodTemplateSpec,

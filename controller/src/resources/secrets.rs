@@ -11,7 +11,7 @@ pub const MESH_KEY_KEY: &str = "mesh.key";
 /// Name of the Secret entry that holds the admin token.
 pub const ADMIN_TOKEN_KEY: &str = "token";
 
-/// Name of the Secret entry that holds the keys of the shard module, one on each line.
+/// Name of the Secret entry that holds the keys that the proxies share with Prosody's shard module, one on each line.
 pub(crate) const SHARD_KEY_KEY: &str = "shard.key";
 
 /// Name of the Secret entry, and of the variable, that holds Jigasi's XMPP password.
@@ -57,7 +57,8 @@ impl JitsiSecrets {
     /// Keeps the values in the Secrets `NAME-proxy-mesh-key` and `NAME-proxy-admin`, and generates the missing ones.
     pub fn keep_or_generate(mesh_key: Option<&Secret>, admin: Option<&Secret>, rng: &mut impl Rng) -> Self {
         let mesh_key = keep_or_else(mesh_key, MESH_KEY_KEY, || hex(rng));
-        // A value that is derived from the mesh key is restored if its Secret is deleted, so running pods still agree.
+        // Values that are derived from the mesh key come out the same if their Secret is deleted and created again, so
+        // they still match the values in the running pods.
         let derive = |purpose| blake3::Hash::from(blake3::derive_key(purpose, mesh_key.as_bytes())).to_string();
 
         Self {

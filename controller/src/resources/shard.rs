@@ -1,4 +1,4 @@
-//! A shard together with the wiring of its components, and the environment derived from both.
+//! A shard's model together with the `Wiring` that each component declares, and the environment derived from both.
 //!
 //! One ConfigMap per shard holds the variables that all components share, including every entry of `spec.variables`
 //! that Prosody or Jicofo may read. Entries that a component declares as exclusive are set on its container only, so
@@ -73,7 +73,8 @@ impl<'a> WiredShard<'a> {
         let model = self.model;
         let descriptors = || self.components.iter().map(|(descriptor, _)| descriptor);
         let is_own = |name: &str| descriptors().any(|one| one.component == component && one.variables.contains(name));
-        // Passwords must come from the Secret that Prosody uses to create the accounts.
+        // Password variables in `spec.variables` are not set on the container, because the passwords must come from the
+        // Secret that Prosody uses to create the accounts.
         let is_password = |name: &str| descriptors().any(|descriptor| descriptor.passwords.contains(&name));
 
         let mut all: Variables =
@@ -139,8 +140,8 @@ fn base_variables(model: &ShardModel) -> Variables {
     .collect()
 }
 
-/// Configures the jitsi-autoscaler sidecar that the images include. The REST API identifies an instance by its pod
-/// name.
+/// Adds the variables that configure the jitsi-autoscaler sidecar, which the images include. The instance ID is the
+/// pod's name, because the REST API identifies an instance by that name.
 fn add_sidecar_variables(model: &ShardModel, component: Component, variables: &mut Vec<EnvVar>) {
     if !GroupKind::ALL.iter().any(|kind| kind.as_str() == component.as_str()) {
         return;

@@ -15,7 +15,7 @@ pub(crate) struct Descriptor {
     pub(crate) variables: OwnVariables,
 }
 
-/// The entries of `spec.variables`, by name prefix, that are set directly on a component's container.
+/// Selects, by name prefix, the entries of `spec.variables` that are set directly on a component's container.
 pub(crate) enum OwnVariables {
     /// The component reads only the shared environment.
     None,
@@ -52,7 +52,8 @@ pub(crate) fn unique_passwords<'a>(descriptors: impl Iterator<Item = &'a Descrip
     unique
 }
 
-/// The connections of an enabled component to the rest of the deployment.
+/// Declares how an enabled component interacts with the rest of the deployment: its ports, its disruption budget, and
+/// the variables and volumes that it provides to other components.
 #[derive(Default)]
 pub(crate) struct Wiring {
     /// Ports that the NetworkPolicy opens. All others are closed.

@@ -1,7 +1,8 @@
-//! Escaping for values in a container's `env`, where the kubelet replaces `$$` with `$`, and `$(NAME)` with that
-//! variable.
+//! Escaping for values in a container's `env`, where the kubelet replaces `$$` with `$`, and `$(NAME)` with the value
+//! of the variable `NAME`.
 //!
-//! A `$` that the kubelet leaves alone is not escaped, because a changed pod template restarts pods.
+//! A `$` that the kubelet would not interpret is not escaped, because escaping it would change existing pod templates
+//! and so restart their pods.
 
 /// Escapes a value so that the container receives it unchanged.
 pub(crate) fn literal(value: &str) -> String {
@@ -10,7 +11,8 @@ pub(crate) fn literal(value: &str) -> String {
 
 /// Escapes an entry of `spec.variables`. `$(NAME)` remains a reference, because existing resources may rely on it.
 pub(crate) fn with_references(value: &str) -> String {
-    // The kubelet copies an unknown reference verbatim, so an escape inside the parentheses would not be undone.
+    // `$(…)` with a `$` inside the parentheses is escaped instead of being kept as a reference. The kubelet copies an
+    // unknown reference verbatim, so a doubled `$` inside it would stay doubled.
     escape(value, |rest| rest.split_once(')').is_none_or(|(name, _)| !name.contains('$')))
 }
 

@@ -23,7 +23,8 @@ pub(crate) fn is_deletion(value: &Value) -> bool {
     value.is_null() || value[DIRECTIVE] == "delete"
 }
 
-/// Returns whether an object replaces the existing object, or a list item replaces the existing list.
+/// Returns whether the value has the `replace` directive. An object with this directive replaces the existing object,
+/// and a list item with it makes the patch replace the whole existing list.
 pub(crate) fn is_replacement(value: &Value) -> bool {
     value[DIRECTIVE] == "replace"
 }
@@ -92,7 +93,8 @@ fn list(name: &str, base: Option<Value>, patch: &[Value]) -> Vec<Value> {
     merged
 }
 
-/// Returns the protocol of a port. Items of other lists have no such field, so their protocols are equal.
+/// Returns the protocol of an item in a list of ports. Items of other lists have no such field and all yield `TCP`, so
+/// the protocol does not affect their comparison.
 fn protocol(item: &Value) -> &str {
     item["protocol"].as_str().unwrap_or("TCP")
 }

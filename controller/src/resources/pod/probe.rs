@@ -14,7 +14,7 @@ pub(crate) struct ProbeTiming {
 
 /// Readiness probes are frequent, so that proxies learn early that a pod has started.
 pub(crate) const READINESS: ProbeTiming = ProbeTiming { period: 5, failures: 3 };
-/// Liveness probes are tolerant, because restarting a component ends conferences.
+/// Liveness probes tolerate three minutes of failures, because restarting a component ends conferences.
 pub(crate) const LIVENESS: ProbeTiming = ProbeTiming { period: 20, failures: 9 };
 /// Startup probes allow five minutes, for nodes with slow disks.
 pub(crate) const STARTUP: ProbeTiming = ProbeTiming { period: 5, failures: 60 };

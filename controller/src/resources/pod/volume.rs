@@ -27,7 +27,7 @@ pub(crate) fn official_volumes(tmp: &str) -> Vec<(Volume, Vec<VolumeMount>)> {
     ]
 }
 
-/// Returns the same volumes with `/tmp` in memory, as in docker-jitsi-meet's compose files.
+/// Like `official_volumes`, but with `/tmp` in memory, as in docker-jitsi-meet's compose files.
 ///
 /// A full memory volume makes writes fail, whereas a full volume on disk gets the pod evicted together with its calls
 /// or recording.
