@@ -65,6 +65,6 @@ fn routes_with(backend: Arc<dyn Backend>, others: Router) -> Router {
         .layer(middleware::from_fn_with_state(backend, layers::count))
 }
 
-// Names from earlier releases.
+// Aliases that keep the names from earlier releases available.
 #[doc(hidden)]
 pub use self::compat::{change, view};

@@ -25,7 +25,7 @@ pub(super) async fn record(rest: &Rest, pod: &Pod, entry: fn(Vec<String>) -> Ent
 #[cfg(test)]
 mod tests;
 
-// Names from earlier releases.
+// Aliases that keep the names from earlier releases available.
 #[doc(hidden)]
 pub use super::compat::instance_audit;
 #[doc(hidden)]

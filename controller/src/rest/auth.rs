@@ -72,7 +72,7 @@ pub fn address(info: Option<&ConnectInfo<SocketAddr>>) -> Option<IpAddr> {
     info.map(|ConnectInfo(address)| address.ip().to_canonical())
 }
 
-/// The routes that a request is for.
+/// The set of routes that a request is for: `/groups` or `/sidecar`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
     Groups,

@@ -24,8 +24,8 @@ use crate::{
 /// Result of a backend operation.
 pub(crate) type Pending<'a, T> = BoxFuture<'a, Result<T, Refusal>>;
 
-/// A change to a group. It receives the group and the settings that the REST API owns, and returns the new settings. It
-/// may be called again after a conflict.
+/// Function that changes a group. It receives the group and the settings that the REST API owns, and returns the new
+/// settings. It may be called again after a conflict.
 pub(crate) type Edit<'a> = &'a (dyn Fn(&ScalingGroup, GroupSpec) -> Result<GroupSpec, Refusal> + Send + Sync);
 
 /// The kind of instances that a backend runs.
@@ -52,7 +52,7 @@ pub(crate) trait Backend: Send + Sync {
     fn sidecar_refused(&self, _refusal: &Refusal, _address: Option<IpAddr>) {}
     /// Returns whether the process is shutting down.
     fn is_shutting_down(&self) -> bool;
-    /// Fails until the instances are known. Before that, every sidecar would wrongly appear unknown.
+    /// Fails until the backend has loaded its instances. Before that, every sidecar would wrongly appear unknown.
     fn in_sync(&self) -> Result<(), Refusal>;
     /// Returns whether the backend's dependencies work, for `/health?deep`.
     fn is_healthy(&self) -> BoxFuture<'_, bool>;
@@ -112,7 +112,7 @@ pub(crate) struct InstanceState {
     pub(crate) protected: bool,
     /// Time of the pending reconfiguration request.
     pub(crate) reconfigure: Option<String>,
-    /// The shards that a machine's bridge has joined.
+    /// For a bridge on a machine: how many shards it has joined, and how many it is configured for.
     pub(crate) membership: Option<Membership>,
     /// Whether a machine was launched with an earlier configuration.
     pub(crate) is_outdated: bool,
@@ -126,7 +126,8 @@ const NO_SIDECAR: &str = "no sidecar reports for this instance, so no reconfigur
     the request stays pending until a sidecar confirms it";
 
 impl InstanceState {
-    /// Returns why the pending or last reconfiguration cannot be expected to have an effect.
+    /// Returns a warning if a reconfiguration is pending but no sidecar could run it, or if the last reconfiguration
+    /// failed.
     pub(super) fn reconfigure_warning(&self) -> Option<&'static str> {
         match &self.sidecar {
             None => self.reconfigure.is_some().then_some(NO_SIDECAR),

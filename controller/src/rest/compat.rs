@@ -1,4 +1,5 @@
-//! Functions from earlier releases that take a JitsiShard's group or its pods.
+//! Wrappers that keep functions from earlier releases available. They take a JitsiShard's group or its pods, and
+//! forward to the functions that work with any backend.
 #![allow(missing_docs, reason = "each function only forwards to a documented one")]
 
 use jiff::Timestamp;
@@ -20,7 +21,8 @@ pub fn report(found: &Found, pods: &[Pod], now: Timestamp) -> GroupReport {
 
 #[must_use]
 pub fn instance_audit(items: &[Item], pods: &[Pod]) -> Vec<InstanceAudit> {
-    // The time affects only the protection from scale-down, which the audit does not show.
+    // Any time will do as the argument of `state`. It affects only the protection from scale-down, which the audit does
+    // not show.
     let instances: Vec<_> = pods.iter().map(|pod| Instance(pod).state(Timestamp::MAX)).collect();
     instance_records(items, &instances)
 }

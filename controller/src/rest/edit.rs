@@ -24,7 +24,7 @@ use crate::api::{DesiredOverride, GroupSpec, ScalingSpec, TimeText};
 const DURATION_SECS_RANGE: std::ops::RangeInclusive<i64> = 1..=30 * 86_400;
 /// The scaling options that `PUT …/desired` sets.
 const COUNT_FIELDS: [&str; 3] = ["minDesired", "maxDesired", "desiredCount"];
-/// Maximum size of a group's `kept` field, in bytes.
+/// Maximum size in bytes of a group's `kept` field, which stores the settings that Roompin accepts but does not use.
 pub const KEPT_LIMIT: usize = 16 * 1024;
 /// jitsi-autoscaler's error message, verbatim (including its typo).
 const OUT_OF_BOUNDS_MESSAGE: &str = "Desired count must be between min and max; min cannot be grater than max";
@@ -130,7 +130,7 @@ pub(crate) fn options(mut own: GroupSpec, body: &Value) -> Result<GroupSpec, Ref
     Ok(own)
 }
 
-/// Stores a field that has no effect under `kept.scalingOptions`.
+/// Stores a scaling option that Roompin does not use in `kept.scalingOptions`, so that `GET` can return it.
 fn keep_scaling_option(own: &mut GroupSpec, field: &str, value: Value) {
     let options = kept(own).entry("scalingOptions").or_insert_with(|| Value::Object(Map::new()));
     if let Some(map) = options.as_object_mut() {
@@ -226,8 +226,8 @@ pub(crate) fn launch_protected(
         scaling(&mut own).protected_time = Some(duration_text(protected));
     }
 
-    // The period in which new pods are protected only has to last until they are launched. Each pod created in that
-    // period gets its own protection deadline.
+    // `protect_launches_until` only decides which new pods get protection, so it only has to last until the requested
+    // pods are launched. Each pod that is created before that time gets its own protection deadline.
     let span = protected.map_or(group.model.protected, |seconds| {
         std::time::Duration::from_secs(u64::try_from(seconds).unwrap_or_default())
     });
@@ -384,7 +384,8 @@ fn base_scaling_options(group: &ScalingGroup, body: &Value) -> Option<Value> {
     Some(given)
 }
 
-/// Checks that the fields that are only stored do not exceed [`KEPT_LIMIT`].
+/// Checks that the group's `kept` field, which stores the settings that Roompin does not use, does not exceed
+/// [`KEPT_LIMIT`].
 pub(crate) fn check_kept_size(group: &GroupSpec) -> Result<(), Refusal> {
     let size = group.kept.as_ref().map_or(0, |kept| kept.to_string().len());
     if size > KEPT_LIMIT {

@@ -29,7 +29,7 @@ pub(crate) struct ScalingGroup {
     pub(crate) fallbacks: Fallbacks,
 }
 
-/// Values of the descriptive fields that a group does not set.
+/// Values that the REST API reports for descriptive fields, such as the region, if the group does not set them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Fallbacks {
     pub(crate) region: String,

@@ -126,7 +126,7 @@ impl<'a> Instance<'a> {
         self.view().last_known_addresses()
     }
 
-    /// Returns the instance as the routes see it.
+    /// Converts the pod to the backend-independent state that the route handlers use.
     pub(crate) fn state(&self, now: Timestamp) -> InstanceState {
         InstanceState {
             id: self.0.name_any(),

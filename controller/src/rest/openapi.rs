@@ -87,7 +87,7 @@ routes! {
     delete "/groups/{name}/reservations/{id}" None, NotHere, "Not implemented.";
 }
 
-/// Summaries that differ for machines, by method and path.
+/// Route summaries that replace those in `ROUTES` if the instances are machines: method, path and summary.
 const MACHINE_SUMMARIES: [(&str, &str, &str); 5] = [
     ("post", "/sidecar/shutdown", "Confirm that a machine has shut down."),
     ("put", "/groups/{name}", "Create a group, or replace its settings."),

@@ -23,7 +23,8 @@ pub(crate) fn group_report(group: &ScalingGroup, instances: &[InstanceState]) ->
     for instance in instances {
         let entry = instance_report(group, instance);
 
-        // Jitsi's scripts subtract the terminated and unlisted instances from this count, so it must include them.
+        // `count` must include terminated instances and those that the cloud does not list, because Jitsi's scripts
+        // subtract both from it.
         report.count += usize::from(entry.scale_status != UNKNOWN || entry.cloud_status == UNKNOWN);
         report.provisioning_count += usize::from(entry.scale_status == "PROVISIONING");
 
@@ -51,7 +52,8 @@ pub(crate) fn group_report(group: &ScalingGroup, instances: &[InstanceState]) ->
     report
 }
 
-/// Like [`group_report`], with the fields that only machines have.
+/// Like [`group_report`], but adds the fields that only machines have: `shardsJoined`, `shardsConfigured` and
+/// `isOutdated`.
 pub(super) fn extended_report(group: &ScalingGroup, instances: &[InstanceState]) -> Value {
     let mut report = json!(group_report(group, instances));
     let mut sorted: Vec<_> = instances.iter().collect();
@@ -114,17 +116,20 @@ fn scale_status(kind: GroupKind, instance: &InstanceState) -> &'static str {
     let report = instance.report.as_ref();
     let sidecar = instance.sidecar.as_ref();
     let is_graceful = report.is_some_and(|report| report.graceful_shutdown == Some(true));
-    // A sidecar's ID is stored with its first report. Polls do not end the provisioning.
+    // A sidecar's ID is stored with its first report, so a stored ID shows that the sidecar has reported. A starting
+    // instance whose sidecar has only polled for commands stays `PROVISIONING`.
     let has_reported = report.is_some() || sidecar.is_some_and(|sidecar| sidecar.instance_id.is_some());
     let is_logged_out = instance.membership.is_some_and(|shards| shards.joined == 0);
 
     match sidecar {
         Some(sidecar) if sidecar.shutdown_status => "SHUTDOWN",
-        // After a requested shutdown, jitsi-autoscaler continues to show what the sidecar last reported.
+        // After a requested shutdown, jitsi-autoscaler continues to show what the sidecar last reported. Such an
+        // instance therefore skips this arm.
         _ if instance.terminated && (sidecar.is_none() || !instance.shutdown_requested) => "SHUTDOWN COMPLETE",
         _ if instance.starting && !has_reported => "PROVISIONING",
         _ if is_logged_out && !is_graceful && report.is_some_and(Report::is_idle) => load_status(kind, None),
-        // A pod keeps its last statistics after its process has died.
+        // Ignore the stored statistics if the sidecar can no longer read new ones, because a pod keeps its last
+        // statistics after its process has died.
         Some(sidecar) => load_status(kind, report.filter(|_| !sidecar.stats_error)),
         None if !has_reported => UNKNOWN,
         None if report.is_some_and(|report| report.shutting_down == Some(true)) => "SHUTDOWN",
@@ -153,6 +158,6 @@ fn load_status(kind: GroupKind, report: Option<&Report>) -> &'static str {
     }
 }
 
-// Names from earlier releases.
+// Aliases that keep the names from earlier releases available.
 #[doc(hidden)]
 pub use super::compat::report;

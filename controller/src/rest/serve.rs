@@ -39,6 +39,6 @@ pub async fn serve(listener: TcpListener, router: Router, shutdown: impl Future<
     Server::new(NAME, LIMITS, router).with_precheck(|_, request| head::check(request)).serve(listener, shutdown).await;
 }
 
-// Names from earlier releases.
+// Aliases that keep the names from earlier releases available.
 #[doc(hidden)]
 pub use self::{MAX_CONNECTIONS as CONNECTIONS, SHUTDOWN_TIMEOUT as FINISH};

@@ -39,7 +39,8 @@ async fn poll(State(backend): Api, caller: Caller, body: Body) -> Result<Json<Co
     Ok(Json(deliver(&*backend, "poll", message, &caller).await?.command))
 }
 
-/// Stores a report. The commands are returned even if the report cannot be stored.
+/// Handles `POST /sidecar/status`: stores the report and returns the instance's pending commands. The commands are
+/// returned even if the report cannot be stored.
 async fn status(State(backend): Api, caller: Caller, body: Body) -> Result<Json<Command>, Refusal> {
     let message = StatsReport::of(&body.0).map(Box::new).map(SidecarMessage::Report);
     Ok(Json(deliver(&*backend, "status", message, &caller).await?.command))

@@ -1,9 +1,10 @@
 //! Recorder webhooks. Jibri posts its status here on every change and once a minute.
 //!
-//! Three paths are accepted: jibri-pod-controller's `/webhook/<pod>/v1/status`, the same with the namespace before the
-//! pod, and with the pod's secret after the pod as well. Any client in the cluster can reach them, so a report is
-//! accepted only if it comes from the pod's address and carries that pod's secret or a signed token. Rejecting a
-//! request is cheap and has no side effects. Rejections are counted by reason.
+//! Three paths are accepted: `/webhook/<pod>/v1/status` (as in jibri-pod-controller),
+//! `/webhook/<namespace>/<pod>/v1/status` and `/webhook/<namespace>/<pod>/<secret>/v1/status`. Any client in the
+//! cluster can reach them, so a report is accepted only if it comes from the pod's address and carries that pod's
+//! secret or a signed token. For adopted recorders, the address alone can be configured to suffice. Rejecting a request
+//! is cheap and has no side effects. Rejections are counted by reason.
 //!
 //! Every replica accepts reports. The resulting writes are idempotent and are bound to the pod's UID.
 
@@ -41,7 +42,7 @@ pub fn router(rest: Arc<Rest>) -> Router {
     let events = Events::new(rest.client.clone(), None, Leadership::always(), rest.metrics.clone());
     let hooks = WebhookState { rest, replays: ReplayGuard::default(), events };
 
-    // Kubernetes probes configured for jibri-pod-controller request `/`.
+    // Serve `/`, because Kubernetes probes that were configured for jibri-pod-controller request that path.
     let root = get(async || "").options(async || "");
     Router::new().route("/", root).route("/webhook/{*rest}", post(receive)).with_state(Arc::new(hooks))
 }

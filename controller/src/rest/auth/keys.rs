@@ -32,7 +32,7 @@ const STALE_KEY_TTL: SignedDuration = SignedDuration::from_hours(1);
 const MAX_CONCURRENT_FETCHES: usize = 4;
 /// Maximum number of key IDs with a running or queued fetch.
 const MAX_PENDING_FETCHES: usize = 64;
-/// Timeout of a fetch, including the wait for a permit.
+/// Timeout of a fetch, including the wait for one of the `MAX_CONCURRENT_FETCHES` permits.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of a key file, in bytes.
 const MAX_FILE_SIZE: usize = 32 * 1024;
@@ -215,7 +215,8 @@ pub fn http(base: &str) -> anyhow::Result<Fetch> {
                 .body(kube::client::Body::empty())
                 .map_err(|error| error.to_string())?;
             let response = client.send(request).await.map_err(|error| {
-                // The caller is not authenticated yet, so the address and the cause go only to the log.
+                // This error is shown to an unauthenticated API client, so the key server's address and the cause go
+                // only to the log.
                 tracing::warn!(%error, "cannot fetch a public key");
                 "no connection".to_owned()
             })?;

@@ -1,7 +1,8 @@
 //! Credentials that are valid only for the sidecar routes.
 //!
-//! All machines hold the same signing key, so one compromised machine must not be able to change groups. The issuer is
-//! a claim that the holder of a key can choose freely. Only the sidecars' public key identifies them reliably.
+//! The sidecars on all machines hold the same signing key. Its tokens must not be able to change groups, or one
+//! compromised machine could do so. Restricting the issuer is not enough, because the holder of a key can name any
+//! issuer. Only the sidecars' public key identifies their tokens reliably.
 
 use std::{path::PathBuf, sync::Arc};
 

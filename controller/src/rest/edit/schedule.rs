@@ -36,8 +36,8 @@ pub(crate) fn schedule(mut own: GroupSpec, body: Option<&Value>) -> Result<Group
             read(&mut own, part, &mut whole);
             whole.finish()?;
 
-            // An earlier `enableScheduler: false` must not disable the new schedule. The flag is reported as false
-            // anyway while the schedule is enabled.
+            // Remove an earlier `enableScheduler: false`, which would disable the new schedule. Clients see no
+            // difference, because the API reports the flag as false anyway while the schedule is enabled.
             if let Some(scaling) = &mut own.scaling
                 && scaling.scheduled_scaling.as_ref().is_some_and(|schedule| schedule.enabled)
             {
@@ -50,8 +50,9 @@ pub(crate) fn schedule(mut own: GroupSpec, body: Option<&Value>) -> Result<Group
     Ok(own)
 }
 
-/// Applies the body of `PUT …/scheduled-scaling`, and starts the grace period if the schedule changes. An unchanged
-/// schedule starts none, because a tool that writes it regularly would otherwise suspend load-based scaling for good.
+/// Applies the body of `PUT …/scheduled-scaling`. If the schedule changes, this also starts the grace period, during
+/// which load-based scaling pauses. An unchanged schedule starts no grace period, because a tool that writes the
+/// schedule regularly would otherwise pause that scaling permanently.
 pub(crate) fn schedule_with_grace_period(
     group: &ScalingGroup,
     own: GroupSpec,

@@ -23,7 +23,7 @@ pub(super) const COUNT_RANGE: std::ops::RangeInclusive<i64> = 0..=1000;
 pub(super) const PERIODS_COUNT_RANGE: std::ops::RangeInclusive<i64> = 1..=100;
 pub(super) const PERIOD_SECS_RANGE: std::ops::RangeInclusive<i64> = 1..=86_400;
 
-/// Formats the time at which `span` has passed.
+/// Formats the time `now + span` as RFC 3339, in whole seconds.
 pub(super) fn deadline_text(now: Timestamp, span: std::time::Duration) -> String {
     format!("{:.0}", now.checked_add(span).unwrap_or(now))
 }

@@ -18,7 +18,8 @@ use crate::{
 pub(super) async fn full_scaling(State(backend): Api, body: Body) -> Result<impl IntoResponse, Refusal> {
     let type_name = body.0["instanceType"].as_str().unwrap_or_default();
     let mut groups = backend.groups().await?;
-    // Several types of machines follow the rules of one kind, so the kind alone would select too many groups.
+    // Select the groups by their `type`, not by their kind. Several types of machines share the scaling rules of one
+    // kind, so the kind would select too many groups.
     groups.retain(|group| group.type_name.eq_ignore_ascii_case(type_name));
 
     let known = GroupKind::ALL.into_iter().find(|known| known.autoscaler_type().eq_ignore_ascii_case(type_name));

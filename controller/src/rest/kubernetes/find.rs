@@ -44,7 +44,7 @@ impl Found {
         self.shard.status.as_ref()?.groups.iter().find(|group| group.kind == self.kind)
     }
 
-    /// Returns the group as the routes see it.
+    /// Converts the group to the backend-independent form that the route handlers use.
     pub(crate) fn scaling_group(&self) -> ScalingGroup {
         let spec = self.shard.spec.groups.iter().find(|group| group.kind == self.kind);
         let spec = spec.cloned().unwrap_or_else(|| GroupSpec { kind: self.kind, ..Default::default() });
@@ -156,7 +156,8 @@ pub async fn all(rest: &Rest) -> Result<Vec<Found>, Refusal> {
     Ok(found)
 }
 
-/// Returns the name of a shard's group. The watch cache determines whether it needs a namespace prefix.
+/// Returns the name of a shard's group. The name has a namespace prefix if the watch cache has several shards of the
+/// same name.
 #[must_use]
 pub fn name(rest: &Rest, shard: &JitsiShard, kind: GroupKind) -> String {
     use kube::Resource;

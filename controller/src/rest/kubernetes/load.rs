@@ -76,7 +76,8 @@ impl Rest {
     }
 }
 
-/// Returns the labels of the resources that are stalled or cannot be parsed.
+/// Returns the metric labels (namespace, kind, name and reason) of each resource that has the `Stalled` condition or
+/// cannot be parsed.
 fn stalled_in<K: Resource<DynamicType = ()>>(
     all: &[Arc<DeserializeGuard<K>>],
     conditions: fn(&K) -> Option<&Vec<Condition>>,

@@ -29,7 +29,8 @@ use crate::{
     },
 };
 
-/// Time for which the result of `/health?deep` is cached, because the endpoint is unauthenticated.
+/// Time for which the result of `/health?deep` is cached. The endpoint is unauthenticated, so without the cache any
+/// client could flood the API server through it.
 const DEEP_HEALTH_TTL: Duration = Duration::from_secs(5);
 
 impl Backend for Rest {

@@ -85,7 +85,8 @@ pub async fn change_shard(
     Err(Refusal::Unavailable("too many concurrent changes to this shard; try again".to_owned()))
 }
 
-/// Applies `own` to the shard. Returns `None` if the shard has changed since it was read.
+/// Applies `own`, the fields that the REST API owns, as the shard's `spec.groups`. Returns `None` if the shard has
+/// changed since it was read.
 async fn put(rest: &Rest, shard: &JitsiShard, own: &[GroupSpec]) -> Result<Option<JitsiShard>, Refusal> {
     let name = shard.name_any();
     let namespace = shard.namespace().unwrap_or_default();
@@ -107,7 +108,8 @@ async fn put(rest: &Rest, shard: &JitsiShard, own: &[GroupSpec]) -> Result<Optio
 
     let api: Api<JitsiShard> = Api::namespaced(rest.client.clone(), &namespace);
     let params = PatchParams { field_validation: Some(ValidationDirective::Strict), ..PatchParams::apply(MANAGER) };
-    // Validate the result of a dry run first, because the controller stops reconciling a shard whose spec is invalid.
+    // Validate the result of a dry run first. A change that made the shard's spec invalid would be stored, but the
+    // controller would apply neither that change nor later ones until the spec is valid again.
     let dry = PatchParams { dry_run: true, ..params.clone() };
     let dry_run = read("validate the change", api.patch(&name, &dry, &Patch::Apply(&document))).await;
     let Some(dry_run_result) = none_if_outdated(dry_run)? else { return Ok(None) };

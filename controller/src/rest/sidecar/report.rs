@@ -19,7 +19,8 @@ use crate::{
 pub const REFRESH_INTERVAL: SignedDuration = SignedDuration::from_secs(45);
 /// Smallest change in stress that causes a report to be stored.
 const MIN_STRESS_CHANGE: f64 = 0.05;
-/// Maximum length of an instance ID, in characters. A launch script may print an ID of this length.
+/// Maximum length of an instance ID, in characters. It is higher than the limit for other strings, because the script
+/// that launches a machine may return an ID of this length.
 const MAX_ID_LEN: usize = 255;
 /// Upper bound for reported participant and conference counts.
 const MAX_COUNT: u64 = 1_000_000;
@@ -151,7 +152,8 @@ impl StatsReport {
     }
 }
 
-/// Parses the numbers of shards in a bridge's statistics.
+/// Reads from a bridge's statistics how many shards it has joined and how many it is configured for. The bridge joins
+/// one MUC per shard.
 fn membership(stats: &Value) -> Option<Membership> {
     let number = |name: &str| stats[name].as_f64().map(truncate);
     Some(Membership { joined: number("mucs_joined")?, configured: number("mucs_configured")? })
@@ -169,8 +171,8 @@ fn stats(stats: &Value) -> Option<Report> {
     let switch = |name: &str| map.get(name).and_then(Value::as_bool);
 
     let stress = map.get("stress_level").and_then(Value::as_f64).filter(|stress| stress.is_finite() && *stress >= 0.0);
-    // jitsi-autoscaler ranks an instance by `connections` if it reports no participants. A value of zero must not make
-    // an instance with conferences appear idle.
+    // Like jitsi-autoscaler, fall back to `connections` if the instance reports no participant count. The value is
+    // raised to the number of conferences, so that an instance with conferences never appears idle.
     let connections = number("connections").map(|count| count.max(number("conferences").unwrap_or(0)));
     let endpoints = number("local_endpoints").or_else(|| {
         // Exclude the endpoints that are relayed from other bridges.

@@ -1,4 +1,4 @@
-//! The stored part of a sidecar's reports.
+//! The metadata and status flags that the controller stores from a sidecar's reports.
 
 use serde::{Deserialize, Serialize};
 

@@ -39,7 +39,8 @@ pub(super) enum WaitReason {
     NotTaken,
     /// The custom finalize script has failed.
     ScriptFailed,
-    /// The recording was not fetched in time, and the script of an earlier release has stopped waiting.
+    /// The recording was not fetched in time, and the finalize script has stopped waiting. Only the script of an
+    /// earlier release sends this value.
     Over,
 }
 
@@ -50,7 +51,8 @@ pub(super) struct Payload {
     pub(super) waits: Option<WaitReason>,
     /// Outcome of the session, from the pod's supervisor script.
     pub(super) outcome: Option<Outcome>,
-    /// Exit code of the supervisor's request for the public URL.
+    /// Exit code of curl when the pod's supervisor script checked that Jitsi's public URL is reachable. Zero means that
+    /// it is reachable again.
     pub(super) site_error: Option<u8>,
 }
 
@@ -58,7 +60,8 @@ pub(super) struct Payload {
 pub(super) async fn read(body: Body) -> Result<Payload, Refusal> {
     let bytes = match tokio::time::timeout(READ_TIMEOUT, to_bytes(body, MAX_BODY_SIZE)).await {
         Err(_) => return Err(Refusal::TooSlow),
-        // The body is too large or the client disconnected. A disconnected client never sees the status.
+        // The body is too large or the client disconnected. One error serves for both cases, because a disconnected
+        // client never sees the response.
         Ok(Err(_)) => return Err(Refusal::TooLong),
         Ok(Ok(bytes)) => bytes,
     };

@@ -82,7 +82,7 @@ fn verify_source(hooks: &WebhookState, pod: Arc<Pod>, peer: IpAddr) -> Result<(A
     if PodView(&pod).assigned_addresses().contains(&peer) { Ok((pod, recorder_owner)) } else { Err(Refusal::Address) }
 }
 
-/// Returns the pod's owner, or `None` if it is not a managed recorder.
+/// Returns the recorder's owner, or `None` if the pod is neither one of this controller's recorders nor an adopted one.
 pub(crate) fn recorder_owner(pod: &Pod, adoption: Option<&Adoption>) -> Option<RecorderOwner> {
     let labels = pod.labels();
     let view = PodView(pod);

@@ -1,4 +1,5 @@
-//! Applies an authenticated report. Any replica may do so, and every write is bound to the pod's UID.
+//! Applies an authenticated report. Any replica may do so. Every write includes the pod's UID, so it cannot affect a
+//! newer pod of the same name.
 
 use k8s_openapi::api::core::v1::{ObjectReference, Pod};
 use kube::{
@@ -37,7 +38,8 @@ pub(super) async fn apply_report(
     }
 
     match (received.busy, owner) {
-        // The leader deletes such a pod once its outcome is known.
+        // This pod also reports the outcome of its recording, so keep it. The leader deletes it once the outcome is
+        // known.
         (Some(Busy::Expired), _) if recorder(pod, None).reports_outcome => Ok("held"),
         (Some(Busy::Expired), _) => delete(hooks, pod, owner).await,
         (_, RecorderOwner::Managed) => note(hooks, pod, &received).await,
@@ -55,7 +57,7 @@ pub(super) async fn apply_report(
             }
             Ok(written)
         }
-        // An idle adopted recorder is managed by its ReplicaSet.
+        // An idle adopted recorder needs no action, because its ReplicaSet still manages it.
         (_, RecorderOwner::Adopted) => Ok("idle"),
     }
 }

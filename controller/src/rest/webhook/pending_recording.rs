@@ -1,6 +1,6 @@
 //! Handles reports of a finished recording that has not been uploaded or fetched yet. The finalize script repeats the
 //! report and keeps Jibri busy, so a lost report loses no data. The controller publishes a warning event and marks the
-//! pod, so that other recorders take over.
+//! pod as waiting, so that other recorders take the new recordings.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::Patch};
@@ -17,7 +17,8 @@ use crate::{
     rest::MANAGER,
 };
 
-/// Marks the pod and publishes a warning event, once per pod. Returns the outcome as a metric label.
+/// Marks the pod as holding a waiting recording and publishes a warning event, unless the pod is already marked. For
+/// `WaitReason::Over`, only the event is published. Returns the outcome as a metric label.
 pub(super) async fn note(hooks: &WebhookState, pod: &Pod, reason: WaitReason) -> Result<&'static str, Refusal> {
     let name = pod.name_any();
     let note = warning_event(&name, reason);

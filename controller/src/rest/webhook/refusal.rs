@@ -22,7 +22,7 @@ pub(super) enum Refusal {
     /// The pod does not exist.
     #[error("there is no such pod")]
     NoPod,
-    /// The pod is not a managed recorder.
+    /// The pod is neither one of this controller's recorders nor an adopted one.
     #[error("this pod is not a recorder")]
     NotRecorder,
     /// The source address is not the pod's address.

@@ -41,7 +41,8 @@ pub(super) async fn receive(rest: &Rest, message: &SidecarMessage, caller: &Call
 
     let (reconfigured, written) = match message {
         SidecarMessage::Report(report) => store_report(rest, &pod, report).await,
-        // A pod outlives its sidecar's shutdown, so the notification becomes a request to remove the pod.
+        // The pod still exists after its sidecar has reported a shutdown, so store the notification as a request to
+        // remove the pod.
         SidecarMessage::Shutdown(_) if PodView(&pod).non_empty_annotation(SHUTDOWN_REQUESTED).is_none() => {
             let written = annotate(rest, &pod, json!({ SHUTDOWN_REQUESTED: iso(rest.now()) })).await;
             (false, written.map(|()| SidecarOutcome::Written))
@@ -83,10 +84,10 @@ fn identify(rest: &Rest, details: &Details, caller: &Caller) -> Result<Option<Ar
 
     let is_source = |pod: &Pod| caller.address.is_some_and(|address| calls_from(pod, address));
     let pod = match candidates.as_slice() {
-        // The sidecar may use an ID other than the pod's name, so fall back to its address.
+        // The sidecar may use an ID other than the pod's name, so fall back to the request's source address.
         [] => caller.address.and_then(|address| at(&pods, address)),
         [one] => Some(*one),
-        // Several namespaces have a pod of this name.
+        // Several namespaces have a pod of this name. Prefer the pod that the request comes from.
         several => several.iter().copied().find(|pod| is_source(pod)).or(several.first().copied()),
     };
     let Some(pod) = pod else { return Ok(None) };
@@ -117,8 +118,8 @@ fn at(pods: &[Arc<Pod>], address: IpAddr) -> Option<&Arc<Pod>> {
 }
 
 /// Returns the command for a pod's sidecar, given the instance's latest report. The shutdown command is sent only to an
-/// idle instance. The scripts in the container images also wait until the instance is idle, but they treat a single
-/// failed statistics request as a sign of idleness and kill the instance.
+/// idle instance. The shutdown scripts in the container images also wait until the instance is idle, but cannot be
+/// relied on: they treat a single failed statistics request as idleness and kill the instance.
 fn command(pod: &Pod, last: Option<&Report>) -> Command {
     let instance = Instance(pod);
     let shutdown = instance.shall_end() && last.is_some_and(Report::is_idle);
@@ -169,7 +170,8 @@ fn to_json_string(value: &impl serde::Serialize) -> Value {
     Value::String(serde_json::to_string(value).unwrap_or_default())
 }
 
-/// Patches a pod's annotations. The UID in the patch protects a newer pod of the same name.
+/// Patches a pod's annotations. The patch includes the UID, so it fails instead of changing a newer pod of the same
+/// name.
 pub(super) async fn annotate(rest: &Rest, pod: &Pod, annotations: Value) -> Result<(), apply::Error> {
     let api: Api<Pod> = Api::namespaced(rest.client.clone(), &pod.namespace().unwrap_or_default());
     let patch = json!({"metadata": {"uid": pod.uid(), "annotations": annotations}});

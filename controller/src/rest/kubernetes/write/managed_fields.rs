@@ -34,7 +34,7 @@ fn read(mut group: Value) -> Option<GroupSpec> {
 fn select_fields(fields: &Value, live: &Value) -> Option<Value> {
     let fields = fields.as_object()?;
     let names: Vec<_> = fields.iter().filter(|(name, _)| *name != ".").collect();
-    // A leaf selects the whole value.
+    // An entry without children selects the whole value.
     if names.is_empty() {
         return Some(live.clone());
     }
