@@ -39,8 +39,8 @@ pub(super) async fn observe(context: &Context, pods: &[Pod], now: Timestamp) -> 
     })
 }
 
-/// Returns the unreachable node on which Prosody or Jicofo has failed. Terminating pods count too, because a StatefulSet
-/// does not replace them while their node exists.
+/// Returns the unreachable node on which Prosody or Jicofo has failed. Terminating pods count too, because a
+/// StatefulSet does not replace them while their node exists.
 pub(super) async fn unreachable_node(context: &Context, pods: &[Pod], health: ComponentHealth) -> Option<String> {
     let has_failed = |pod: &PodView<'_>| {
         health.absent().any(|component| component != Component::Web.as_str() && pod.component() == Some(component))
