@@ -1,5 +1,5 @@
-//! Recognises the BOSH (XEP-0124) requests that need special handling: those of Jigasi, and those that name no room,
-//! whose session stays on the shard that created it.
+//! Recognises the two kinds of BOSH (XEP-0124) requests that need special handling: Jigasi's requests for telephone
+//! calls, and requests that name no room. A session without a room stays on the shard that created it.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
@@ -9,8 +9,8 @@ use router_core::room::{Request, Target};
 /// Maximum length of a session ID. Prosody's IDs have 36 characters.
 const MAX_ID_LEN: usize = 256;
 
-/// A response that creates a session without any login mechanism. Jigasi then gives up, whereas it retries after any HTTP
-/// error.
+/// The response that refuses a telephone call: it creates a session, but offers no login mechanism. Jigasi then gives
+/// up, whereas it would retry after any HTTP error.
 pub(crate) const CALL_REFUSAL: &str = "<body xmlns='http://jabber.org/protocol/httpbind' sid='refused' wait='60' \
     requests='2' hold='1' ver='1.6' xmlns:stream='http://etherx.jabber.org/streams'><stream:features/></body>";
 

@@ -26,7 +26,8 @@ pub(super) async fn wait_for_shard(
     settings: &Settings,
 ) -> Result<Location, Refusal> {
     let gauge = &routing.metrics.requests_waiting;
-    // An HTTP/2 request can outlive its connection, so the connection limit alone does not bound waiting requests.
+    // Limit the number of waiting requests separately. The connection limit alone does not bound it, because an HTTP/2
+    // request can outlive its connection.
     let full = usize::try_from(gauge.get()).is_ok_and(|waiting| waiting >= settings.front.max_connections);
     if full || (settings.grace.is_zero() && !is_contested(routing, target)) {
         return Err(Refusal::Awaited);

@@ -27,8 +27,9 @@ struct Partition {
     count: AtomicUsize,
 }
 
-/// Pool key. It includes the shard because an address can be reassigned to another shard. All services share
-/// one placeholder ID. A connection on which a client has logged in belongs to that client.
+/// Pool key: the shard, its address, and the client that has logged in on the connection, if any. Only that client may
+/// reuse such a connection. The shard is included because an address can be reassigned to another shard. The servers of
+/// all routes share one placeholder shard ID.
 pub(crate) type PoolKey = (ShardId, SocketAddr, Option<ClientId>);
 
 #[derive(Debug)]
@@ -61,8 +62,8 @@ impl Pool {
         self.0.iter().map(|part| part.count.load(Relaxed)).sum()
     }
 
-    /// Takes a connection to one of the shard's addresses that has the current settings of `connector`, still appears
-    /// open, and has been idle for less than `idle_timeout`.
+    /// Takes a connection to one of `addresses`. The connection must have been opened with the current settings of
+    /// `connector`, still appear open, and have been idle for less than `idle_timeout`.
     pub(crate) fn take(
         &self,
         connector: &Connector,
@@ -76,7 +77,8 @@ impl Pool {
         addresses.iter().find_map(|&address| {
             let idle = all.get_mut(&(shard, address, owner))?;
             loop {
-                // Routes with different TLS settings can share an address, so other connections stay in the pool.
+                // Skip connections with other TLS settings, but leave them in the pool: another route with the same
+                // address may use them.
                 let conn = idle.remove(idle.iter().rposition(|conn| connector.may_reuse(&conn.stream))?);
                 part.count.fetch_sub(1, Relaxed);
                 if conn.is_usable(idle_timeout) {

@@ -20,10 +20,11 @@ use crate::{
     shards::connect::ShardStream,
 };
 
-/// Time without data from the server after which a request releases its buffers. Long polls, event streams and a hung
-/// server would otherwise use up the buffers of all other requests.
+/// Time without data from the server after which a request returns its share of the buffers budget. Long polls, event
+/// streams and a hung server would otherwise use up the budget that all other requests need.
 pub(super) const QUIET_TIMEOUT: Duration = Duration::from_secs(1);
-/// Maximum size of a message that needs no buffers beyond the state of its request.
+/// Maximum size of a message that is forwarded without a reservation in the buffers budget. The memory that is reserved
+/// for every request covers it.
 pub(super) const MAX_SMALL_MESSAGE: u32 = 8 * 1024;
 
 /// State of one request, created by the connection handler and updated during forwarding.
@@ -32,14 +33,15 @@ pub(crate) struct RequestContext {
     pub(crate) routed: Routed,
     /// Connection permit for the shard, if shards have a connection limit.
     pub(crate) permit: Option<ShardPermit>,
-    /// The upstream socket and the buffers of the request.
+    /// The request's share of the budgets: its upstream socket and its buffers.
     pub(crate) reservation: Reservation,
     pub(crate) origin: Origin,
     pub(crate) client: SocketAddr,
     /// Source and destination for the PROXY header, if one is sent. Such a connection is never shared with another
     /// request.
     pub(crate) proxy_addresses: Option<(SocketAddr, SocketAddr)>,
-    /// Whether the server knows the upstream connection as this client's, so that no other client may use it.
+    /// Whether the client has logged in on the upstream connection (as with NTLM), so that no other client may reuse
+    /// it.
     pub(crate) is_private: bool,
     pub(crate) generated_id: GeneratedId,
     /// Whether to close the connection after this request, even if the client requested keep-alive.
@@ -51,7 +53,7 @@ pub(crate) struct RequestContext {
     pub(crate) simple: Option<Simple>,
     /// A hash of the BOSH session ID, if the fast path has found one.
     pub(super) bosh_session: Option<u64>,
-    /// Whether the client still waits for `100 Continue`, which the server then sends.
+    /// Whether `Expect: 100-continue` is forwarded, so that the server and not the proxy sends `100 Continue`.
     pub(crate) forwards_expect: bool,
     /// Duration of the last connection attempt; zero for a pooled connection.
     pub(crate) connect: Option<Duration>,
@@ -72,7 +74,8 @@ impl Failed<'_> {
         match self.refusal {
             None | Some(Refusal::WriteTimeout) => RequestOutcome::ClientGone,
             Some(Refusal::ShardTimeout | Refusal::ServiceTimeout) => RequestOutcome::ShardTimeout,
-            // Failed connection attempts were already counted when they happened.
+            // An unreachable server counts only as `Refused` here, because each failed connection attempt has already
+            // been counted as `ConnectFailed`.
             Some(
                 Refusal::Unreachable
                 | Refusal::ServiceUnreachable
@@ -117,8 +120,9 @@ impl RequestContext {
         }
     }
 
-    /// Takes an idle connection to `server`, or else to any address of the request's shard. The client's own connection
-    /// to a route's server is preferred, because an NTLM login takes several requests.
+    /// Takes an idle connection to `server` from the pool, or to any address of the request's shard if `server` is
+    /// `None`. A connection that is private to this client is preferred, because an NTLM login takes several requests
+    /// on the same connection.
     pub(super) fn take_pooled(
         &mut self,
         shared: &ProxyState,

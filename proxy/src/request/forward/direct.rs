@@ -137,7 +137,8 @@ impl Direct<'_> {
         let reusable = response.reusable;
         let close_delimited = response.body == ResponseBody::UntilClose;
 
-        // Closing the connection marks this body as complete, so the kernel must reset it if the process exits early.
+        // The client takes a normal close as the end of this body. If the process exits during the transfer, the kernel
+        // must therefore reset the connection instead.
         if close_delimited {
             client.set_reset_on_close(true);
         }

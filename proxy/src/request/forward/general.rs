@@ -1,4 +1,5 @@
-//! The general path: pingora forwards all requests of routes, and the requests to shards that the fast path does not.
+//! The general path, on which pingora forwards requests. It serves all requests to the servers of routes, and those
+//! requests to shards that do not take the fast path.
 
 mod connector;
 mod context;

@@ -149,7 +149,7 @@ fn parse(bytes: &[u8], options: ResponseOptions<'_>) -> Result<Option<(ResponseH
     head.extend_from_slice(b"\r\n");
 
     if framing.chunked && framing.length.is_some() {
-        // The encoding overrides the length, which must not be forwarded (RFC 9112 §6.3).
+        // `Transfer-Encoding` overrides `Content-Length`, which must then not be forwarded (RFC 9112 §6.3).
         set_headers(&mut head, &[(CONTENT_LENGTH, HeaderValue::from_static(""))]);
         keep_alive = false;
     }

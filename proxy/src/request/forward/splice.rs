@@ -23,7 +23,8 @@ use tokio::{
 use self::pipes::{PIPES, Pipe, Pipes};
 use crate::{request::limits::Reservation, stream::SCRATCH_SIZE};
 
-/// Smallest remainder of a body that is spliced. For less, copying costs no more than managing the page references.
+/// Minimum number of remaining body bytes for which `splice` is used. For fewer bytes, copying costs no more than
+/// managing the page references.
 pub(super) const MIN_LENGTH: u64 = 32 * 1024;
 
 /// Reason why a body was not transferred completely.
@@ -43,7 +44,7 @@ pub(super) struct Splice<'a> {
     pub(super) client: &'a TcpStream,
     /// Time allowed for the shard to send more data.
     pub(super) read_timeout: Duration,
-    /// Time allowed for the client to accept as much data as one copying write would send.
+    /// Time allowed for the client to accept `SCRATCH_SIZE` bytes, the amount that one write sends without `splice`.
     pub(super) write_timeout: Duration,
     /// The reservation in which progress is recorded.
     pub(super) reservation: Option<&'a Reservation>,
@@ -84,7 +85,8 @@ impl Splice<'_> {
     /// Returns `None` if the data must be copied instead.
     async fn receive<'p>(&self, pipes: &'p Pipes, max: u64) -> io::Result<Option<Pipe<'p>>> {
         loop {
-            // Unlike `readable`, this uses the task's budget, so a fast transfer yields to other connections.
+            // Unlike `readable`, `poll_read_ready` consumes Tokio's cooperative budget, so a fast transfer yields to
+            // other connections.
             poll_fn(|cx| self.shard.poll_read_ready(cx)).await?;
             let Some(mut pipe) = pipes.take() else { return Ok(None) };
 

@@ -68,7 +68,7 @@ impl Client for ClientStream {
         if data.len() >= MIN_UNCOPIED
             && let Some(socket) = self.plain_socket()
         {
-            // After an error, the write below either waits for the socket or fails too.
+            // An error is ignored, because `send_within` below either waits until the socket is writable or fails too.
             let sent = socket.try_write_vectored(&[IoSlice::new(&bytes), IoSlice::new(data)]).unwrap_or(0);
             let sent_of_head = sent.min(bytes.len());
             bytes.drain(..sent_of_head);
@@ -92,7 +92,7 @@ impl Client for ClientStream {
     }
 
     fn abort(&mut self, needs_reset: bool) {
-        // Otherwise, it is enough that the caller drops the connection.
+        // If no reset is needed, the client detects the incomplete response when the caller drops the connection.
         if needs_reset {
             self.reset_on_drop();
         }
@@ -103,7 +103,7 @@ async fn send_within(client: &mut ClientStream, bytes: &[u8], limit: Duration) -
     tokio::select! {
         biased;
         sent = client.send(bytes) => sent.map_err(|_| SendError::Closed),
-        // The timer is created only if the socket is full.
+        // The `async` block delays the creation of the timer until a write has to wait.
         () = async { sleep(limit).await } => Err(SendError::TimedOut),
     }
 }

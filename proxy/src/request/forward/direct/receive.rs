@@ -1,4 +1,4 @@
-//! Reads a response from the shard within the request's share of the buffers.
+//! Reads a response from the shard, and reserves the buffers for it in the budgets.
 
 use std::{
     future::poll_fn,
@@ -78,7 +78,8 @@ impl Direct<'_> {
         Ok(wait_for_server(&mut self.ctx.reservation, limit, read).await??)
     }
 
-    /// Ensures that the request has buffers for a part of `size` bytes and for the `rest` of the body.
+    /// Reserves buffers for the `size` bytes that were just read and the `rest` of the body, up to `TRANSFER_BYTES`.
+    /// Does nothing if the response is small or the request already has buffers.
     pub(super) fn hold_buffers(&mut self, shard: &ShardStream, size: usize, rest: ResponseBody) -> Result<(), Failure> {
         let rest = match rest {
             ResponseBody::Length(length) => length,

@@ -1,7 +1,7 @@
 //! Lends upstream connections to pingora, so that all forwarding paths connect and reuse connections in the same way.
 //!
-//! Pingora's own pool cannot reuse a connection from a custom connector. It checks the peer address of the file
-//! descriptor, and a virtual socket has none.
+//! Pingora's own pool cannot reuse a connection from a custom connector. Before reuse, that pool checks the peer
+//! address of the file descriptor, and the virtual socket that this connector returns has none.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -40,7 +40,7 @@ pub(super) struct Lease {
 }
 
 impl Lease {
-    /// Creates a lease. Without a pooled connection, one is opened when pingora requests it.
+    /// Creates a lease. If `pooled` is `None`, a new connection is opened when pingora requests it.
     pub(super) fn new(
         shared: &ProxyState,
         ctx: &mut RequestContext,
@@ -74,7 +74,8 @@ impl Lease {
     pub(super) fn peer(self: &Arc<Self>) -> HttpPeer {
         let mut peer = HttpPeer::new(self.address, false, String::new());
         peer.options.custom_l4 = Some(Arc::<Self>::clone(self));
-        // Pingora may put the socket into its own pool afterwards. No other request must find it there.
+        // Pingora may put the socket into its own pool afterwards. A random key keeps other requests from finding it
+        // there.
         peer.group_key = rand::random();
         peer.options.idle_timeout = Some(Duration::ZERO);
         peer
@@ -85,7 +86,8 @@ impl Lease {
         self.reused && !self.upstream.lock().has_responded
     }
 
-    /// Sets whether the server waits for more of the request body, so that its silence is no fault.
+    /// Sets whether the client has yet to send more of the request body. While that is so, a silent server does not
+    /// time out.
     pub(super) fn set_awaits_client(&self, awaits_client: bool) {
         self.upstream.lock().awaits_client = awaits_client;
     }
@@ -96,7 +98,8 @@ impl Lease {
         upstream.status = Some(status);
 
         if let Some(stream) = upstream.stream.as_ref().filter(|_| status < 300 && !is_body_sent) {
-            // The server has accepted the request early, and a reset would discard the end of the body.
+            // The server has accepted the request before it has received the whole body. Close the connection normally,
+            // because a reset would discard the end of the body.
             socket_options::reset_on_close(stream.get_ref().tcp(), false);
         }
     }

@@ -26,7 +26,8 @@ impl Drop for Context {
     }
 }
 
-/// Receives the context of a request from pingora. It logs the request if the process exits in the meantime.
+/// The channel on which pingora hands back the context of a finished request. If this value is dropped without a call
+/// of `finish`, as happens when the process exits, it logs the request as interrupted.
 pub(super) struct Completion<'a> {
     pub(super) shared: &'a ProxyState,
     pub(super) request: &'a RequestInfo<'a>,
@@ -34,7 +35,7 @@ pub(super) struct Completion<'a> {
 }
 
 impl Completion<'_> {
-    /// Returns the final context, unless pingora has rejected the head.
+    /// Returns the final context. Returns `None` and counts a bad request if pingora has rejected the request head.
     pub(super) fn finish(mut self) -> Option<Box<HookContext>> {
         self.context.try_recv().inspect_err(|_| self.shared.metrics.refusals.inc(FrontRefusal::BadRequest)).ok()
     }
@@ -109,7 +110,8 @@ impl HookContext {
         Some(refusal.for_destination(self.request.routed.service.is_some()))
     }
 
-    /// Records an error for the log. Pingora's text is used only where the refusal does not name the cause.
+    /// Records an error for the log. The logged cause is the refusal's message, or pingora's message if there is no
+    /// refusal or the refusal is too general to name the cause.
     pub(super) fn set_failure(&mut self, error: &Error) {
         let refusal = self.refusal(error);
         let cause = match refusal {

@@ -63,8 +63,9 @@ fn refuse(refusal: Refusal) -> Box<Error> {
     Error::because(InternalError, "request refused", refusal)
 }
 
-/// Lets the other tasks that are ready run first. A busy thread then runs the same stage of many requests in a row, which
-/// keeps that stage's code in the processor's caches. Tokio's `yield_now` would also wait for the next poll of the sockets.
+/// Yields once, so that other ready tasks run first. A busy thread then runs the same stage of many requests in a row,
+/// which keeps that stage's code in the processor's caches. Tokio's `yield_now` is not used, because it would also wait
+/// until the runtime next polls the sockets.
 async fn end_stage() {
     let mut has_yielded = false;
 
@@ -119,8 +120,8 @@ impl ProxyHttp for PingoraHooks {
         let shared = &*self.shared;
         let request = &mut ctx.request;
 
-        // If a pooled connection has failed, the server closed it just as it was reused. That does not count as an
-        // attempt, and the request is repeated at once on a new connection.
+        // If the previous attempt failed on a pooled connection, the server closed that connection just as it was
+        // reused. Such a failure does not count as an attempt, and the request is repeated at once on a new connection.
         let previous = ctx.lease.take().inspect(|lease| lease.release(shared, request));
         let pooled_failed = previous.is_some_and(|lease| lease.reused);
         if pooled_failed {
@@ -136,7 +137,8 @@ impl ProxyHttp for PingoraHooks {
         let pooled = if pooled_failed { None } else { request.take_pooled(shared, Some(address)) };
         let lease = Lease::new(shared, request, address, pooled.map(|(stream, _)| stream));
         let mut peer = ctx.lease.insert(lease).peer();
-        // The socket has its own timeout for reads, because pingora's also runs while the client pauses its upload.
+        // Only the write timeout is set. `Upstream` enforces the read timeout itself, because pingora's read timeout
+        // would also run while the client pauses its upload.
         peer.options.write_timeout = Some(shared.settings.load().response_timeout(&request.routed));
 
         Ok(Box::new(peer))
@@ -227,7 +229,7 @@ impl ProxyHttp for PingoraHooks {
         }
 
         if let Some(lease) = lease.as_ref().filter(|_| host.is_none()) {
-            // The request is forwarded as HTTP/1.1, which requires the header.
+            // The request is forwarded as HTTP/1.1, which requires a `Host` header.
             upstream.insert_header(header::HOST, lease.address.to_string())?;
         }
 
@@ -238,7 +240,7 @@ impl ProxyHttp for PingoraHooks {
         }
 
         for (name, value) in request.routed.request_headers() {
-            // CGI and WSGI servers cannot tell `X_User` from `X-User`.
+            // Also remove spellings with underscores, because CGI and WSGI servers cannot tell `X_User` from `X-User`.
             for alias in headers.keys().filter(|sent| is_same_name(sent.as_ref(), name.as_ref())).chain([name]) {
                 upstream.remove_header(alias);
             }
@@ -250,7 +252,8 @@ impl ProxyHttp for PingoraHooks {
         Ok(())
     }
 
-    /// Limits a body of unknown length. The routes have already checked `Content-Length`.
+    /// Enforces the route's `max_body` on a body of unknown length. A declared `Content-Length` was already checked
+    /// during routing.
     async fn request_body_filter(
         &self,
         _session: &mut Session,
@@ -342,7 +345,7 @@ impl ProxyHttp for PingoraHooks {
     }
 
     fn suppress_error_log(&self, _session: &Session, _ctx: &Context, _error: &Error) -> bool {
-        // The access log has the error together with the room and the shard.
+        // Pingora need not log the error, because the access log reports it together with the room and the shard.
         true
     }
 
@@ -351,7 +354,7 @@ impl ProxyHttp for PingoraHooks {
     }
 
     fn request_summary(&self, session: &Session, _ctx: &Context) -> String {
-        // The default has the target, with room names and tokens.
+        // Pingora's default summary includes the request target, which would put room names and tokens into the log.
         session.req_header().method.to_string()
     }
 
@@ -375,7 +378,8 @@ impl ProxyHttp for PingoraHooks {
         }
 
         if status != 0 {
-            // Closing a connection with unread data resets it, and the client could lose the response.
+            // Discard the rest of the request body. Closing a connection with unread data resets it, and the client
+            // could then lose the response.
             let _ = timeout(LINGER_TIMEOUT, session.drain_request_body()).await;
         }
 

@@ -1,7 +1,8 @@
 //! Connects an HTTP/2 stream to pingora through a pipe that carries HTTP/1.1.
 //!
-//! Pingora's own HTTP/2 session must accept its stream from a connection that pingora has set up. Here, one connection
-//! carries streams of both paths, and applies the same limits to them.
+//! Pingora's own HTTP/2 session cannot be used, because it accepts streams only from a connection that pingora has set
+//! up. The proxy owns the connection instead, so that streams on the fast path and on the general path can share it and
+//! are subject to the same limits.
 
 use std::future::{pending, poll_fn};
 
@@ -27,9 +28,9 @@ const PIPE_SIZE: usize = 16 * 1024;
 
 /// Reason why a stream has not received a complete response.
 enum Interrupted {
-    /// The client is too slow, or is gone if there is no refusal.
+    /// The client is too slow and gets this refusal, or has disconnected (`None`).
     Client(Option<Refusal>),
-    /// Pingora has closed the pipe, and knows the cause.
+    /// Pingora has closed the pipe, and has recorded the cause in the request's context.
     Pingora,
 }
 
@@ -44,7 +45,7 @@ impl General<'_> {
     pub(crate) async fn serve_http2(self, client: &mut Responder, body: &mut RequestBody, ctx: RequestContext) {
         let (near, far) = tokio::io::duplex(PIPE_SIZE);
         let mut session = ServerSession::new_http1(Box::new(far));
-        // The stream enforces the client's timeouts.
+        // `RequestBody` and `Responder` enforce the client's timeouts, so pingora needs none.
         session.set_read_timeout(None);
 
         let pingora = async { self.run(session, ctx).await.1 };
@@ -55,7 +56,8 @@ impl General<'_> {
 
         let Some(mut finished) = completion.finish() else { return };
         match result {
-            // The rest of an upload that the server has rejected is not a failure.
+            // The client has received the whole response. If the server rejected the upload early, pingora reports the
+            // unfinished request body as an error, which is discarded here.
             Ok(()) => _ = finished.failure.take_if(|(refusal, _)| matches!(refusal, None | Some(Refusal::Head(_)))),
             Err(Interrupted::Pingora) => {}
             Err(Interrupted::Client(refusal)) => {
@@ -71,7 +73,7 @@ impl General<'_> {
         finished.record_outcome(self.shared, self.request);
     }
 
-    /// Relays both messages, and then closes the pipe.
+    /// Relays the request body to pingora and the response to the client, and then closes the pipe.
     async fn relay(
         &self,
         pipe: DuplexStream,
@@ -88,7 +90,8 @@ impl General<'_> {
             status = self.download(&mut reader, client) => status?,
         };
 
-        // Let pingora finish, because a server may accept a request before it has read the body.
+        // Keep the pipe open until pingora has finished, because a server may send a successful response before it has
+        // read the whole request body.
         if status < 300 || is_received {
             let mut excess = [0];
             tokio::select! {

@@ -38,7 +38,7 @@ pub(super) fn prepare(
         head.remove_header(name);
     }
 
-    // Pingora has checked that repeated lengths are equal.
+    // Reduce repeated `Content-Length` headers to one. Pingora has checked that their values are equal.
     if let Some(length) = head.headers.get_all(header::CONTENT_LENGTH).iter().nth(1).cloned() {
         head.insert_header(header::CONTENT_LENGTH, length)?;
     }

@@ -1,4 +1,5 @@
-//! The upstream socket as pingora sees it. It applies the rules for which pingora has no hook.
+//! The upstream socket as pingora sees it. It does the work for which pingora has no hook: it reserves buffers,
+//! enforces the read timeout and detects new BOSH sessions.
 
 use std::{
     fmt, io,
@@ -31,12 +32,14 @@ use crate::{
     stream::{SCRATCH_SIZE, poll_read_into},
 };
 
-/// Size of a read while buffers are scarce. Pingora holds up to eleven reads for a client that has stalled.
+/// Size of a read while buffers are scarce. It is small because pingora queues the data of up to eleven reads for a
+/// client that has stalled.
 const SMALL_READ: usize = 8 * 1024;
 /// Maximum number of bytes, including the response head, to search for the ID of a new BOSH session.
 const MAX_SESSION_SEARCH_BYTES: usize = 16 * 1024;
 
-/// A BOSH session that the response creates. All replicas must know it before the client does.
+/// Progress in detecting a BOSH session that the response creates. The session ID is shared with the other replicas
+/// before the client receives it.
 pub(super) enum NewSession {
     None,
     Expected { routing: Arc<Routing>, shard: ShardId, seen: Vec<u8> },
@@ -74,9 +77,11 @@ pub(super) struct Upstream {
     /// Response bytes that pingora has not read yet.
     pub(super) unread: BytesMut,
     new_session: NewSession,
-    /// Number of bytes in the current direction since the socket was last quiet.
+    /// Number of bytes transferred since the request or the response started, or since the server was last silent for
+    /// `QUIET_TIMEOUT`.
     burst: usize,
-    /// Timers that run while pingora waits for the server.
+    /// The timers for `QUIET_TIMEOUT` (`quiet`) and for `read_timeout` (`deadline`). They run while pingora waits for
+    /// the server.
     quiet: Option<Pin<Box<Sleep>>>,
     deadline: Option<Pin<Box<Sleep>>>,
     read_timeout: Duration,
@@ -111,7 +116,8 @@ impl Upstream {
         }
     }
 
-    /// Ensures that the request has buffers once more than a small message has passed.
+    /// Records that `bytes` bytes were read or written, and clears the timers. Reserves buffers for the request once
+    /// `burst` exceeds `MAX_SMALL_MESSAGE`.
     fn record_transfer(&mut self, bytes: usize) -> io::Result<()> {
         self.burst = self.burst.saturating_add(bytes);
         self.quiet = None;
@@ -147,8 +153,8 @@ impl Upstream {
 
     fn poll_read(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.unread.is_empty() && self.poll_fill(cx)?.is_pending() {
-            // Pingora reads past the response only to test a connection that it is about to pool. An end of file saves
-            // it the pool entry and the task that watches that entry.
+            // Pingora reads past the end of the response only to test a connection that it is about to pool. Reporting
+            // EOF keeps pingora from creating a pool entry and a task that watches that entry.
             if self.is_complete && !self.awaits_client {
                 self.is_reusable = true;
                 return Poll::Ready(Ok(()));
@@ -176,8 +182,8 @@ impl Upstream {
         Poll::Ready(Ok(()))
     }
 
-    /// Runs a write operation. Pingora reads no response while a write is blocked, so the write fails if the server has
-    /// rejected the request in the meantime. Pingora then forwards that response.
+    /// Runs a write operation. Pingora does not read the response while a write is blocked, so this method does. If the
+    /// server has rejected the request, the write fails, which makes pingora forward the server's response.
     fn poll_send<T>(
         &mut self,
         cx: &mut Context<'_>,
@@ -187,7 +193,8 @@ impl Upstream {
         self.is_write_stuck = !matches!(result, Poll::Ready(Ok(_)));
 
         if result.is_pending() {
-            // When the write times out, the server must not get the same time again for its response.
+            // Start the read timeout now. Otherwise, a server that lets the write time out would get the same time
+            // again for its response.
             self.deadline.get_or_insert_with(|| Box::pin(sleep(self.read_timeout)));
             while self.unread.len() < 4 * self.read_size() && matches!(self.poll_fill(cx)?, Poll::Ready(1..)) {}
 
@@ -232,7 +239,8 @@ impl AsyncWrite for LentSocket {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let mut upstream = self.0.lock();
         let sent = ready!(upstream.poll_send(cx, |stream, cx| stream.poll_write(cx, bytes)))?;
-        // After a failed write, pingora waits for the response unless the connection is closed.
+        // Close the connection if no buffers can be reserved. After a failed write, pingora would otherwise wait for
+        // the response.
         Poll::Ready(upstream.record_transfer(sent).map(|()| sent).inspect_err(|_| upstream.stream = None))
     }
 
@@ -247,7 +255,7 @@ impl AsyncWrite for LentSocket {
 
 impl VirtualSocket for LentSocket {
     fn set_socket_option(&self, _option: VirtualSockOpt) -> io::Result<()> {
-        // Pingora would set its options for each request. They were set when the connection was opened.
+        // Ignore the options that pingora sets for each request. The proxy configured the socket when it connected.
         Ok(())
     }
 }

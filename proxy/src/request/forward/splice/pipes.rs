@@ -28,7 +28,8 @@ const MIN_PIPE_SIZE: usize = 64 * 1024;
 /// `fs.pipe-user-pages-soft`.
 const MAX_PIPES: usize = 32;
 
-/// Number of allowed open files for each pipe, so that pipes take at most 1/32 of the file descriptors.
+/// The pool may have one pipe per this many files of the open file limit. A pipe has two file descriptors, so pipes
+/// take at most 1/32 of the limit.
 const FILES_PER_PIPE: u64 = 64;
 
 /// Time for which no pipe is created after a failure.
