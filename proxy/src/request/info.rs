@@ -10,7 +10,7 @@ use super::{
     limits,
 };
 
-/// Maximum length of an `X-Request-Id` that is adopted.
+/// Maximum length of a received `X-Request-Id` that the proxy uses as the request's ID.
 const MAX_REQUEST_ID: usize = 128;
 
 /// A view of a request head. An absent header is empty.

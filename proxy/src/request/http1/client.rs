@@ -50,8 +50,8 @@ const MAX_READ_BUFFER: usize = MAX_SMALL_BODY;
 const BODY_CHUNK: usize = 16 * 1024;
 
 /// Maximum number of buffered response bytes. Pingora writes the head and the body in two calls and then flushes.
-/// Combining them saves a system call and a wake-up of the client. Only the head is delayed, so that the client
-/// receives all available data of a body that is cut short.
+/// Combining them saves a system call and a wake-up of the client. Body data is never held back, so that the client
+/// receives all available data even if the body is cut short.
 const MAX_WRITE_BUFFER: usize = 16 * 1024;
 
 /// Time allowed for sending a final response that may not fit into the socket's buffer, such as `front.error_page`.
@@ -243,7 +243,8 @@ impl ClientStream {
         self.close().await;
     }
 
-    /// Closes a connection between two requests. The client may still be receiving the last response.
+    /// Closes a connection between two requests. The close is graceful if the client is still receiving the last
+    /// response.
     pub(crate) async fn close_idle(mut self) {
         if socket_options::delivery(self.tcp.socket()).pending > 0 {
             self.close().await;
@@ -397,8 +398,8 @@ impl Ssl for ClientStream {}
 #[async_trait]
 impl Peek for ClientStream {}
 
-// The digests are left empty. They would cost one `getpeername` call per request, and the peer address is already known
-// from `accept`.
+// Pingora's digests (its metadata about a connection) are left empty. Filling them would cost one `getpeername` call
+// per request, and the peer address is already known from `accept`.
 impl GetTimingDigest for ClientStream {
     fn get_timing_digest(&self) -> Vec<Option<TimingDigest>> {
         Vec::new()

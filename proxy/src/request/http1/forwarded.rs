@@ -30,8 +30,8 @@ pub(crate) const LOOP: HeaderName = HeaderName::from_static("cdn-loop");
 /// The name of this process in the `CDN-Loop` header.
 pub(crate) static OWN_NAME: LazyLock<String> = LazyLock::new(|| format!("roompin-{:016x}", rand::random::<u64>()));
 
-/// Maximum length in bytes of a forwarded `X-Forwarded-For` list. A longer list loses its first entries, which the client
-/// has written.
+/// Maximum length in bytes of a forwarded `X-Forwarded-For` list. A longer list is cut at the start, because the first
+/// entries come from the client, whereas proxies append theirs.
 const MAX_CHAIN: usize = 1024;
 
 /// Placeholder for an address that is not known (RFC 7239 §6.2).
@@ -41,7 +41,8 @@ const UNKNOWN: &[u8] = b"unknown";
 const OTHER_PROXY_HEADERS: [&[u8]; 6] =
     [b"forwarded", b"x-real-ip", b"x-client-ip", b"x-original-forwarded-for", b"x-original-url", b"x-rewrite-url"];
 
-/// Returns whether only a proxy may set this header. CGI and WSGI servers read `_` in a name as `-`.
+/// Returns whether only a proxy may set this header. An `_` in the name matches `-`, because CGI and WSGI servers treat
+/// the two alike.
 pub(crate) fn is_proxy_header(name: &[u8]) -> bool {
     let is = |name: &[u8], known: &[u8]| {
         let is_same = |(&byte, &known): (&u8, &u8)| byte.to_ascii_lowercase() == known || (byte, known) == (b'_', b'-');
@@ -85,13 +86,14 @@ impl Origin {
         }
     }
 
-    /// Returns the origin of a request with this client address, which is `None` if it is unknown.
+    /// Returns a copy of this origin with the client address of one request. `address` is `None` if it is unknown.
     pub(crate) fn for_client(&self, address: Option<IpAddr>) -> Self {
         Self { client: ClientId { address, ..self.client }, ..self.clone() }
     }
 
-    /// Returns whether a request header must be removed because the peer may not set it. No proxy writes underscores,
-    /// so a trusted peer has only passed such a header on.
+    /// Returns whether a request header must be removed because the peer may not set it. A forwarding header with an
+    /// underscore in its name is removed even if the peer is trusted: no proxy writes such a name, so the header comes
+    /// from the client.
     pub(crate) fn forbids(&self, name: &str) -> bool {
         is_feed_header(name) || (is_proxy_header(name.as_bytes()) && (!self.trusted || name.contains('_')))
     }
@@ -116,8 +118,9 @@ impl Origin {
         field.filter(|_| self.trusted)
     }
 
-    /// Returns the forwarding headers if the peer is untrusted or has sent none, and otherwise `None`. This common
-    /// case depends only on `Host` and is cheaper than [`Self::headers`].
+    /// Returns the forwarding headers for the common case in which no received value is kept, because the peer is
+    /// untrusted or has sent none. This is cheaper than [`Self::headers`]. Returns `None` in all other cases, and if
+    /// `host` is `None`.
     pub(crate) fn own_headers<'a>(
         &'a self,
         host: Option<&'a [u8]>,
@@ -143,7 +146,8 @@ impl Origin {
             |name: &HeaderName| self.if_trusted(field(name)).and_then(|value| HeaderValue::from_bytes(value).ok());
 
         let chain = if self.trusted { joined(chain) } else { None };
-        // The list takes precedence, because many load balancers append to it and pass on a client's `X-Real-IP`.
+        // The client address from `X-Forwarded-For` takes precedence over a received `X-Real-IP`, which the client
+        // could have forged: many load balancers append to `X-Forwarded-For`, but pass `X-Real-IP` on unchanged.
         let real_ip = match (&chain, self.client.address) {
             (None, _) => trusted_value(&REAL_IP),
             (Some(_), Some(client)) => HeaderValue::try_from(client.to_string()).ok(),
@@ -153,7 +157,8 @@ impl Origin {
         let proto = trusted_value(&PROTO).or(Some(HeaderValue::from_static(if self.tls { "https" } else { "http" })));
         let host = trusted_value(&HOST).or_else(|| HeaderValue::from_bytes(host?).ok());
 
-        // A server would take a loopback address at the end of the list for a client on its own machine.
+        // Append the peer to `X-Forwarded-For`, unless it has a loopback address. The server would otherwise conclude
+        // that the client is on the server's own machine.
         let extend =
             |list: Vec<u8>| if self.is_loopback { list } else { [&list[..], b", ", self.peer.as_bytes()].concat() };
         let chain = chain.and_then(|list| HeaderValue::try_from(extend(list)).ok());

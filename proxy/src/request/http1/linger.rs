@@ -1,7 +1,8 @@
 //! Closes a client connection without losing the end of its last response (RFC 9112 §9.6).
 //!
-//! The kernel discards the unsent data of a closed socket as soon as the client sends anything, and an HTTP/2 client
-//! acknowledges data while it reads. The data is also lost if the process exits and its container is removed.
+//! If a socket is simply closed, the kernel discards its unsent data as soon as the client sends anything. An HTTP/2
+//! client does so routinely, because it acknowledges data while it reads. Unsent data is also lost if the process exits
+//! and its container is removed.
 
 use std::{
     future::poll_fn,
@@ -36,7 +37,7 @@ pub(crate) struct Linger {
     peer: SocketAddr,
     /// Maximum time without progress while data is undelivered.
     delivery_timeout: Duration,
-    /// Maximum time to wait for the client to close afterwards.
+    /// Maximum time to wait for the client to close the connection once all data has been delivered.
     close_timeout: Duration,
     is_shut_down: bool,
     progress: Option<Progress>,
@@ -64,7 +65,8 @@ impl Linger {
         Poll::Ready(())
     }
 
-    /// Resolves when a timeout expires. Until then, the connection counts as a transfer.
+    /// Resolves when `delivery_timeout` or `close_timeout` expires. Until then, the undelivered data (at least one
+    /// byte) is charged to the buffers budget, so that the connection counts as a transfer in progress.
     pub(crate) fn poll_timeout(
         &mut self,
         cx: &mut Context<'_>,
@@ -116,7 +118,7 @@ impl Drop for Linger {
     }
 }
 
-/// Corrects the access log, which already lists the response as sent.
+/// Warns that a response was not delivered completely. The access log has already listed that response as sent.
 pub(crate) fn log_undelivered(client: SocketAddr) {
     tracing::warn!(%client, "the proxy stopped before the client had received its last response");
 }

@@ -38,7 +38,8 @@ pub(crate) enum Refusal {
     /// The room name is longer than [`router_core::room::MAX_RAW_NAME`].
     #[error("{0}")]
     NameTooLong(#[from] NameTooLong),
-    /// The request has already passed through this process, so the address of a shard or a route points back to the proxy.
+    /// The request has already passed through this process, so the address of a shard or a route points back to the
+    /// proxy.
     #[error("forwarding loop detected: the address of a shard or a route points to the proxy itself")]
     Loop,
     /// The room is listed in `rooms.banned`.
@@ -84,7 +85,7 @@ pub(crate) enum Refusal {
     /// The response of a route's server is invalid or incomplete.
     #[error("the service's response is invalid or incomplete")]
     ServiceBroken,
-    /// The request does not fit into a budget, or has failed with a local error.
+    /// The request does not fit into a resource budget, or has failed because of an error on the proxy's own machine.
     #[error("the proxy is overloaded; try again")]
     Overloaded,
     /// The source has used up its share of the pin table.

@@ -33,7 +33,8 @@ impl LocalResponse {
         if method == b"HEAD" { Bytes::new() } else { self.body.clone() }
     }
 
-    /// Returns the configured headers that apply to this response. None may make the proxy's own error cacheable.
+    /// Returns the configured headers that apply to this response. A configured `Cache-Control` is omitted for the
+    /// proxy's own errors, so that they never become cacheable.
     pub(crate) fn applicable(&self, configured: &[(HeaderName, HeaderValue)]) -> Vec<(HeaderName, HeaderValue)> {
         let is_own_error = self.status >= 400 && self.headers.iter().any(|(name, _)| *name == "Cache-Control");
         configured.iter().filter(|(name, _)| !is_own_error || name != http::header::CACHE_CONTROL).cloned().collect()
@@ -61,14 +62,15 @@ impl LocalResponse {
     }
 }
 
-/// Returns the parser for a server's response head. Like pingora's, it accepts what a proxy can repair (RFC 9112 §5).
+/// Returns the parser for a server's response head. Like pingora's parser, it accepts spaces after a header name and
+/// folded header lines, both of which a proxy can repair (RFC 9112 §5).
 pub(crate) fn response_parser() -> httparse::ParserConfig {
     let mut parser = httparse::ParserConfig::default();
     parser.allow_spaces_after_header_name_in_responses(true).allow_obsolete_multiline_headers_in_responses(true);
     parser
 }
 
-/// Appends a header of [`response_parser`] as one line.
+/// Appends a header that [`response_parser`] has parsed to `head`, and joins a folded value into one line.
 pub(crate) fn write_unfolded(head: &mut Vec<u8>, field: &httparse::Header<'_>) {
     if memchr::memchr(b'\n', field.value).is_none() {
         return write_header(head, field.name, field.value);

@@ -12,9 +12,9 @@ pub(crate) const MAX_HEADERS: usize = 100;
 /// The response header that Jitsi clients use to detect a shard change.
 pub(crate) const SHARD_HEADER: &str = "X-Jitsi-Shard";
 
-/// Returns whether the proxy may add the shard header to a response that lacks it. nginx omits the shard's own header
-/// from error responses, and the proxy may know the shard by a different name. A client that sees the name change
-/// assumes a different shard and leaves its call.
+/// Returns whether the proxy may add the shard header to a response that lacks it. It must not for an error response:
+/// nginx omits the shard's own header from those, and the proxy may know the shard by a different name. A client that
+/// sees the name change assumes a different shard and leaves its call.
 pub(crate) fn may_add_shard_header(status: u16) -> bool {
     status < 400
 }

@@ -16,7 +16,7 @@ use crate::{
     },
 };
 
-/// Time for which the rest of a body is discarded after the response.
+/// Maximum time for which the proxy keeps reading and discarding a request body after it has sent the response.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The body of a request. Trailers are discarded.

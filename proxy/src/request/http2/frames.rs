@@ -7,7 +7,7 @@ const HEADERS: u8 = 0x1;
 const CONTINUATION: u8 = 0x9;
 const END_HEADERS: u8 = 0x4;
 
-/// Finds the time at which an incomplete request head started.
+/// Tracks whether the client is in the middle of sending a request head, and since when.
 pub(super) struct HeadTracker {
     /// The header of the current frame (RFC 9113 §4.1), of which `filled` bytes have arrived.
     header: [u8; 9],

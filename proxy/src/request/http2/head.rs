@@ -92,7 +92,8 @@ pub(super) fn response(status: u16, head: &[u8]) -> Option<Response<()>> {
         let is_forbidden = matches!(name, header::CONNECTION | header::TRANSFER_ENCODING | header::TE)
             || (status == 204 && name == header::CONTENT_LENGTH);
         if !is_forbidden {
-            // The value is copied, because the HPACK table would keep a shared buffer alive on an idle connection.
+            // The value is copied instead of sliced from `head`. The HPACK table retains values, so a slice would keep
+            // the whole buffer allocated on an idle connection.
             headers.append(name, HeaderValue::from_bytes(line[colon + 1..].trim_ascii_start()).ok()?);
         }
     }

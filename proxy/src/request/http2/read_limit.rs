@@ -9,13 +9,14 @@ const CONNECTION_BYTES: usize = 512 * 1024;
 /// Smallest read, which fills one DATA frame.
 const MIN_BYTES: usize = 16 * 1024;
 
-/// Maximum size of a read from the shard. A response holds one such part at a time. The default is for a response that
-/// has a connection to itself.
+/// Maximum size of one read from the shard, which is also the most data that a response buffers at a time. The default
+/// value is for HTTP/1, where a response does not share its connection.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReadLimit(Option<Arc<()>>);
 
 impl ReadLimit {
-    /// Creates the limit of a connection. Each stream holds a clone.
+    /// Creates the limit for an HTTP/2 connection. Each stream holds a clone, and the limit shrinks as the number of
+    /// clones grows.
     pub(crate) fn shared() -> Self {
         Self(Some(Arc::default()))
     }

@@ -17,9 +17,11 @@ use tokio::{sync::oneshot, time::timeout};
 use super::head;
 use crate::{request::http1::response::LocalResponse, stream::SCRATCH_SIZE};
 
-/// Maximum size of the end of a response that counts as sent once flow control admits it.
+/// Maximum size of a final body part for which `send` returns as soon as flow control has capacity for it, without
+/// waiting until it has left the stream's queue.
 const MAX_UNTRACKED_BYTES: usize = 512;
-/// Number of times that the progress of other streams restarts the write timeout of a stream.
+/// Maximum number of times that a stream's write timeout restarts because the connection is sending other streams'
+/// data.
 const MAX_EXTENSIONS: u8 = 10;
 
 /// A part of a body that reports when `h2` drops it.
@@ -105,7 +107,8 @@ impl Responder {
             let (_on_drop, mut dropped) = oneshot::channel();
             body.send_data(Bytes::from_owner(TrackedPart { data, _on_drop }), is_last)?;
 
-            // A reset drops the part too, and makes the next call fail.
+            // Wait until `h2` drops the part. It also does so when the stream is reset, in which case the next call of
+            // `send` fails.
             let mut extensions = 0..MAX_EXTENSIONS;
             let mut sent = self.total_sent.load(Relaxed);
             while timeout(limit, &mut dropped).await.is_err() {

@@ -78,7 +78,7 @@ impl Socket {
 }
 
 impl Drop for State {
-    /// Frees the kernel's buffer too if the client has stopped reading.
+    /// Resets the connection if the client has stopped reading, so that the kernel frees its send buffer too.
     fn drop(&mut self) {
         if self.collected.len() == MAX_COLLECTED {
             self.transport.reset_on_drop();

@@ -53,7 +53,9 @@ impl<'a> HeaderSummary<'a> {
                 7 if is("referer") => fields.referer = Some(header.value),
                 8 if is(LOOP.as_str()) => fields.is_loop |= has_token(header.value, &OWN_NAME),
                 10 if is("connection") => {
-                    // The next proxy would remove the listed headers, and the client would look like this proxy.
+                    // The next proxy removes the headers that `Connection` lists. A client must not have the forwarding
+                    // headers or `Host` removed in that way, because its request would then seem to come from this
+                    // proxy.
                     let mut names = header.value.split(|&byte| byte == b',').map(<[u8]>::trim_ascii);
                     if names.any(|name| is_proxy_header(name) || name.eq_ignore_ascii_case(b"host")) {
                         return Err(HeadError::ProtectedHeader);
