@@ -1,4 +1,5 @@
-//! The budgets of the process, and the reservations that connections and requests hold in them.
+//! The resource budgets of the process (connections, files, ports, memory and buffers), and the reservations that
+//! connections and requests hold in them.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -29,7 +30,7 @@ use crate::{
 
 /// Interval at which the first waiting request of a source checks the budgets again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
-/// Time for which Linux keeps the port of a connection that this side has closed first.
+/// Time for which Linux keeps a local port in use after the proxy has closed the connection before its peer.
 const TIME_WAIT: Duration = Duration::from_secs(60);
 
 /// The waiting requests of one source for one destination. Tokio's mutex serves them in order of arrival.
@@ -45,7 +46,8 @@ pub(crate) struct Budgets {
     queues: Mutex<Queues>,
     /// Ports of closed connections, with the times at which they become free.
     time_wait: Mutex<VecDeque<(Instant, Charge)>>,
-    /// Number of parts that transfers have forwarded while a request was waiting.
+    /// Number of body parts that transfers have forwarded while any request was waiting for a budget. Waiting requests
+    /// watch it to detect that buffers will become free.
     progress: AtomicU64,
     throttles: [LogThrottle; Budget::ALL.len()],
     metrics: Arc<Metrics>,
@@ -80,7 +82,8 @@ impl Budgets {
         self.ledger.lock().has_transfers()
     }
 
-    /// Follows changes of the shards, frees ports and updates the metrics. Must be called periodically.
+    /// Updates the number of addresses of each shard, releases the ports whose `TIME_WAIT` has ended, and updates the
+    /// metrics. Must be called periodically.
     pub(crate) fn tick(&self, shards: &ShardSet, now: Instant) {
         let addresses = shards.iter().map(|shard| (Destination::Shard(shard.id).index(), shard.addresses.len() as u64));
         self.ledger.lock().addresses = addresses.filter(|(_, count)| *count > 1).collect();
@@ -100,7 +103,7 @@ impl Budgets {
         }
     }
 
-    /// Returns whether one of these budgets limits its heaviest sources.
+    /// Returns whether any of `budgets` is so full that each source is limited to its share of it.
     pub(crate) fn is_under_pressure(&self, budgets: &[Budget]) -> bool {
         let ledger = self.ledger.lock();
         budgets.iter().any(|budget| ledger.utilisation(*budget) >= PRESSURE)
@@ -127,8 +130,8 @@ impl Budgets {
         Ok(Reservation { budgets: Arc::clone(self), charge, may_autotune, excess: 0 })
     }
 
-    /// Like [`Self::reserve`], but waits up to `limit` for the resources. The wait for memory continues for as long
-    /// as the transfers that hold it make progress.
+    /// Like [`Self::reserve`], but waits up to `limit` for the resources. If the memory or buffers budget is the one
+    /// that is full, the wait is extended for as long as running transfers make progress.
     pub(crate) async fn wait(
         self: &Arc<Self>,
         source: Option<Source>,
@@ -154,7 +157,8 @@ impl Budgets {
                 return Ok(reservation);
             }
 
-            // Waiting requests hold memory too. If they alone fill a source's share, no transfer will ever free it.
+            // Extend a wait for memory only if the source has transfers. Waiting requests hold memory too, and if they
+            // alone fill the source's share, no transfer will ever free it.
             let has_transfers = source.is_none_or(|source| self.ledger.lock().held(source, Budget::Buffers) > 0);
             let is_advancing = !limit.is_zero() && self.progress.load(Relaxed) != progress;
 
@@ -209,7 +213,8 @@ impl fmt::Debug for Budgets {
 pub(crate) struct Reservation {
     budgets: Arc<Budgets>,
     charge: Charge,
-    /// Whether so few transfers are in progress that the kernel may choose the size of this one's socket buffer.
+    /// Whether the kernel may grow the socket's receive buffer by itself (autotuning). A transfer is allowed that only
+    /// if few others are in progress.
     pub(crate) may_autotune: bool,
     /// Bytes that are held although they do not fit into the buffers budget.
     excess: u32,
@@ -227,7 +232,7 @@ impl Reservation {
         Self { budgets: Arc::clone(&self.budgets), charge, may_autotune: self.may_autotune, excess }
     }
 
-    /// Counts the work against another source, if it fits into that source's share.
+    /// Charges this reservation to another source. Fails if it does not fit into that source's share.
     pub(crate) fn assign(&mut self, source: Option<Source>) -> Result<(), OverBudget> {
         if source == self.charge.source {
             return Ok(());
@@ -262,8 +267,8 @@ impl Reservation {
         self.charge.cost.buffers > 0 || self.excess > 0
     }
 
-    /// Reserves buffers for data that has already arrived, unless the work has some. Waiting would free nothing, so this
-    /// fails only if memory is really scarce.
+    /// Reserves buffers for data that has already arrived, unless this reservation has buffers. The data occupies
+    /// memory in any case, so it may exceed the buffers budget. This fails only if memory as a whole is scarce too.
     pub(crate) fn hold_buffers(&mut self, bytes: u32) -> Result<(), OverBudget> {
         if self.has_buffers() {
             return Ok(());
@@ -279,8 +284,9 @@ impl Reservation {
         Err(self.budgets.refuse(self.source(), Budget::Memory))
     }
 
-    /// Records the number of bytes that wait for their receiver. If they do not fit into the source's share, they count
-    /// as excess. A source's downloads therefore cannot interrupt its calls.
+    /// Records the number of bytes that wait for their receiver. Bytes that do not fit into the source's share are
+    /// recorded as excess instead of being refused. A source whose downloads fill its share therefore does not lose its
+    /// calls.
     pub(crate) fn set_buffers(&mut self, bytes: u32) {
         let mut ledger = self.budgets.ledger.lock();
         ledger.remove(self.charge);

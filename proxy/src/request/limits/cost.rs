@@ -6,8 +6,8 @@ use crate::metrics::{Budget, Label};
 
 const KIB: u32 = 1024;
 
-/// Bytes that one transfer holds while its receiver does not read: the sender's socket buffer, and the parts in the
-/// process.
+/// Bytes that one transfer holds while its receiver does not read: the kernel's receive buffer on the sender's
+/// connection, plus the data that the process has read but not yet written.
 pub(crate) const TRANSFER_BYTES: u32 = 256 * KIB;
 
 /// An amount of each resource, indexed by [`Budget`].
@@ -52,8 +52,8 @@ impl Cost {
     /// An HTTP/2 connection without its requests.
     pub(crate) const HTTP2_CONNECTION: Self = Self { memory: 48 * KIB, ..Self::CONNECTION };
 
-    /// An HTTP/2 request with a head and a body of these sizes. Both are copied for the shard, and flow control bounds
-    /// the part of the body that is held.
+    /// An HTTP/2 request with a head and a body of these sizes. Both count twice, because they are copied for the
+    /// shard. Only the start of a large body counts, because flow control limits how much of it is in memory.
     pub(crate) fn http2_request(head: usize, body: u64) -> Self {
         let copied = u32::try_from(head as u64 + body.min(48 * 1024)).unwrap_or(u32::MAX / 4);
         Self { memory: 10 * KIB + 2 * copied, ..Self::default() }

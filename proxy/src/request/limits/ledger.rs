@@ -15,16 +15,20 @@ use super::{
 };
 use crate::metrics::{Budget, Label};
 
-/// The needs of one participant. A source's share is never smaller, however small the budget is.
+/// The resources that one participant needs. A source's share is never smaller than this, however small the budget is.
 const PARTICIPANT: Amounts = [8, 8, 4, 256 * 1024, 1];
 
-/// Time for which the receiver of excess data may stall while memory is plentiful.
+/// Time for which a receiver may stall while memory is plentiful, if the data that waits for it is excess data: data
+/// that does not fit into the buffers budget.
 const MAX_STALL: Duration = Duration::from_secs(60);
-/// Fractions of the memory between which that time shrinks to zero. Pressure on other sources starts only afterwards.
+/// Fractions of the memory in use between which the allowed stall time shrinks from `MAX_STALL` to zero. Stalled
+/// receivers are thus disconnected before memory use starts to limit other sources, at 75 %.
 const STALL_LEVELS: [f64; 2] = [0.5, 0.75];
-/// The same for a receiver that reads, but is behind a congested link. Only real exhaustion ends its call.
+/// Replaces `STALL_LEVELS` for a receiver that still reads, but is behind a congested link. Its call is ended only if
+/// memory is almost exhausted.
 const READER_STALL_LEVELS: [f64; 2] = [0.8, 0.925];
-/// Fraction of the memory up to which requests may hold excess data. The rest is reserved for that of tunnels.
+/// Fraction of the memory in use up to which HTTP requests may hold data beyond the buffers budget. The remaining
+/// memory is kept for the excess data of tunnels.
 const MAX_EXCESS_LEVEL: f64 = 0.7;
 
 /// A measurement of the memory in use.
@@ -64,13 +68,14 @@ pub(super) struct Ledger {
     memory: u64,
     /// Fraction of the memory that is really in use.
     in_use: f64,
-    /// The part of the memory budget that old processes hold.
+    /// The part of the memory budget that is charged for the tunnels of old processes after an in-place upgrade.
     inherited: u64,
     /// Bytes that have arrived although they do not fit into the buffers budget.
     pub(super) excess: u64,
-    /// Utilisation that follows from the measured memory. This corrects estimates that are too low.
+    /// Utilisation derived from the measured memory. It is a lower bound for the utilisation of the memory and buffers
+    /// budgets, in case the estimated costs are too low.
     measured: f64,
-    /// Number of addresses of the destinations that have several, by index.
+    /// Number of addresses of each destination that has more than one, by `Destination::index`.
     pub(super) addresses: BTreeMap<usize, u64>,
     total: Amounts,
     /// Number of transfers, including those that have released their buffers during a pause.
@@ -87,7 +92,8 @@ impl Ledger {
         self.memory = memory;
     }
 
-    /// Records a measurement. Pressure starts at 75 % of the memory, and the budgets are exhausted at 95 %.
+    /// Records the measured memory use. Sources are limited to their shares once 75 % of the memory is in use, and the
+    /// memory and buffers budgets count as exhausted at 95 %.
     pub(super) fn set_measured_memory(&mut self, MemoryUse { bytes, cgroup, old_tunnels }: MemoryUse) {
         self.in_use = cgroup.max(bytes as f64 / self.memory as f64);
         self.measured = 2.0 * self.in_use - 0.9;
@@ -99,7 +105,8 @@ impl Ledger {
         self.inherited = inherited;
     }
 
-    /// Returns the fraction of the memory that is in use or reserved. A measurement lags, and may omit socket buffers.
+    /// Returns the fraction of the memory that is in use or the fraction that is reserved, whichever is larger. The
+    /// measurement alone is not enough, because it lags and may omit socket buffers.
     fn memory_level(&self) -> f64 {
         let reserved = self.total[Budget::Memory.index()] + self.total[Budget::Buffers.index()] + self.excess;
         self.in_use.max(reserved as f64 / self.memory as f64)
@@ -110,7 +117,8 @@ impl Ledger {
         self.memory_level() < MAX_EXCESS_LEVEL
     }
 
-    /// Returns for how long the receiver of excess data may make no progress. The longest stalls thus end first.
+    /// Returns for how long the receiver of excess data may make no progress. The time shrinks as memory fills up, so
+    /// the receivers that have stalled longest are disconnected first.
     pub(super) fn stall_timeout(&self, is_reading: bool) -> Duration {
         let [plentiful, scarce] = if is_reading { READER_STALL_LEVELS } else { STALL_LEVELS };
         MAX_STALL.mul_f64(((scarce - self.memory_level()) / (scarce - plentiful)).clamp(0.0, 1.0))
@@ -143,7 +151,8 @@ impl Ledger {
         }
     }
 
-    /// Returns the utilisation and the size of a budget, for work with the destination of this index.
+    /// Returns the utilisation and the size of a budget. `destination` is a `Destination::index`, and matters only for
+    /// ports, which are counted per destination.
     fn level(&self, budget: Budget, destination: Option<usize>) -> (f64, u64) {
         let mut used = self.total[budget.index()];
         let mut limit = self.limit(budget);
@@ -158,7 +167,7 @@ impl Ledger {
 
     /// Returns the first budget into which new work does not fit.
     pub(super) fn check(&self, Charge { source, cost }: Charge) -> Result<(), Budget> {
-        // Usually every budget is less than half full, which is much cheaper to establish.
+        // Shortcut for the usual case: if every budget is less than half full, no source's share needs to be computed.
         if self.measured < PRESSURE && self.total.iter().zip(&self.limits).all(|(used, limit)| *used < limit / 2) {
             return Ok(());
         }

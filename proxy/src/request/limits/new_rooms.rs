@@ -1,4 +1,5 @@
-//! Keeps a flood of room names from filling the pin table. No pin is evicted, because another replica may be using it.
+//! Keeps a flood of room names from filling the pin table, by limiting the new pins of each source. Existing pins are
+//! never evicted to make space, because another replica may be using them.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,7 @@ use super::{
 
 /// Time for which a new pin counts against its source.
 const PERIOD: Duration = Duration::from_secs(3600);
-/// Number of pins that a source may create in that time, however small the table is.
+/// Number of pins that a source may always create within `PERIOD`, however small its share of the table is.
 const MIN_PINS: f64 = 8.0;
 
 /// Counts the pins that each source creates while the table is under pressure.
@@ -33,7 +34,8 @@ impl TableLevel {
         self.utilisation() >= PRESSURE
     }
 
-    /// Returns whether only the last tenth is free, which is reserved for requests that start a session.
+    /// Returns whether the table is at least 90 % full, but not completely. The last tenth is reserved for requests
+    /// that start a session.
     pub(crate) fn is_reserved(self) -> bool {
         (self.max - self.max / 10..self.max).contains(&self.pins)
     }

@@ -1,7 +1,7 @@
 //! Measures whether the peer of a socket is still receiving data.
 //!
-//! Successful writes are a poor measure, because the kernel accepts data in large parts. On a crowded link, a client
-//! that reads all the time can cause no write for half a minute.
+//! Successful writes are a poor measure, because the kernel accepts data in large parts. On a congested link, half a
+//! minute can pass between two writes although the client reads all the time.
 
 use std::{
     pin::Pin,
@@ -24,7 +24,7 @@ pub(crate) struct Progress {
     timer: Pin<Box<Sleep>>,
     acknowledged: Option<u64>,
     advanced_at: Instant,
-    /// Whether the peer accepts data, so that a stall is due to the network.
+    /// Whether the peer still accepts data. If it does, a stall is caused by the network and not by the peer.
     pub(super) is_reading: bool,
 }
 

@@ -4,7 +4,7 @@
 //! depends on how much of the resource is in use. The share shrinks as the resource fills up, so the heaviest source
 //! reaches it first, and the last quarter remains for sources that hold almost nothing.
 
-/// Utilisation from which sources are limited.
+/// Utilisation of a resource at and above which each source is limited to its share.
 pub(super) const PRESSURE: f64 = 0.6;
 /// Increase in utilisation that halves the share.
 const HALVING_STEP: f64 = 0.015;

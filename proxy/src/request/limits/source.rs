@@ -32,8 +32,8 @@ impl Source {
 
     /// Returns the source of a request, which is that of its [`client_address`].
     ///
-    /// Returns `None` if the client is itself trusted. An unknown client counts against the peer, so that a malformed
-    /// header does not lift the limits.
+    /// Returns `None` if the client is itself trusted. If the client's address is unknown, the source is the peer, so
+    /// that a malformed `X-Forwarded-For` does not lift the limits.
     pub(crate) fn of_request(peer: IpAddr, client: Option<IpAddr>, trusted: &[IpNet]) -> Option<Self> {
         match client {
             Some(client) if is_trusted(client, trusted) => None,
@@ -51,8 +51,8 @@ impl fmt::Display for Source {
     }
 }
 
-/// Returns the address of a request's client. It is `peer`, or, if `peer` is a trusted proxy, the last untrusted address
-/// in the `X-Forwarded-For` list. If all addresses are trusted, it is the first one.
+/// Returns the address of a request's client. It is `peer`, or, if `peer` is a trusted proxy, the last untrusted
+/// address in the `X-Forwarded-For` list. If all addresses are trusted, it is the first one.
 ///
 /// Returns `None` if a trusted proxy has added an invalid entry.
 pub(crate) fn client_address(peer: IpAddr, forwarded_for: &[u8], trusted: &[IpNet]) -> Option<IpAddr> {

@@ -37,7 +37,7 @@ fn count(count: isize) -> usize {
 /// Events per source in a sliding window (like HAProxy's `http_req_rate(10s)`): the count of the
 /// current period, plus the fraction of the previous period's count that still overlaps the window.
 ///
-/// `pingora_limits::rate::Rate` works the same way, but its clock can go backwards between threads.
+/// `pingora_limits::rate::Rate` works the same way, but is not used because its clock can go backwards between threads.
 pub(crate) struct SourceRates {
     period: Duration,
     windows: OnceLock<Windows>,
@@ -67,7 +67,8 @@ impl SourceRates {
         self.admit_if(source, now, |count| count + 1.0 <= per_second as f64 * self.period.as_secs_f64())
     }
 
-    /// Counts an event if `is_allowed` holds for the source's count in the window, and returns whether it does.
+    /// Passes the source's count in the current window to `is_allowed`, and counts the event if the result is `true`.
+    /// Returns that result.
     pub(super) fn admit_if(&self, source: Source, now: Instant, is_allowed: impl FnOnce(f64) -> bool) -> bool {
         let windows =
             self.windows.get_or_init(|| Windows { since: now, period: AtomicU64::new(0), tables: [table(), table()] });
