@@ -8,7 +8,8 @@ use crate::{
     liveness::TASKS,
 };
 
-/// Interval between checks. A change takes effect at the second check after it.
+/// Interval between checks of the files. A file must be the same at two consecutive checks, so a change takes effect at
+/// the second check after it.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Checks the files of the current configuration for changes, for the lifetime of the process.
@@ -21,7 +22,7 @@ pub(crate) async fn run(shared: Arc<ProxyState>) {
         }
 
         let refresh = move || [settings.routes.deny.refresh(), settings.banned.refresh()];
-        // `file_io` has already logged a panic.
+        // The error is ignored, because `file_io` has already logged a panic in `refresh`.
         for refreshed in TASKS.file_io("list reload", refresh).await.into_iter().flatten().flatten() {
             report(&shared, refreshed);
         }

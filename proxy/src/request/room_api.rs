@@ -23,8 +23,8 @@ enum Place {
 pub(super) struct Api {
     path: &'static str,
     place: Place,
-    /// Whether the request can start a conference, and therefore pins the room. Other requests do not, because polling
-    /// would keep an empty room on a draining shard.
+    /// Whether the request can start a conference, and therefore pins the room. Other requests do not pin it, because
+    /// polling would then keep an empty room on a draining shard.
     enters: bool,
 }
 
@@ -40,12 +40,14 @@ const APIS: [Api; 8] = [
 ];
 
 impl Api {
-    /// Returns the API at this path. It may be below any directory, because the operator chooses nginx's `location`.
+    /// Returns the API that `path` ends with. Any directory may precede the API's own path, because the operator
+    /// chooses nginx's `location`.
     pub(super) fn at(path: &[u8]) -> Option<&'static Self> {
         APIS.iter().find(|api| path.ends_with(api.path.as_bytes()))
     }
 
-    /// Returns whether only the body can name the room. `target` is the classification of the URL.
+    /// Returns whether the body must be read to find the room, because the URL does not name it. `target` is the
+    /// classification of the URL.
     pub(super) fn needs_body(&self, method: &[u8], target: &Target) -> bool {
         method == b"POST" && matches!(self.place, Place::Body(_)) && !matches!(target, Target::Room(_))
     }
@@ -65,13 +67,14 @@ impl Api {
     }
 }
 
-/// Applies the tenant in `prefix=TENANT` or `room=[TENANT]ROOM`, unless the name has one.
+/// Returns `name` with the tenant that the query gives as `prefix=TENANT` or `room=[TENANT]ROOM`. A name that already
+/// has a tenant is returned unchanged.
 fn with_tenant_of_query(name: &RoomName, query: &[u8]) -> RoomName {
     if !name.tenant().is_empty() {
         return name.clone();
     }
 
-    // An encoded bracket is part of the room's own name.
+    // Only a literal `[` starts a tenant. A percent-encoded bracket is part of the room's own name.
     let has_bracket = parameter(query, "room").is_some_and(|room| room.starts_with(b"["));
     if let Some((tenant, room)) = split_tenant(name.room()).filter(|_| has_bracket) {
         return RoomName::new(tenant, room);
@@ -96,7 +99,8 @@ fn split_tenant(local: &str) -> Option<(&str, &str)> {
     local.strip_prefix('[')?.split_once(']').filter(|(_, room)| !room.is_empty())
 }
 
-/// Returns the label between the MUC prefix and a known domain. It is empty if there is none.
+/// Returns `TENANT` if `muc_domain` has the form `conference.TENANT.DOMAIN` for one of `domains`, and otherwise an
+/// empty string.
 fn tenant_of_domain<'a>(muc_domain: &'a str, domains: &[&str]) -> &'a str {
     let is_known = |name: &str| domains.iter().any(|domain| domain.eq_ignore_ascii_case(name));
     let without_prefix = muc_domain.split_once('.').map_or("", |(_, rest)| rest);

@@ -63,7 +63,7 @@ pub(crate) struct Arrival<'a> {
     pub(crate) origin: &'a Origin,
 }
 
-/// State of the process that some responses report. It is read only for such responses.
+/// The state that readiness routes and responses to ACME challenges report. Other requests do not read it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ProcessState<'a> {
     pub(crate) readiness: &'a Readiness,
@@ -75,7 +75,7 @@ pub(crate) struct ProcessState<'a> {
 pub(crate) enum Decision<'a> {
     /// Forward the request to a shard.
     Shard,
-    /// Forward the request to another service, with another target if the route changes it.
+    /// Forward the request to a route's service. The second field is the new request target if the route rewrites it.
     Service(&'a Arc<Service>, Option<Box<[u8]>>),
     /// Respond without forwarding.
     Respond(Box<Reply>),
@@ -204,7 +204,8 @@ impl Routes {
             }
             Action::Respond(response) => (response.clone(), ReplyKind::Content),
             Action::Readiness => {
-                // The reason is omitted, because it can contain internal addresses and this port is public.
+                // The response does not say why the proxy is not ready, because the reason can contain internal
+                // addresses and this port is public.
                 let (status, text) = if state.readiness.is_ready() { (200, "ready\n") } else { (503, "not ready\n") };
                 (LocalResponse::uncached(status, PLAIN_TEXT, text), ReplyKind::Readiness)
             }
@@ -224,7 +225,7 @@ impl Routes {
     }
 
     /// Returns whether the client or the peer is in the deny list. The peer is checked too, because a denied host in a
-    /// trusted network could otherwise name another client.
+    /// trusted network could otherwise evade the list by naming another client in `X-Forwarded-For`.
     fn is_denied(&self, request: &RequestInfo<'_>, arrival: Arrival<'_>) -> bool {
         self.deny.matches(|networks| {
             let peer = arrival.peer.ip().to_canonical();

@@ -17,7 +17,8 @@ pub(super) fn without_port(host: &[u8]) -> Option<&[u8]> {
     (!name.is_empty() && is_port).then_some(name)
 }
 
-/// Returns the host in the form of `routes[].host`, apart from its case: without port, trailing dots and brackets.
+/// Returns the host without its port, trailing dots and IPv6 brackets, for comparison with `routes[].host`. The host is
+/// not converted to lower case.
 pub(super) fn for_matching(host: &[u8]) -> Option<Cow<'_, [u8]>> {
     let mut name = without_port(host)?;
     if let Some((address, _)) = ipv6(name) {

@@ -52,7 +52,7 @@ impl FromIterator<IpNet> for Networks {
     }
 }
 
-/// Returns the same number for an IPv4 address and its IPv4-mapped form.
+/// Converts an address to a number. An IPv4 address and its IPv4-mapped IPv6 form give the same number.
 fn to_number(address: IpAddr) -> u128 {
     match address {
         IpAddr::V4(address) => address.to_ipv6_mapped().into(),

@@ -15,7 +15,8 @@ pub(super) struct NormalPath<'a> {
 }
 
 impl NormalPath<'_> {
-    /// Returns whether decoding has produced a control character. Regular expressions and C strings end at some of them.
+    /// Returns whether percent-decoding has produced a control character. A server could see a shorter path in that
+    /// case, because some control characters end a C string or the match of a regular expression.
     pub(super) fn has_control_characters(&self) -> bool {
         matches!(&self.bytes, Cow::Owned(bytes) if bytes.iter().any(u8::is_ascii_control))
     }
@@ -40,8 +41,8 @@ pub(super) struct PathPattern {
     /// The normalised path, without a leading `/*`.
     pub(super) bytes: Vec<u8>,
     is_exact: bool,
-    /// Whether any number of directories may precede `bytes`. One would not be enough, because a shard's nginx removes
-    /// leading directories repeatedly.
+    /// Whether any number of directories may precede `bytes`. Allowing only one directory would not be enough, because
+    /// a shard's nginx removes leading directories repeatedly.
     is_at_any_depth: bool,
     ignores_case: bool,
 }
@@ -55,7 +56,8 @@ impl PathPattern {
         Self { bytes, is_exact, is_at_any_depth: below.is_some(), ignores_case }
     }
 
-    /// Returns the length of the part that matches in a path as the client sent it. The path has no dot segments.
+    /// Returns the length of the prefix of `sent` that this pattern matches. `sent` is the path as the client sent it,
+    /// before normalisation, and must have no dot segments.
     fn matched_length(&self, sent: &[u8]) -> Option<usize> {
         if self.is_exact {
             return self.matches(&normalise(sent).bytes).then_some(sent.len());
@@ -81,11 +83,13 @@ impl PathPattern {
     }
 }
 
-/// Replaces the longest part of `sent` that one of `patterns` matches, and keeps the spelling of the rest.
+/// Replaces the longest prefix of `sent` that one of `patterns` matches with `replacement`. The rest of the path stays
+/// as the client sent it. `is_own` returns whether a normalised path belongs to the route that has these patterns.
 ///
 /// # Errors
-/// Fails if the result leaves the replacement's directory, or is also the result of a path for which `is_own` is false.
-/// With the pattern `/pad`, the path `/padadmin` must not bypass a route for `/pad/admin`.
+/// Fails if the new path has dot segments, which could lead out of the replacement's directory. Also fails if a path
+/// that belongs to another route would be rewritten to the same result. For example, with the pattern `/pad` and the
+/// replacement `/`, the path `/padadmin` must not become `/admin` and bypass a route for `/pad/admin`.
 pub(super) fn replace_prefix(
     sent: &[u8],
     patterns: &[PathPattern],
@@ -107,7 +111,8 @@ pub(super) fn replace_prefix(
     if normalise(&path).had_dot_segments { Err(HeadError::Prefix) } else { Ok(path) }
 }
 
-/// Maps all spellings that differ only in case to one. The detour through upper case includes letters such as `ſ`.
+/// Converts a path to lower case for case-insensitive matching. It is converted to upper case first, so that letters
+/// such as `ſ` (long s) match their ordinary forms.
 fn fold_case(path: &[u8]) -> Vec<u8> {
     String::from_utf8_lossy(path).to_uppercase().chars().flat_map(char::to_lowercase).collect::<String>().into_bytes()
 }

@@ -22,7 +22,8 @@ use crate::{
 #[derive(Debug)]
 pub(super) struct RouteTable {
     pub(super) routes: Vec<Route>,
-    /// Whether any route has a condition on the host, or on the path. Otherwise, that part is not examined.
+    /// Whether any route has a condition on the host (`uses_hosts`) or on the path (`uses_paths`). If none has, that
+    /// part of a request is not examined.
     uses_hosts: bool,
     uses_paths: bool,
 }
@@ -59,9 +60,10 @@ pub(super) struct Found<'a> {
     pub(super) target: Option<Box<[u8]>>,
     /// Whether the route applies even if `front.redirect_https` would redirect the request.
     pub(super) precedes_redirect: bool,
-    /// Whether routes depend on the path, and the path has a `.` or `..` segment.
+    /// Whether the path has a `.` or `..` segment. Always `false` if no route has a condition on the path.
     pub(super) has_dot_segments: bool,
-    /// The same for an encoded control character.
+    /// Whether the path has a percent-encoded control character. Always `false` if no route has a condition on the
+    /// path.
     pub(super) has_control_characters: bool,
 }
 
@@ -104,7 +106,7 @@ impl RouteTable {
                 (route.paths.is_empty() || route.paths.iter().any(|pattern| pattern.matches(path)))
                     && (route.hosts.is_empty() || route.hosts.iter().any(|pattern| host::matches(pattern, &host)))
                     && (route.listen.is_empty() || route.listen.contains(&listener))
-                    // Redirecting an HTTPS request to itself would never end.
+                    // Skip a redirect to HTTPS if the request already uses HTTPS, because it would loop forever.
                     && !(matches!(route.action, Action::Redirect(Redirect { location: None, .. })) && is_https())
             })
         };
@@ -112,7 +114,8 @@ impl RouteTable {
         let route = first_match(bytes);
 
         let is_other_route = |path: &[u8]| first_match(path).map(|route| route.index) != route.map(|route| route.index);
-        // Java servers read `/admin;x/` as `/admin/` and other servers do not, so both readings must have one route.
+        // Java servers read `/admin;x/` as `/admin/` and other servers do not, so both readings must match the same
+        // route.
         if path.without_parameters().is_some_and(|plain| is_other_route(&plain)) {
             return Err(HeadError::PathParameters);
         }
@@ -185,7 +188,8 @@ impl Route {
         let mut target = match &service.forwarding.replace_prefix {
             Some(replacement) => path::replace_prefix(sent, &self.paths, replacement.as_bytes(), is_own)?,
             None if service.forwarding.request_headers.is_empty() => return Ok(None),
-            // A URL as the target would override a new `Host` header.
+            // The route may set `Host`. Send only the path, because an absolute URL as the target would override that
+            // header.
             None => sent.to_vec(),
         };
 
@@ -196,7 +200,7 @@ impl Route {
         Ok(Some(target.into()))
     }
 
-    /// Returns whether the request is an ACME challenge, and this route names that path.
+    /// Returns whether `path` is that of an ACME challenge, and this route is configured specifically for such paths.
     fn is_for_challenge(&self, path: &[u8]) -> bool {
         let without_slash = &ACME_PATH[..ACME_PATH.len() - 1];
         path.starts_with(ACME_PATH) && self.paths.iter().any(|own| own.bytes.starts_with(without_slash))
