@@ -119,7 +119,8 @@ impl ConnectionHandler {
         // Load the settings only now, so that a reload during the idle time applies to this request.
         let settings = self.shared.settings.load_full();
 
-        // Every TURN connection starts with a STUN request, whose first byte is 0. No HTTP method starts with that byte.
+        // Every TURN connection starts with a STUN request, whose first byte is 0. No HTTP method starts with that
+        // byte.
         if may_be_turn
             && let Some(turn) = &settings.relays.turn
             && client.buffered_body().starts_with(&[0])
@@ -149,7 +150,8 @@ impl ConnectionHandler {
         let mut ctx = match self.dispatch(&mut client, &head, &request, arrival, &settings).await {
             Ok(ctx) => ctx,
             Err(NotForwarded::Reply(reply)) => {
-                // The body is not read, so only a request without one leaves the connection usable.
+                // The proxy has replied without reading the request body, so the connection can be reused only if the
+                // request has no body.
                 let keep_alive = !is_last && head.simple.is_some_and(|simple| simple.body == 0 && !simple.close);
                 return Box::pin(self.send_reply(client, &reply, request.method, keep_alive, &settings)).await;
             }

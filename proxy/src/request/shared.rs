@@ -102,7 +102,8 @@ impl ProxyState {
     /// changes, `permit` is replaced with a permit for the new shard.
     ///
     /// # Errors
-    /// Fails if the room has moved to a shard that has no free permit, or if the request is bound to its shard.
+    /// Fails if the room has moved to a shard that has no free permit, or if the room is no longer pinned to the
+    /// request's shard and `Routed::is_bound` forbids another.
     pub(crate) async fn route_again(
         &self,
         routed: &mut Routed,

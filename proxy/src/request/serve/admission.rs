@@ -183,8 +183,9 @@ impl ConnectionHandler {
         Ok(())
     }
 
-    /// Reserves an upstream socket for a request, and buffers if `is_transfer` is set. Waits for them if necessary,
-    /// because a browser does not repeat a refused request for a file.
+    /// Reserves an upstream socket for a request, and also buffers if `is_transfer` is set. If the budgets are full,
+    /// the request waits instead of being refused at once, because a browser does not repeat a refused request for a
+    /// file.
     ///
     /// # Errors
     /// Fails with a refusal if the wait times out, and with `None` if `disconnected` resolves first.
@@ -206,7 +207,7 @@ impl ConnectionHandler {
             return Ok(reservation);
         }
 
-        // The futures are boxed, so that they do not enlarge that of every request.
+        // The futures below are boxed, so that they do not enlarge the future of requests that do not wait.
         let limit = shared.settings.load().front.budget_timeout;
         let reservation = tokio::select! {
             reserved = Box::pin(shared.budgets.wait(source, cost, limit)) => reserved.map_err(Refusal::from)?,

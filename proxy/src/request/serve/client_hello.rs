@@ -12,9 +12,10 @@ use crate::{request::tls::challenge::ALPN_ACME, stream::with_scratch};
 /// Maximum number of bytes to inspect. A `ClientHello` with post-quantum keys is about 2 KiB.
 const MAX_HELLO_BYTES: usize = 16 * 1024;
 
-/// The parts of a `ClientHello` that decide who responds to it.
+/// The parts of a `ClientHello` that decide whether the proxy or a passthrough server performs the handshake, and
+/// whether it is an ACME validation.
 pub(super) struct Hello {
-    /// In lower case.
+    /// The requested server name (SNI), in lower case.
     pub(super) server_name: String,
     /// Whether the client asks for the response to a TLS-ALPN-01 challenge.
     pub(super) is_validation: bool,

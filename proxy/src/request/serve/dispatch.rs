@@ -33,7 +33,8 @@ pub(super) trait Requester {
     /// Whether `Expect: 100-continue` is forwarded, so that the server can decline the body.
     const FORWARDS_EXPECT: bool;
 
-    /// Returns the properties of a request that the fast path can forward. The body must have been buffered.
+    /// Returns the request's properties for the fast path, or `None` if it does not qualify. The body must have been
+    /// buffered.
     fn simple(&self, head: &Head, method: &[u8]) -> Option<Simple>;
 
     /// Returns the reservation that covers the state of the request.
@@ -120,7 +121,8 @@ impl ConnectionHandler {
             return Err(Refusal::TooManyRequests.into());
         }
 
-        // Behind a trusted proxy, the source is known only now.
+        // Charge the reservation to the request's source. Behind a trusted proxy, the source is not known before the
+        // head has been read.
         client.reservation().assign(source).map_err(Refusal::from)?;
 
         let is_post = request.method == b"POST";
@@ -132,7 +134,8 @@ impl ConnectionHandler {
 
                 let mut body: &[u8] = &[];
                 if is_roomless_bosh || api.is_some_and(|api| api.needs_body(request.method, &target.target)) {
-                    // The body determines the shard, so no shard can respond to `Expect`.
+                    // The shard is not known until the body has been read, so the proxy must send `100 Continue`
+                    // itself.
                     if mem::take(&mut needs_continue) {
                         client.send_continue(settings.front.write_timeout).await;
                     }
@@ -149,7 +152,8 @@ impl ConnectionHandler {
 
                 if is_roomless_bosh {
                     let session = bosh::session(body);
-                    // A new session has no ID yet, but will get a pin too.
+                    // A request that creates a session has no session ID yet. It is checked under an empty ID, because
+                    // the new session will get a pin too.
                     self.admit_room(&mut Target::Session(session.clone().unwrap_or_default()), source, true)?;
                     Box::pin(shared.route_session(target, session)).await?
                 } else {
@@ -174,7 +178,8 @@ impl ConnectionHandler {
                 return Err(NotForwarded::Reply(reply));
             }
 
-            // If the room moves, Jigasi gets an error and sends a new request, which is checked for the new shard.
+            // The call was checked for this shard only, so a retry must not send it to another. If the room moves,
+            // Jigasi gets an error and sends a new request, which is checked for the new shard.
             routed.is_bound = true;
         }
 

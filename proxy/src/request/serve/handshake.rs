@@ -51,7 +51,8 @@ impl ConnectionHandler {
                 return None;
             }
 
-            // Without a name, the handshake encounters the same timeout or invalid data, and records the result.
+            // If no `ClientHello` could be read, continue with the normal handshake. It encounters the same timeout or
+            // invalid data, and records the failure.
             if let Some(server) = hello.and_then(|hello| settings.relays.passthrough(&hello.server_name)) {
                 let client = ClientStream::new(tcp, peer, permit);
                 Box::pin(tunnel::opaque::open(&self.shared, client, server, &settings)).await;

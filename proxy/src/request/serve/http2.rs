@@ -44,8 +44,8 @@ use crate::{
 /// Maximum number of concurrent streams per connection. HAProxy and nginx have similar limits.
 const MAX_STREAMS: u32 = 100;
 
-/// The limit for connections that start while memory is scarce. The browser then queues its other requests itself, so
-/// that a page fits into the smallest share of the budgets.
+/// Replaces `MAX_STREAMS` for connections that start while memory is scarce. The browser then queues its other requests
+/// itself, so that a page load fits into the smallest share of the budgets that a source can have.
 const MAX_STREAMS_UNDER_PRESSURE: u32 = 10;
 
 /// Maximum number of running requests per connection, including those of streams that the client has reset. The
@@ -83,7 +83,8 @@ enum ConnectionError {
     Io(#[from] io::Error),
 }
 
-/// The running requests of a connection. They are boxed, because the set keeps one entry allocated while it is empty.
+/// The running requests of a connection. The futures are boxed, because `FuturesUnordered` keeps one entry allocated
+/// even while it is empty, and an unboxed entry would be large.
 type Requests<'a> = FuturesUnordered<BoxFuture<'a, Outcome>>;
 
 /// Serves an HTTP/2 connection in a new task, so that the much larger task for HTTP/1 is freed. `client` holds the
@@ -99,7 +100,7 @@ async fn serve(handler: ConnectionHandler, client: ClientStream, listener: Socke
         tracing::debug!(client = %endpoints.peer, "HTTP/2 connection failed: {error}");
     }
 
-    // The remaining requests detect the closed connection and log it.
+    // Run the remaining requests to completion, so that each detects the closed connection and writes its log line.
     while requests.next().await.is_some() {}
 }
 
@@ -152,7 +153,7 @@ async fn run<'a>(
         connection.is_shutting_down = connection.is_shutting_down || shutdown.as_mut().poll(cx).is_ready();
         let polled = connection.poll(cx, timer.as_mut());
 
-        // A shutdown waits for the connections that hold buffers.
+        // Reserve one byte of buffers, so that the closing connection counts as a transfer and a shutdown waits for it.
         if connection.is_closing() && !permit.reservation.has_buffers() {
             permit.reservation.set_buffers(1);
         }
@@ -160,7 +161,7 @@ async fn run<'a>(
     })
     .await;
 
-    // From here on, `Linger` reports undelivered data.
+    // Clear the flag, so that dropping `connection` does not log undelivered data. From here on, `Linger` does that.
     connection.is_shutting_down = false;
     Box::pin(connection.close(end?, &mut permit.reservation)).await;
     Ok(())
@@ -174,11 +175,12 @@ async fn handshake<'s>(
 ) -> Result<h2::server::Connection<&'s Socket, Bytes>, ConnectionError> {
     let mut handshake = h2::server::Builder::new()
         .max_concurrent_streams(max_streams)
-        // After a stall, many requests arrive together with their cancellations.
+        // After a stall, many requests arrive together with their cancellations. `h2` would close the connection if
+        // they exceeded this limit.
         .max_pending_accept_reset_streams(MAX_CANCELLED as usize)
         .max_concurrent_reset_streams(MAX_STREAMS as usize)
-        // The HTTP/2 limit is slightly stricter, because RFC 9113 §6.5.2 adds 32 bytes of overhead per header. `h2`
-        // derives the limit on CONTINUATION frames from it.
+        // `head_max_bytes` is slightly stricter for HTTP/2 than for HTTP/1, because RFC 9113 §6.5.2 adds 32 bytes of
+        // overhead per header. `h2` also derives its limit on CONTINUATION frames from this value.
         .max_header_list_size(u32::try_from(settings.front.head_max_bytes).unwrap_or(u32::MAX))
         .initial_connection_window_size(CONNECTION_WINDOW)
         .handshake(socket);
@@ -240,7 +242,8 @@ impl Connection<'_, '_> {
                 timer.as_mut().reset(deadline);
             }
 
-            // Polling alone would miss the deadline if the client's frames use up the task's budget every time.
+            // Check `is_elapsed` first. Polling the timer alone would miss the deadline if the client's frames use up
+            // Tokio's cooperative budget on every poll of the task.
             if !timer.is_elapsed() {
                 ready!(timer.as_mut().poll(cx));
             }
@@ -260,8 +263,9 @@ impl Connection<'_, '_> {
     /// Polls either the requests or `h2`, and sends their frames once neither can make progress. Returns `Ready` when
     /// the connection has closed.
     ///
-    /// If one part wakes the other, the task is scheduled again. A busy thread then runs the same part of many
-    /// connections in a row, which keeps that part's code in the processor's caches.
+    /// If the requests wake `h2` or the reverse, the task is scheduled again instead of continuing at once. A busy
+    /// thread then runs the same step for many connections in a row, which keeps that step's code in the processor's
+    /// caches.
     fn poll_streams(&mut self) -> Poll<Result<(), ConnectionError>> {
         let is_h2_due = self.has_polled_requests && self.h2_wakeup.is_woken();
         self.has_polled_requests = !is_h2_due && self.requests_wakeup.is_woken();
@@ -313,7 +317,8 @@ impl Connection<'_, '_> {
         request: Request<RecvStream>,
         mut respond: SendResponse<Bytes>,
     ) -> Result<(), ConnectionError> {
-        // `h2` accepts new streams until the client acknowledges the GOAWAY, which the client can postpone forever.
+        // Refuse streams that start too long after the GOAWAY. `h2` would accept them until the client acknowledges the
+        // GOAWAY, which the client can postpone forever.
         if self.goaway_sent.is_some_and(|sent| sent.elapsed() > GOAWAY_TIMEOUT) {
             respond.send_reset(h2::Reason::REFUSED_STREAM);
             return Ok(());

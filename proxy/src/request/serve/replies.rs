@@ -27,14 +27,15 @@ impl ConnectionHandler {
     /// Decides where the request goes.
     ///
     /// # Errors
-    /// Fails if the request belongs on another connection, or if the routes refuse it.
+    /// Fails if the request's host is in `tls.passthrough`, or if the routes refuse the request.
     pub(super) fn decide<'s>(
         &self,
         request: &RequestInfo<'_>,
         arrival: Arrival<'_>,
         settings: &'s Settings,
     ) -> Result<Decision<'s>, Refusal> {
-        // A browser reuses a connection for every name that the certificate covers.
+        // A browser reuses a connection for every name that the certificate covers, which may include a passthrough
+        // host. Status 421 makes it open a new connection.
         if arrival.origin.is_tls() && settings.relays.passes_host(request.host) {
             return Err(Refusal::Misdirected);
         }

@@ -13,7 +13,7 @@ pub(crate) struct RelayServers {
     pub(crate) turn: Option<RelayServer>,
     /// Passthrough servers by server name or wildcard.
     passthrough: HashMap<String, RelayServer>,
-    /// `tls.relay_idle`
+    /// Idle timeout of a relayed connection (`tls.relay_idle`).
     pub(crate) idle: Duration,
 }
 
@@ -43,8 +43,8 @@ impl RelayServers {
 
         servers.idle = relays.idle;
         if let Some(address) = &relays.turn {
-            // Without the header, coturn would report the proxy's address to the client, and Firefox discards an
-            // allocation that reports a loopback address.
+            // Send a PROXY header. Without it, coturn would report the proxy's address to the client as the client's
+            // own, and Firefox discards an allocation that reports a loopback address.
             servers.turn = Some(RelayServer::new(TURN_SERVER, "tls.turn", address, Some(ProxyVersion::V2))?);
         }
 

@@ -13,7 +13,8 @@ use crate::{
     socket_options,
 };
 
-/// Traffic from which a client sends WINDOW_UPDATE frames as it reads: half of the default window.
+/// Number of delivered bytes from which a connection waits for the client to close first. At this amount, half of the
+/// default window, a client starts to send WINDOW_UPDATE frames as it reads.
 const MIN_ACKNOWLEDGED_BYTES: u64 = 32 * 1024;
 
 /// The way in which a connection has stopped serving requests.
@@ -57,8 +58,9 @@ impl Connection<'_, '_> {
         .await;
     }
 
-    /// Acknowledged data may still wait in a load balancer or in the client's kernel, so only the client's own close
-    /// proves that it has read a large response.
+    /// Creates the `Linger` that closes this connection. If much data was sent, it also waits for the client to close.
+    /// Data that TCP has acknowledged may still wait in a load balancer or in the client's kernel, so only that close
+    /// proves that the client has read a large response.
     fn linger(&self) -> Linger {
         let idle_for = if self.requests.is_empty() { self.idle_since.elapsed() } else { Duration::ZERO };
         let timeout = self.settings.front.write_timeout.saturating_sub(idle_for);

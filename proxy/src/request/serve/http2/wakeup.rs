@@ -1,4 +1,4 @@
-//! Tracks which part of a task has been woken.
+//! Tracks which part of an HTTP/2 connection's task has been woken: `h2` or the requests.
 
 use std::{
     sync::{
@@ -50,7 +50,8 @@ impl Wakeup {
         self.state.is_woken.load(SeqCst)
     }
 
-    /// Stops waking the task, which must call [`Self::suspend`] before it returns `Pending`.
+    /// Records that the task is running, so that waking this part only sets a flag. The task must call
+    /// [`Self::suspend`] before it returns `Pending`.
     pub(super) fn resume(&self) {
         self.state.task.take();
     }
@@ -64,7 +65,7 @@ impl Wakeup {
         Context::from_waker(&self.waker)
     }
 
-    /// Makes the part wake the task again.
+    /// Registers `task` to be woken together with this part. Wakes it at once if the part is already woken.
     pub(super) fn suspend(&self, task: &Waker) {
         self.state.task.register(task);
         if self.is_woken() {

@@ -34,7 +34,8 @@ pub(crate) enum HeaderError {
     Unknown,
 }
 
-/// Returns how many bytes of `next` (at least one) continue the incomplete header in `have`. `next` must not be empty.
+/// Returns how many bytes at the start of `next` (at least one) belong to the incomplete header in `have`. `next` must
+/// not be empty.
 pub(super) fn header_bytes_in(have: &[u8], next: &[u8]) -> Result<usize, HeaderError> {
     let at = |index: usize| have.get(index).or_else(|| next.get(index - have.len()));
     let begins = |with: &[u8]| (0..with.len()).all(|index| at(index).is_none_or(|byte| *byte == with[index]));
