@@ -75,8 +75,9 @@ impl Source {
 
         let usable = |files: &[WatchedFile]| files.iter().any(|file| file.certificate.is_some());
         if usable(&self.files) && !usable(&files) {
-            // An empty directory is more likely a lost mount or an unfinished deployment than the operator's intention.
-            // The unusable files are remembered, so that each is reported once.
+            // Keep the previous certificates. A directory without any usable certificate is more likely a lost mount or
+            // an unfinished deployment than the operator's intention. The unusable files stay in the list too, so that
+            // each is reported only once.
             files.extend(self.files.iter().filter(|file| file.certificate.is_some()).cloned());
             files.sort_by(|a, b| a.chain.cmp(&b.chain));
             self.files = files;

@@ -258,7 +258,7 @@ impl State {
         }
 
         if !missing.is_empty() {
-            // Without names, the self-signed certificate is served only if there is no other.
+            // The self-signed certificate is added for no name, so it is served only if there is no other certificate.
             resolver.add(&[], &Arc::new(Certificate::self_signed(&missing)?));
         }
         Ok(resolver)
@@ -279,7 +279,8 @@ impl State {
             false => vec![b"http/1.1".into()],
         };
         if self.settings.relays.turn.is_some() {
-            // These come first, because some TURN clients also offer HTTP, and no HTTP client offers TURN.
+            // The TURN protocols take precedence over HTTP, because some TURN clients also offer HTTP, and no HTTP
+            // client offers TURN.
             config.alpn_protocols.splice(..0, ALPN_STUN.map(Vec::from));
         }
 

@@ -11,10 +11,11 @@ use rustls::{
 
 use crate::{config::certificate, replicas::challenges::Challenge};
 
-/// The only protocol that a validating authority offers.
+/// The only ALPN protocol that a certificate authority offers when it validates a challenge.
 pub(crate) const ALPN_ACME: &[u8] = b"acme-tls/1";
 
-/// Returns the configuration for the authority's handshake, with a self-signed certificate that contains the digest.
+/// Returns the TLS configuration for the certificate authority's validation handshake. Its self-signed certificate
+/// contains the challenge's digest.
 pub(crate) fn server_config(challenge: &Challenge) -> anyhow::Result<Arc<ServerConfig>> {
     let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let mut params = CertificateParams::new([challenge.domain.clone()])?;
@@ -24,7 +25,7 @@ pub(crate) fn server_config(challenge: &Challenge) -> anyhow::Result<Arc<ServerC
     let provider = certificate::provider();
     let key = provider.key_provider.load_private_key(PrivateKeyDer::Pkcs8(key.serialize_der().into()))?;
 
-    // `with_single_cert` would reject the critical extension.
+    // Use a resolver, because `with_single_cert` would reject the certificate's critical `acmeIdentifier` extension.
     let mut config = ServerConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()

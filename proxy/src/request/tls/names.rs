@@ -18,7 +18,7 @@ pub(super) struct SniResolver {
 }
 
 impl SniResolver {
-    /// Serves a certificate for these names, after the certificates that were added before.
+    /// Adds a certificate for these names. Certificates that were added earlier take precedence.
     pub(super) fn add(&mut self, names: &[String], certificate: &Arc<Certificate>) {
         self.default.get_or_insert_with(|| Arc::clone(certificate));
         for name in names {
@@ -26,8 +26,8 @@ impl SniResolver {
         }
     }
 
-    /// Prefers a certificate for a name whose current certificate does not expire later. A staging
-    /// certificate replaces no other, because browsers do not trust it.
+    /// Makes `certificate` the first choice for `name`, unless the current first choice expires later. A staging
+    /// certificate is added only if the name has no certificate, because browsers do not trust it.
     pub(super) fn add_if_better(&mut self, name: &str, certificate: &Arc<Certificate>, is_staging: bool) {
         let replaces = |other: &Arc<Certificate>| !is_staging && other.not_after <= certificate.not_after;
         self.default.get_or_insert_with(|| Arc::clone(certificate));
