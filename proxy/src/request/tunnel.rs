@@ -210,7 +210,8 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
         AttemptOutcome::Responded(shard, response) => {
             count(shared, &upgrade.routed, TunnelOutcome::Refused, RequestOutcome::from_status(response.status));
 
-            // A server that ignores the upgrade may send a large file.
+            // A server that ignores the upgrade may respond with a large file, so the response needs buffers like any
+            // download.
             socket_options::fix_receive_buffer(shard.tcp());
             if response.status < 300 && upgrade.reservation.hold_buffers(TRANSFER_BYTES).is_err() {
                 return refuse(shared, &upgrade.routed, client, Refusal::Overloaded).await;
@@ -234,7 +235,8 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
     }
 }
 
-/// Moves a bridge WebSocket on to the next shard that has a free permit. Returns `false` if no shard is left.
+/// Selects the next shard to try for a WebSocket to a bridge whose shard is unknown. Shards without a free permit are
+/// skipped. Returns `false` if no shard is left.
 fn search_next_shard(shared: &ProxyState, upgrade: &mut Upgrade<'_>, searched: &mut Vec<ShardId>) -> bool {
     searched.push(upgrade.routed.shard);
     while let Some(next) = shared.routing.next_bridge_shard(&upgrade.routed, searched) {

@@ -1,7 +1,8 @@
 //! Decides from a session's stanzas whether its client can rejoin a moved room without losing any protection.
 //!
-//! A client may follow its room without a click if it was inside and the room itself has reported that it is open, or if
-//! the new shard will restore exactly the rules that the shard module has last announced to that client.
+//! A client may rejoin automatically if it was in the room and one of two conditions holds. Either the room itself has
+//! reported that it is open, or the new shard will restore exactly the access rules that the shard module last
+//! announced to that client.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +27,8 @@ pub(super) const MARKERS: [&str; 5] = ["<status ", "muc_", "av_moderation", E2EE
 pub(super) enum Verdict<'a> {
     /// Rejoin the room with this JID.
     Rejoin(&'a str),
-    /// Leave the room with this JID. After a reload, a recorder would enter the new room, which does not announce it.
+    /// Leave the room with this JID. This is for recorders: after a reload, a recorder would enter the room on the new
+    /// shard, where the participants are not notified of the recording.
     Leave(&'a str),
     /// Reload the page, for this reason.
     Reload(&'static str),
@@ -52,7 +54,8 @@ pub(super) struct Evidence {
     incomplete: bool,
 }
 
-/// The rules of a protected room in which the client has a seat, or in whose lobby it waits.
+/// The access rules that the shard module has announced for a protected room. The client either has a seat in that room
+/// (the right to return with its role), or waits in its lobby.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 struct Rules {
@@ -61,7 +64,8 @@ struct Rules {
 }
 
 impl Evidence {
-    /// `is_kept` tells whether the room's new shard will have the rules with a given ID.
+    /// Decides what the client should do after its room has moved. `is_kept` returns whether the room's new shard will
+    /// have the rules with a given ID.
     pub(super) fn verdict(&self, is_kept: impl FnOnce(&str) -> bool) -> Verdict<'_> {
         let kept = self.rules.as_deref().filter(|rules| is_kept(&rules.id));
 
@@ -72,7 +76,7 @@ impl Evidence {
             _ if kept.is_none() && !self.open => Verdict::Reload("the room may lose a password or a lobby"),
             _ if kept.is_none() && !self.moderated.is_empty() => Verdict::Reload("the room may lose its moderation"),
             _ if self.encrypted => Verdict::Reload("the meeting has used end-to-end encryption"),
-            // After a rejoin, the application shows the share as ended, but still captures and sends its sound.
+            // After a rejoin, Jitsi Meet would show the screen share as ended, but still capture and send its sound.
             _ if self.sharing => Verdict::Reload("the client is sharing its screen"),
             Some(room) => Verdict::Rejoin(kept.map_or(room, |rules| &rules.room)),
         }
@@ -86,7 +90,8 @@ impl Evidence {
         self.incomplete = true;
     }
 
-    /// Records a presence that the client has sent. It counts at once, because a failing shard may never reflect it.
+    /// Records a presence that the client has sent. It takes effect without waiting for the shard's echo, which a
+    /// failing shard may never send.
     pub(super) fn sent_presence(&mut self, presence: Node<'_, '_>) {
         self.encrypted |= text_of(presence, E2EE_ENABLED) == Some("true");
         self.recorder |= text_of(presence, "stats-id") == Some("jibri") || text_of(presence, "session_id").is_some();
@@ -104,16 +109,18 @@ impl Evidence {
     /// Records a stanza that the shard has sent to the client.
     pub(super) fn received(&mut self, stanza: Node<'_, '_>) {
         let Some(from) = stanza.attribute("from") else { return };
-        // An occupant's address has a resource, and a user's has a local part, so neither can pose as these senders.
+        // Participants cannot pose as the room or as a server component: an occupant's JID has a resource, and a user's
+        // JID has a local part.
         let is_from_room = self.room.as_deref() == Some(from);
         let is_from_component = !from.contains(['@', '/']);
 
         match stanza.tag_name().name() {
             "presence" => self.received_presence(stanza, bare_jid(from)),
             "iq" if is_from_room && stanza.attribute("type") == Some("result") => self.received_room_info(stanza),
-            // The client responds by requesting the room's information again.
+            // The room no longer counts as open until the client has requested its information again, which the client
+            // does in response to this notice.
             "message" if is_from_room && has_status(stanza, CONFIGURATION_CHANGED) => self.open = false,
-            // An error returns the client's own message.
+            // Ignore error messages, because they echo content that the client itself has sent.
             "message" if is_from_component && stanza.attribute("type") != Some("error") => {
                 self.received_moderation(stanza);
                 self.received_rules(stanza);
@@ -164,7 +171,8 @@ impl Evidence {
             return self.mark_incomplete();
         };
 
-        // An admitted guest enters the room before it leaves the lobby.
+        // A guest who is admitted from the lobby enters the main room before it leaves the lobby's room, so switch to
+        // the main room now.
         if !rules.has_attribute("waiting") && self.room.as_deref() != Some(room) {
             self.leave();
             self.room = Some(room.into());
@@ -192,7 +200,8 @@ fn has_status(stanza: Node<'_, '_>, code: &str) -> bool {
     extensions.flat_map(|x| x.children()).any(|status| status.attribute("code") == Some(code))
 }
 
-/// Reads the JSON in `<SourceInfo>`. A share that has ended stays there as a muted source.
+/// Returns whether the JSON in `<SourceInfo>` lists an active screen share. A share that has ended stays in the list as
+/// a muted source.
 fn shares_screen(sources: &str) -> bool {
     let Ok(Value::Object(sources)) = serde_json::from_str(sources) else { return true };
     let is_screen = |source: &Value| source["videoType"].as_str().is_some_and(|kind| kind != "camera");

@@ -62,7 +62,8 @@ pub(super) fn apply_route(request: &mut Vec<u8>, routed: &Routed) {
 
     if !routed.request_headers().is_empty() {
         set_headers(request, routed.request_headers());
-        // The client must not mark these headers as hop-by-hop.
+        // Replace `Connection`, so that the client cannot list the route's headers there and have the next hop remove
+        // them.
         set_headers(request, &[(http::header::CONNECTION, HeaderValue::from_static("upgrade"))]);
     }
 }

@@ -1,4 +1,5 @@
-//! Counts the outcome of a client's XMPP login. The counts are only reported, because any client can influence them.
+//! Counts the outcome of a client's XMPP login. The counts are reported but trigger no action, because any client can
+//! influence them.
 
 use std::sync::Arc;
 
@@ -6,7 +7,8 @@ use memchr::memmem;
 
 use crate::metrics::{JoinOutcome, ShardMetrics};
 
-/// The shard sends about 600 bytes before the outcome.
+/// Number of bytes from the shard after which the search for the login's outcome stops. The shard sends about 600 bytes
+/// before the outcome.
 const MAX_SCANNED_BYTES: usize = 4096;
 
 /// A login whose outcome is still unknown.
@@ -28,7 +30,8 @@ impl PendingLogin {
         let has_succeeded = contains(b"<success ");
         let has_failed = contains(b"<failure ");
 
-        // Correct shards refuse missing and expired tokens, and wrong passwords.
+        // Count a failure only if the client has a token that has not expired. A correctly configured shard also
+        // refuses missing tokens, expired tokens and wrong passwords.
         if has_succeeded {
             self.counters.joins.inc(JoinOutcome::Accepted);
         } else if has_failed && self.has_token && !contains(b"expired") {

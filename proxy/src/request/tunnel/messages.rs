@@ -15,7 +15,7 @@ pub(super) enum Message {
     Opaque,
 }
 
-/// Holds memory only while a message is incomplete.
+/// Reassembles the messages of one direction. It holds memory only while a message is incomplete.
 #[derive(Debug, Default)]
 pub(super) struct MessageReader {
     scanner: FrameScanner,

@@ -9,9 +9,10 @@ use super::{
 };
 use crate::replicas::sessions::SessionKey;
 
-/// Limit on a stanza's nodes, because the parser is recursive. A room's information has about 60.
+/// Maximum number of XML nodes in a stanza, because the parser is recursive. A room's `disco#info` result has about 60.
 const MAX_NODES: u32 = 256;
-/// Limit on a stanza's attributes, because the parser compares them in pairs.
+/// Maximum number of attributes in a stanza, because the parser compares every pair of them, which takes quadratic
+/// time.
 const MAX_ATTRIBUTES: usize = 256;
 
 /// What the proxy knew about a session when its tunnel ended. Replicas exchange it, so the field names are fixed.
@@ -31,9 +32,10 @@ pub(super) struct Observer {
     evidence: Evidence,
     /// Identifies the session while it can be resumed.
     key: Option<SessionKey>,
-    /// Number of stanzas that the shard has sent, counted like the attribute `h`.
+    /// Number of stanzas that the shard has sent, counted in the same way as the `h` attribute of XEP-0198.
     stanzas: u32,
-    /// The session that the request's URL names, until the shard responds to the attempt to resume it.
+    /// The saved state of the session that the request's URL names. It is kept until the shard responds to the client's
+    /// attempt to resume that session.
     previous: Option<Box<(SessionKey, Suspended)>>,
     /// Whether the client has yet to respond to the proxy's request for an acknowledgement.
     pub(super) awaits_ack: bool,
@@ -104,7 +106,9 @@ impl Observer {
         }
     }
 
-    /// Returns a message's text. Of the stanzas that can report a protection, only a presence can be long.
+    /// Returns a message's text, or marks the evidence as incomplete if the message is unreadable. A truncated
+    /// `message` or `iq` is harmless: among the stanzas that can report a room's protection, only a presence can be
+    /// that long.
     fn readable_text<'a>(&mut self, message: &'a Message) -> Option<&'a [u8]> {
         match message {
             Message::Text(text) => Some(text),
@@ -133,7 +137,8 @@ impl Observer {
         self.previous = None;
     }
 
-    /// Adopts the previous tunnel's evidence, unless the client has handled stanzas that it does not cover.
+    /// Handles the client's `<resume>` request by adopting the previous tunnel's evidence. If the client has handled
+    /// more stanzas than that tunnel observed, the evidence is marked as incomplete instead.
     fn resume(&mut self, request: Node<'_, '_>) {
         self.key = request.attribute("previd").map(|id| SessionKey::new(id.as_bytes()));
         self.stanzas = request.attribute("h").and_then(|handled| handled.parse().ok()).unwrap_or(u32::MAX);
@@ -145,7 +150,8 @@ impl Observer {
         }
     }
 
-    /// If the shard kept working while the client was away, the room may have been locked in the meantime.
+    /// Handles a failed resumption. Unless the shard itself interrupted the previous tunnel, the evidence is marked as
+    /// incomplete, because the room may have been locked while the client was away.
     fn fail_resumption(&mut self) {
         self.key = None;
         if !self.previous.take().is_some_and(|previous| previous.1.shard_failed) {

@@ -28,8 +28,8 @@ use crate::{
     tunnel_registry::CloseCause,
 };
 
-/// Connects to `server` and spawns the task that relays the client's data to it, starting with the data that has already
-/// been read. Closes the client's connection if the client is denied or the server is unreachable.
+/// Connects to `server` and spawns the task that relays the client's data to it, starting with the data that has
+/// already been read. Closes the client's connection if the client is denied or the server is unreachable.
 pub(crate) async fn open(shared: &Arc<ProxyState>, client: ClientStream, server: &RelayServer, settings: &Settings) {
     let peer = client.peer();
     if settings.routes.denies(peer.ip()) {
@@ -67,7 +67,7 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, client: ClientStream, server:
 
     let bookkeeping = Bookkeeping { counters, shared: Arc::clone(shared), opened: Instant::now(), peer, permit };
     let relay = Relay::new(transport, upstream, &already_read, &[], registered);
-    // A task of its own frees the much larger task that serves HTTP.
+    // Relay in a new task, so that the much larger task that serves HTTP can be freed.
     tokio::spawn(Session { relay, bookkeeping: Box::new(bookkeeping), end: RelayEnd::Error });
 }
 
@@ -82,7 +82,8 @@ async fn connect(
     let mut last_error = None;
 
     while let Some(address) = service.next_address(&tried, time_limit).await {
-        // The configuration rejects a literal address of the proxy, but a host name can resolve to one.
+        // Refuse to connect to the proxy itself. The configuration rejects a literal address of the proxy, but a host
+        // name can resolve to one.
         let is_loop = (address.ip().to_canonical(), address.port()) == (client.1.ip().to_canonical(), client.1.port());
         let connect = async {
             if is_loop {
@@ -134,7 +135,7 @@ impl Future for Session {
         let polled = relay.account(cx, polled, &mut bookkeeping.permit.reservation);
         let after = relay.byte_counts();
 
-        // All workers share the counters, so a direction without traffic is not written.
+        // Skip the counter of a direction without traffic, because all workers share the counters and writes contend.
         let relayed =
             [(RelayDirection::ToServer, after.up - before.up), (RelayDirection::ToClient, after.down - before.down)];
         for (direction, bytes) in relayed {

@@ -1,12 +1,15 @@
-//! Detects that a shard's Prosody is frozen. Its kernel and its web server still respond, so TCP keepalive cannot.
+//! Detects that a shard's Prosody is frozen. TCP keepalive cannot detect this, because the shard's kernel and web
+//! server still respond.
 
 use std::{pin::Pin, task::Context, time::Duration};
 
 use tokio::time::{Sleep, sleep};
 
-/// An empty Ping frame with a mask of zeros. The client ignores the Pong (RFC 6455 §5.5.3).
+/// An empty Ping frame for the shard, with a mask of zeros. The shard's Pong is relayed to the client, which ignores it
+/// (RFC 6455 §5.5.3).
 const PING: &[u8] = b"\x89\x80\0\0\0\0";
-/// A tunnel to an unreachable machine is closed after the same time.
+/// Time allowed for the shard to respond to the ping. It equals the time after which a tunnel to an unreachable machine
+/// is closed (`SHARD_DOWN_USER_TIMEOUT`).
 const PONG_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A WebSocket ping to a shard that fails its health checks.

@@ -36,12 +36,14 @@ impl Participant {
         }
     }
 
-    /// Lobbies, breakout rooms and visitors' rooms have other domains.
+    /// Returns whether `jid` is in one of the configured `muc_domains`. Lobbies, breakout rooms and visitors' rooms
+    /// have other domains.
     fn is_main_room(&self, jid: &str, settings: &Rejoin) -> bool {
         let Some((_, actual)) = jid.split_once('@') else { return false };
         let with_tenant = |domain: &str| domain.replacen('.', &format!(".{}.", self.tenant), 1);
 
-        // On a site below a path prefix, that prefix only looks like a tenant.
+        // Also accept the domain without the tenant. If the site is served below a path prefix, the proxy takes that
+        // prefix for a tenant, but the JID does not contain it.
         settings.muc_domains.iter().any(|domain| actual == domain || actual == with_tenant(domain))
     }
 }

@@ -204,7 +204,8 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
             self.registered.touch();
         }
 
-        // While the client is slow, the shard's response may be unread.
+        // A shard does not count as frozen while a slow client blocks the relay, because the shard's response to the
+        // ping may be waiting unread.
         let is_frozen = down.is_pending() && !self.down.is_blocked() && session_status.is_shard_frozen(cx);
         let down = if is_frozen { Poll::Ready(Stop::SourceFailed) } else { down };
         if up.is_pending() && down.is_pending() {

@@ -6,8 +6,8 @@ use super::{Relay, TunnelEnd};
 use crate::{request::limits::Reservation, shards::connect::OverTcp, socket_options};
 
 impl<C: OverTcp, S: OverTcp> Relay<C, S> {
-    /// Updates the tunnel's reservation after [`Self::poll`] has returned `polled`. The tunnel ends if its data does not
-    /// fit into the budget and its receiver has stopped reading.
+    /// Updates the tunnel's reservation after [`Self::poll`] has returned `polled`. The tunnel ends if its data does
+    /// not fit into the budget and its receiver has stopped reading.
     pub(in crate::request::tunnel) fn account(
         &mut self,
         cx: &mut Context<'_>,

@@ -26,12 +26,13 @@ use crate::{
 
 /// Time allowed for a graceful close. After it, the sockets are dropped even if the client has not responded.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Number of times that a slow client can get that time again.
+/// Maximum number of times that a deadline is extended by `CLOSE_TIMEOUT` for a client that is still receiving data.
 const MAX_EXTENSIONS: u8 = 15;
 
 /// Time that a client has to act on a request to rejoin, before it gets the stream error that reloads its page.
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(2);
-/// The same for a request to leave. The application waits 5 s for the room's confirmation before it disconnects.
+/// Time that a client has to act on a request to leave. Jitsi Meet waits 5 s for the room to confirm the departure
+/// before it disconnects.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An XMPP session that cannot be resumed.
@@ -68,8 +69,8 @@ pub(in crate::request::tunnel) trait SessionStatus {
     /// Records that the shard has disconnected before the client.
     fn shard_disconnected(&mut self) {}
 
-    /// Returns how to end the session if it is lost, because a reconnecting client would reach another shard. It is
-    /// called at most once.
+    /// Returns how to end the session if it is lost, or `None` if it can be resumed. A session is lost if the
+    /// reconnecting client would reach another shard. This method is called at most once.
     fn end_if_lost(&mut self, _tunnel: &Tunnel) -> Option<LostSession> {
         None
     }
@@ -105,7 +106,8 @@ impl Closing {
         Box::new(Self { step, deadline: Box::pin(sleep(time_limit)), acknowledged: None, extensions: 0 })
     }
 
-    /// Returns whether the step's time is over. It is extended for a client that is still receiving earlier messages.
+    /// Returns whether the current step's deadline has passed. The deadline is extended for a client that is still
+    /// receiving earlier messages.
     fn has_timed_out(&mut self, cx: &mut Context<'_>, client: &TcpStream) -> bool {
         let acknowledged = self.acknowledged.get_or_insert_with(|| socket_options::delivery(client).acknowledged);
 
@@ -184,7 +186,7 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Un
     /// Sends the queued frames, and discards the client's data until it closes.
     fn poll_client_end(&mut self, cx: &mut Context<'_>, scratch: &mut [u8], step: Step) -> Poll<io::Result<()>> {
         if let Some(shard) = &mut self.shard {
-            // The client must not wait for a shard that has failed.
+            // Do not wait for this flush, because the shard may have failed and must not delay the client.
             let _ = self.up.poll_flush(cx, shard);
         }
 
@@ -217,7 +219,8 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Un
         };
 
         if lost.client_at_boundary {
-            // Otherwise the shard would keep the participant for a minute, and show a duplicate if the room returns.
+            // End the session on the shard. It would otherwise keep the participant for a minute, and show a duplicate
+            // if the room returns to it.
             self.up.push_backlog(CLIENT_STREAM_END);
         }
 
