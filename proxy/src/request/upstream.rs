@@ -22,8 +22,8 @@ use crate::{
     tunnel_registry::HealthChange,
 };
 
-/// The `TCP_USER_TIMEOUT` of a tunnel while its shard fails its health checks. Idle tunnels send keepalives
-/// only during that time.
+/// The `TCP_USER_TIMEOUT` of a tunnel while its shard fails its health checks. TCP keepalive is enabled for as long as
+/// the shard is down, so that the timeout also applies to idle tunnels.
 const SHARD_DOWN_USER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between TCP keepalives to a shard that is down.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -130,8 +130,8 @@ pub(crate) async fn next_address(
     }
 
     // After a failure, the shard's other addresses are tried concurrently, because in sequence each could take a whole
-    // timeout. Only the first reachable address is kept and not its connection, which has no PROXY header for this
-    // client.
+    // timeout. The test connections lack this client's PROXY header, so they are discarded and the caller connects
+    // again to the first reachable address.
     let untried = attempts.take_untried();
     if !untried.is_empty() {
         let connect_timeout = shared.settings.load().upstream.connect_timeout;

@@ -58,7 +58,8 @@ pub(crate) fn start(count: usize) -> io::Result<Vec<Worker>> {
                 });
             });
 
-            // Dropping the tasks logs them, and dropping the receiver reports that this is done.
+            // The shutdown drops the connections' tasks, which write their access log entries when dropped. Dropping
+            // `stopped` then notifies `stop` that this worker has finished.
             runtime.shutdown_background();
             drop(stopped);
         })?;

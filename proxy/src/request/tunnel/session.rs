@@ -32,8 +32,8 @@ use crate::{
     tunnel_registry::{CloseCause, HealthChange, Tunnel, TunnelGuard},
 };
 
-/// Traffic after which a tunnel's socket buffers are limited. They cannot be large earlier, so opening a tunnel does not
-/// need the system calls.
+/// Number of relayed bytes after which a tunnel's socket buffers are limited. With less traffic the buffers cannot have
+/// grown large, and the delay saves system calls when a tunnel opens.
 const MIN_BUSY_BYTES: u64 = 16 * 1024;
 
 /// The future that is spawned for each tunnel. Bookkeeping data is boxed to keep the task small.
@@ -201,7 +201,8 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
         if let Some(xmpp) = &mut bookkeeping.xmpp {
             xmpp.account(&mut bookkeeping.permits.0.reservation);
 
-            // The client may resume long before the tunnel ends, because a frozen shard never completes the close.
+            // Publish the session's state as soon as the close begins. A frozen shard never completes the close, so
+            // the client may resume through another tunnel long before this one ends.
             if polled.is_ready() || xmpp.is_closing() || this.relay.is_half_closed() {
                 xmpp.suspend(&bookkeeping.shared, this.relay.tunnel().shard());
             }

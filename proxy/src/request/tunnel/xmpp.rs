@@ -43,8 +43,9 @@ const RECENT_MOVE_TTL: Duration = Duration::from_secs(60);
 /// Traffic after which a login is no longer observed. A login takes about 2 KiB.
 const MAX_LOGIN_BYTES: usize = 8 * 1024;
 
-/// The client handles no stanza before this element. It has no `h` attribute, because the count is unknown and Jitsi's
-/// client rejects a wrong one.
+/// Confirms a resumption (XEP-0198). A resuming client handles no stanza until it has received this element. The `h`
+/// attribute (the number of handled stanzas) is omitted, because the proxy does not know that number and Jitsi's client
+/// rejects a wrong one.
 const RESUMED: &str = "<resumed xmlns='urn:xmpp:sm:3'/>";
 const ACK_REQUEST: &str = "<r xmlns='urn:xmpp:sm:3'/>";
 
@@ -53,9 +54,10 @@ const ACK_REQUEST: &str = "<r xmlns='urn:xmpp:sm:3'/>";
 pub(super) struct XmppSession {
     participant: Participant,
     login: Option<PendingLogin>,
-    /// Position in the client's frames.
+    /// Tracks the frame boundaries in the bytes that the client sends.
     client_frames: FrameScanner,
-    /// `None` if the client will not be asked to rejoin.
+    /// Reads the session's messages to decide whether rejoining is safe. `None` if the client will not be asked to
+    /// rejoin.
     observer: Option<Box<Observer>>,
     /// Whether the shard has refused to resume the session.
     pub(super) was_refused: bool,
@@ -119,7 +121,8 @@ impl XmppSession {
         }
     }
 
-    /// Reserves memory for an incomplete message. If none is left, the call continues without being observed.
+    /// Reserves memory while the observer buffers an incomplete message. If the memory budget is exhausted, the
+    /// observer is dropped and the tunnel continues without it.
     pub(super) fn account(&mut self, reservation: &mut Reservation) {
         let is_buffering = self.observer.as_deref().is_some_and(Observer::is_buffering);
         if is_buffering && !reservation.has_buffers() && reservation.hold_buffers(TRANSFER_BYTES).is_err() {
@@ -129,7 +132,8 @@ impl XmppSession {
 
     /// Ends a session whose room has moved, and decides what its client is asked to do.
     pub(super) fn end(&mut self, shared: &ProxyState, room: RoomKey, shard: ShardId) -> LostSession {
-        // After a refusal, this tunnel leads to the new shard.
+        // Keep the old shard from reporting this session's end as a departure. If the resumption was refused, `shard`
+        // is already the room's new shard, whose reports must still count.
         if let Some(name) = shared.routing.router.shards().name(shard).filter(|_| !self.was_refused) {
             shared.modules.freeze(room, name);
         }
@@ -143,7 +147,8 @@ impl XmppSession {
 
         match (&frame, verdict) {
             (Ok(_), Verdict::Rejoin(_)) => shared.metrics.rejoin_requests.inc(),
-            // A client that has given up on this tunnel gets its verdict when it tries to resume.
+            // A client that is closing this tunnel is not logged here. Whether it has to reload is decided when it
+            // tries to resume.
             (Err(reason), _) if !self.is_closing() => log_reload(reason),
             _ => {}
         }
@@ -164,7 +169,8 @@ impl XmppSession {
     pub(super) fn suspend(&mut self, shared: &ProxyState, shard: ShardId) {
         let Some(mut observer) = self.observer.take() else { return };
 
-        // A frozen shard does not disconnect. Its clients do so when their pings time out.
+        // A frozen shard never disconnects: its clients do, when their pings time out. A shard that is down
+        // therefore counts as failed even if it did not close the tunnel.
         let shards = shared.routing.router.shards();
         observer.shard_failed |=
             shards.get(shard).is_some_and(|shard| [shard.health, shard.state].contains(&ShardState::Down));
@@ -237,10 +243,11 @@ impl XmppSession {
         Ok(())
     }
 
-    /// Confirms the resumption in the shard's place, unless the client has to reload anyway.
+    /// Replaces the shard's refusal to resume with a confirmation, unless the client has to reload anyway. Then reads
+    /// from the client until it responds to a request for an acknowledgement.
     ///
-    /// The participant may have enabled encryption or started a screen share during the outage. The client reports that
-    /// as soon as it has resumed, and so before it responds to a request for an acknowledgement.
+    /// The participant may have enabled encryption or started a screen share during the outage. The client reports such
+    /// changes as soon as it has resumed, so the observer has seen them by the time the acknowledgement arrives.
     async fn replace_refusal(
         &mut self,
         client: &mut (impl AsyncRead + AsyncWrite + Unpin),

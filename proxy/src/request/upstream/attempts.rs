@@ -72,7 +72,8 @@ impl Attempts {
         self.connects += 1;
     }
 
-    /// Records that the attempt has succeeded, so that a retry after a stale pooled connection may use the same server.
+    /// Clears the list of tried servers after a success. If a pooled connection then turns out to be stale, the retry
+    /// may use the same server again.
     pub(crate) fn connected(&mut self) {
         self.servers.clear();
     }

@@ -93,7 +93,8 @@ impl Flow {
         }
 
         let flushed = Pin::new(sink).poll_flush(cx);
-        // An empty backlog records that the sink holds the data, without making idle tunnels larger.
+        // While the flush is pending, an empty backlog marks the flow as blocked. A separate flag would make every
+        // idle tunnel larger.
         self.backlog = flushed.is_pending().then(|| self.backlog.take().unwrap_or_default());
         flushed
     }
@@ -103,7 +104,7 @@ impl Flow {
         self.backlog.is_some()
     }
 
-    /// Returns the measurements of the sink while data is waiting for it.
+    /// Returns the state that tracks how fast the sink accepts data, or `None` if no data is waiting for the sink.
     pub(super) fn progress(&mut self) -> Option<&mut Progress> {
         Some(self.backlog.as_mut()?.progress.get_or_insert_with(Progress::start))
     }
