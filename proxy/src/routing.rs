@@ -31,7 +31,8 @@ use crate::{
     tunnel_registry::Tunnels,
 };
 
-/// The value of [`Routed::shard`] for a request to a service. The router assigns identifiers upwards from 0.
+/// The value of [`Routed::shard`] for a request to a service. No shard has this ID, because the router assigns IDs
+/// upwards from 0.
 pub(crate) const NO_SHARD: ShardId = ShardId(u16::MAX);
 
 /// The state needed for routing decisions. There is one instance per process.
@@ -50,7 +51,7 @@ pub(crate) struct Routing {
     pub(crate) decider: Arc<Decider>,
 }
 
-/// The routing target of a request and the releases that apply to it.
+/// The routing target of a request, and the Jitsi releases that its query parameter and its tenant select.
 #[derive(Clone, Debug)]
 pub(crate) struct RequestTarget {
     pub(crate) target: Target,
@@ -106,7 +107,7 @@ pub(crate) struct Routed {
     pub(crate) shard: ShardId,
     pub(crate) pin: PinOutcome,
     shards: Arc<ShardSet>,
-    /// The releases that apply to the request, as in [`RequestTarget`].
+    /// The Jitsi releases that the request's query parameter and tenant select.
     pub(crate) releases: Releases,
     /// The service that receives the request instead of a shard.
     pub(crate) service: Option<Arc<Service>>,
@@ -312,9 +313,9 @@ impl Routing {
 
     /// Returns the shard that a room is on or would be placed on, without pinning a new room.
     ///
-    /// If the room's shard is down, the request waits for the shard or the room moves, as with any other request.
-    /// Otherwise, the shard could recover after another shard has served the page, and Jitsi's client disconnects if
-    /// its page and its session come from different shards.
+    /// If the room's shard is down, the request is handled like any other: it waits for the shard, or the room moves.
+    /// Serving the page from another shard without moving the room would be unsafe. The room's shard could recover, and
+    /// Jitsi's client disconnects if its page and its session come from different shards.
     async fn preview(
         &self,
         key: RoomKey,
@@ -476,7 +477,8 @@ impl Routing {
                 let key = key.unwrap_or_else(|| RoomKey(rand::random()));
                 let mut order = placement::order(key, &shards, preference.as_ref());
 
-                // Browsers cache a script for a year, so it must not come from another release than its page.
+                // A request without a room may be for a script, which browsers cache for a year. It must come from the
+                // same release as its page, so such a request only fails over to a shard of that release.
                 let release = routed.shard().map(|shard| &shard.labels.release);
                 let is_equivalent = |id| {
                     routed.pin != PinOutcome::Roomless || shards.get(id).map(|shard| &shard.labels.release) == release

@@ -1,7 +1,8 @@
 //! Finds the shard for a bridge WebSocket.
 //!
-//! The URL of such a WebSocket names the bridge but no room. If bridges keep their default `server-id`, it does not
-//! identify the shard either. A bridge rejects conferences that it does not host, so the shards are then tried in turn.
+//! The URL of such a WebSocket contains the bridge's `server-id` but no room. If the bridges keep the default
+//! `server-id`, the URL does not identify the shard either. In that case the shards are tried in turn, which works
+//! because a bridge rejects conferences that it does not host.
 
 use std::sync::Once;
 

@@ -1,8 +1,9 @@
-//! Keeps the two spellings of a tenant with dots on one shard.
+//! Keeps a room on one shard although a tenant whose name contains dots has two spellings.
 //!
-//! Browsers name such a tenant as in its URL, `a.b`. Jigasi and the HTTP APIs derive it from the room's JID, which has
-//! `a_b`. The spellings have different keys, and a common key would move rooms during an upgrade. So a request for
-//! `a_b` uses the pin of `a.b` if it has none of its own, and a new room of `a.b` prefers the shard of `a_b`.
+//! Browsers spell such a tenant as in its URL, `a.b`. Jigasi and the HTTP APIs derive it from the room's JID, which has
+//! `a_b`. The spellings hash to different room keys. Giving them a common key would change the keys of existing pins,
+//! and so move rooms during an upgrade. Instead, a request for `a_b` uses the pin of `a.b` if it has none of its own,
+//! and a new room of `a.b` prefers the shard of `a_b`.
 
 use router_core::{
     room::{RoomKey, RoomName},

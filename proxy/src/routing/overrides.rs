@@ -40,7 +40,8 @@ impl Routing {
         let existed = {
             let _deciding = self.decider.decide().ok_or(OverrideError::HandOverInProgress)?;
 
-            // The ended pin can be replicated, and shows that the room's next pin is a move.
+            // The pin is marked as ended instead of being removed. This tombstone can be sent to other replicas, and
+            // it lets the room's next placement be recognised as a move.
             self.router.end(room, self.clock.now()).is_some()
         };
         if existed {

@@ -24,10 +24,11 @@ const FAILURE_MEMORY: Duration = Duration::from_secs(10);
 const REFRESH_AFTER: Duration = Duration::from_secs(10);
 /// Interval between lookups of a host name that has no known address.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// Age from which a request waits for the refresh, because the addresses may belong to another host by now.
+/// Age of cached addresses from which a request waits for a new lookup, because they may belong to another host by now.
 const MAX_AGE: Duration = Duration::from_secs(60);
 
-/// The host names in use. A reload finds their addresses here, which matters while DNS is failing.
+/// The host names that services use, with their cached addresses. Services that a reload creates share these entries,
+/// so they have addresses even if DNS is failing at that time.
 static HOST_NAMES: Mutex<Vec<Weak<HostName>>> = Mutex::new(Vec::new());
 
 /// The servers of one route.
@@ -105,7 +106,8 @@ impl Service {
             return Some(address);
         }
 
-        // The request is about to fail, but a lookup in progress may find a name that is new or has a new address.
+        // No untried address is left. Before the request fails, wait for the lookups in progress, which may return
+        // new addresses.
         for server in &self.servers {
             if let Server::Name(name) = server {
                 name.wait_until(|cache| !cache.is_running, lookup_timeout.saturating_sub(started.elapsed())).await;
@@ -170,7 +172,7 @@ impl HostName {
         }
 
         let is_recent = |cache: &Cache| cache.finished.is_some_and(|finished| finished.elapsed() < MAX_AGE);
-        // After a timeout, the old addresses are better than none.
+        // If the lookup does not finish in time, the old addresses are returned, because they are better than none.
         self.wait_until(is_recent, lookup_timeout).await;
         self.cache.borrow().addresses.clone()
     }
