@@ -1,7 +1,9 @@
-//! The proxy's side of the Prosody module, with which a room keeps its protection when it moves.
+//! The proxy's side of the shard module: a Prosody module that restores a meeting's rules, such as its password and
+//! lobby, when the room moves to another shard.
 //!
-//! Every replica follows the feed of every shard, and keeps the latest record of each meeting. Before anybody enters an
-//! empty or protected room, the module asks all replicas for that record. Client requests and the mesh are not involved.
+//! Each shard's module publishes a feed of records, which hold the rules of its meetings. Every replica polls the feed
+//! of every shard, and keeps the latest record of each meeting. Before a participant enters an empty or protected room,
+//! the module requests that record from all replicas (a lookup). Client requests and the mesh are not involved.
 //! `docs/reference/shard-module.md` specifies the protocol.
 
 mod calls;
@@ -40,7 +42,7 @@ use crate::{
 /// What a module has last reported about its shard.
 #[derive(Debug)]
 pub(crate) struct ShardReport {
-    /// Identifies the run of the module.
+    /// An ID that changes whenever the module restarts.
     pub(crate) boot: String,
     /// The number of proxies that use the shard.
     pub(crate) proxies: usize,
@@ -86,22 +88,23 @@ impl Modules {
         self.settings.load().is_some()
     }
 
-    /// Returns `None` if the module is not configured, or until the first attempt to reach it has ended.
+    /// Returns the state of the connection to a shard's module. Returns `None` if `shard_module` is not configured, or
+    /// until the first attempt to connect has ended.
     pub(crate) fn status(&self, shard: &ShardName) -> Option<Status> {
         self.statuses.lock().get(shard).copied()
     }
 
-    /// Returns `None` unless the module is connected.
+    /// Returns the latest report of a shard's module, or `None` if the module is not connected.
     pub(crate) fn report(&self, shard: &ShardName) -> Option<Arc<ShardReport>> {
         self.reports.lock().get(shard).cloned()
     }
 
-    /// Returns the number of records that did not fit.
+    /// Returns the number of records that were refused because they exceeded the store's size limits.
     pub(crate) fn refused_records(&self) -> u64 {
         self.metrics.refused.get()
     }
 
-    /// Predicts what a room would keep if it moved to any of `destinations`.
+    /// Predicts whether a room would keep its protections if it moved to any of `destinations`.
     pub(crate) fn outlook(&self, room: RoomKey, destinations: &[ShardName]) -> Option<Outlook> {
         self.store.lock().outlook(room, None, destinations)
     }
@@ -125,12 +128,14 @@ impl Modules {
         !destinations.is_empty() && outlook.is_some_and(|outlook| outlook.loss.is_none())
     }
 
-    /// Preserves a room's record before the proxy ends a session on `shard`, which will report that as a departure.
+    /// Preserves a room's record before the proxy ends a session on `shard`. The shard will report that the participant
+    /// has left, which must not remove the participant's rights from the record.
     pub(crate) fn freeze(&self, room: RoomKey, shard: &ShardName) {
         self.store.lock().freeze(room, shard, Instant::now());
     }
 
-    /// Returns whether a shard's reports about a room count. After a hand-over, this process's pins are out of date.
+    /// Returns whether the room is on `shard`, so that this shard's records of it are authoritative. After a hand-over,
+    /// this process's pins are out of date, so it returns `true` for every shard.
     fn is_home(&self, room: RoomKey, shard: &ShardName) -> bool {
         let shards = self.routing.router.shards();
         let is_there = shards.by_name(shard.as_str()).is_some_and(|shard| !self.routing.has_left(room, shard.id));
@@ -184,7 +189,7 @@ impl Modules {
             tracing::warn!(%shard, detail, "the shard module {status}");
         }
 
-        // The health checks report a shard that is unreachable.
+        // An unreachable shard gets no event here, because the health checks already report it.
         if status.is_unusable() {
             let text = format!("the shard module on {shard} {status}, so rooms that move lose their protection");
             self.routing.events.record(Category::Proxy, Severity::Bad, Some(shard), text);

@@ -1,8 +1,8 @@
 //! Keeps telephone callers out of a room that may have lost its rules.
 //!
 //! Jigasi rejoins by itself after a lost connection, and that looks like a new call. A shard's module refuses calls to a
-//! room that has just arrived without its rules. The proxy tells it when the room arrived, and refuses the calls itself
-//! if the shard's module is not connected.
+//! room that has just moved to its shard without its rules. The proxy reports the time of the move to the module. If
+//! the module is not connected, the proxy refuses the calls itself.
 
 use std::time::{Duration, Instant};
 
@@ -14,10 +14,11 @@ use crate::{replicas::Member, routing::Routing};
 /// Time within which Jigasi tries to rejoin. It waits up to 300 s between its attempts.
 const RETRY_WINDOW: Duration = Duration::from_secs(310);
 
-/// What this process may not know about recent meetings.
+/// Gaps in this process's knowledge of recent meetings. During a gap, a missing pin or record does not prove that a
+/// room is new.
 #[derive(Clone, Copy)]
 pub(super) struct Gaps {
-    /// The start of the process, for as long as its pin table is incomplete.
+    /// The start time of this process while its pin table is incomplete, and `None` afterwards.
     pins: Option<Timestamp>,
     /// The last time at which a meeting could exist without a record in this process.
     records: Timestamp,
@@ -28,13 +29,15 @@ impl Gaps {
         Self { pins: Some(started), records: started }
     }
 
-    /// Returns the time since a room may have come from another shard, if that was recently. `moved` is the time at
-    /// which its pin replaced an earlier one.
+    /// Returns the time since a room may have moved from another shard, if that is less than `RETRY_WINDOW`. `moved` is
+    /// the time at which the room's pin replaced an earlier one. Without such a time, and while the pin table is
+    /// incomplete, the room is assumed to have moved when this process started.
     fn since_move(self, moved: Option<Timestamp>, now: Timestamp) -> Option<Duration> {
         moved.or(self.pins).map(|time| now.since(time)).filter(|elapsed| *elapsed < RETRY_WINDOW)
     }
 
-    /// Like [`Self::since_move`], unless a missing record proves that the room had no meeting.
+    /// Like [`Self::since_move`], but returns `None` if this process has missed no record within `RETRY_WINDOW`. A room
+    /// without a record then had no meeting.
     fn since_unrecorded_move(self, moved: Option<Timestamp>, now: Timestamp) -> Option<Duration> {
         self.since_move(moved, now).filter(|_| now.since(self.records) < RETRY_WINDOW)
     }
@@ -57,7 +60,8 @@ impl Modules {
         is_refused
     }
 
-    /// Returns the time since a room may have left a meeting behind of which this process has no record.
+    /// Returns the time since a room may have moved, if that was recent and this process may have missed the record of
+    /// its meeting.
     pub(super) fn since_unrecorded_move(&self, room: RoomKey) -> Option<Duration> {
         self.update_gaps().since_unrecorded_move(self.moved_at(room), self.routing.clock.now())
     }
@@ -69,7 +73,8 @@ impl Modules {
 
     /// Updates the gaps from the states of the feeds and of the cluster, and returns them.
     pub(super) fn update_gaps(&self) -> Gaps {
-        // An unreachable shard starts no meetings.
+        // A shard whose module is unusable or not yet contacted may host meetings without reporting them. An
+        // unreachable shard does not count, because no meeting can start there.
         let shards = self.routing.router.shards();
         if shards.iter().any(|shard| self.status(&shard.name).is_none_or(Status::is_unusable)) {
             self.note_lost_record();
@@ -93,7 +98,7 @@ impl Modules {
 
         let has_complete_pins = |peer: &Member| match reports.of(peer.node.id) {
             Some(report) => report.condition.has_complete_pins,
-            // Earlier releases send no reports.
+            // A peer of an earlier release sends no reports, so its pins count as complete once it has run long enough.
             None => now.since(peer.node.started) >= RETRY_WINDOW,
         };
 

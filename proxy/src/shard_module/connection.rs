@@ -20,12 +20,14 @@ use crate::{
 /// In a request, this header names the protocol's version. In a response, it lists the supported versions.
 pub(crate) const FEED_HEADER: &str = "roompin-feed";
 const VERSION: &str = "1";
-/// The module responds to a poll within 5 s.
+/// Timeout for a response. The module holds a poll for up to 5 s before it responds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The module ends a page after 512 KiB of records, to which escaping and lookups add.
+/// Maximum size of a response body. The module puts about 512 KiB of records into one response. The limit is well above
+/// that, because JSON escaping enlarges the records and the response also lists lookups.
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
-/// Returns whether a request header would reach the module's feed. Prosody reads `_` in a name as `-`.
+/// Returns whether Prosody would read this header name as `FEED_HEADER`, and so pass the request to the module's feed.
+/// Prosody treats `_` in a header name as `-`.
 pub(crate) fn is_feed_header(name: &str) -> bool {
     name.eq_ignore_ascii_case(FEED_HEADER) || name.eq_ignore_ascii_case("roompin_feed")
 }
@@ -81,7 +83,8 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// The feed is reached like the HTTP health check.
+    /// Creates the settings. The path is that of the HTTP health check if it ends in `/http-bind`. The host is
+    /// `jitsi.domain`, or else the health check's host.
     pub(super) fn new(key_file: PathBuf, config: &Config, jitsi: Option<&Jitsi>) -> Self {
         let probe = config.probes.http.as_ref();
         let path = probe.map(|probe| probe.path.as_str()).filter(|path| path.ends_with(BOSH_PATH));
@@ -108,7 +111,7 @@ impl Connection {
     pub(super) async fn open(connector: &Connector, shard: &Shard, settings: Arc<Settings>) -> Result<Self, Failure> {
         let stream = timeout(settings.connect_timeout, connector.connect_any(&shard.addresses)).await??;
 
-        // The task ends when the sender is dropped.
+        // The spawned task that drives the connection ends when `sender` is dropped.
         let (sender, driver) = handshake(TokioIo::new(stream)).await?;
         tokio::spawn(driver);
 
@@ -121,7 +124,8 @@ impl Connection {
         is_unchanged && self.sender.ready().await.is_ok()
     }
 
-    /// Checks that the module exists. Without it, Prosody would log each poll as an invalid BOSH request.
+    /// Checks with a `GET` request that the module is installed. Without the module, Prosody would log each poll as an
+    /// invalid BOSH request.
     pub(super) async fn detect_module(&mut self) -> Result<(), Failure> {
         timeout(RESPONSE_TIMEOUT, self.request(Method::GET, Vec::new())).await?.map(drop)
     }

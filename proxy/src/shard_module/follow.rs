@@ -19,7 +19,8 @@ use crate::{config::ShardModule, liveness::TASKS, shards::connect::Connector};
 
 /// Interval at which the key file is read, and the records are checked against the pins.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
-/// After a restart, the module waits one second for the other replicas once the first has answered.
+/// Delay before reconnecting to an unreachable shard. It must be less than one second: once the first replica has
+/// answered a lookup, a module that has just restarted waits only that long for the other replicas.
 const RECONNECT_DELAY: Duration = Duration::from_millis(500);
 /// Delay before another attempt, if the shard responds but its module is unusable.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -126,7 +127,7 @@ impl Feed {
             poll.health = self.modules.settings.load().as_ref().is_some_and(|settings| settings.wants_health);
 
             let page = match self.poll(&mut session, &poll).await {
-                // A web server closes its connections when it reloads.
+                // Retry once on a new connection, because a web server closes its connections when it reloads.
                 Err(Failure(Status::Unreachable, _)) => {
                     session.connection = None;
                     self.poll(&mut session, &poll).await?

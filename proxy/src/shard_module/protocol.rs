@@ -11,15 +11,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::routing::Routing;
 
-/// Size of the answers after which the rest wait for the next request. nginx accepts 1 MiB by default.
+/// Total size of the answers in one poll, beyond which further answers wait for the next poll. It keeps the request
+/// below nginx's default body limit of 1 MiB.
 const MAX_ANSWER_BYTES: usize = 256 * 1024;
-/// Memory of a stored record, apart from its texts.
+/// Bytes that a stored record occupies in addition to its strings.
 const RECORD_OVERHEAD: usize = 768;
 
-/// A set of names such as `password`. Lua has no empty list, so it is a map whose values are all true.
+/// A set of protection names, such as `password`. It is encoded as a map whose values are all true, because Lua cannot
+/// distinguish an empty list from an empty map.
 pub(super) type Protections = BTreeMap<String, bool>;
 
-/// Identifies a meeting without its name. Several JIDs can have the same room key.
+/// Identifies a meeting without storing its name. It includes a hash of the JID, because several JIDs can have the same
+/// room key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct MeetingId {
     pub(super) room: RoomKey,
@@ -49,7 +52,8 @@ pub(super) struct Record {
     pub(super) protections: Protections,
     /// Whether a participant is connected.
     pub(super) occupied: bool,
-    /// The rules and seats, which only the module interprets. It is empty if the meeting has ended.
+    /// The meeting's rules and each participant's rights (seats), in a format that only the module interprets. It is
+    /// empty if the meeting has ended.
     pub(super) state: String,
 }
 
@@ -63,12 +67,12 @@ impl Record {
 /// The response to a poll.
 #[derive(Deserialize)]
 pub(super) struct Page {
-    /// Identifies the run of the module in which `cursor` is valid.
+    /// An ID that changes whenever the module restarts. `cursor` is only valid together with this ID.
     pub(super) boot: String,
     pub(super) cursor: u64,
     /// The protections that the shard can restore.
     pub(super) supported: Protections,
-    /// Present if the poll has asked for it, once the module knows it.
+    /// The shard's health. It is present if the poll has requested it and the module has already determined it.
     pub(super) health: Option<Health>,
     /// The number of processes that follow the feed and place rooms.
     #[serde(default)]
@@ -79,7 +83,7 @@ pub(super) struct Page {
     pub(super) lookups: BTreeMap<String, String>,
 }
 
-/// What the module sees of its shard.
+/// The health and configuration of a shard, as its module reports them.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default)]
 pub(crate) struct Health {
@@ -87,11 +91,11 @@ pub(crate) struct Health {
     pub(crate) jicofo: Option<bool>,
     /// The number of bridges in each state, or `None` if they use another XMPP server.
     pub(crate) bridges: Option<BTreeMap<String, u32>>,
-    /// The component on which the module is enabled.
+    /// The domain of the MUC component on which the module is enabled.
     pub(crate) muc: String,
     /// The main domain's authentication provider.
     pub(crate) authentication: String,
-    /// The names of the conditions that apply, such as `guests`.
+    /// The names of the features that the shard's configuration enables, such as `guests`.
     flags: Protections,
     /// Hashes of the settings that must be equal on all shards, by their names.
     pub(crate) settings: BTreeMap<String, String>,
@@ -103,26 +107,27 @@ impl Health {
     }
 }
 
-/// What a replica knows about a room that somebody wants to enter.
+/// A replica's response to a lookup, which the module makes before a participant enters a room.
 #[derive(Serialize)]
 pub(super) struct Answer {
-    /// Whether the room is pinned to the shard that asks.
+    /// Whether the room is pinned to the shard that made the lookup.
     pub(super) pinned: bool,
-    /// Seconds since the room came to that shard, if it may have left a meeting behind that has no record.
+    /// Seconds since the room moved to that shard. Set only if the move was recent and this replica may have missed the
+    /// record of the room's meeting.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) moved: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) record: Option<Record>,
 }
 
-/// A poll.
+/// A request for the next page of the feed. It also carries the answers to the previous page's lookups.
 #[derive(Default, Serialize)]
 pub(super) struct Poll {
     /// Identifies this process.
     pub(super) follower: String,
     pub(super) boot: String,
     pub(super) cursor: u64,
-    /// Whether this process places rooms. It stops when it has handed over.
+    /// Whether this process places rooms, which it no longer does after a hand-over.
     pub(super) active: bool,
     /// Whether the module should report the shard's health.
     pub(super) health: bool,
@@ -131,7 +136,7 @@ pub(super) struct Poll {
 }
 
 impl Poll {
-    /// Sets as many answers as fit. The module repeats the other lookups.
+    /// Sets as many answers as fit into `MAX_ANSWER_BYTES`. The module repeats the lookups that remain unanswered.
     pub(super) fn set_answers(&mut self, answers: impl Iterator<Item = (String, Answer)>) {
         let mut bytes = 0;
         let fits = |(_, answer): &(String, Answer)| {
@@ -164,7 +169,7 @@ impl ResponseKey {
         let (nonce, data) = response.split_first_chunk_mut()?;
         let text = self.0.open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), data).ok()?;
 
-        // Lua does not check its strings, and one room's text must not invalidate the whole page.
+        // Lua strings may contain invalid UTF-8. Decode lossily, so that one room's text cannot invalidate the page.
         serde_json::from_str(&String::from_utf8_lossy(text)).ok()
     }
 }

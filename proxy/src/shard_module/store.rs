@@ -1,10 +1,12 @@
 //! Decides which record of a meeting is current. This module performs no I/O.
 //!
 //! The current record is the last one that the room's shard reported while the room was still there. After a move, the
-//! old shard sees everybody leave, which must neither remove a seat nor end the meeting.
+//! old shard reports that all participants have left. That report must neither remove their rights (seats) from the
+//! record nor end the meeting.
 //!
-//! A later generation normally prevails. The exception is a split room whose older part continues: that part outranks
-//! the abandoned one, whose rules may be weaker.
+//! A meeting's generation increases whenever it starts or is restored, and a later generation normally prevails. The
+//! exception is a room that was split into parts on two shards. If the part with the older generation continues, it
+//! outranks the abandoned newer part, whose rules may be weaker.
 
 #[cfg(test)]
 mod tests;
@@ -20,18 +22,19 @@ use router_core::{room::RoomKey, shard::ShardName};
 
 use super::protocol::{MeetingId, Protections, Record};
 
-/// Time for which a record waits for its meeting to continue. It covers a reboot, a reload and a click.
+/// Time for which a record is kept after its shard has stopped confirming it. That is enough for a shard to reboot, and
+/// for a participant to reload the page and click to join.
 const RECORD_TTL: Duration = Duration::from_secs(300);
-/// Replaces `RECORD_TTL` on a shard that works without reporting. The meeting continues there, perhaps under other
-/// rules.
+/// Replaces `RECORD_TTL` while the room is on a shard that responds but has no usable module. The meeting continues
+/// there and its rules may change unreported, so the record soon becomes unreliable.
 const UNREPORTED_TTL: Duration = Duration::from_secs(3);
 /// Time that a move may take. During it, a shard that the room has left cannot replace the record, even if the room
 /// returns there.
 const MOVE_TIME: Duration = Duration::from_secs(30);
-/// Enough for the module's limit of 2,000 seats.
+/// Maximum size of one record. It is enough for the module's limit of 2,000 seats (one for each participant).
 const MAX_RECORD_BYTES: usize = 256 * 1024;
 
-/// What a move means for a meeting.
+/// A prediction of whether a meeting would keep its rules if its room moved.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Outlook {
     /// The meeting's protections, such as `password`.
@@ -65,12 +68,13 @@ struct Meeting {
     /// The latest record from each connected shard on which the meeting has not ended.
     reports: Vec<(ShardName, Arc<Record>)>,
     current: Option<Current>,
-    /// Whether a later record did not fit.
+    /// Whether a record newer than `current` was refused because of the store's size limits.
     is_outdated: bool,
     newest: Option<NewestPart>,
 }
 
-/// The last known state of the part with the highest generation that any shard has reported.
+/// The last known state of the meeting's highest generation on any shard. If the room is split across shards, this is
+/// its newest part.
 struct NewestPart {
     generation: u64,
     protections: Protections,
@@ -108,7 +112,8 @@ impl Store {
         }
     }
 
-    /// Applies a shard's record. `is_home` tells whether a room is on a shard. Returns `false` if it does not fit.
+    /// Stores a record that `shard` has reported. `is_home` returns whether a room is on a shard. Returns `false` if
+    /// the record is refused because of the size limits.
     pub(super) fn report(
         &mut self,
         id: MeetingId,
@@ -120,7 +125,7 @@ impl Store {
         let has_ended = record.state.is_empty();
         let is_known = self.meetings.contains_key(&id);
 
-        // The last quarter is reserved for known meetings, so that they can grow and move.
+        // The last quarter of `max_bytes` is reserved for known meetings, so that they can grow and move.
         let limit = if is_known { self.max_bytes } else { self.max_bytes / 4 * 3 };
         let replaced = self.meetings.get(&id).filter(|_| is_home(id.room, shard)).map_or(0, |it| it.replaced_by(shard));
         let is_too_large = || record.bytes() > MAX_RECORD_BYTES || self.bytes - replaced + record.bytes() > limit;
@@ -143,7 +148,8 @@ impl Store {
             meeting.current.take_if(|current| is_home(id.room, shard) && current.yields_to(&record, now));
         } else {
             meeting.reports.push((shard.clone(), Arc::new(record)));
-            // A replica that starts during a move has only the old shard's record.
+            // Accept a meeting's first record from any shard, because a replica that starts during a move can get it
+            // only from the old shard.
             meeting.select(now, |shard| !is_known || is_home(id.room, shard));
         }
 
@@ -154,8 +160,9 @@ impl Store {
         true
     }
 
-    /// Follows changes of the pins, and removes expired records. `is_unreported` tells whether a room is on a shard that
-    /// responds without a usable module. Returns whether the record of a protected meeting has expired.
+    /// Selects each meeting's current record again, because its room may have moved, and removes expired records.
+    /// `is_unreported` returns whether a room is on a shard that responds without a usable module. Returns whether the
+    /// record of a protected meeting has expired.
     pub(super) fn sweep(
         &mut self,
         now: Instant,
@@ -177,7 +184,8 @@ impl Store {
         has_lost_protection
     }
 
-    /// Ignores what `shard` reports about the room's meetings for a while, unless it restores them.
+    /// Keeps the room's current records from `shard` unchanged for `MOVE_TIME`. Only a later generation, which a shard
+    /// reports when it starts or restores a meeting, can replace them earlier.
     pub(super) fn freeze(&mut self, room: RoomKey, shard: &ShardName, now: Instant) {
         let records = self.meetings.range_mut(meetings_of(room)).filter_map(|(_, meeting)| meeting.current.as_mut());
 
@@ -200,7 +208,8 @@ impl Store {
         Some(record)
     }
 
-    /// Returns the outlook of the room's meeting with these `rules`, or else of its best protected meeting.
+    /// Returns the outlook of the room's meeting whose rules have the ID `rules`. If `rules` is `None`, returns that of
+    /// the room's meeting with the most protections.
     pub(super) fn outlook(&self, room: RoomKey, rules: Option<&str>, destinations: &[ShardName]) -> Option<Outlook> {
         let outlook = |meeting: &Meeting| {
             let current =
@@ -231,7 +240,8 @@ impl Store {
                 return Some(Loss::Unsupported(name.clone()));
             }
 
-            // The module keeps a meeting that is in progress, or newer than the record.
+            // If the destination already has this meeting, its module does not restore the record while that meeting
+            // is occupied or its generation is at least as high.
             let other = meeting.report_of(shard)?;
             let prevails = other.occupied || other.generation >= current.rank();
             (prevails && other.rules != record.rules).then_some(Loss::Occupied)
@@ -270,7 +280,7 @@ impl Meeting {
         self.reports.iter().find(|(from, _)| from == shard).map(|(_, record)| &**record)
     }
 
-    /// Returns the memory that a new record from the room's shard frees.
+    /// Returns the number of bytes that are freed if a new record from `shard` replaces the current one.
     fn replaced_by(&self, shard: &ShardName) -> usize {
         let current = self.current.as_ref().filter(|current| current.shard == *shard && !current.is_frozen);
         current.map_or(0, |current| current.record.bytes())
@@ -317,8 +327,8 @@ impl NewestPart {
         }
     }
 
-    /// Returns whether an older part that continues outranks this one. The pin that names the older part may be out of
-    /// date, so this must never remove a protection.
+    /// Returns whether `older`, the record of a continuing part of a split room, outranks this newer part. `older` was
+    /// selected by a pin that may be out of date, so it only wins if it has all protections of this part.
     fn yields_to(&self, older: &Record) -> bool {
         let keeps_all = self.protections.keys().all(|name| older.protections.contains_key(name));
         let adds_one = older.protections.len() > self.protections.len();
@@ -329,7 +339,8 @@ impl NewestPart {
 }
 
 impl Current {
-    /// Returns the generation under which the record competes with others on a new shard.
+    /// Returns the generation that a shard which has to restore this record receives with it. It is higher than any
+    /// generation that the record has outranked, so that the shard's module prefers this record.
     fn rank(&self) -> u64 {
         self.record.generation.max(self.outranked.saturating_add(1))
     }
