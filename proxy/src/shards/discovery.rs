@@ -40,7 +40,7 @@ pub(crate) use problems::ProblemLog;
 /// over.
 const MIN_HANDOVER_DELAY: Duration = Duration::from_secs(5);
 
-/// Source name of the static shards. One that has host names is a source of its own, named `static:SHARD`.
+/// Source name of the static shards. A static shard with host names has a separate source, named `static:SHARD`.
 pub const FIXED_SOURCE: &str = "static";
 
 /// Result of a discovery attempt, for metrics and readiness.
@@ -287,7 +287,8 @@ impl Source {
         }
     }
 
-    /// Returns how long to keep a shard that this source might still discover.
+    /// Returns how long the shards of a removed source are kept after this source starts, so that it has time to
+    /// discover them and take them over.
     fn hold_down(&self) -> Duration {
         match self {
             Self::Fixed(_) => MIN_HANDOVER_DELAY,
@@ -339,8 +340,9 @@ fn sources(config: &Shards) -> Vec<(Arc<str>, Source)> {
     found
 }
 
-/// Returns the static `shards` without those that `config` resolves by host name, or `None` if there are no such shards.
-/// They are withdrawn separately with a hold-down, so that they keep their rooms until the first lookup completes.
+/// Returns the static `shards` without those that `config` now resolves by host name, or `None` if it resolves none of
+/// them. The caller sends this shorter list with a hold-down, so that the omitted shards keep their rooms until their
+/// first lookup completes.
 fn without_resolved(shards: &[ShardSpec], config: &Shards) -> Option<Vec<ShardSpec>> {
     let names = config.dns.iter().filter_map(|dns| match &dns.record {
         DnsRecord::Host { shard, .. } => Some(shard),

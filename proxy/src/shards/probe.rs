@@ -1,8 +1,9 @@
 //! Health checks of shards, with one task per shard and kind of check.
 //!
-//! A check only reports its result; the registry applies rise and fall and combines all sources into the strictest
-//! state. Draining and down shards are checked too, so that they can recover. A shard with several addresses is healthy
-//! if any of them is. They are checked concurrently, so that one unresponsive address does not use up the timeout.
+//! A check only reports its result. The registry applies the `rise` and `fall` thresholds, and combines all sources
+//! into the strictest state. Draining and down shards are checked too, so that they can recover. A shard with several
+//! addresses is healthy if any address is. The addresses are checked concurrently, so that an unresponsive one does not
+//! use up the timeout.
 
 mod agent;
 mod check;

@@ -220,7 +220,8 @@ pub(crate) fn awaiting_discovery(events: DiscoveryEvents, updates: &ShardUpdates
         match &event {
             DiscoveryEvent::Answered { source, .. } => _ = failing.lock().remove(source),
             DiscoveryEvent::Failed { source, error } => {
-                // Unlike DNS, the API server knows for certain that a Service has no pods.
+                // A missing address in DNS may be a lookup problem. The Kubernetes API server knows for certain that
+                // a Service has no pods, so that error does not keep rooms waiting.
                 let is_certain = matches!(error, DiscoveryError::NoAddress { .. }) && source.starts_with("kubernetes:");
                 if !is_certain {
                     failing.lock().insert(Arc::clone(source));

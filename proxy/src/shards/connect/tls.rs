@@ -24,7 +24,8 @@ use crate::config::shard_tls::ClientTls;
 /// at this limit.
 const MAX_SESSION_CACHES: usize = 8192;
 
-/// Size of one address's session cache. rustls counts eight sessions for each server name, and an address has one name.
+/// Size of one address's session cache, in sessions. rustls allots eight sessions to each server name, so this is more
+/// than enough for the single name of an address.
 const SESSION_CACHE_SIZE: usize = 16;
 
 /// One version of a connector's TLS settings. Each reload creates a new version, because the contents of the CA file

@@ -49,7 +49,8 @@ const CONCURRENT_TARGETS: usize = 8;
 /// Polls the name of `source`, or all names of `static_hosts`, until the task is aborted or the receiver is dropped.
 pub(super) async fn run(source: DnsSource, static_hosts: Option<(StaticHosts, KnownAddresses)>, reporter: Reporter) {
     let mut watcher = Watcher::new(source);
-    // After a reload, the shard's new settings apply immediately, even if DNS is failing.
+    // After a reload, publish a static shard with its last known addresses, so that its new settings apply even if
+    // DNS is failing.
     if let Some(shard) = static_hosts.as_ref().and_then(|(shard, known)| shard.with_known_addresses(known))
         && !watcher.publish(vec![shard], &reporter).await
     {

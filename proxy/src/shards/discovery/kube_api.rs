@@ -26,9 +26,10 @@ pub(crate) const RELIST_DELAY: Duration = Duration::from_secs(1);
 pub(crate) const API_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Timeout for an API server check, and for connecting to the API server.
 const API_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
-/// Interval between unconditional relists, which recover from any other watch failure.
+/// Interval between unconditional relists, which repair the state if a watch has failed without being detected.
 pub(crate) const RESYNC_INTERVAL: Duration = Duration::from_secs(600);
-/// Server-side timeout of one watch, in seconds. A silently dropped connection is detected 5 s later.
+/// Server-side timeout of one watch, in seconds. The client's read timeout, which detects a silently dropped
+/// connection, is 5 s longer.
 const WATCH_TIMEOUT_SECS: u32 = 60;
 
 /// Creates a client from `kubeconfig`, or from the in-cluster configuration.

@@ -15,7 +15,8 @@ use router_core::{
 use std::{collections::BTreeSet, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout_at};
 
-/// A timeout that is noticed later than this shows that the proxy itself was not running.
+/// Maximum time by which a timer may fire late. A longer delay shows that the proxy itself was stalled, so the timeout
+/// is not counted against the shard.
 pub(crate) const MAX_TIMER_DELAY: Duration = Duration::from_millis(250);
 
 /// The kind and configuration of a health check.
@@ -40,7 +41,7 @@ impl Check {
         lacks_page && matches!(self, Self::Http(probe) if probe.may_lack)
     }
 
-    /// Returns the port to check, unless it is the shard's own.
+    /// Returns the separate port that this check uses, or `None` if it uses the port of the shard's address.
     pub(super) fn port(&self, ports: ProbePorts, agent_port: Option<u16>) -> Option<u16> {
         match self {
             Self::Tcp(_) => ports.tcp,
@@ -74,8 +75,8 @@ impl Success {
     }
 }
 
-/// Checks all addresses concurrently. Returns the first success, or else the last failure. A local error takes
-/// precedence over other failures, because the address that was not checked may be healthy.
+/// Checks all addresses concurrently. Returns the first success, or else the last failure. An error that this process
+/// has caused takes precedence over other failures, because it left an address unchecked that may be healthy.
 pub(super) async fn probe(
     connector: &Connector,
     shard: &ShardName,

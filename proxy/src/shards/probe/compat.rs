@@ -1,4 +1,4 @@
-//! The module `proxy::probe` of earlier releases.
+//! Keeps the public API `proxy::probe` of earlier releases available. `lib.rs` exports this module under that name.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Finds the setting that does not match a shard whose health check has a suspicious result.
+//! Finds the misconfigured setting when a shard's health check fails or is redirected.
 //!
 //! One error has many causes: nginx closes a connection both for a missing PROXY header and for an unknown host. The
 //! diagnosis therefore repeats a request with other settings, and reports those that work. It runs beside the health
@@ -121,7 +121,8 @@ pub(super) async fn run(
             }
         };
 
-        // A request that failed for a local reason looks as if the shard had rejected the settings.
+        // Discard the diagnosis if this process had a local error meanwhile, because a request that fails locally
+        // looks as if the shard had rejected the settings.
         let diagnosis = diagnosis.filter(|_| local_error::count() == local_errors);
 
         let problem = diagnosis.as_ref().map(|diagnosis| diagnosis.advice.clone());

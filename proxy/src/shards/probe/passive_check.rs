@@ -7,7 +7,8 @@ use dashmap::DashMap;
 use router_core::shard::{ShardId, ShardName};
 use tokio::sync::{broadcast, watch};
 
-/// Capacity of the channel for failed checks. Overflow only delays the other replicas' checks until they are due.
+/// Capacity of the channel that announces failed checks to the other replicas. If it overflows, those replicas only
+/// miss an early check and run their next one on schedule.
 const CHANNEL_CAPACITY: usize = 64;
 
 /// Channel through which connections report that a shard refused or dropped them. Clones share the same channel.

@@ -32,8 +32,8 @@ pub(super) async fn resolve_both_families(servers: &Servers, host: &str) -> (Fam
     families
 }
 
-/// Returns whether to try the next name of the search list. Some servers fail every AAAA query, even for a name that
-/// does not exist.
+/// Returns whether to try the next name of the search list, because this name has no addresses. NXDOMAIN for one family
+/// is enough even if the other lookup failed, because some servers fail every AAAA query.
 fn should_try_next_name(families: &(Family, Family)) -> bool {
     let is_negative = |family: &Family| matches!(family, Err(LookupError::Negative(..)));
     let unknown = |family: &Family| matches!(family, Err(LookupError::Negative(DiscoveryError::NoSuchName { .. }, _)));

@@ -71,7 +71,7 @@ pub(super) struct Servers {
     preferred: AtomicUsize,
     search: Vec<Name>,
     ndots: usize,
-    /// The reason why there are no servers, with which every lookup fails.
+    /// The error that prevented the resolvers from being created. If it is set, every lookup fails with it.
     setup_error: Option<DiscoveryError>,
 }
 

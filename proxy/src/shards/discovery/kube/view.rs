@@ -198,7 +198,7 @@ enum Serving {
     No,
 }
 
-/// An absent condition means ready (`discovery/v1`, EndpointConditions).
+/// Classifies an endpoint by its conditions. An absent condition means ready (`discovery/v1`, EndpointConditions).
 fn serving(endpoint: &Endpoint) -> Serving {
     let Some(conditions) = &endpoint.conditions else { return Serving::Ready };
     match (conditions.ready.unwrap_or(true), conditions.serving, conditions.terminating) {
@@ -208,8 +208,8 @@ fn serving(endpoint: &Endpoint) -> Serving {
     }
 }
 
-/// Returns the port on the pods. A number is matched against the Service's ports first, and then against the pods'
-/// ports.
+/// Returns the pods' port number for the configured port `wanted`. If `wanted` is a number, it is matched against the
+/// Service's ports first, and then against the pods' ports.
 fn port(service: &Service, ports: &[EndpointPort], wanted: Option<&ServicePort>) -> Option<u16> {
     let tcp = |port: &&EndpointPort| port.protocol.as_deref().unwrap_or("TCP") == "TCP";
     let named = |name: &str| ports.iter().filter(tcp).find(|port| port.name.as_deref().unwrap_or("") == name);

@@ -70,7 +70,7 @@ pub(super) fn changes(current: &Transport, working: &Transport) -> Vec<String> {
     changes
 }
 
-/// Lists the remaining causes for a shard that rejects every alternative.
+/// Returns the advice for a shard that rejects every alternative transport. It lists the remaining possible causes.
 pub(super) fn no_alternative(current: &Transport, host: &str) -> String {
     let shared_port = match current.tls {
         Some(_) => "set shards.tls.sni if the port is shared with TURN",
@@ -91,7 +91,8 @@ pub(super) fn redirect_loop(current: &Transport, host: &str) -> String {
     )
 }
 
-/// Explains a 404 for `/http-bind`. Debian's default site responds like this on port 80, and so hides Jitsi's redirect.
+/// Explains a 404 for `/http-bind`. With Jitsi's Debian packages, the web server's default site may send this 404 on
+/// port 80 in place of Jitsi's redirect to https, so the advice for plain HTTP also suggests port 443.
 pub(super) fn no_bosh(current: &Transport, host: &str, is_default_check: bool) -> String {
     let problem = format!("the shard has no /http-bind for the host {host}");
     let problem = match is_default_check {

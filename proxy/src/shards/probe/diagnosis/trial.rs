@@ -71,8 +71,9 @@ impl<'a> Trial<'a> {
                     return None;
                 }
 
-                // The requests differed only in their transport, so clients' requests fail too. A configured check
-                // marks the shard as down by itself.
+                // The failing and the working request differed only in their transport, so clients' requests fail
+                // too. The diagnosis is fatal only with the default check, because the failures of an explicitly
+                // configured check already mark the shard as down.
                 Some(Diagnosis {
                     advice: advice::changes(transport, &working).join("; "),
                     is_fatal: self.is_default_check,
@@ -95,8 +96,8 @@ impl<'a> Trial<'a> {
         let current = &self.observation.transport;
         let mut alternatives = advice::alternatives(current, self.configured_host);
 
-        // A web server may respond to a wrong protocol with a custom error page, which looks like a success. Layers that
-        // demonstrably work are therefore kept.
+        // A web server may respond to a wrong protocol with a custom error page, which looks like a success. If the
+        // current TLS or PROXY setting demonstrably works, the alternatives that change it are therefore skipped.
         if current.tls.is_some() && self.connect(address, current).await.is_some() {
             alternatives.retain(|other| other.tls.is_some() && other.send_proxy == current.send_proxy);
         } else if *current == Transport::default()
