@@ -62,7 +62,7 @@ pub enum Restore {
 /// Checks that this process can open the snapshot at `path` and the overrides beside it, if they exist.
 ///
 /// # Errors
-/// Returns a message that names the file and the cure.
+/// Returns a message that names the file and explains how to fix the problem.
 pub(crate) fn check_readable(path: &Path) -> Result<(), String> {
     let paths = [path.to_owned(), file::with_suffix(path, overrides::SUFFIX)];
 
@@ -203,7 +203,8 @@ impl SnapshotWriter {
     }
 
     fn write(&self) -> io::Result<Written> {
-        // The marker is created before the snapshot and removed after it, so that a crash in between fails closed.
+        // The `.incomplete` marker file is created before the snapshot is written and removed only afterwards, so that
+        // a crash in between never leaves an incomplete snapshot unmarked.
         let is_complete = self.router.is_complete();
         if !is_complete {
             completeness::mark_incomplete(&self.path)?;

@@ -6,7 +6,8 @@ use std::{fs, io, path::Path, time::Duration};
 use super::file;
 
 const SUFFIX: &str = "incomplete";
-/// An older snapshot may lack many rooms, which another replica has served since.
+/// Maximum age of a snapshot that counts as complete. An older one may lack many rooms that other replicas have placed
+/// since it was written.
 const MAX_AGE: Duration = Duration::from_mins(5);
 
 /// Creates the marker. This function blocks.

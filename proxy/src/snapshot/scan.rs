@@ -1,8 +1,9 @@
 //! Encodes the pin table into chunks, without waiting for the disk while part of the table is locked.
 //!
-//! The router holds a group's lock while iterating over it, so the callback only encodes records. Between groups, full
-//! chunks are sent to another thread that hashes and writes them, and only this step waits for a slow disk. A snapshot
-//! therefore needs memory for one group and a few chunks, regardless of the number of pins.
+//! The table is divided into 256 groups. The router holds a group's lock while iterating over it, so the callback only
+//! encodes records. Between groups, full chunks are sent to another thread that hashes and writes them, and only this
+//! step waits for a slow disk. A snapshot therefore needs memory for one group and a few chunks, regardless of the
+//! number of pins.
 
 use std::{
     io::{self, Write},
@@ -39,8 +40,8 @@ pub(super) fn scan(
             }
 
             if view.tunnels > 0 {
-                // Open tunnels keep a pin alive regardless of its last request. A restart closes them, and their
-                // clients need the pin in order to reconnect.
+                // A pin with open tunnels is alive however old its last request is, so save it as just used. A
+                // restart closes the tunnels, and their clients need the pin in order to reconnect.
                 view.pin.last_seen = now;
             }
             view.pin.last_seen = to_wall(view.pin.last_seen);
