@@ -1,16 +1,16 @@
-//! Socket options that bound and measure the kernel's resources. They fail only on a closed connection, which the next
-//! read or write reports.
+//! Socket options that limit and measure a connection's kernel buffers. Errors are ignored, because these calls fail
+//! only on a closed connection, which the next read or write reports.
 
 use std::{os::fd::AsFd, time::Duration};
 
 use nix::sys::socket::getsockopt;
 use socket2::SockRef;
 
-/// Maximum number of unsent bytes in a socket. Without it, a peer that does not read holds several megabytes. Data in
-/// flight does not count, so the limit does not slow down a distant peer.
+/// Maximum number of unsent bytes in a socket. Without it, the kernel buffers several megabytes for a peer that does
+/// not read. Data in flight does not count, so the limit does not slow down a distant peer.
 const MAX_UNSENT_BYTES: u32 = 128 * 1024;
-/// Maximum number of unsent bytes in a WebSocket's socket. Further data waits in the process, where the budgets count
-/// it.
+/// Maximum number of unsent bytes in a WebSocket's socket. Further data waits in the process, where it counts against
+/// the proxy's memory limits.
 const MAX_UNSENT_WEBSOCKET_BYTES: u32 = 16 * 1024;
 /// Requested size of a receive buffer that must not grow. The kernel doubles it.
 const FIXED_RECEIVE_BUFFER: usize = 64 * 1024;
@@ -40,7 +40,8 @@ pub(crate) fn unread(socket: &impl AsFd) -> u64 {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Delivery {
     pub(crate) acknowledged: u64,
-    /// Bytes that are unsent or unacknowledged. Each segment in flight counts as a full one.
+    /// Estimate of the bytes that are unsent or unacknowledged. Each segment in flight counts with the maximum segment
+    /// size.
     pub(crate) pending: u32,
     /// Whether data is in flight, which shows that the peer's window is open.
     pub(crate) is_sending: bool,
@@ -59,8 +60,8 @@ pub(crate) fn delivery(socket: &impl AsFd) -> Delivery {
     }
 }
 
-/// The part of `struct tcp_info` that exists since Linux 4.6, with the offsets of its fields. Pingora's accessor requests
-/// more, and fails before Linux 6.2.
+/// Reads the fields of `struct tcp_info` that exist since Linux 4.6, by their byte offsets. Pingora's accessor is not
+/// used, because it requests a larger struct and fails before Linux 6.2.
 #[allow(unreachable_pub, reason = "the macro declares a public type")]
 mod tcp_info {
     use nix::{getsockopt_impl, libc, sockopt_impl};

@@ -23,7 +23,7 @@ pub(crate) const MIN_UNCOPIED: usize = 4 * 1024;
 
 thread_local! {
     static BUFFER: RefCell<Box<[u8]>> = RefCell::new(vec![0; SCRATCH_SIZE].into());
-    /// An empty buffer that [`poll_read_large`] may give away.
+    /// An empty read buffer that [`poll_read_large`] may move to its caller to avoid a copy.
     static SPARE: RefCell<BytesMut> = RefCell::new(BytesMut::new());
 }
 

@@ -24,7 +24,8 @@ use router_core::{
 use self::{arrivals::Arrivals, older::OlderTunnels};
 use crate::config::defaults;
 
-/// Idle timeout of a half-closed tunnel (HAProxy's `timeout client-fin`, which 8x8 sets to 50 s).
+/// Idle timeout of a half-closed tunnel. It corresponds to HAProxy's `timeout client-fin`, which 8x8's Jitsi deployment
+/// sets to 50 s.
 const HALF_CLOSED_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Period over which tunnels are closed after an operator marks their shard as down.

@@ -15,7 +15,7 @@ pub(crate) struct Arrivals(DashMap<RoomKey, Arc<AtomicBool>>);
 /// A handshake that is in progress until this value is dropped.
 pub(crate) struct Arrival(Arc<AtomicBool>);
 
-/// Watches a room until it is dropped.
+/// Guard that keeps a room's handshakes tracked until the guard is dropped.
 pub(crate) struct Watch<'a> {
     arrivals: &'a Arrivals,
     pub(crate) room: RoomKey,
@@ -27,7 +27,7 @@ impl Arrivals {
         Watch { arrivals: self, room }
     }
 
-    /// Returns `None` if the room is not watched.
+    /// Records the start of a handshake for the room. Returns `None` if the room is not watched.
     pub(crate) fn begin(&self, room: RoomKey) -> Option<Arrival> {
         self.0.get(&room).map(|entry| Arrival(Arc::clone(&entry)))
     }
