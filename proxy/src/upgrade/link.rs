@@ -172,7 +172,8 @@ pub(crate) async fn follow_new(stream: UnixStream, shared: &ProxyState) -> io::R
 /// the room has moved.
 async fn close_room(routing: Arc<Routing>, key: RoomKey, shards: Vec<ShardName>) {
     if let Reply::QueryResult(Ok(current)) = routing.decider.query(Query::Look(key), None).await {
-        // If this process does not know the shard, the clients learn of the move when they try to resume.
+        // Pinning fails if this process does not know the room's new shard. The clients then learn of the move when
+        // they try to resume.
         let _ = routing.router.pin(key, &current, routing.clock.now());
     }
 

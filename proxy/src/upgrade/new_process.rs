@@ -69,13 +69,14 @@ impl NewProcess {
         let _ = self.child.start_kill();
     }
 
-    /// Resolves when the new process exits or times out. Must not be polled after it has taken over.
+    /// Resolves when the new process exits or times out. A timeout kills the process, so this future must not be polled
+    /// after the process has taken over.
     pub(crate) async fn failed(&mut self) -> NewProcessError {
         match tokio::time::timeout_at(self.deadline, self.child.wait()).await {
             Ok(Ok(status)) => NewProcessError::Exited(status),
             Ok(Err(error)) => error.into(),
             Err(_) => {
-                // The process may have just exited.
+                // The error is ignored, because the process may have just exited.
                 let _ = self.child.kill().await;
                 NewProcessError::TimedOut
             }
@@ -92,7 +93,7 @@ pub(crate) fn original_command_line() -> Option<Vec<OsString>> {
     let words = bytes.strip_suffix(b"\0")?.split(|byte| *byte == 0);
     let words: Vec<_> = words.map(|word| OsString::from_vec(word.to_vec())).collect();
 
-    // Old kernels and some sandboxes truncate the file.
+    // Old kernels and some sandboxes truncate the file, so it is only used if it ends with all of the arguments.
     words.ends_with(&env::args_os().skip(1).collect::<Vec<_>>()).then_some(words)
 }
 

@@ -1,7 +1,8 @@
 //! Transfers the pin table to the new process: first in full, then incrementally.
 //!
-//! The table already keeps a digest of each of its 65,536 leaves, for repair between replicas. The sender remembers the
-//! digests of what it sent, so later rounds contain exactly the changed leaves and add no work to requests.
+//! For repair between replicas, the table is already divided into 65,536 key ranges (leaves), each with a digest. The
+//! sender remembers the digests of the leaves that it has sent, so later rounds contain exactly the changed leaves and
+//! add no work to requests.
 
 use std::io;
 

@@ -115,7 +115,7 @@ impl Predecessor {
         let ipv4 = is_dual_stack.then(|| SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port())));
         let names = [Some(address), ipv4].into_iter().flatten();
 
-        // Newer releases pass a dual-stack socket twice, as `[::]` and as `0.0.0.0`.
+        // The old process may pass a dual-stack socket twice, as `[::]` and as `0.0.0.0`. Take both and use the first.
         let found: Vec<_> = names.filter_map(|address| self.take_socket(role, &address.to_string())).collect();
         let socket = found.into_iter().next()?;
 

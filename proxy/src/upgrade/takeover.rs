@@ -92,7 +92,8 @@ impl Takeover {
         Ok(())
     }
 
-    /// Fails if a name now has the address of another shard with calls, which would split the rooms of both.
+    /// Fails if a shard on which the old process has calls has lost its addresses to a shard with another name. Taking
+    /// over would then split the rooms of both shards.
     pub(crate) fn check_names(&self, known: &ShardSet) -> anyhow::Result<()> {
         for (name, addresses) in self.predecessor.iter().flat_map(|predecessor| &predecessor.in_use) {
             let has_address = |shard: &&Shard| shard.addresses.iter().any(|address| addresses.contains(address));
@@ -105,8 +106,9 @@ impl Takeover {
         Ok(())
     }
 
-    /// Returns the inputs that add the shards which may carry calls but have not been discovered. They are added as
-    /// unlisted shards, and so are kept for as long as their calls last.
+    /// Returns the registry inputs that add the shards which may carry calls but which this process has not discovered.
+    /// The first input lists them and the second withdraws them, so that they are kept only for the hold-down and then
+    /// for as long as their calls last.
     pub(crate) fn inherited_shards(&self, known: &ShardSet, snapshot: Option<&Path>) -> [ShardInput; 2] {
         let mut in_use = snapshot.map(addresses::load).unwrap_or_default();
         in_use.retain(|name, _| known.by_name(name.as_str()).is_some());
