@@ -1,4 +1,4 @@
-//! Replication of the sticky table: one state machine for membership, claims, gossip, repair and healing.
+//! Replication of the pin table: one state machine for membership, claims, gossip, repair and healing of split rooms.
 //!
 //! [`Cluster::handle`] takes one [`Input`] and the current time, and returns the actions to perform. It does no I/O:
 //! the caller carries messages between replicas and reports when connections open and close.
@@ -74,7 +74,7 @@ impl ReplicaState {
     }
 }
 
-/// The send queue of a connection that a message uses. Urgent messages have priority over bulk messages.
+/// Selects which of a connection's two send queues a message uses. Urgent messages have priority over bulk messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Lane {
     /// Claims, membership messages and new pins.

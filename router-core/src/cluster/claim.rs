@@ -1,9 +1,9 @@
 //! Claims: requests to a room's owner to place an unknown room. A replica has at most one claim per room in flight.
 //!
-//! The owner chooses a shard and first proposes it to the second-ranked replica ([`Message::Propose`]). Membership
-//! views may briefly differ by one member. Two replicas that both consider themselves the owner then rank first and
-//! second in the union of the views, so one proposes to the other before it responds to any request. They therefore
-//! cannot send two participants to different shards, regardless of clock skew.
+//! The owner chooses a shard and first proposes it to the second-ranked replica ([`Message::Propose`]). The replicas'
+//! member lists may briefly differ by one member, so that two replicas both consider themselves the owner. These two
+//! rank first and second in the union of their lists, so one proposes to the other before it responds to any request.
+//! They therefore cannot send two participants to different shards, regardless of clock skew.
 //!
 //! The placement is not revealed to anyone else until the second replica has responded. That replica gets the proposal
 //! even if it sent the claim. After its response two replicas know the placement, so a single crash cannot lose a
@@ -114,7 +114,8 @@ impl Cluster {
     pub(super) fn on_refused(&mut self, from: ReplicaId, id: u32, why: ClaimRefusal, now: Timestamp) {
         let Some(key) = self.claims.take_in_flight(id) else { return };
         let refusal = match why {
-            // The owner may be cut off from the shards, or lack them in its configuration.
+            // This replica knows shards that accept rooms, so it tries the next replica. The sender may be cut off from
+            // those shards, or lack them in its configuration.
             ClaimRefusal::NoShard if self.router.shards().accepting_len() > 0 => {
                 return self.try_next_replica(key, from, now);
             }
@@ -336,9 +337,9 @@ impl Cluster {
         }
     }
 
-    /// Proposes a placement to the next replica in rank, or commits it if there is none. If that replica claimed the
-    /// room, the proposal also serves as the response. That replica must still confirm or reject the proposal, because
-    /// it may have accepted another replica's placement since sending its claim.
+    /// Proposes a placement to the next replica in rank, or commits it if there is none. If that replica has sent a
+    /// claim for the room, the proposal also serves as the response to the claim. That replica must still confirm or
+    /// reject the proposal, because it may have accepted another replica's placement since sending its claim.
     fn propose(&mut self, key: RoomKey, pin: Pin, now: Timestamp) {
         let ranking = self.ranking(key);
         let Some(pending) = self.claims.pending.get_mut(&key) else { return };
