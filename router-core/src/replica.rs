@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Random identifier of a replica, valid for the lifetime of one process. It equals the [`crate::pin::DeciderId`] in
-/// the pins that the replica creates.
+/// Random identifier of a replica. A process picks one at start-up, and also uses that value as its
+/// [`crate::pin::DeciderId`]. If it leaves the cluster and rejoins, it does so under a new replica ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ReplicaId(pub u64);

@@ -53,7 +53,8 @@ impl Cluster {
         self.links_changed(now);
         let effects = self.members.link_down(id, now);
         if !self.members.live().any(|(node, _)| node.id == id) {
-            // The replica may have sent a status after it was declared down. No later event would remove that status.
+            // A replica that was declared down may still have sent a status over this connection. Discard the shard
+            // reports from that status now, because no later event would remove them.
             self.gossip.forget(id);
         }
 
@@ -165,7 +166,8 @@ impl Cluster {
         }
 
         if let Some(since) = self.snapshot_completed_at {
-            // An owner confirms placements with the second-ranked replica, so wait until all members are connected.
+            // Once this replica is ready, it owns rooms and needs another member to confirm each placement. Any member
+            // can be the one to confirm, so wait until all members are connected.
             let linked = |node: Node| node.id == self.me.id || self.members.is_linked(node.id);
             let reaches_members = self.members.live().all(|(node, _)| linked(node));
             let reaches_discovered = self.join.all_expected_linked(self.members.linked().count());

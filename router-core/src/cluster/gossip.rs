@@ -24,8 +24,8 @@ use crate::{
     time::Timestamp,
 };
 
-/// Maximum pins per message. A pin takes about 50 bytes, or 300 with the longest shard name, which still fits the
-/// message size limit.
+/// Maximum number of pins per message. A pin takes about 50 bytes, or 300 with the longest shard name. Even at 300
+/// bytes each, this many pins stay within the message size limit.
 pub(super) const PINS_PER_MESSAGE: usize = 190;
 /// Maximum usage records per message, at 26 bytes each.
 const USES_PER_MESSAGE: usize = 1_000;
@@ -40,10 +40,10 @@ pub(super) struct GossipState {
     /// Pins to broadcast after the current input.
     pushes: Vec<(RoomKey, Pin)>,
     next_status: Timestamp,
-    /// The shard set at the last status broadcast. A change is broadcast early, because the other replicas need this
-    /// replica's vote on a failing shard.
+    /// The shard set at the last status broadcast. If the current set differs, the next status is sent ahead of
+    /// schedule, because the other replicas need this replica's vote on a failing shard.
     reported_shards: Arc<ShardSet>,
-    /// Earliest time at which another change is broadcast. See [`ShardSet::change_interval`].
+    /// Earliest time at which another change to the shard set triggers a broadcast. See [`ShardSet::change_interval`].
     next_change_report: Timestamp,
     next_call_report: Timestamp,
     next_group: u8,
@@ -79,8 +79,9 @@ impl GossipState {
         self.reports.remove(&replica);
     }
 
-    /// Forgets a disconnected replica's protocol version, which it reports again on the next connection. The version
-    /// must be kept until then: a replica that was declared down can rejoin over a connection that never closed.
+    /// Forgets a disconnected replica's protocol version, which that replica reports again on its next connection.
+    /// The version is not forgotten earlier, when the replica is declared down, because such a replica can rejoin over
+    /// a connection that never closed.
     pub(super) fn link_down(&mut self, replica: ReplicaId) {
         self.protocols.remove(&replica);
     }
@@ -101,14 +102,14 @@ impl GossipState {
 }
 
 impl Cluster {
-    /// Queues a room's pin for broadcast after the current input.
+    /// Queues a room's pin, to be broadcast once the current `Input` has been handled.
     pub(super) fn push_pin(&mut self, key: RoomKey, now: Timestamp) {
         if let Some((pin, ..)) = self.router.get(key, now) {
             self.gossip.pushes.push((key, pin));
         }
     }
 
-    /// Broadcasts the pins and tunnel counts queued by the current input.
+    /// Broadcasts the pins and tunnel counts that were queued while handling the current `Input`.
     pub(super) fn flush(&mut self) {
         let pushes = std::mem::take(&mut self.gossip.pushes);
         for pins in pushes.chunks(PINS_PER_MESSAGE) {
@@ -142,7 +143,7 @@ impl Cluster {
         }
     }
 
-    /// Merges pins received from an external system and broadcasts the winning pins.
+    /// Merges pins received from an external system, and broadcasts the resulting pin of each of those rooms.
     pub(super) fn merge_external(&mut self, pins: Vec<(RoomKey, Pin)>, now: Timestamp) {
         for (key, pin) in pins {
             self.merge(key, &pin, now);
@@ -173,7 +174,8 @@ impl Cluster {
         }
     }
 
-    /// Refreshes the pins of rooms that are in use on another replica, and records their calls.
+    /// Refreshes the pins of rooms that are in use on the replica `from`. If the time of use is `IN_CALL`, also records
+    /// that `from` carries a call of that room.
     pub(super) fn on_usage(&mut self, from: ReplicaId, uses: Vec<(RoomKey, u32, Timestamp)>, now: Timestamp) {
         for (key, epoch, at) in uses {
             if self.router.seen(key, epoch, at, now)
@@ -185,7 +187,8 @@ impl Cluster {
         }
     }
 
-    /// Records on which shards another replica has working calls, and on which it can no longer have any.
+    /// Updates the known calls from another replica's shard reports. A shard that `from` reports as down loses the
+    /// calls that `from` has reported on it. Any other shard to which `from` has tunnels is recorded as in use.
     fn track_calls(&self, from: ReplicaId, reports: &[ShardReport], now: Timestamp) {
         let shards = self.router.shards();
         let mut failed = BTreeSet::new();
@@ -200,7 +203,8 @@ impl Cluster {
         self.router.retract_calls(from, &failed);
     }
 
-    /// Reports the local calls on shards that other replicas consider down or removed.
+    /// Broadcasts which rooms have local calls on a shard that some replica votes down or that discovery no longer
+    /// lists, so that the other replicas do not move those rooms.
     fn broadcast_calls(&mut self, now: Timestamp) {
         let calls = self.router.calls_to_report();
         if !calls.is_empty() {
@@ -247,8 +251,8 @@ impl Cluster {
 
     /// Applies and broadcasts an override set on this replica. The caller closes the local tunnels.
     pub(super) fn on_local_override(&mut self, shard_override: ShardInput, now: Timestamp) {
-        // The registry gives the override a later timestamp than all overrides that it knows, which compensates for
-        // clock skew.
+        // The registry gives the override a later timestamp than the shard's previous override, so the new one wins
+        // even if the previous one came from a replica whose clock is ahead.
         let events = self.router.handle(shard_override, now);
         self.emit_shard_events(events);
         self.broadcast_status(now);
@@ -319,8 +323,8 @@ impl Cluster {
     fn count_votes(&mut self, now: Timestamp) {
         let can_vote = |id: &ReplicaId| self.members.is_ready(*id);
         let others = self.gossip.reports.iter().filter(|(id, _)| can_vote(id)).flat_map(|(_, reports)| reports);
-        // If no other replica votes, this replica's own health checks determine the state of each shard. Other
-        // replicas' votes count even before this replica has checked the shard.
+        // If no other replica votes, no votes are passed on, and this replica's own health checks determine the state
+        // of each shard. Otherwise all votes are passed on, even for shards that this replica has not checked yet.
         let alone = others.clone().next().is_none();
         let own = self.reports(now);
 

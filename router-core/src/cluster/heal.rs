@@ -1,9 +1,9 @@
 //! Healing: chooses one shard for a room whose participants are on several, for example after a partition.
 //!
 //! Pin ranking makes all replicas agree immediately, but it ignores where the participants are. So before a tunnel to a
-//! working shard is closed without an operator's order, every replica broadcasts its tunnel counts for the room, and
-//! the top-ranked replica chooses the shard with the most tunnels. Counts are broadcast because, right after a
-//! partition, the replicas do not yet agree on which of them ranks first.
+//! working shard is closed without an operator's order, every replica broadcasts its tunnel counts for the room. The
+//! replica that ranks first for the room then adds up (tallies) the counts and chooses the shard with the most tunnels.
+//! The counts go to all replicas because, right after a partition, they do not yet agree on which of them ranks first.
 
 mod census;
 
@@ -18,15 +18,18 @@ use crate::{
     time::Timestamp,
 };
 
-/// Time from the start of a conflict until the owner tallies the tunnel counts: a few round trips.
+/// Time from the start of a conflict until the room's owner adds up the tunnel counts and chooses a shard. It allows a
+/// few round trips for the counts to arrive.
 const TALLY_DELAY: Duration = Duration::from_millis(300);
-/// Time after which any replica that is connected to all members tallies the counts that it has.
+/// Time from the start of a conflict after which any replica that is connected to all members resolves the conflict
+/// with the tunnel counts that it has, even if it is not the room's owner.
 const MAX_TALLY_DELAY: Duration = Duration::from_secs(1);
-/// Interval between checks whether the counts are complete.
+/// Interval between checks whether this replica can resolve an open conflict yet.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// Time after which a replica that has received no result tallies the counts in any case.
+/// Time from the start of a conflict after which a replica that has received no resolution resolves the conflict
+/// itself, even if it is not connected to all members.
 const RESOLUTION_TIMEOUT: Duration = Duration::from_millis(1_200);
-/// Time for which a conflict is remembered, so that late messages do not start it again.
+/// Time for which a conflict is remembered, so that late messages do not reopen it after it has been resolved.
 const CONFLICT_TTL: Duration = Duration::from_secs(5);
 /// Maximum number of tracked conflicts. Further conflicts are resolved by pin rank alone.
 const MAX_CONFLICTS: usize = 100_000;
@@ -39,19 +42,19 @@ pub(super) struct Conflicts {
     timers: BTreeMap<Timestamp, Vec<RoomKey>>,
     /// Local tunnel counts that have not been broadcast yet.
     counts: Vec<(RoomKey, ShardName, u32)>,
-    /// Time at which a connection last opened or closed.
+    /// Time at which a connection to another replica last opened or closed.
     last_link_change: Timestamp,
 }
 
 #[derive(Debug, Default)]
 struct Conflict {
     started_at: Timestamp,
-    /// Epoch of the room's pin at the start.
+    /// Epoch of the room's pin at the start of the conflict.
     epoch: u32,
     census: Census,
     is_open: bool,
-    /// Whether this replica has rejected a result that contradicted its counts. It accepts the next one, because the
-    /// sender may know of tunnels that this replica does not.
+    /// Whether this replica has already rejected another replica's resolution because it contradicted the tunnel counts
+    /// known here. The next resolution is accepted, because its sender may know of tunnels that this replica does not.
     has_objected: bool,
 }
 
@@ -70,8 +73,9 @@ impl Conflicts {
 }
 
 impl Cluster {
-    /// Closes the room's tunnels to shards other than the pinned one, or starts a conflict if they carry a call.
-    /// `is_concurrent` is set if the room has another live pin with the same epoch.
+    /// Handles the room's tunnels to shards other than the pinned one. If they carry a call, starts tracking a conflict
+    /// so that the replicas choose a shard together, and otherwise closes them. `is_concurrent` means that the room has
+    /// another live pin with the same epoch, which also counts as a conflict.
     pub(super) fn reconcile_tunnels(&mut self, key: RoomKey, is_concurrent: bool, now: Timestamp) {
         let Some((pin, shard, _)) = self.router.get(key, now) else { return };
         if !is_concurrent && self.is_binding(key, &pin) {
@@ -97,7 +101,9 @@ impl Cluster {
         self.router.dismiss_tunnels(key, self.router.lookup(key, now).map(|view| view.shard));
     }
 
-    /// Returns whether the participants must follow a pin regardless of their numbers.
+    /// Returns whether a pin applies even if another shard has more of the room's participants. An ended pin always
+    /// does. A pin that an operator has ordered does too, but during an open conflict only if it is newer than the pin
+    /// with which the conflict started.
     fn is_binding(&self, key: RoomKey, pin: &Pin) -> bool {
         let is_in_dispute = self.conflicts.open(key).is_some_and(|conflict| pin.epoch <= conflict.epoch);
         pin.ended || !pin.decider.is_automatic() && !is_in_dispute
@@ -107,12 +113,14 @@ impl Cluster {
         self.router.local_calls(key).iter().any(|(at, _)| *at != shard)
     }
 
-    /// Records that a connection opened or closed, which postpones tallies.
+    /// Records that a connection to another replica opened or closed. This delays the resolution of conflicts, because
+    /// tunnel counts may be missing.
     pub(super) fn links_changed(&mut self, now: Timestamp) {
         self.conflicts.last_link_change = now;
     }
 
-    /// Applies another replica's resolution of conflicts, unless it has missed the calls on this replica.
+    /// Merges the pins with which another replica has resolved conflicts. If a resolution appears to have overlooked
+    /// local calls on another shard, this replica rejects it once and starts a new round of counting.
     pub(super) fn on_settled(&mut self, pins: Vec<(RoomKey, Pin)>, now: Timestamp) {
         for (key, settled) in pins {
             let was_counted = self.conflicts.open(key).is_some();
@@ -130,7 +138,8 @@ impl Cluster {
         }
     }
 
-    /// Starts the conflicts that new tunnels have caused, and resolves or forgets those whose timers are due.
+    /// Checks for a conflict in each room that has a new tunnel to a shard other than the pinned one. Then handles the
+    /// timers that are due: resolves open conflicts if possible, and forgets resolved ones that have expired.
     pub(super) fn advance_healing(&mut self, now: Timestamp) {
         for key in self.router.take_displaced() {
             self.reconcile_tunnels(key, false, now);
@@ -161,8 +170,8 @@ impl Cluster {
         }
     }
 
-    /// Returns whether this replica should resolve the conflict now. The more counts it may lack, the longer it leaves
-    /// the decision to the others.
+    /// Returns whether this replica should resolve the conflict now. The more likely it is to lack some tunnel counts,
+    /// the longer it waits, so that a better informed replica can decide first.
     fn can_tally(&self, key: RoomKey, conflict: &Conflict, now: Timestamp) -> bool {
         let all_linked = self.members.live().all(|(node, _)| node.id == self.me.id || self.members.is_linked(node.id));
         let is_stable = now.since(self.conflicts.last_link_change) >= TALLY_DELAY;
@@ -175,7 +184,8 @@ impl Cluster {
         now.since(conflict.started_at) >= delay
     }
 
-    /// Starts a round of counting. Returns `false` if there are too many conflicts.
+    /// Opens or reopens the room's conflict, and starts a round in which the replicas exchange their tunnel counts.
+    /// Returns `false` if too many conflicts are tracked already.
     fn start_conflict(&mut self, key: RoomKey, now: Timestamp) -> bool {
         if self.conflicts.rooms.len() >= MAX_CONFLICTS && !self.conflicts.rooms.contains_key(&key) {
             return false;
@@ -222,7 +232,8 @@ impl Cluster {
         self.router.dismiss_tunnels(key, except);
         self.out.push(Output::CloseTunnels { key, except });
         if was_open {
-            // A replica that receives the earlier counts late must not act on them.
+            // Broadcast the updated local counts, so that a replica that receives the earlier counts late does not act
+            // on tunnels that are now closed.
             self.count_local_tunnels(key, now);
         }
     }

@@ -15,9 +15,11 @@ pub(super) use self::snapshot_server::SnapshotServer;
 use super::{ReplicaId, ReplicaState};
 use crate::{placement::mix, time::Timestamp};
 
-/// Time to wait for a replica that has the table when all expected peers are connected but still joining.
+/// Time after which the replica with the lowest ID becomes ready without a snapshot, if all expected peers are
+/// connected but still joining, so that none of them has a table to send.
 const BOOTSTRAP_DELAY: Duration = Duration::from_secs(1);
-/// Maximum time to wait for a replica that has the table. Some expected peers may be dead.
+/// Maximum time to wait for a replica that can send a snapshot. The wait is limited because some of the peers that
+/// discovery found may be dead.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum time to wait for a snapshot that is still arriving, or for the first discovery result. Requests are not
 /// blocked meanwhile, because a joining replica sends claims to other replicas.
@@ -55,7 +57,8 @@ pub(super) struct Join {
     expected: Option<usize>,
     /// Whether a reachable peer rejects this replica's handshake.
     refused: bool,
-    /// Whether joining is suspended, because this replica could not use a snapshot.
+    /// Whether the caller has suspended joining, for example because the local clock differs so much from the other
+    /// replicas' that the pins of a snapshot could not be used.
     pub(super) is_held: bool,
     /// Snapshots that have been requested, with the most recent request last. A slow snapshot that was requested
     /// earlier may still complete first.
@@ -173,7 +176,8 @@ impl Join {
             sources.extend(peers_in_state(ReplicaState::Draining));
         }
 
-        // Order by a hash of both IDs, so that joining replicas spread over the sources.
+        // Order the sources by a hash of this replica's ID and the source's ID, so that different joining replicas
+        // choose different sources.
         sources.sort_unstable_by_key(|replica| mix(me.0 ^ mix(replica.0)));
         if let Some(replica) = sources.iter().find(|replica| !self.tried.contains(replica)) {
             return Some(*replica);

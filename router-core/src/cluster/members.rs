@@ -2,8 +2,8 @@
 //!
 //! A member is live as long as any replica can reach it. A member that does not respond is probed indirectly through
 //! other members, then suspected, and then declared down unless it refutes the suspicion in time. A lost connection
-//! raises a suspicion immediately. An open connection loses no datagrams, so no member is declared down without a
-//! fault.
+//! raises a suspicion immediately. Unlike UDP, an open connection loses no datagrams, so a member is never declared
+//! down merely because of packet loss.
 
 mod identity;
 mod round_trips;
@@ -36,10 +36,11 @@ const MAX_KNOWN_MEMBERS: usize = 256;
 const DOWN_MEMBER_TTL: Duration = Duration::from_mins(5);
 /// Minimum interval between connection attempts to one address.
 const DIAL_INTERVAL: Duration = Duration::from_secs(1);
-/// Minimum interval between identity renewals, so that two replicas with the same address do not flood the network.
+/// Minimum interval between identity renewals, by which a replica rejoins after it was declared down. Without this
+/// limit, two replicas with the same address would keep displacing each other and flood the network.
 const RENEW_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval between announcements to a connected replica that is not a member. A full queue may have dropped the first
-/// announcement.
+/// Interval at which this replica repeats its announcement to a connected replica that is not a member yet. It is
+/// repeated because a full send queue may have dropped the first one.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 /// Time that a suspected member has to refute the suspicion. It is scaled up for long round trips.
 const SUSPICION_TIMEOUT: Duration = Duration::from_millis(600);
@@ -136,8 +137,8 @@ impl Members {
 
         self.links.insert(node.id, node);
         if let Some(member) = self.known(node.id).filter(|member| member.state() == State::Suspect) {
-            // The member can refute the suspicion only if it learns of it, and the gossip may have been lost with the
-            // previous connection.
+            // Send the suspicion to the member again. It can refute the suspicion only if it learns of it, and the
+            // original message may have been lost with the previous connection.
             self.send_member_record(&member);
         }
         self.announce(node);

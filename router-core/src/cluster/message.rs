@@ -28,9 +28,11 @@ pub(super) const PAGE_VERSION: u16 = 3;
 pub(super) const WEIGHTS_VERSION: u16 = 3;
 /// First protocol version with [`Message::Doubt`].
 pub(super) const FAILURE_REPORT_VERSION: u16 = 4;
-/// First protocol version in which calls on a working shard are reported.
+/// First protocol version in which replicas report their calls with `IN_CALL`, and in which their tunnel counts for a
+/// conflict include zeros and exclude failed shards.
 pub(super) const CALLS_VERSION: u16 = 6;
-/// The time in [`Message::Seen`] that reports a call in progress. It is the latest time that can be encoded.
+/// Special value for the time of last use in [`Message::Seen`], which means that the room has a call in progress. It is
+/// the latest time that can be encoded.
 pub(super) const IN_CALL: Timestamp = Timestamp((1 << 48) - 1);
 
 /// A message between replicas. `docs/reference/cluster.md` describes the protocol.
@@ -46,8 +48,8 @@ pub enum Message {
         id: u32,
         /// The room.
         key: RoomKey,
-        /// Reserved field, which is sent as `None` and ignored on receipt. It exists because it is part of the wire
-        /// format and of the released API.
+        /// Reserved field, which is sent as `None` and ignored on receipt. It cannot be removed, because it is part of
+        /// the wire format and of the released API.
         #[doc(hidden)]
         lost: Option<ShardName>,
         /// The claim is forwarded for another replica. The receiver must place the room and not forward the claim
@@ -70,7 +72,8 @@ pub enum Message {
         /// Reason for the refusal.
         why: ClaimRefusal,
     },
-    /// Asks the second-ranked replica to confirm a placement before it is revealed to anyone else.
+    /// Asks the replica that ranks second for a room to confirm its placement, before any client or other replica
+    /// learns of the pin.
     Propose {
         /// ID that matches the response to this proposal.
         id: u32,

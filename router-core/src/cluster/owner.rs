@@ -22,8 +22,8 @@ pub(super) fn order(key: RoomKey, replicas: impl Iterator<Item = ReplicaId>) -> 
 
 /// Returns the rendezvous score. The lowest score ranks first.
 fn score(key: RoomKey, replica: ReplicaId) -> u64 {
-    // Mix the replica ID separately first. Shards are also chosen by a hash of the room key, and a replica whose ID is
-    // close to a shard's hash must not be correlated with that shard.
+    // Hash the replica ID on its own before combining it with the key. Shards are also chosen by a hash of the room
+    // key, so a replica whose ID is close to a shard's seed might otherwise tend to own the rooms of that shard.
     let seed = mix(replica.0);
     mix(mix(low_u64(key.0) ^ seed).wrapping_add(low_u64(key.0 >> 64)))
 }

@@ -27,8 +27,8 @@ use crate::{pin::Pin, room::RoomKey, router::Router, time::Timestamp};
 
 /// Interval between repairs with a random peer, in milliseconds: 5 s ± 20 %.
 const REPAIR_INTERVAL_MS: std::ops::Range<u64> = 4_000..6_000;
-/// Maximum number of groups in the response to one digest: 64 KiB of fingerprints, a quarter of the bulk lane's
-/// capacity. The initiator sends another digest to get more.
+/// Maximum number of groups in the response to one digest. Their leaf fingerprints take 64 KiB, which is a quarter of
+/// the send queue for bulk messages. The initiator sends another digest to get more groups.
 const GROUPS_PER_ROUND: usize = 32;
 /// Maximum number of repair exchanges that send pins concurrently. Further exchanges compare the tables later, when
 /// fewer differences remain.
@@ -197,8 +197,8 @@ impl Repair {
         let count = u32::try_from(groups.len()).unwrap_or(u32::MAX);
         let mut out = vec![RepairEffect::Different { with: from, groups: count }];
 
-        // Start at a random group. Some groups always differ while pins are in flight, and they must not starve the
-        // others.
+        // The response has room for only some groups, so start at a random one. Some groups always differ while pins
+        // are in flight, and with a fixed start they could keep the other groups from ever being repaired.
         let start = self.rng.random_range(0..groups.len());
         groups.rotate_left(start);
         groups.truncate(GROUPS_PER_ROUND);
@@ -208,7 +208,7 @@ impl Repair {
         out
     }
 
-    /// Sends as many messages as each exchange's window allows.
+    /// Sends the next messages of each exchange, up to that exchange's limit on data in flight.
     fn send_pending(&mut self, table: Table<'_>, now: Timestamp, out: &mut Vec<RepairEffect>) {
         let mut sending = self.exchanges.values().filter(|exchange| exchange.is_sending()).count();
         for (&to, exchange) in &mut self.exchanges {

@@ -13,8 +13,8 @@ pub(in crate::cluster) const MAX_PENDING_ROOMS: usize = 10_000;
 /// Maximum number of waiters for one room.
 pub(in crate::cluster) const MAX_WAITERS: usize = 1_000;
 
-/// Returns the timeout for confirming a proposal. This timeout plus one tick and one round trip is shorter than
-/// [`attempt_timeout`], so that no replica gives up on an owner that is about to respond.
+/// Returns how long a room's owner waits for another replica to confirm a proposal. This timeout plus one tick and one
+/// round trip is shorter than [`attempt_timeout`], so that no replica gives up on an owner that is about to respond.
 pub(in crate::cluster) fn confirm_timeout(claim_timeout: Duration) -> Duration {
     (claim_timeout / 6).max(Duration::from_millis(25))
 }
@@ -25,7 +25,8 @@ pub(in crate::cluster) fn attempt_timeout(claim_timeout: Duration) -> Duration {
     (claim_timeout / 3).max(Duration::from_millis(50))
 }
 
-/// Time for which accepted proposals are remembered. It exceeds the time needed to detect a dead replica.
+/// Time for which accepted proposals are remembered. It exceeds the time needed to detect a dead replica, so that the
+/// proposals are still known when their proposer turns out to have failed.
 const ACCEPTED_TTL: Duration = Duration::from_secs(5);
 
 /// A request or message that waits for a room's placement.
@@ -39,7 +40,8 @@ pub(in crate::cluster) enum Waiter {
     Proposal { from: ReplicaId, id: u32 },
 }
 
-/// The current step in placing a room.
+/// The current step in placing a room. Replicas are ranked for each room: the first (the owner) chooses the shard, and
+/// the second confirms that choice.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::cluster) enum Step {
     /// No claim or proposal is in flight.

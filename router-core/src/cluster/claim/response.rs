@@ -44,9 +44,9 @@ impl Cluster {
         self.claims.cancel_in_flight(&pending.step);
         self.record_claim_outcome(&pending, outcome, now);
 
-        // Only the first local request is reported as having created the pin; the others are reported as having found
-        // it. If another replica also claimed the room, all local requests are reported as having found the pin,
-        // because that replica cannot know about them.
+        // Only one request should be reported as having created the pin, and the others as having found it. Normally
+        // that is the first local request. If another replica also claimed the room, it cannot know about the local
+        // requests and reports its own request as the creator, so all local requests are reported as having found it.
         let mut decision = if pending.claimed { Decision { outcome: Outcome::Found, ..decision } } else { decision };
         for waiter in pending.waiters {
             self.respond(waiter, pin, decision);
@@ -84,7 +84,8 @@ impl Cluster {
     pub(super) fn respond_with_refusal(&mut self, waiter: Waiter, refusal: Refusal) {
         match waiter {
             Waiter::Request { ticket } => self.out.push(Output::Answer { ticket, result: Err(refusal) }),
-            // Accepting a proposal promises that this replica has stored the pin, so it is refused like a claim.
+            // A proposal is refused in the same way as a claim. Accepting it would promise that this replica has stored
+            // the pin, which it has not.
             Waiter::Claim { from, id } | Waiter::Proposal { from, id } => {
                 let why = match refusal {
                     Refusal::NoShard => ClaimRefusal::NoShard,

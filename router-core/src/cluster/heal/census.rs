@@ -14,7 +14,8 @@ use crate::{
     time::Timestamp,
 };
 
-/// The known tunnel counts of one room. A replica counts only its tunnels to shards that work for it.
+/// The tunnel counts of one room, by shard and replica. Each replica leaves out its tunnels to shards that have failed
+/// from its own point of view.
 #[derive(Debug, Default)]
 pub(super) struct Census {
     tunnels: BTreeMap<(ShardName, ReplicaId), u32>,
@@ -42,7 +43,7 @@ impl Cluster {
         now: Timestamp,
     ) {
         for (key, shard, tunnels) in counts {
-            // Earlier releases also count tunnels to shards that have failed.
+            // A replica of an earlier release also counts its tunnels to failed shards, so treat such a count as zero.
             let has_failed = !self.gossip.supports(from, CALLS_VERSION) && self.gossip.reports_down(from, &shard);
             let tunnels = if has_failed { 0 } else { tunnels };
 
@@ -59,8 +60,9 @@ impl Cluster {
         }
     }
 
-    /// Queues this replica's counts for broadcast, unless they have been sent in this round. The pinned shard is always
-    /// included, so that the other replicas can tell an empty count from a missing one.
+    /// Queues this replica's tunnel counts for broadcast, except those already sent with the same value in this round.
+    /// The pinned shard is included even with a count of zero, so that the other replicas can distinguish a replica
+    /// without tunnels from one that has not reported yet.
     pub(super) fn count_local_tunnels(&mut self, key: RoomKey, now: Timestamp) {
         let Some(conflict) = self.conflicts.rooms.get_mut(&key) else { return };
         let shards = self.router.shards();
@@ -81,8 +83,8 @@ impl Cluster {
         self.hold_if_split(key, now);
     }
 
-    /// Delays the room's requests while its pin may still change. Jitsi's client disconnects if the response to its
-    /// keep-alive request comes from another shard.
+    /// Delays the room's requests if its open conflict shows tunnels to a shard other than the pinned one, because the
+    /// pin may then still change. Jitsi's client disconnects if another shard responds to its keep-alive request.
     fn hold_if_split(&self, key: RoomKey, now: Timestamp) {
         let Some((conflict, (pin, ..))) = self.conflicts.open(key).zip(self.router.get(key, now)) else { return };
 
@@ -112,12 +114,13 @@ impl Cluster {
         }
     }
 
-    /// Returns whether all connected replicas have sent their counts. Earlier releases omit a count of zero.
+    /// Returns whether all connected replicas have sent their tunnel counts. Replicas of earlier releases are not
+    /// waited for, because they send nothing if their count is zero.
     pub(super) fn is_complete(&self, census: &Census) -> bool {
         self.members.linked().all(|(id, _)| census.counted.contains(&id) || !self.gossip.supports(id, CALLS_VERSION))
     }
 
-    /// Returns the shard with the most tunnels of the room, if it has more than the shard of `pin`.
+    /// Returns the shard that has the most of the room's tunnels, if it has more of them than the shard of `pin`.
     pub(super) fn larger_part(&self, key: RoomKey, pin: &Pin) -> Option<ShardName> {
         let shards = self.router.shards();
         let mut totals: BTreeMap<&ShardName, u64> = BTreeMap::new();
@@ -132,8 +135,9 @@ impl Cluster {
         Some(shard.clone())
     }
 
-    /// Discards the other replicas' counts for the shards that have lost. Their calls on the winning shard keep the
-    /// room there, even if this replica cannot reach it.
+    /// Updates the other replicas' tunnel counts after a conflict was resolved in favour of `shard`. Counts for other
+    /// shards are discarded. Counts for `shard` are recorded as calls, which keep the room there even if this replica
+    /// cannot reach that shard.
     pub(super) fn keep_winning_calls(&mut self, key: RoomKey, name: &ShardName, shard: ShardId, now: Timestamp) {
         let Some(conflict) = self.conflicts.rooms.get_mut(&key) else { return };
         conflict.census.tunnels.retain(|(at, by), tunnels| *by == self.me.id || at == name && *tunnels > 0);

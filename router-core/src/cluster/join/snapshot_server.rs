@@ -1,7 +1,7 @@
 //! Serves snapshots of the table to joining replicas, chunk by chunk.
 //!
-//! Chunks are sent as fast as the receiver accepts them, but a large table is spread over at least [`HANDOVER_TICKS`].
-//! A joining replica can wait a few seconds, and rooms that open meanwhile also need CPU time.
+//! Chunks are sent as fast as the receiver accepts them, but a large table is spread over at least [`HANDOVER_TICKS`]
+//! ticks. This leaves CPU time for placing new rooms during the transfer, and a joining replica can wait a few seconds.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -22,8 +22,8 @@ const MAX_WAITING: usize = 64;
 /// Maximum chunk size in bytes. The bulk lane limits frames to 32 KiB.
 const MAX_CHUNK_BYTES: usize = 31 * 1024;
 
-/// Minimum number of 10 ms ticks over which a large table is sent. They add up to 3 s, out of the 5 s that joining
-/// should take.
+/// Minimum number of 10 ms ticks over which a large table is sent. The transfer then takes 3 s, which is within the
+/// target of 5 s for joining.
 pub(super) const HANDOVER_TICKS: usize = 300;
 /// Lower bound for the number of chunks that may be sent per tick, regardless of the table's size.
 const MIN_CHUNKS_PER_TICK: usize = 6;
@@ -33,7 +33,7 @@ const MIN_CHUNKS_PER_TICK: usize = 6;
 struct Cursor {
     /// Number of chunks that may still be sent in this tick.
     allowance: usize,
-    /// Whether the next chunk is held back because this tick's allowance is used up, although the bulk lane has space.
+    /// Whether the next chunk is waiting only for a new `allowance`, while the send queue for bulk messages has space.
     throttled: bool,
     /// Number of chunks that may be sent per tick, estimated from the size of the last group read.
     per_tick: usize,
@@ -102,8 +102,8 @@ impl SnapshotServer {
         out
     }
 
-    /// Returns the next chunk, followed by the end marker if it is the last. Returns nothing if the allowance is used
-    /// up.
+    /// Returns the next chunk, followed by the end marker if it is the last chunk. Returns nothing if this snapshot has
+    /// already sent all the chunks that it may send in this tick.
     fn send(&mut self, to: ReplicaId, table: Table<'_>) -> Vec<(ReplicaId, Message)> {
         let Some(cursor) = self.active.get_mut(&to) else { return Vec::new() };
         let Some(allowance) = cursor.allowance.checked_sub(1) else {

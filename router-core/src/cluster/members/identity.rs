@@ -35,7 +35,8 @@ impl Identity {
 impl foca::Identity for Identity {
     type Addr = SocketAddr;
 
-    /// Returns `None`: [`super::Members`] renews the identity instead, because rate limiting needs a clock.
+    /// Returns `None`, so that foca never renews the identity by itself. [`super::Members`] does that instead, because
+    /// renewals are rate-limited and this method has no clock.
     fn renew(&self) -> Option<Self> {
         None
     }

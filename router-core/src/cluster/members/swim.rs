@@ -38,9 +38,11 @@ pub(super) fn config() -> Config {
         max_packet_size: non_zero(MAX_DATAGRAM),
         notify_down_members: true,
         periodic_announce: every(5_000, 1),
-        // Announcing to a disconnected member dials it, which reconnects the two sides of a partition.
+        // Sending an announcement to a member that is down starts a connection attempt to it. This reconnects the two
+        // sides of a partition.
         periodic_announce_to_down_members: every(5_000, 2),
-        // Gossip is sent only while there are updates. A refutation must arrive within `SUSPICION_TIMEOUT`.
+        // Gossip often, because the refutation of a suspicion must arrive within `SUSPICION_TIMEOUT`. Gossip is sent
+        // only while there are updates, so an idle cluster is not affected.
         periodic_gossip: every(100, 3),
     }
 }
@@ -106,8 +108,9 @@ impl Members {
             self.timers.scale(after.as_secs_f64() / before.as_secs_f64(), awaits_response);
         }
 
-        // The estimate follows a rise in latency only after several probes. A suspect that responds late is alive, and
-        // its refutation will be just as late.
+        // If the sender is suspected, extend its deadline to match this round trip. A suspect that responds late is
+        // alive, and its refutation will be just as late. The general estimate would not cover that, because it follows
+        // a rise in latency only after several probes.
         let is_suspicion = |timer: &Timer<Identity>| matches!(timer, Timer::ChangeSuspectToDown { member_id, .. } if member_id.node.id == from);
         self.timers.postpone(scale_to(round_trip, SUSPICION_TIMEOUT), is_suspicion);
     }
@@ -135,8 +138,8 @@ impl Members {
     /// Sends a connected member the record that this replica has of that member, so that the member can refute a
     /// suspicion.
     pub(super) fn send_member_record(&mut self, member: &Member<Identity>) {
-        // The receiver updates its record of the sender only for a higher incarnation number, so sending 0 has no
-        // effect.
+        // An incarnation number of 0 is a harmless placeholder: the receiver updates its record of the sender only if
+        // the number is higher than the one that it knows.
         let header = Header {
             src: *self.foca.identity(),
             src_incarnation: 0,

@@ -23,7 +23,8 @@ impl Timers {
         Self { now, queue: Vec::new() }
     }
 
-    /// Advances the clock. Timers are postponed by the part of the step that exceeds [`MAX_TIME_STEP`].
+    /// Advances the clock to `now`. If it advances by more than [`MAX_TIME_STEP`], all timers are postponed by the
+    /// excess.
     pub(super) fn advance(&mut self, now: Timestamp) {
         let slept = now.since(self.now).saturating_sub(MAX_TIME_STEP);
         if !slept.is_zero() {

@@ -13,16 +13,16 @@ pub(super) const GROUPS: usize = 256;
 /// Maximum bytes of pins in one message. The bulk lane limits frames to 32 KiB.
 const MAX_BYTES: usize = 31 * 1024;
 /// Maximum number of bytes in flight, measured as the size of the leaves sent or of their expected responses, whichever
-/// is larger. The limit is a quarter of the bulk lane's capacity, because both peers initiate repairs and snapshots
-/// share the lane. It allows 20 MB/s at a round-trip time of 3 ms.
+/// is larger. The limit is only a quarter of the send queue for bulk messages, because that queue also carries
+/// snapshots and the repairs that the peer initiates. It allows 20 MB/s at a round-trip time of 3 ms.
 const WINDOW_BYTES: usize = 64 * 1024;
 /// Initial number of leaves in flight, while the size of responses is unknown. It grows to `MAX_WINDOW_LEAVES`.
 const INITIAL_WINDOW_LEAVES: usize = 16;
 const MAX_WINDOW_LEAVES: usize = 256;
 /// Bytes that a queued message takes in addition to its pins.
 const OVERHEAD: usize = 80;
-/// Maximum number of rounds in one exchange. This is enough to cover all groups, even if the peer reports many of them
-/// more than once.
+/// Maximum number of rounds in one exchange. In each round, the initiator sends a digest and the peer reports up to
+/// `GROUPS_PER_ROUND` differing groups. This many rounds cover all groups, even if many are reported more than once.
 const MAX_ROUNDS: u32 = 24;
 /// Idle time after which an exchange with no outstanding responses ends.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -57,8 +57,8 @@ pub(super) struct Exchange {
     window: usize,
     /// Size in bytes of the largest response so far.
     max_response_bytes: usize,
-    /// Groups already handled in this exchange. Each is compared only once: a repeated difference is caused by pins
-    /// that are already in flight.
+    /// Groups already handled in this exchange. Each is compared only once, because a group that the peer reports again
+    /// differs only by pins that are already in flight.
     seen: BTreeSet<u8>,
     /// Number of groups that the peer reported as different in this round. `new` counts the groups among them that no
     /// earlier round reported.
@@ -122,7 +122,7 @@ impl Exchange {
         }
     }
 
-    /// Returns the messages that fit into the window.
+    /// Returns the next messages to send, as far as the limits on leaves and bytes in flight allow.
     pub(super) fn next_messages(&mut self, table: Table<'_>, now: Timestamp) -> Vec<Message> {
         let mut out = Vec::new();
         let mut sent: usize = self.in_flight.values().sum();
