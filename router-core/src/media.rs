@@ -37,8 +37,8 @@ pub use self::{
 use self::{allocator::FlowAllocator, flow::Flow, stun::Packet};
 use crate::time::Timestamp;
 
-/// Maximum number of flows for one [`Client`]. A client's flows are searched for each of its packets. Only an ICE
-/// restart creates a second flow.
+/// Maximum number of flows for one [`Client`]. The limit is low because each packet needs a linear search of its
+/// client's flows. A client normally has one flow, and only an ICE restart creates a second.
 const MAX_FLOWS_PER_CLIENT: usize = 8;
 
 /// The client side of a flow.
@@ -59,8 +59,8 @@ pub enum Dropped {
     UnknownBridge,
     /// The packet is a connectivity check between two bridges. Relay traffic must go directly from bridge to bridge.
     Relay,
-    /// The packet carries media for a flow that is not open yet, or belongs to a restored flow whose client has not
-    /// sent a packet yet.
+    /// The packet arrived too early to be forwarded. Either it carries media and the client has yet to respond to a
+    /// connectivity check, or it belongs to a restored flow whose client has not sent a packet yet.
     Early,
     /// The packet would exceed the amplification limit for a client whose address is not verified yet.
     Amplification,

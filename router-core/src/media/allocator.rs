@@ -13,7 +13,7 @@ use crate::time::Timestamp;
 /// Time before a source port may be reused for the same bridge. A bridge remembers a client's address and port for up
 /// to two minutes, and sends no media to another client that connects from the same address and port.
 const PORT_QUARANTINE_TTL: Duration = Duration::from_secs(180);
-/// Lowest source port that is allocated. Servers listen only on lower ports.
+/// Lowest source port that is allocated. Lower ports are avoided because servers listen on them.
 const FIRST_PORT: u16 = 0x8000;
 /// Maximum number of ports tried for one flow. With [`Bounds::MOST_FLOWS`] ports in use, the chance that all attempts
 /// fail is 1 in 6,000,000,000.
@@ -63,8 +63,8 @@ impl FlowAllocator {
         self.bounds.flows.div_ceil(4)
     }
 
-    /// Returns whether the router is close to a flow limit, so that stalled flows must end. They end well before the
-    /// limit is reached, so that they do not cause new flows to be rejected between sweeps.
+    /// Returns whether the number of flows is close enough to a limit that stalled flows must be ended early. The
+    /// threshold is well below the limit, so that stalled flows cannot cause new flows to be rejected between sweeps.
     pub(super) fn is_crowded(&self) -> bool {
         let free = self.bounds.flows.saturating_sub(self.ports.len());
         self.pending >= free.min(self.max_pending().div_ceil(2))
@@ -143,8 +143,8 @@ impl FlowAllocator {
             self.remove_pending(client, flow);
         }
 
-        // Quarantine only ports that the bridge has responded to. Otherwise a flood of forged ufrags would use up a
-        // bridge's ports within a minute.
+        // Keep the port from being reused (quarantine it) only if the bridge has sent something to it. Otherwise a
+        // flood of requests with forged ufrags would quarantine all ports for that bridge within a minute.
         if flow.heard {
             self.quarantine(flow.address, flow.port, now);
         }

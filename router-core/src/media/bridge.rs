@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 /// The media address of each bridge. Client packets are forwarded only to these addresses.
 pub type Bridges = BTreeMap<BridgeName, SocketAddr>;
 
-/// Length of the ufrags of Chrome and Safari. They can contain a `+`, but a bridge's ufrags are always longer.
+/// Length of the ufrags that Chrome and Safari generate. Such a ufrag can contain a `+` like a bridge's, so the two are
+/// distinguished by length: a bridge's ufrags are always longer.
 const BROWSER_UFRAG_LEN: usize = 4;
 
 /// A bridge's name: up to 63 letters, digits, `-`, `_` and `.`, with at least two letters or digits.

@@ -16,8 +16,8 @@ const BRIDGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// before signalling has delivered the client's credentials. Firefox sends nothing while it waits for that check, so it
 /// would not recreate an expired flow.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
-/// Age at which a flow that the bridge has not accepted is [stalled](Flow::is_stalled). A bridge ignores unknown
-/// ufrags, and rejects a connected client that arrives through another router.
+/// Age at which a flow is [stalled](Flow::is_stalled) if the bridge has not accepted it with a success response or a
+/// check. A bridge accepts neither an unknown ufrag nor a connected client that arrives through another media router.
 const UNACCEPTED_STALL_TIMEOUT: Duration = Duration::from_millis(250);
 /// Age at which an accepted flow is stalled if its client has not responded to a check.
 const ACCEPTED_STALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,19 +26,19 @@ const ACCEPTED_STALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// address, and the call stays silent while ICE looks healthy.
 const MEDIA_START_DELAY: Duration = Duration::from_millis(50);
 /// Time after which a bridge abandons an unanswered check and stops using that network path. A client that was silent
-/// for this long may have used another media router, so its media is held until it responds to a check again.
+/// for this long may have used another media router, so its media is dropped until it responds to a check again.
 const ABSENCE_TIMEOUT: Duration = Duration::from_millis(2500);
-/// Maximum time for which a client's media is held after [`ABSENCE_TIMEOUT`]. The client and the bridge each send
-/// another check within this time.
+/// Maximum time for which a client's media is dropped after the client was silent for [`ABSENCE_TIMEOUT`]. The client
+/// and the bridge each send another check within this time.
 const MAX_HOLD_TIME: Duration = Duration::from_secs(6);
 /// Idle timeout of an open flow. It is twice as long as a client waits for responses before it gives up (RFC 7675).
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Bytes that may be sent to an unverified address for each byte received from it, as in QUIC.
 const AMPLIFICATION: usize = 3;
 /// Additional bytes that may be sent to an unverified address for the bridge's checks, as a multiple of the size of the
-/// flow's first request. ice4j transmits a check up to 7 times, and Firefox earns no credit meanwhile: it stops sending
-/// once its own check has succeeded. A multiple, unlike a fixed amount, also bounds the amplification of many flows
-/// that each begin with a tiny request.
+/// flow's first request. The bridge (ice4j) transmits a check up to 7 times, and `AMPLIFICATION` alone would not allow
+/// that, because Firefox stops sending once its own check has succeeded. The allowance is a multiple rather than a
+/// fixed amount, so that an attacker gains nothing from opening many flows with tiny requests.
 const CHECK_AMPLIFICATION: usize = 7;
 /// Number of the bridge's most recent checks for which a response is recognised.
 const MAX_TRACKED_CHECKS: usize = 8;
@@ -102,7 +102,7 @@ pub(super) struct Flow {
     /// Time of the bridge's first check since the client's last packet.
     #[serde(skip)]
     missed_since: Option<Timestamp>,
-    /// Start and duration of the period in which the client's media is held because the client was silent for
+    /// Start and duration of the period in which the client's media is dropped because the client was silent for
     /// [`ABSENCE_TIMEOUT`].
     #[serde(skip)]
     held: Option<(Timestamp, Duration)>,
@@ -214,9 +214,9 @@ impl Flow {
         }
     }
 
-    /// Returns whether set-up is taking so long that the flow will probably never open. A stalled flow keeps its port
-    /// while the router has spare capacity: its client may repeat the request, and each replacement flow would
-    /// quarantine another port.
+    /// Returns whether set-up is taking so long that the flow will probably never open. A stalled flow is still kept
+    /// while the router has spare capacity. If it were ended, each repeated request from its client would create a new
+    /// flow, and each of those flows would leave another port in quarantine.
     pub(super) fn is_stalled(&self, now: Timestamp) -> bool {
         let timeout = if self.accepted { ACCEPTED_STALL_TIMEOUT } else { UNACCEPTED_STALL_TIMEOUT };
         self.is_pending() && now.since(self.began) >= timeout
@@ -242,8 +242,8 @@ impl Flow {
     }
 }
 
-/// Selects the flow that a client's packet belongs to. A packet that identifies no flow goes to the most recently
-/// opened one, so a forged request cannot divert the media of a call.
+/// Selects the flow that a client's packet belongs to. A packet that identifies no flow, such as media, goes to the
+/// most recently opened flow. A flow created by a forged request never opens, so it cannot divert the media of a call.
 pub(super) fn choose<'a, S>(
     flows: &'a mut [(Flow, S)],
     packet: Packet<'_>,
