@@ -9,21 +9,24 @@ use serde::{Deserialize, Serialize};
 
 use crate::{shard::ShardName, time::Timestamp};
 
-/// The bits of a [`DeciderId`] that record why a decision was made, and their two values.
+/// `CAUSE_MASK` selects the bits of a [`DeciderId`] that record why a decision was made. They are `AUTOMATIC` if the
+/// proxy decided by itself, and `ORDERED` if the decision follows from an operator's order.
 const CAUSE_MASK: u64 = 0xff_ffff;
 const AUTOMATIC: u64 = 0xa0_70a0;
 const ORDERED: u64 = AUTOMATIC + 1;
 
 /// Identifies the process that made a decision. A replica picks a new random value at each start.
 ///
-/// The low 24 bits record why the decision was made, because all releases store and forward them unchanged. In the
-/// decisions of earlier releases they are random, and such a decision counts as an operator's order.
+/// The low 24 bits record whether the decision was automatic or ordered by an operator. That information is kept in
+/// this ID because all releases store and forward the ID unchanged. Earlier releases fill these bits with random
+/// values, and their decisions count as an operator's orders.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct DeciderId(pub u64);
 
 impl DeciderId {
-    /// Returns the value for a decision that no operator has ordered. It gives way to a larger call on another shard.
+    /// Returns this ID marked for a decision that no operator has ordered. In a conflict, a pin with such an ID is
+    /// replaced if another shard has more of the room's participants.
     #[must_use]
     pub fn automatic(self) -> Self {
         Self(self.0 & !CAUSE_MASK | AUTOMATIC)
@@ -35,7 +38,7 @@ impl DeciderId {
         if self.0 & CAUSE_MASK == ORDERED { self.automatic() } else { self }
     }
 
-    /// Returns the value for a decision that follows from an operator's order.
+    /// Returns this ID marked for a decision that follows from an operator's order.
     pub(crate) fn ordered(self) -> Self {
         if self.is_automatic() { Self(self.0 & !CAUSE_MASK | ORDERED) } else { self }
     }

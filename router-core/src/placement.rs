@@ -99,7 +99,8 @@ pub fn place(
     avoid: &[ShardId],
     preference: Option<&Preference>,
 ) -> Option<ShardId> {
-    // The bounds of a group add up to more than its rooms, so one of the most preferred shards always fits.
+    // The load bounds of equally preferred shards add up to more than the number of their rooms. One of the most
+    // preferred shards is therefore always below its bound, and the other shards need not be considered.
     let group = most_preferred(shards, avoid, preference);
     let loads: Vec<_> = group.iter().map(|shard| load(shard.id)).collect();
     let weights: u128 = group.iter().map(|shard| u128::from(shard.weight)).sum();
@@ -108,7 +109,7 @@ pub fn place(
     let mut best = None;
     let mut best_score = f64::INFINITY;
     for (shard, rooms_here) in group.into_iter().zip(loads) {
-        // Of equal scores, the first in name order wins, as in `ranked`.
+        // If scores are equal, the shard whose name sorts first wins, as in `ranked`.
         if let Some(score) = score::score_below(best_score, key, shard.seed, shard.weight)
             && candidate(shard, rooms_here, rooms, weights).fits()
         {

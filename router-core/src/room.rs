@@ -181,9 +181,10 @@ impl KeyHasher {
         self.fingerprint
     }
 
-    /// Returns a value that is the same for two hashers only if they give every room the same key. Processes that serve
-    /// at the same time must agree on it. A snapshot needs only the same [`Self::fingerprint`], because a stored key
-    /// denotes the same name whether or not tenants are used.
+    /// Returns a value that is the same for two hashers only if they give every room the same key, so it covers both
+    /// the secret and whether tenants are part of keys. Processes that serve at the same time must agree on it. Loading
+    /// a snapshot needs only the same [`Self::fingerprint`], because a stored key denotes the same name whether or not
+    /// tenants are used.
     #[must_use]
     pub fn peer_fingerprint(&self) -> u64 {
         if self.uses_tenant { self.fingerprint } else { !self.fingerprint }

@@ -35,9 +35,10 @@ pub(crate) fn mix(n: u64) -> u64 {
     n ^ (n >> 31)
 }
 
-/// `-ln(u)` where `u` is the hash as a fraction in (0, 1), with 53 bits.
+/// Returns `-ln(u)`, where `u` is the hash interpreted as a 53-bit fraction in (0, 1).
 ///
-/// `u = m · 2^-e` with `m` in [1, 2), and `ln m = 2 artanh((m-1)/(m+1))` by its series.
+/// It writes `u` as `m · 2^-e` with `m` in [1, 2), and computes `ln m = 2 artanh((m-1)/(m+1))` with the power series of
+/// `artanh`.
 fn minus_ln(hash: u64) -> f64 {
     /// Number of hash bits used.
     const BITS: u32 = 52;
@@ -50,7 +51,7 @@ fn minus_ln(hash: u64) -> f64 {
 
     let t = (m - 1.0) / (m + 1.0);
     let square = t * t;
-    // |t| ≤ 1/3: the 18th term is below 2^-60.
+    // 18 terms of the series are enough: |t| ≤ 1/3, so the 18th term is below 2^-60.
     let series = (0..18u32).rev().fold(0.0, |sum, k| sum * square + 1.0 / f64::from(2 * k + 1));
     f64::from(BITS + 1 - exponent) * std::f64::consts::LN_2 - 2.0 * t * series
 }

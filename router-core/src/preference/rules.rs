@@ -1,4 +1,5 @@
-//! Configured rules that derive a [`Preference`] from a request. Only the region differs between replicas.
+//! Configured rules that derive a [`Preference`] from a request. All replicas have the same rules, except for the
+//! region.
 
 use std::collections::HashMap;
 
@@ -12,7 +13,7 @@ use crate::{
 /// Rules that determine a request's preference. The default has no preferences.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rules {
-    /// The live release, which is preferred unless another rule applies.
+    /// The live release: the Jitsi release that new rooms prefer unless another rule applies.
     pub release: Option<Label>,
     /// Releases of tenants that do not use the live release, keyed by normalised name ([`RoomName::tenant`]).
     pub tenants: HashMap<String, Label>,
@@ -34,9 +35,9 @@ pub struct Releases {
 }
 
 impl Releases {
-    /// Returns the effective release, which is the first that is set of the requested release, `page` and the tenant's
-    /// release. `page` is the release of the shard that served the room's page, and therefore of the scripts that the
-    /// browser runs.
+    /// Returns the first of these that is set: the release that the request selects, `page`, and the tenant's release.
+    /// `page` is the release of the shard that served the room's page, and therefore of the scripts that the browser
+    /// runs.
     #[must_use]
     pub fn with_page(&self, page: Option<Label>) -> Option<Label> {
         self.asked.clone().or(page).or_else(|| self.tenant.clone())

@@ -53,8 +53,8 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns the path and query of the referring page. The host is not checked: at worst, a file that another site
-    /// embeds is always served by the same shard.
+    /// Returns the path and query of the page in the `Referer` header. The host is not checked, because mistaking
+    /// another site's page for a room is harmless: the files that it embeds then always come from the same shard.
     #[must_use]
     pub fn page(&self) -> Option<Self> {
         let url = self.referer?;
@@ -71,8 +71,8 @@ impl<'a> Request<'a> {
 #[error("a room name of {0} bytes is longer than {MAX_RAW_NAME}")]
 pub struct NameTooLong(pub usize);
 
-/// The first path segment of each endpoint whose path has several segments. In a request path, the tenant is the
-/// segment before the first such name.
+/// The first path segment of each endpoint whose path has several segments. If a request path contains any of these
+/// segments, the tenant is the segment before the first one.
 const LONG_ENDPOINTS: [&[u8]; 5] = [b"conference-request", b"_api", b"colibri-ws", b"colibri-relay-ws", b"etherpad"];
 
 /// Endpoints whose next path segment is a bridge identifier.
@@ -201,7 +201,7 @@ fn check_length(raw: &[u8]) -> Result<(), NameTooLong> {
     Ok(())
 }
 
-/// Returns the non-empty segments of a path, because the shard's nginx merges consecutive slashes.
+/// Returns the segments of a path. Empty segments are skipped, because the shard's nginx merges consecutive slashes.
 fn segments(path: &[u8]) -> impl DoubleEndedIterator<Item = &[u8]> {
     path.split(|&b| b == b'/').filter(|s| !s.is_empty())
 }
@@ -226,7 +226,8 @@ fn before_endpoint(path: &[u8]) -> &[u8] {
     split_last(path).0
 }
 
-/// Returns the last segment. The shard's nginx strips leading segments one at a time and uses the last as the tenant.
+/// Returns the last segment of a path. In the path before an endpoint, that segment is the tenant, because the shard's
+/// nginx strips leading segments until only one remains.
 fn last_segment(path: &[u8]) -> &[u8] {
     segments(path).next_back().unwrap_or_default()
 }
@@ -249,7 +250,8 @@ fn page(path: &[u8]) -> Result<Target, NameTooLong> {
     }
 
     let (prefix, room) = split_last(path);
-    // An Etherpad page names its pad in the path. Etherpad's other requests use a query parameter.
+    // The path of an Etherpad page ends in the name of its pad, so it is treated like a room's page. Etherpad's other
+    // requests name the pad in a query parameter.
     let is_pad = prefix.ends_with(b"/etherpad/p/");
     let in_directory = segments(prefix).any(|segment| DIRECTORIES.contains(&segment));
     let is_directory = segments(prefix).next().is_none() && DIRECTORIES.contains(&room);
