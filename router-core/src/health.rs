@@ -2,9 +2,9 @@
 
 /// Counts consecutive health check results, like `rise` and `fall` in HAProxy's configuration manual.
 ///
-/// The initial state is up, without a verdict. The first success, or `fall` consecutive failures, produces a verdict.
-/// HAProxy instead starts one failure away from down, but then a single lost packet after a restart would move all
-/// rooms of a healthy shard.
+/// The initial state is up, but it is only assumed: there is no verdict until the first success or `fall` consecutive
+/// failures. HAProxy instead starts in a state where one failure marks a server as down. With that rule, a single lost
+/// packet after a restart would move all rooms of a healthy shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RiseFall {
     rise: u32,

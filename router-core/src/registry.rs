@@ -58,14 +58,14 @@ pub struct Registry {
     replicas: u32,
     /// This replica's identifier, which is recorded in the overrides that it creates.
     replica: ReplicaId,
-    /// Shards that were rejected from each source's last list. They are kept because the conflict may go away, and a
-    /// source sends no new list while nothing changes.
+    /// Shards that were rejected from each source's last list, because of a name conflict or the limit on shards. They
+    /// are kept for a retry, because the cause may go away without the source sending a new list.
     refused: BTreeMap<Arc<str>, BTreeMap<ShardName, ShardSpec>>,
-    /// Each source's last list, unless it was empty. Sources repeat their lists periodically.
+    /// Each source's last list, unless it was empty. It is used to skip a list that a source merely repeats.
     lists: BTreeMap<Arc<str>, Vec<ShardSpec>>,
-    /// Time from which the view must be refreshed even if no input changes anything.
+    /// Time at which `view` must be rebuilt because a deadline passes, even if no input changes anything.
     next_refresh: Timestamp,
-    /// The fitness of a shard when it is discovered.
+    /// The verdict of the meeting check that is assumed for a newly discovered shard until it has been checked.
     pub(crate) initial_fitness: Fitness,
     /// Number of local tunnels to each shard, which the router maintains.
     pub(crate) tunnels: References,
@@ -112,8 +112,8 @@ impl Registry {
         Arc::clone(&self.view)
     }
 
-    /// Applies one input and returns the resulting events. A health check result that changes nothing keeps the view,
-    /// and visits no other shard.
+    /// Applies one input and returns the resulting events. A health check result that changes nothing is cheap: the
+    /// snapshot of the shards is not rebuilt, and no other shard is visited.
     pub fn handle(&mut self, input: ShardInput, now: Timestamp) -> Vec<ShardEvent> {
         self.handle_all([input], now)
     }
@@ -341,7 +341,8 @@ impl Registry {
 
     /// Rebuilds the view if anything changed, and appends an event for each difference.
     fn publish(&mut self, events: &mut Vec<ShardEvent>) {
-        // A change outside `refresh`, such as a new placeholder, may have added a deadline.
+        // Force a refresh on the next input, which recomputes `next_refresh`. A change made outside `refresh`, such as
+        // a new placeholder, may have added an earlier deadline.
         self.next_refresh = Timestamp(0);
         self.update_alternatives();
 

@@ -68,16 +68,17 @@ pub struct Shard {
     /// Release and region, if the discovery source provides them.
     pub labels: Labels,
     /// Whether a discovery source currently lists the shard. If not, the shard is kept only because of its hold-down
-    /// period, a pin or other replicas' votes.
+    /// period, its calls, a pin or other replicas' votes.
     pub present: bool,
     /// Name of the discovery source. Empty for a placeholder.
     pub source: Arc<str>,
     /// Time until which rooms wait for the shard instead of moving. Set only while the shard is unusable.
     pub(crate) awaited_until: Timestamp,
-    /// Whether an operator, discovery, the shard's agent or its login rules the shard out, so that no call keeps a room
-    /// there.
+    /// Whether the shard is down for a reason other than health checks: an operator, discovery or the shard's agent has
+    /// set it down, or its login admits people whom it should not. Rooms leave such a shard even if they have calls.
     pub(crate) is_set_down: bool,
-    /// Whether calls through this replica count as working, regardless of the other replicas' votes.
+    /// Whether the shard works from this replica's own point of view, regardless of the other replicas' votes: it
+    /// passes the local checks, and has been neither set down nor removed on purpose.
     pub(crate) is_working: bool,
     /// Hash of the name, used for rendezvous hashing.
     pub(crate) seed: u64,
@@ -96,7 +97,8 @@ impl Shard {
         self.takes_rooms() && self.fitness == Fitness::Fit
     }
 
-    /// Returns whether the shard works for this replica, but its rooms could move unless their calls are known.
+    /// Returns whether this replica must report its calls on the shard, so that other replicas do not move those rooms.
+    /// That is the case if the shard works for this replica, but some replica votes it down or no source lists it.
     pub(crate) fn needs_call_reports(&self) -> bool {
         self.is_working && (!self.present || self.votes.is_some_and(|votes| votes.down > 0))
     }
@@ -148,8 +150,9 @@ impl ShardSet {
         Self { accepting: accepting.collect(), shards, positions, names, hosts: OnceLock::new() }
     }
 
-    /// Returns the minimum interval between two rounds of changes. Publishing or reporting a change visits every shard,
-    /// so the interval grows with their number. This limits the CPU share of a long series of changes.
+    /// Returns the minimum interval at which changes to the shards should be published or reported to other replicas.
+    /// Doing either visits every shard, so the interval grows with the number of shards. This limits the share of CPU
+    /// time that a long series of changes can take.
     #[must_use]
     pub fn change_interval(&self) -> Duration {
         PER_SHARD_CHANGE_INTERVAL.saturating_mul(u32::try_from(self.len()).unwrap_or(u32::MAX))

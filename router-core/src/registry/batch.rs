@@ -1,5 +1,5 @@
-//! Applies inputs in batches. Rebuilding the view visits every shard, so it is skipped for inputs that change nothing,
-//! and is shared by consecutive inputs that do.
+//! Applies inputs in batches. Rebuilding the view (the snapshot of all shards) visits every shard, so inputs that
+//! change nothing skip the rebuild, and consecutive inputs that change something share one rebuild.
 
 use super::{Registry, ShardEvent, ShardInput, entry::ShardRecord, overrides::Change};
 use crate::{shard::ShardName, time::Timestamp};
@@ -63,7 +63,8 @@ impl Batch<'_> {
                 registry.apply_votes(votes, now);
             }
             ShardInput::Tick if registry.refused.is_empty() => return,
-            // A refused shard may be waiting for an identifier, which becomes free when its last pin expires.
+            // Refresh in order to retry the refused shards. One of them may be waiting for a free identifier, and an
+            // identifier becomes free without any input when the last pin that refers to it expires.
             ShardInput::Tick => {}
         }
 
@@ -87,7 +88,8 @@ impl Batch<'_> {
         self.changed |= before != after;
         self.accepting = Some(others + usize::from(after.takes_rooms()));
 
-        // The start and the end of an outage affect the other shards, so later inputs must see the result.
+        // This input has started or ended an outage, in which no shard accepts rooms. That affects the other shards, so
+        // rebuild the view before the next input is applied.
         if others == 0 && before.takes_rooms() != after.takes_rooms() {
             self.refresh();
         }

@@ -41,13 +41,14 @@ pub(super) struct ShardRecord {
     pub(super) has_alternative: bool,
     /// Whether any shard that discovery lists can start meetings.
     pub(super) has_listed_alternative: bool,
-    /// Time until which rooms wait for this shard after an outage of all shards, even though other shards have
-    /// recovered. The time is set only once for each failure. Otherwise a flapping shard would keep the rooms of a dead
-    /// shard waiting forever.
+    /// Time until which this shard's rooms wait for it after an outage of all shards, instead of moving to a shard that
+    /// has recovered sooner. The time is set only once for each failure of this shard. Otherwise another shard that
+    /// keeps failing and recovering would extend it, and the rooms of a dead shard would wait forever.
     recovers_until: Option<Timestamp>,
     /// Start of the current failure, from which the grace period is measured.
     failing_since: Option<Timestamp>,
-    /// Whether the shard passed the checks of this replica, and of any replica, at the last refresh.
+    /// Two results from the last refresh: whether the shard passed this replica's checks, and whether any replica voted
+    /// that it is up.
     was_reached: [bool; 2],
     settings: RegistrySettings,
 }
@@ -122,8 +123,8 @@ impl ShardRecord {
         }
 
         if spec.agent_port.is_none() {
-            // If the shard no longer has an agent, discard the agent's last report, because nothing could ever cancel
-            // it.
+            // The shard has no agent, so discard the last report of any earlier agent. That report would otherwise
+            // apply forever.
             self.agent = None;
             self.probes[ProbeKind::Agent as usize] = self.settings.counts[ProbeKind::Agent as usize].map(Probe::new);
         }
@@ -136,7 +137,9 @@ impl ShardRecord {
         let checks_fail = votes.map_or_else(|| self.local_failure().is_some(), Votes::say_down);
         let agent_fails = self.agent.as_ref().is_some_and(|agent| agent.down.is_some());
 
-        // Calls through a minority of the replicas get their own grace period when the shard fails there too.
+        // A shard that the majority has voted down may still carry calls through the replicas that reach it. If it then
+        // fails for this replica, or for the last replica that reached it, restart an expired grace period so that
+        // those calls get one too.
         let is_reached = [self.local_failure().is_none(), votes.is_some_and(Votes::some_say_up)];
         let was_reached = std::mem::replace(&mut self.was_reached, is_reached);
         let has_new_failure = !agent_fails && was_reached.into_iter().zip(is_reached).any(|(was, is)| was && !is);
@@ -168,7 +171,8 @@ impl ShardRecord {
         }
     }
 
-    /// Stores a diagnosis. Without health checks it is discarded, because nothing could cancel it.
+    /// Stores a diagnosis. If no health check is enabled, the diagnosis is discarded, because nothing would ever clear
+    /// it.
     pub(super) fn set_diagnosis(&mut self, diagnosis: Option<Diagnosis>) {
         self.diagnosis = diagnosis.filter(|_| self.probes().next().is_some());
     }
@@ -176,7 +180,7 @@ impl ShardRecord {
     /// Applies reloaded settings.
     pub(super) fn set_settings(&mut self, settings: RegistrySettings) {
         if settings.http_may_lack && !self.settings.http_may_lack {
-            // The check uses a different path, so its earlier results do not apply.
+            // The HTTP check has switched to a different, optional path, so its earlier results do not apply.
             self.probes[ProbeKind::Http as usize] = None;
         }
 
@@ -194,7 +198,7 @@ impl ShardRecord {
     }
 
     pub(super) fn record_agent_reply(&mut self, reply: AgentReply) {
-        // Ignore a late reply from an agent that is no longer configured, because nothing could cancel it.
+        // Ignore a late reply from an agent that is no longer configured, because no later reply would replace it.
         let Some(health) = self.probes[ProbeKind::Agent as usize].as_mut().filter(|_| self.agent_port.is_some()) else {
             return;
         };

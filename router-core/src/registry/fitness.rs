@@ -4,7 +4,7 @@ use super::{Registry, ShardEvent};
 use crate::{shard::ShardName, shard_set::Fitness, time::Timestamp};
 
 impl Registry {
-    /// Replaces the fitness of the given shards.
+    /// Stores new verdicts of the meeting check for the given shards, and returns the resulting events.
     pub(crate) fn set_fitness(&mut self, shards: Vec<(ShardName, Fitness)>, now: Timestamp) -> Vec<ShardEvent> {
         for (name, fitness) in shards {
             if let Some(entry) = self.entries.get_mut(&name) {
@@ -17,8 +17,8 @@ impl Registry {
         events
     }
 
-    /// Records in each entry whether any shard can start meetings. If all shards fail the meeting check, the check
-    /// itself may be at fault.
+    /// Records in each entry whether any shard can start meetings. A shard on which meetings fail is taken out of use
+    /// only if there is such an alternative, because if all shards fail the meeting check, the check may be at fault.
     pub(super) fn update_alternatives(&mut self) {
         for entry in self.entries.values_mut().filter(|entry| entry.is_discovered()) {
             entry.fitness.get_or_insert_with(|| self.initial_fitness.clone());

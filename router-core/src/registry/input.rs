@@ -180,7 +180,8 @@ pub struct RegistrySettings {
     /// agent check, the results are its `up` and `down` reports. `None` disables that kind of check and discards its
     /// earlier results, since no later result could correct them.
     pub counts: ByKind<Option<(u32, u32)>>,
-    /// Whether the path of the HTTP check is optional. If so, failures count only after the check has succeeded once.
+    /// Whether a shard may lack the path that the HTTP check requests. If so, failures of that check count only after
+    /// it has succeeded once.
     pub http_may_lack: bool,
     /// Time for which rooms keep waiting for their own shard after an outage of all shards, measured from the recovery
     /// of the first shard. Health checks detect recoveries one at a time, so the first shard would otherwise get all
@@ -190,8 +191,8 @@ pub struct RegistrySettings {
     pub grace: Duration,
 }
 
-/// HAProxy's defaults: `rise 2 fall 3` for health checks, agent reports apply at once, and there is no grace period.
-/// `recovery` is sufficient for a check interval of two seconds.
+/// Uses HAProxy's defaults: health checks have `rise 2 fall 3`, agent reports apply at once, and there is no grace
+/// period. The default `recovery` is long enough if health checks run every two seconds.
 impl Default for RegistrySettings {
     fn default() -> Self {
         Self {

@@ -13,7 +13,8 @@ use crate::shard::{ShardId, ShardName};
 /// Maximum number of shards at one time, including removed shards that pins still refer to.
 pub const MAX_SHARD_NAMES: usize = 4096;
 
-/// A shared counter for each identifier: of the pins that refer to it, including ended pins, or of its tunnels.
+/// Shared reference counts, one for each shard identifier. An instance counts either the pins that refer to each shard,
+/// including ended pins, or the tunnels to each shard.
 #[derive(Clone, Debug)]
 pub(crate) struct References(Arc<[AtomicU32]>);
 
@@ -51,8 +52,8 @@ pub(super) struct Names {
     /// Indexed by identifier. Replaced on every change, so readers can detect changes by pointer.
     all: Arc<Vec<ShardName>>,
     ids: HashMap<ShardName, ShardId>,
-    /// For each identifier, the value that `releases` had when the identifier became idle, or `None` while a shard
-    /// holds the identifier.
+    /// For each identifier, when it became idle, or `None` while a shard holds it. The value is that of the counter
+    /// `releases` at that moment, so the lowest value belongs to the identifier that has been idle longest.
     idle_since: Vec<Option<u64>>,
     releases: u64,
     pub(super) references: References,

@@ -8,8 +8,8 @@ use std::time::Duration;
 use super::Registry;
 use crate::time::Timestamp;
 
-/// Maximum time that a new shard waits for all replicas. A replica whose configuration lacks the shard never discovers
-/// it.
+/// Maximum time for which a new shard gets no rooms because some replicas have not discovered it. The wait is limited
+/// because a replica whose configuration lacks the shard never discovers it.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Whether the other replicas have also discovered a shard.

@@ -66,10 +66,11 @@ impl Overrides {
         self.0.insert(shard.clone(), ShardOverride { shard, state, weight, at, by });
     }
 
-    /// Merges a replicated override. The greater `(at, by)` wins, so merging is commutative, associative and
-    /// idempotent. A replica should never use the same timestamp twice; if it does, the stricter state wins. If two
-    /// overrides differ only in that one has a weight, that one wins, because releases without weight overrides drop
-    /// the weight when they forward an override. Returns whether the override won.
+    /// Merges a replicated override, and returns whether it replaced the known one.
+    ///
+    /// The greater `(at, by)` wins, so merging is commutative, associative and idempotent. A replica should never use
+    /// the same timestamp twice; if it does, the stricter state wins. If two overrides differ only in that one has a
+    /// weight, the one with the weight wins, because older releases drop the weight when they forward an override.
     pub(super) fn merge(&mut self, shard_override: ShardOverride) -> bool {
         let rank = |shard_override: &ShardOverride| {
             (shard_override.at, shard_override.by, shard_override.state, shard_override.weight)
@@ -82,7 +83,8 @@ impl Overrides {
         wins
     }
 
-    /// Enforces the limit after an insertion by dropping the oldest override of a shard that no longer exists.
+    /// Enforces the limit of `MAX_SHARD_NAMES` overrides after an insertion, by dropping the oldest override of a shard
+    /// that no longer exists.
     pub(super) fn trim(&mut self, exists: impl Fn(&ShardName) -> bool) {
         if self.0.len() > MAX_SHARD_NAMES
             && let Some(oldest) = self

@@ -64,11 +64,13 @@ impl Probe {
         self.lacks_path || self.check.verdict().is_some()
     }
 
-    /// Handles a failure on an optional path. Returns whether the failure counts, which requires an earlier response.
+    /// Handles a failed HTTP check of a path that the shard may lack. Returns whether the failure counts against the
+    /// shard, which it does only if an earlier check has succeeded.
     ///
     /// While it is unknown whether the path exists, this replica does not vote, and replicas that have seen a success
-    /// decide. A response that the path does not exist counts as a success: the shard may run a different version,
-    /// and would otherwise stay down forever. That response may come from Prosody, so later failures count.
+    /// decide. A response that the path does not exist counts as a success: the shard may run a version without that
+    /// path, and would otherwise stay down forever. Failures after such a response do count, because the response may
+    /// have come from Prosody, in which case they show that Prosody has stopped responding.
     pub(super) fn optional_failure_counts(&mut self, failure: &ProbeFailure) -> bool {
         if failure.sign == Sign::NoPage {
             *self = Self::new(self.check.counts());

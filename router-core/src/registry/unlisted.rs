@@ -4,7 +4,8 @@ use super::Registry;
 use crate::{shard::ShardName, time::Timestamp};
 
 impl Registry {
-    /// Records that a shard carries calls other than local tunnels.
+    /// Records that a shard carries a BOSH call or another replica's call, which postpones its removal if no source
+    /// lists it. Local tunnels are counted separately.
     pub(crate) fn record_use(&mut self, shard: &ShardName, now: Timestamp) {
         if let Some(entry) = self.entries.get_mut(shard) {
             entry.record_use(now);
@@ -12,7 +13,7 @@ impl Registry {
         }
     }
 
-    /// Prolongs the wait for the shards that have never been discovered.
+    /// Extends the time for which rooms wait for shards that have never been discovered, up to `until`.
     pub(crate) fn await_discovery(&mut self, until: Timestamp) {
         let mut has_changed = false;
         for entry in self.entries.values_mut() {

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// The name of a release or a region.
 ///
-/// It is short because replicas exchange it, but any non-empty Kubernetes label value is valid.
+/// Its length is limited because replicas send it in messages, but the limit allows any non-empty Kubernetes label
+/// value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Label(Arc<str>);

@@ -41,8 +41,8 @@ impl ShardRecord {
         }
     }
 
-    /// Returns the error of the first failing check and the diagnosis, if the shard is unhealthy. An HTTP check starts
-    /// with a TCP connection, so its error would only repeat that of a failing TCP check.
+    /// Returns the error of the first failing check and the diagnosis, if the shard is unhealthy. One error is enough:
+    /// an HTTP check starts with a TCP connection, so its error would only repeat that of a failing TCP check.
     fn check_error(&self) -> Option<String> {
         (self.health() == ShardState::Down).then(|| {
             let failed = self.probes().find(|(_, probe)| !probe.check.is_up());
@@ -165,8 +165,8 @@ impl ShardRecord {
             (Some(absence), None) if self.addresses.is_empty() => absence.until,
             _ if state == ShardState::Down && !set_down => {
                 let grace_ends = self.failing_since.map(|since| since + self.settings.grace);
-                // `recovers_until` is reset only by a successful health check, so apply it only while health checks are
-                // failing.
+                // `recovers_until` is reset only when a health check starts to fail. It may therefore be out of date if
+                // only the agent reports the shard as down, so apply it only while health checks are failing.
                 let recovery_ends = self.recovers_until.filter(|_| self.failure(votes).is_some());
                 grace_ends.max(recovery_ends).unwrap_or(Timestamp(0))
             }

@@ -10,17 +10,18 @@ use crate::{registry::Votes, time::Timestamp};
 const UNUSED_TTL: Duration = Duration::from_secs(15);
 /// Interval at which an unlisted shard that is in use is checked for tunnels.
 const USE_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum time by which failing lookups prolong the wait for an undiscovered shard. Prosody keeps an interrupted
-/// session for a minute. After that the meeting cannot resume, and waiting would only keep it from starting again.
+/// Maximum extra time for which rooms wait for an undiscovered shard while a discovery source is failing. Prosody keeps
+/// an interrupted session for a minute. After that the meeting cannot resume, and waiting would only keep it from
+/// starting again on another shard.
 const MAX_DISCOVERY_DELAY: Duration = Duration::from_secs(90);
 
 /// The state of a shard that no source lists.
 #[derive(Debug, Default)]
 pub(super) struct Absence {
-    /// End of the hold-down.
+    /// End of the hold-down, the period for which the shard is kept unchanged although no source lists it.
     pub(super) until: Timestamp,
     max_until: Timestamp,
-    /// Whether the shard was removed on purpose, so that local calls do not keep it.
+    /// Whether the shard was removed on purpose. If so, local tunnels to it do not postpone its removal.
     pub(super) is_deliberate: bool,
     in_use_until: Timestamp,
     /// Whether the shard was kept only for its calls when the view was last refreshed.
@@ -43,14 +44,16 @@ impl ShardRecord {
         self.absence.get_or_insert(Absence::new(now + hold_down, hold_down.is_zero()));
     }
 
-    /// Marks the placeholder of a shard that this replica has removed before.
+    /// Records that this placeholder stands for a shard that this replica has already removed, so that the shard's
+    /// absence counts as deliberate.
     pub(in crate::registry) fn mark_removed(&mut self) {
         if let Some(absence) = &mut self.absence {
             absence.is_deliberate = true;
         }
     }
 
-    /// Prolongs the wait for a shard that has never been discovered. Returns whether its deadline has changed.
+    /// Extends the time for which rooms wait for this shard up to `until`, if the shard has never been discovered.
+    /// Returns whether the deadline has changed.
     pub(in crate::registry) fn await_discovery(&mut self, until: Timestamp) -> bool {
         let is_discovered = self.is_discovered();
         let Some(absence) = self.absence.as_mut().filter(|it| !is_discovered && !it.is_deliberate) else {
