@@ -2,8 +2,8 @@
 //!
 //! [`Router`] combines the shard registry, the sticky table and placement, and can be shared between threads. Each
 //! operation on a room runs under the lock of that room's table group. While that lock is held, the only other lock
-//! that is taken is that of the calls, and a lookup needs it only for a failing shard or during a conflict. Registry
-//! changes are serialised by a separate lock, which lookups never take.
+//! that is taken is the one that protects `Calls`, and a lookup needs it only for a failing shard or during a conflict.
+//! Registry changes are serialised by a separate lock, which lookups never take.
 //!
 //! The router guarantees the following invariants. The numbers match `docs/concepts.md`, and tests cite them.
 //!
@@ -126,7 +126,8 @@ pub struct Router {
     rules: ArcSwap<Rules>,
     pages: Pages,
     calls: Mutex<Calls>,
-    /// Unix time, in milliseconds, after which no request waits for a conflict.
+    /// The latest deadline of any room whose requests wait for a conflict to be resolved, as Unix time in milliseconds.
+    /// After this time, lookups need not lock `calls` to check for a conflict.
     contested_until: AtomicU64,
     decider: DeciderId,
     restored_hold: Duration,
@@ -196,7 +197,8 @@ impl Router {
         events
     }
 
-    /// Sets the fitness of the shards that are discovered from now on, until their first verdict.
+    /// Sets the verdict of the meeting check that is assumed for each shard discovered from now on, until that shard
+    /// has been checked.
     pub fn set_initial_fitness(&self, fitness: Fitness) {
         self.registry().initial_fitness = fitness;
     }
@@ -242,15 +244,15 @@ impl Router {
         preference.missed(self.set.load().get(decision.shard)?)
     }
 
-    /// Returns whether the table has the pins of all recent rooms. Until it has, a room that looks new may have come
-    /// from another shard.
+    /// Returns whether the table has the pins of all recently used rooms. Until it does, a room without a pin may not
+    /// be new: it may have been on another shard before this process started.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.is_complete.load(Relaxed)
     }
 
-    /// Records that the table has the pins of all recent rooms, because it is old enough or was copied from a complete
-    /// table.
+    /// Records that the table has the pins of all recently used rooms, either because this process has been running
+    /// for long enough or because the table was copied from a complete one.
     pub fn set_complete(&self) {
         self.is_complete.store(true, Relaxed);
     }
@@ -358,7 +360,8 @@ impl Router {
         let has_call = !shard.is_set_down && self.has_call(key, shard, now);
         let is_reachable = shard.health != ShardState::Down && !shard.addresses.is_empty();
 
-        // A replica that has just started knows no calls, so it lets them resume during the grace period.
+        // A replica that has just started does not know which rooms have calls. So while rooms wait for a shard that
+        // works for this replica, assume that each of them has a call, which lets interrupted calls resume.
         let may_have_call = has_call || is_awaited && shard.is_working;
         if may_have_call && is_reachable && shard.fitness != Fitness::Unverified {
             Availability::Usable

@@ -45,7 +45,7 @@ pub(crate) struct SweepResult {
 /// Selects the ended pins that a sweep removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ended {
-    /// Remove ended pins immediately, except tombstones, which other replicas need until they expire.
+    /// Remove ended pins immediately, except those that are kept as tombstones for other replicas until they expire.
     Expendable,
     /// Remove all ended pins, because the table is full.
     All,

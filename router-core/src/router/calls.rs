@@ -1,4 +1,4 @@
-//! Calls in progress, which are evidence against moving a room.
+//! Tracks the calls in progress, so that a room is not moved away from a shard on which its call still works.
 //!
 //! A call keeps its room on a shard that a majority of the replicas cannot reach, or that discovery no longer lists,
 //! provided that the shard works for the replica that carries the call.
@@ -15,9 +15,10 @@ use crate::{
     registry::References, replica::ReplicaId, room::RoomKey, shard::ShardId, shard_set::Shard, time::Timestamp,
 };
 
-/// Validity of another replica's report of a call. It outlasts a restart of that replica.
+/// Time for which another replica's report of a call stays valid. It is long enough to cover a restart of that replica.
 const REPORT_TTL: Duration = Duration::from_secs(6);
-/// Time for which a BOSH response counts as a call. Jitsi's client sends a ping every 10 s.
+/// Time for which a client counts as being in a call after the shard has responded to its BOSH request. It is well
+/// above the 10 s between the pings of Jitsi's client.
 const BOSH_TTL: Duration = Duration::from_secs(25);
 /// Number of clients above which BOSH responses are not recorded. This bounds the memory during a flood of rooms.
 const MAX_BOSH_CLIENTS: usize = 30_000;
@@ -26,13 +27,13 @@ const MAX_BOSH_CLIENTS: usize = 30_000;
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     tunnels: BTreeMap<(RoomKey, ShardId), Tunnels>,
-    /// The same tunnels by shard, shared with the registry.
+    /// Number of local tunnels to each shard, over all rooms. The counters are shared with the registry.
     by_shard: References,
     /// Expiry times of the calls that other replicas have reported.
     reports: BTreeMap<(RoomKey, ShardId, ReplicaId), Timestamp>,
     /// Expiry times of the local BOSH clients, by the hash of their session ID if it is known.
     bosh: BTreeMap<(RoomKey, ShardId), BTreeMap<Option<u64>, Timestamp>>,
-    /// An upper bound on the number of those clients.
+    /// An upper bound on the number of clients in `bosh`.
     bosh_clients: usize,
     /// Rooms whose requests wait for a conflict to be resolved, each with a deadline.
     contested: BTreeMap<RoomKey, Timestamp>,
@@ -92,7 +93,8 @@ impl Calls {
         self.bosh_clients = self.bosh.values().map(BTreeMap::len).sum();
     }
 
-    /// Returns the numbers of local participants in a range of rooms. A room appears once for each transport.
+    /// Returns the number of local participants for each room and shard in a range. A room and shard appear twice if
+    /// they have both tunnels and BOSH clients.
     fn participants(
         &self,
         rooms: impl RangeBounds<(RoomKey, ShardId)> + Clone,
@@ -111,7 +113,8 @@ impl Router {
     /// Records that a shard has responded to a BOSH request of a room, which counts as a call for a while. `session`
     /// is a hash of the session ID, by which participants are counted.
     pub fn bosh_responded(&self, key: RoomKey, shard: ShardId, session: Option<u64>, now: Timestamp) {
-        // A long poll can outlast a move of its room.
+        // Ignore a response from a shard to which the room is no longer pinned. The room may have moved while this long
+        // poll was open.
         if self.table.read(key, |slot| slot.shard() == shard) != Some(true) {
             return;
         }
@@ -146,7 +149,8 @@ impl Router {
         self.contested_until.fetch_max(until.0, Relaxed);
     }
 
-    /// Records that the room's tunnels to all other shards are being closed, and releases its requests.
+    /// Records that the room's tunnels to all shards other than `except` are being closed, and lets the requests
+    /// proceed that were waiting for the room's conflict to be resolved.
     pub(crate) fn dismiss_tunnels(&self, key: RoomKey, except: Option<ShardId>) {
         let mut calls = self.calls.lock();
         calls.contested.remove(&key);
@@ -157,8 +161,8 @@ impl Router {
         }
     }
 
-    /// Returns and clears the rooms that have got a tunnel to a shard other than the pinned one. Such tunnels are
-    /// accepted only after the first call.
+    /// Returns and clears the set of rooms that have a new tunnel to a shard other than the pinned one. Until this
+    /// method has been called once, the router assumes that there is no cluster, and rejects such tunnels instead.
     pub(crate) fn take_displaced(&self) -> BTreeSet<RoomKey> {
         self.calls.lock().displaced.replace(BTreeSet::new()).unwrap_or_default()
     }
@@ -208,12 +212,13 @@ impl Router {
         }
     }
 
-    /// Discards a replica's reports of calls on the shards that have stopped working for it.
+    /// Discards the calls that the replica `from` has reported on `shards`, which have stopped working for it.
     pub(crate) fn retract_calls(&self, from: ReplicaId, shards: &BTreeSet<ShardId>) {
         self.calls.lock().reports.retain(|(_, shard, by), _| *by != from || !shards.contains(shard));
     }
 
-    /// Returns whether any replica for which the shard works has a call of the room there.
+    /// Returns whether the room has a call on `shard` through any replica. A call counts only if the shard works for
+    /// the replica that carries the call.
     pub(super) fn has_call(&self, key: RoomKey, shard: &Shard, now: Timestamp) -> bool {
         let calls = self.calls.lock();
         let is_local = calls.participants((key, shard.id)..=(key, shard.id)).next().is_some();

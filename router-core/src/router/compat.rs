@@ -9,7 +9,8 @@ use crate::{
     shard::Label,
 };
 
-// The released API includes this auto trait, which the locks of `parking_lot` do not implement.
+// `Router` implemented this auto trait in earlier releases, so it is part of the API. It must be implemented by hand,
+// because the locks of `parking_lot` do not implement it.
 impl RefUnwindSafe for Router {}
 
 impl Router {

@@ -118,8 +118,9 @@ impl Router {
         self.put_as(decider, entry, shard, now)
     }
 
-    /// Returns the decider of the pin that replaces `previous`. If an operator has ended that pin or ruled out its
-    /// shard, the new pin carries the order to the replicas that do not know of it yet.
+    /// Returns the `DeciderId` for the pin that replaces `previous`. If `previous` was ended or its shard was set down,
+    /// the ID is marked as an operator's order. Replicas that have not learned of that order yet then accept the new
+    /// pin instead of disputing it.
     pub(super) fn decider_after(&self, previous: &Slot) -> DeciderId {
         let is_set_down = self.set.load().get(previous.shard()).is_some_and(|shard| shard.is_set_down);
         if previous.is_ended() || is_set_down { self.decider.ordered() } else { self.decider }
@@ -149,8 +150,8 @@ impl Router {
         }
 
         let swept = self.table.sweep(now, self.ttl(), Ended::All);
-        // The compare-exchange fails if `allow_sweep` has reset the time in the meantime, so that reset is not
-        // overwritten.
+        // Schedule the next sweep. A compare-exchange is used so that, if `allow_sweep` has reset `next_sweep` during
+        // this sweep, that reset is not overwritten.
         let next = swept.next.0.max(not_before);
         _ = self.next_sweep.compare_exchange(not_before, next, Relaxed, Relaxed);
         swept.removed > 0

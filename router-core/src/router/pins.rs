@@ -15,8 +15,9 @@ impl Router {
     /// [`Router::tunnel_closed`].
     ///
     /// Returns whether the tunnel may stay open. If the room was moved or unpinned after the request was routed, the
-    /// caller should close the tunnel. After an automatic move in a cluster, the cluster decides that later, because
-    /// the tunnel may belong to the larger part of the room.
+    /// result is `false` and the caller should close the tunnel. The exception is a move in a cluster that no operator
+    /// ordered: the tunnel then stays open until the replicas have compared their tunnel counts, because most of the
+    /// room's participants may still be on this tunnel's shard.
     ///
     /// If the room has no pin any more, it is pinned to the shard again, because a participant is connected there. Such
     /// pins may exceed the table's limit by the number of tunnels being opened.
@@ -70,7 +71,8 @@ impl Router {
         if live != Some(shard) {
             self.put_as(self.decider.ordered(), &mut entry, shard, now).map_err(|Full| PinError::TableFull)?;
         }
-        // Mark the pin as shared, so that `decide_again` cannot undo the operator's choice.
+        // Touching the pin marks it as used by another request, so that `decide_again` cannot undo the operator's
+        // choice.
         entry.slot().inspect(|slot| slot.touch(now));
 
         Ok(match live {
@@ -83,8 +85,8 @@ impl Router {
     /// Removes a room's pin at an operator's request, and returns whether there was one. The next request places the
     /// room again.
     ///
-    /// Open tunnels remain counted until they close. Prefer [`Router::end`]: its result can be replicated, and the
-    /// room's next pin shows that the room has moved.
+    /// Open tunnels remain counted until they close. Prefer [`Router::end`], which leaves a tombstone. The tombstone
+    /// can be replicated, and the room's next pin continues from its epoch, which shows that the room has moved.
     pub fn unpin(&self, key: RoomKey, now: Timestamp) -> bool {
         let mut entry = self.table.lock_slot(key);
         let Some(slot) = entry.slot() else {

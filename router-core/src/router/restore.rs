@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Merged, Restored, Router};
 use crate::{pin::Pin, room::RoomKey, time::Timestamp};
 
-/// Number of pins whose shards are published in one batch.
+/// Number of pins that are restored in one batch. Placeholders for their unknown shards are published once per batch.
 const CHUNK_LEN: usize = 4096;
 
 impl Router {
@@ -41,7 +41,8 @@ impl Router {
         result
     }
 
-    /// Restarts the wait for undiscovered shards, up to a limit. Call it periodically while a lookup is failing.
+    /// Extends the time for which rooms wait for undiscovered shards to `restored_hold` from `now`, up to a limit. Call
+    /// it periodically while a discovery source is failing.
     pub fn await_discovery(&self, now: Timestamp) {
         let mut registry = self.registry();
         registry.await_discovery(now + self.restored_hold);

@@ -67,7 +67,7 @@ impl<'a> LockedSlot<'a> {
         Ok(())
     }
 
-    /// Marks the pin as ended. With `kept`, it remains as a tombstone for other replicas.
+    /// Marks the pin as ended. If `kept` is set, the pin remains as a tombstone for other replicas until it expires.
     pub(crate) fn end(&mut self, now: Timestamp, kept: bool) {
         let Some(existing) = self.group.get_mut(self.key) else {
             return;

@@ -149,8 +149,8 @@ impl Slot {
 
     /// Records that a local request used the pin.
     ///
-    /// This runs concurrently under the read lock. The flags are set before the time is raised, so they are present in
-    /// whichever value wins `fetch_max`.
+    /// Several threads can run this at once under the read lock. The flags share one atomic with the time, and are set
+    /// before the time is raised, so they are present whichever thread's value `fetch_max` keeps.
     pub(crate) fn touch(&self, now: Timestamp) {
         let mut old = self.seen_flags.load(Relaxed);
         if old & (SHARED | USED) != SHARED | USED {
@@ -185,7 +185,7 @@ impl Slot {
         self.touch(now);
     }
 
-    /// Marks the pin as ended. With `kept`, it remains as a tombstone until it expires.
+    /// Marks the pin as ended. If `kept` is set, the pin remains as a tombstone until it expires.
     pub(super) fn end(&mut self, now: Timestamp, kept: bool) {
         self.touch(now);
         *self.seen_flags.get_mut() |= ENDED | if kept { KEPT } else { 0 };
