@@ -196,11 +196,11 @@ async fn unwritable_directory_launches_nothing() {
     let process = installation.start();
     sleep(MINUTE).await;
     let temporary = installation.settings.state_directory.join("tmp/file");
-    std::os::unix::fs::symlink("/dev/full", &temporary).unwrap();
+    fs::create_dir(&temporary).unwrap();
     sleep(5 * MINUTE).await;
     assert_eq!(installation.cloud.sizes(), json!({}));
     process.assert_metric("state_unwritable 1");
-    fs::remove_file(temporary).unwrap();
+    fs::remove_dir(temporary).unwrap();
     sleep(MINUTE).await;
     assert_eq!(installation.cloud.sizes(), json!({"a": 2}));
     process.assert_metric("state_unwritable 0");
