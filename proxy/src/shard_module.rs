@@ -173,7 +173,7 @@ impl Modules {
         page.lookups.into_iter().map(answer)
     }
 
-    /// Records the state of a shard's feed, and reports a change.
+    /// Records the state of the connection to a shard's module. A change is logged, and updates the metric.
     fn set_status(&self, shard: &ShardName, status: Status, detail: &str) {
         let previous = self.statuses.lock().insert(shard.clone(), status);
         if previous == Some(status) {

@@ -91,8 +91,8 @@ fn causes<'a>(problem: &str, report: &'a Report) -> Vec<&'a Origin> {
     };
 
     let is_cause = |origin: &Origin, field: &str| {
-        // Errors about the login name `spec.variables` as a whole. No setting is blamed for them, because that setting
-        // would be left out, which could weaken the login.
+        // An error in the login settings has all of `spec.variables` as its subject. A setting that counts as the cause
+        // of an error is left out of the result, which could weaken the login, so none counts here.
         if subject == "spec.variables" {
             false
         } else if field.ends_with(".env") {

@@ -341,8 +341,8 @@ fn sources(config: &Shards) -> Vec<(Arc<str>, Source)> {
 }
 
 /// Returns the static `shards` without those that `config` now resolves by host name, or `None` if it resolves none of
-/// them. The caller sends this shorter list with a hold-down, so that the omitted shards keep their rooms until their
-/// first lookup completes.
+/// them. The registry keeps an omitted shard and its rooms for a hold-down period, which gives the first lookup of
+/// its name time to complete.
 fn without_resolved(shards: &[ShardSpec], config: &Shards) -> Option<Vec<ShardSpec>> {
     let names = config.dns.iter().filter_map(|dns| match &dns.record {
         DnsRecord::Host { shard, .. } => Some(shard),

@@ -213,7 +213,8 @@ pub(crate) fn discovery_events(metrics: &Arc<Metrics>, readiness: &Readiness, cl
     })
 }
 
-/// Wraps `events`, so that rooms keep waiting for undiscovered shards while lookups fail.
+/// Wraps `events` to track which discovery sources are failing. While one is, a room that is pinned to an unknown shard
+/// keeps its pin, because that source may list the shard once it recovers.
 pub(crate) fn awaiting_discovery(events: DiscoveryEvents, updates: &ShardUpdates) -> DiscoveryEvents {
     let failing = Arc::clone(&updates.failing_sources);
     Arc::new(move |event| {

@@ -172,7 +172,7 @@ impl Sidecar {
         self.failing_since.is_none() && self.serves_shards()
     }
 
-    /// Returns whether the instance has worked for several reports, so that it did not fail right after its start.
+    /// Returns whether the instance has worked for several report intervals, which rules out a failed start.
     pub(super) fn is_stable(&self, timeouts: &Timeouts) -> bool {
         self.has_lasted(self.working_since, timeouts.report())
     }

@@ -97,7 +97,8 @@ pub struct Record {
     /// Set while the machine may exist even if the provider's list does not show it. The value gives the reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) unlisted: Option<Unlisted>,
-    /// Approximate time of the latest message that may have come from this machine, under another ID.
+    /// Approximate last time at which this silent machine may have been reporting under another sidecar ID. A sidecar can
+    /// choose a new ID when it restarts, and a machine image can contain a fixed one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) possibly_reported: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

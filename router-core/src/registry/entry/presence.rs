@@ -95,8 +95,8 @@ impl ShardRecord {
         absence.until <= now && is_unused && votes.is_none_or(Votes::say_down)
     }
 
-    /// Returns this replica's vote: `true` if the shard is down or removed. Returns `None` for a placeholder, or if
-    /// there are too few health check results.
+    /// Returns this replica's vote: `true` if the shard is down or removed. Returns `None` if the shard is known
+    /// only from pins that name it, or if there are too few health check results.
     pub(in crate::registry) fn local_vote(&self, has_tunnels: bool, now: Timestamp) -> Option<bool> {
         if let Some(absence) = self.absence.as_ref().filter(|absence| absence.until <= now) {
             let is_in_use = has_tunnels || self.is_discovered() && now < absence.in_use_until;
