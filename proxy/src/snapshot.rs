@@ -6,7 +6,7 @@
 //! so it prevents the start instead of being discarded.
 
 pub(crate) mod addresses;
-mod completeness;
+pub(crate) mod completeness;
 mod file;
 mod format;
 #[cfg(any(fuzzing, test))]
@@ -123,10 +123,6 @@ fn try_restore(
         return Err(error.into());
     }
 
-    if counts.refused == 0 && completeness::is_complete(path, now.since(written_at)) {
-        router.set_complete();
-    }
-
     tracing::info!(
         path = %path.display(), pins, restored = counts.restored, expired = counts.expired, refused = counts.refused,
         age_s = now.since(written_at).as_secs(), "pins restored from the snapshot"
@@ -197,19 +193,26 @@ impl SnapshotWriter {
         }
     }
 
+    /// Marks the last snapshot as complete, if the pin table is. This process must not place any more rooms.
+    pub(crate) async fn mark_complete(&self) {
+        if !self.router.is_complete() {
+            return;
+        }
+
+        let path = self.path.clone();
+        let now = self.clock.to_wall()(self.clock.now());
+        if let Err(error) = TASKS.file_io("snapshot", move || completeness::mark(&path, now)).await.unwrap_or_else(Err)
+        {
+            tracing::warn!(path = %self.path.display(), %error, "failed to mark the pin snapshot as complete");
+        }
+    }
+
     /// Waits until no write is in progress.
     pub async fn settle(&self) {
         drop(self.writing.lock().await);
     }
 
     fn write(&self) -> io::Result<Written> {
-        // The `.incomplete` marker file is created before the snapshot is written and removed only afterwards, so that
-        // a crash in between never leaves an incomplete snapshot unmarked.
-        let is_complete = self.router.is_complete();
-        if !is_complete {
-            completeness::mark_incomplete(&self.path)?;
-        }
-
         // Read the clock here, because it belongs to the tokio runtime and the scan thread runs outside it.
         let now = self.clock.now();
         let to_wall = self.clock.to_wall();
@@ -226,10 +229,6 @@ impl SnapshotWriter {
         match scanned {
             Ok(pins) => {
                 staged.commit()?;
-                if is_complete {
-                    completeness::mark_complete(&self.path)?;
-                }
-
                 addresses::save(&self.path, &self.router.shards())?;
                 Ok(Written { pins, bytes })
             }

@@ -150,7 +150,14 @@ impl Bound {
 
         let overrides = OverrideStore::new(path, Arc::clone(router), Arc::clone(metrics), base.events.clone());
         if !self.takeover.is_some() {
-            snapshot::restore(path, router, room_key, config.rooms.max_pins, base.clock, metrics);
+            let is_marked = snapshot::completeness::take_mark(path, base.clock.now());
+            let outcome = snapshot::restore(path, router, room_key, config.rooms.max_pins, base.clock, metrics);
+
+            let has_all_pins = matches!(outcome, snapshot::Restore::Restored { refused: 0, .. });
+            if is_marked && has_all_pins && config.cluster.is_none() {
+                router.set_complete();
+            }
+
             overrides.restore(base.clock.now()).await;
         }
 

@@ -119,8 +119,12 @@ impl MainLoop {
         if let Some(mut snapshots) = self.hand_over.snapshots {
             snapshots.overrides.save().await;
             snapshots.stop().await;
+
             // `write_now` logs and counts its own errors.
-            let _ = snapshots.writer.write_now().await;
+            let is_written = snapshots.writer.write_now().await.is_ok();
+            if is_written && self.hand_over.shared.routing.cluster.is_none() {
+                snapshots.writer.mark_complete().await;
+            }
         }
     }
 

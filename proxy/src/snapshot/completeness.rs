@@ -1,29 +1,47 @@
-//! Persists [`Router::is_complete`](router_core::router::Router::is_complete). The empty file
-//! `<snapshot.path>.incomplete` marks a snapshot that may lack recent rooms. Earlier releases ignore it.
+//! The file `<snapshot.path>.complete`, which shows that the snapshot has the pins of all recent rooms. It contains the
+//! time of writing, in Unix milliseconds. Earlier releases ignore it. All functions block.
+//!
+//! Only the final snapshot of a proxy without a cluster qualifies. A periodic snapshot lacks the rooms that opened before
+//! a crash, and a replica's snapshot lacks those that the other replicas have opened since it stopped.
 
 use std::{fs, io, path::Path, time::Duration};
 
+use router_core::time::Timestamp;
+
 use super::file;
 
-const SUFFIX: &str = "incomplete";
-/// Maximum age of a snapshot that counts as complete. An older one may lack many rooms that other replicas have placed
-/// since it was written.
+const SUFFIX: &str = "complete";
+/// After a longer stop, pins have expired, or another program may have served the rooms.
 const MAX_AGE: Duration = Duration::from_mins(5);
 
-/// Creates the marker. This function blocks.
-pub(super) fn mark_incomplete(snapshot: &Path) -> io::Result<()> {
-    file::replace(&file::with_suffix(snapshot, SUFFIX), &[])
+pub(super) fn mark(snapshot: &Path, now: Timestamp) -> io::Result<()> {
+    file::replace(&file::with_suffix(snapshot, SUFFIX), now.0.to_string().as_bytes())
 }
 
-/// Removes the marker, if it exists. This function blocks.
-pub(super) fn mark_complete(snapshot: &Path) -> io::Result<()> {
-    match fs::remove_file(file::with_suffix(snapshot, SUFFIX)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        result => result,
+/// Returns whether the snapshot was marked recently. Removes the marker, because this process will open more rooms.
+pub(crate) fn take_mark(snapshot: &Path, now: Timestamp) -> bool {
+    let marker = file::with_suffix(snapshot, SUFFIX);
+    let written = fs::read_to_string(&marker).ok().and_then(|text| text.trim().parse().ok());
+    let is_recent = written.is_some_and(|written| now.since(Timestamp(written)) < MAX_AGE);
+
+    fs::remove_file(marker).is_ok() && is_recent
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::NOW;
+
+    #[test]
+    fn mark_is_valid_once_and_only_while_it_is_recent() {
+        let directory = tempfile::tempdir().unwrap();
+        let snapshot = directory.path().join("pins");
+
+        mark(&snapshot, NOW).unwrap();
+        assert!(take_mark(&snapshot, NOW));
+        assert!(!take_mark(&snapshot, NOW));
+
+        mark(&snapshot, NOW).unwrap();
+        assert!(!take_mark(&snapshot, NOW + MAX_AGE));
     }
-}
-
-/// Returns whether a snapshot of this age has all recent rooms. This function blocks.
-pub(super) fn is_complete(snapshot: &Path, age: Duration) -> bool {
-    age < MAX_AGE && matches!(file::with_suffix(snapshot, SUFFIX).try_exists(), Ok(false))
 }

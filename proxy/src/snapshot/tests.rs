@@ -200,27 +200,6 @@ async fn pin_with_open_tunnel_is_saved_as_just_used() {
     assert!(matches!(after.route(RoomKey(1), fixture.clock.now()), Route::Pinned(s) if s == shard));
 }
 
-#[tokio::test(start_paused = true)]
-async fn only_a_recent_snapshot_of_a_complete_table_is_complete() {
-    let fixture = Fixture::new();
-    let router = router_with(10);
-    let restores_complete_table = || {
-        let restored = router_with(10);
-        fixture.restore(&restored);
-        restored.is_complete()
-    };
-
-    fixture.writer(&router).write_now().await.unwrap();
-    assert!(!restores_complete_table());
-
-    router.set_complete();
-    fixture.writer(&router).write_now().await.unwrap();
-    assert!(restores_complete_table());
-
-    tokio::time::advance(Duration::from_mins(5)).await;
-    assert!(!restores_complete_table());
-}
-
 #[test]
 fn kill_before_rename_keeps_old_snapshot() {
     let fixture = Fixture::new();

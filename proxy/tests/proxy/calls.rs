@@ -1,6 +1,8 @@
 //! The proxy refuses a telephone call to a shard without the module, if the room may have just moved there.
 
-use std::time::Duration;
+use std::{fs, time::Duration};
+
+use ::proxy::clock::Clock;
 
 use crate::{
     support::{Port, TestProxy, cluster::TestCluster, proxy, stub, until, write_pins},
@@ -8,6 +10,7 @@ use crate::{
 };
 
 pub(crate) const SNAPSHOT: &str = "snapshot: {path: pins, interval: 1s}\n";
+const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 const CALL: &str = "room=standup&roompin=gateway";
 
 /// Creates a BOSH session, and returns the status and the body of the response.
@@ -25,48 +28,86 @@ async fn refuses_calls(proxy: &TestProxy) -> bool {
     body.contains("sid='refused'")
 }
 
-/// Restarts the proxy with the snapshot of a process that has run for a long time.
-pub(crate) async fn restart_with_complete_pins(proxy: &mut TestProxy) {
+/// Restarts the proxy as if it had run for a long time, and had just stopped cleanly.
+async fn restart_with_complete_pins(proxy: &mut TestProxy) {
     proxy.process.kill();
     write_pins(&proxy.file("pins"), 0, &[]);
-    let _ = std::fs::remove_file(proxy.file("pins.incomplete"));
+    fs::write(proxy.file("pins.complete"), Clock::system().now().0.to_string()).unwrap();
 
     proxy.restart().await;
 }
 
+async fn restart_cleanly(proxy: &mut TestProxy) {
+    proxy.process.signal("TERM");
+    proxy.process.wait(EXIT_TIMEOUT).await;
+    proxy.restart().await;
+}
+
+/// Gives the first replica a complete pin table, without waiting five minutes. Only a proxy without a cluster trusts a
+/// snapshot, so the replica starts as one, and joins the cluster in an in-place upgrade.
+pub(crate) async fn complete_pins(cluster: &mut TestCluster) -> Upgrades {
+    let proxy = &mut cluster.replicas[0].proxy;
+    let file = proxy.file("roompin.yaml");
+    let clustered = fs::read_to_string(&file).unwrap();
+    let standalone: Vec<_> = clustered.lines().filter(|line| !line.starts_with("cluster:")).collect();
+
+    fs::write(&file, standalone.join("\n")).unwrap();
+    restart_with_complete_pins(proxy).await;
+
+    let mut upgrades = Upgrades::default();
+    fs::write(&file, clustered).unwrap();
+    upgrades.upgrade(proxy).await;
+    proxy.process.wait(EXIT_TIMEOUT).await;
+
+    cluster.wait_for_full_mesh().await;
+    upgrades
+}
+
 #[tokio::test]
-async fn restart_and_upgrade_neither_end_nor_start_the_refusal() {
+async fn clean_restart_and_upgrade_neither_end_nor_start_the_refusal() {
     for is_refusing in [true, false] {
-        let (mut proxy, _shard) = TestProxy::with_stub(&format!("{SNAPSHOT}{UPGRADE_SOCKET}")).await;
+        let settings = format!("{SNAPSHOT}{UPGRADE_SOCKET}shutdown: {{drain_delay: 100ms, drain_window: 300ms}}\n");
+        let (mut proxy, _shard) = TestProxy::with_stub(&settings).await;
         if !is_refusing {
             restart_with_complete_pins(&mut proxy).await;
         }
         assert_eq!(refuses_calls(&proxy).await, is_refusing);
 
-        proxy.until_saved().await;
-        proxy.restart().await;
+        restart_cleanly(&mut proxy).await;
         assert_eq!(refuses_calls(&proxy).await, is_refusing, "after a restart");
 
         let mut upgrades = Upgrades::default();
         upgrades.upgrade(&proxy).await;
-        proxy.process.wait(Duration::from_secs(30)).await;
+        proxy.process.wait(EXIT_TIMEOUT).await;
         assert_eq!(refuses_calls(&proxy).await, is_refusing, "after an upgrade");
     }
 }
 
+/// The last snapshot may lack a room.
 #[tokio::test]
-async fn every_replica_refuses_calls_until_one_has_complete_pins() {
-    let mut cluster = TestCluster::with_more(1, 2, "", SNAPSHOT).await;
-    for replica in [0, 1] {
-        assert!(refuses_calls(cluster.proxy(replica)).await);
+async fn calls_are_refused_after_a_crash() {
+    let (mut proxy, _shard) = TestProxy::with_stub(SNAPSHOT).await;
+    restart_with_complete_pins(&mut proxy).await;
+    proxy.until_saved().await;
 
-        cluster.replicas[replica].proxy.restart().await;
-        cluster.wait_for_full_mesh().await;
-        assert!(refuses_calls(cluster.proxy(replica)).await, "after a restart");
-    }
+    proxy.restart().await;
+    assert!(refuses_calls(&proxy).await);
+}
 
-    restart_with_complete_pins(&mut cluster.replicas[0].proxy).await;
+#[tokio::test]
+async fn replica_accepts_calls_only_after_it_has_joined_one_with_complete_pins() {
+    let mut cluster = TestCluster::new(1).await;
+    cluster.start_replicas(2, |_, config| config.shards += &format!("{SNAPSHOT}{UPGRADE_SOCKET}")).await;
+    assert!(refuses_calls(cluster.proxy(0)).await && refuses_calls(cluster.proxy(1)).await);
+
+    let successor = complete_pins(&mut cluster).await;
+    restart_cleanly(&mut cluster.replicas[1].proxy).await;
     until("the other replica accepts calls", async || !refuses_calls(cluster.proxy(1)).await).await;
+
+    // Its own snapshot lacks the rooms that other replicas may open while it is stopped.
+    drop(successor);
+    restart_cleanly(&mut cluster.replicas[1].proxy).await;
+    assert!(refuses_calls(cluster.proxy(1)).await);
 }
 
 #[tokio::test]

@@ -17,7 +17,7 @@ const REFUSED: &str = "not-allowed";
 #[ignore = "needs Prosody: make test-all"]
 async fn caller_follows_a_moved_room_only_if_it_keeps_its_rules() {
     let run = async |keys: [Option<&str>; 2], in_moved_room: &str, in_new_room: &str| {
-        let mut site = Site::for_calls(keys).await;
+        let (mut site, _successor) = Site::for_calls(keys).await;
 
         let mut meeting = Meeting::start(&site, ROOMS[0]).await;
         assert_eq!(site.call(meeting.room).await, IN_LOBBY);
@@ -53,7 +53,7 @@ async fn calls_are_refused_after_all_replicas_have_started_without_pins() {
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
 async fn requests_of_a_call_end_before_a_stopping_replica_cuts_them_off() {
-    let site = Site::for_calls([Some(KEY); 2]).await;
+    let (site, _successor) = Site::for_calls([Some(KEY); 2]).await;
     let _host = site.host("call").await;
     let mut caller = site.caller("call").await.unwrap();
     assert_eq!(caller.enter("").await, PARTICIPANT);

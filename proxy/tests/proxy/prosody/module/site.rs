@@ -6,7 +6,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::{
-    calls::{SNAPSHOT, restart_with_complete_pins},
+    calls::{SNAPSHOT, complete_pins},
     prosody::{
         bosh::Bosh,
         rejoin::REJOIN,
@@ -15,7 +15,7 @@ use crate::{
         xml::Element,
     },
     support::{CONFERENCE, Prosody, cluster::TestCluster, poll_until, shards::named, until},
-    upgrade::upgrades::UPGRADE_SOCKET,
+    upgrade::upgrades::{UPGRADE_SOCKET, Upgrades},
 };
 
 pub(super) const KEY: &str = "0123456789abcdef0123456789abcdef";
@@ -57,15 +57,12 @@ impl Site {
     }
 
     /// Like [`Self::with_keys`], but the replicas have run for long enough to accept telephone calls.
-    pub(super) async fn for_calls(keys: [Option<&str>; 2]) -> Self {
+    pub(super) async fn for_calls(keys: [Option<&str>; 2]) -> (Self, Upgrades) {
         let mut site = Self::with_settings(keys, SNAPSHOT).await;
-        for replica in 0..2 {
-            restart_with_complete_pins(&mut site.cluster.replicas[replica].proxy).await;
-            site.cluster.wait_for_full_mesh().await;
-        }
-
+        let successor = complete_pins(&mut site.cluster).await;
         site.until_modules(keys).await;
-        site
+
+        (site, successor)
     }
 
     async fn with_settings(keys: [Option<&str>; 2], more: &str) -> Self {
