@@ -257,6 +257,11 @@ impl Router {
         self.is_complete.store(true, Relaxed);
     }
 
+    /// Records that other replicas may have pinned rooms without this one's knowledge.
+    pub fn set_incomplete(&self) {
+        self.is_complete.store(false, Relaxed);
+    }
+
     /// Returns the current time to live and maximum number of pins.
     #[must_use]
     pub fn limits(&self) -> (Duration, usize) {

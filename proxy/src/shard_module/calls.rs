@@ -13,25 +13,32 @@ use crate::{replicas::Member, routing::Routing};
 
 /// Time within which Jigasi tries to rejoin. It waits up to 300 s between its attempts.
 const RETRY_WINDOW: Duration = Duration::from_secs(310);
+/// The gaps are updated every second, so a longer pause shows that this process was frozen. A shorter one cannot hide a
+/// meeting that already has a lobby and a caller.
+const STALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time after a stall within which this replica notices dead peers, and receives the missed pins from live ones.
+const CATCH_UP_DELAY: Duration = Duration::from_secs(5);
 
 /// Gaps in this process's knowledge of recent meetings. During a gap, a missing pin or record does not prove that a
 /// room is new.
 #[derive(Clone, Copy)]
 pub(super) struct Gaps {
-    /// The start time of this process while its pin table is incomplete, and `None` afterwards.
+    /// The time of this process's start or last stall while its pin table is incomplete, and `None` afterwards.
     pins: Option<Timestamp>,
     /// The last time at which a meeting could exist without a record in this process.
     records: Timestamp,
+    last_update: Option<Timestamp>,
+    last_stall: Option<Timestamp>,
 }
 
 impl Gaps {
     pub(super) fn new(started: Timestamp) -> Self {
-        Self { pins: Some(started), records: started }
+        Self { pins: Some(started), records: started, last_update: None, last_stall: None }
     }
 
     /// Returns the time since a room may have moved from another shard, if that is less than `RETRY_WINDOW`. `moved` is
     /// the time at which the room's pin replaced an earlier one. Without such a time, and while the pin table is
-    /// incomplete, the room is assumed to have moved when this process started.
+    /// incomplete, the room is assumed to have moved when the table became incomplete.
     fn since_move(self, moved: Option<Timestamp>, now: Timestamp) -> Option<Duration> {
         moved.or(self.pins).map(|time| now.since(time)).filter(|elapsed| *elapsed < RETRY_WINDOW)
     }
@@ -80,13 +87,25 @@ impl Modules {
             self.note_lost_record();
         }
 
-        let Routing { router, clock, .. } = &*self.routing;
-        let has_outlasted_retries = || clock.now().since(clock.started()) >= RETRY_WINDOW;
-        if !router.is_complete() && (has_outlasted_retries() || self.peer_has_complete_pins()) {
+        let Routing { router, clock, cluster, .. } = &*self.routing;
+        let mut gaps = self.gaps.lock();
+        let now = clock.now();
+
+        // While this replica was frozen, the others may have opened rooms, and then failed.
+        let pause = gaps.last_update.replace(now).map_or(Duration::ZERO, |time| now.since(time));
+        if pause > STALL_TIMEOUT && cluster.is_some() {
+            tracing::warn!(seconds = pause.as_secs(), "this replica was frozen, and may have missed new rooms");
+            *gaps = Gaps { last_update: Some(now), last_stall: Some(now), ..Gaps::new(now) };
+            router.set_incomplete();
+        }
+
+        let has_outlasted_retries = gaps.pins.is_some_and(|time| now.since(time) >= RETRY_WINDOW);
+        let has_caught_up = gaps.last_stall.is_none_or(|time| now.since(time) >= CATCH_UP_DELAY);
+        let has_copied_pins = || has_caught_up && self.peer_has_complete_pins();
+        if !router.is_complete() && (has_outlasted_retries || has_copied_pins()) {
             router.set_complete();
         }
 
-        let mut gaps = self.gaps.lock();
         gaps.pins.take_if(|_| router.is_complete());
         *gaps
     }
@@ -134,7 +153,7 @@ mod tests {
             ("started without pins", Some(60), 60, None, Some(60)),
             ("started without pins long ago", Some(310), 0, None, None),
         ] {
-            let gaps = Gaps { pins: pins.map(ago), records: ago(records) };
+            let gaps = Gaps { pins: pins.map(ago), records: ago(records), ..Gaps::new(now) };
             assert_eq!(gaps.since_unrecorded_move(moved.map(ago), now), expected.map(Duration::from_secs), "{case}");
         }
     }

@@ -3,6 +3,7 @@
 use std::{fs, time::Duration};
 
 use ::proxy::clock::Clock;
+use tokio::time::sleep;
 
 use crate::{
     support::{Port, TestProxy, cluster::TestCluster, proxy, stub, until, write_pins},
@@ -108,6 +109,32 @@ async fn replica_accepts_calls_only_after_it_has_joined_one_with_complete_pins()
     drop(successor);
     restart_cleanly(&mut cluster.replicas[1].proxy).await;
     assert!(refuses_calls(cluster.proxy(1)).await);
+}
+
+#[tokio::test]
+async fn replica_that_was_frozen_refuses_calls_until_a_live_peer_has_updated_it() {
+    let run = async |peer_survives: bool| {
+        let mut cluster = TestCluster::new(1).await;
+        cluster.start_replicas(2, |_, config| config.shards += &format!("{SNAPSHOT}{UPGRADE_SOCKET}")).await;
+        let successor = complete_pins(&mut cluster).await;
+        let replica = cluster.proxy(1);
+        until("the replica accepts calls", async || !refuses_calls(replica).await).await;
+
+        replica.process.signal("STOP");
+        let _peer = peer_survives.then_some(successor);
+        sleep(Duration::from_secs(6)).await;
+        replica.process.signal("CONT");
+        assert!(refuses_calls(replica).await);
+
+        if peer_survives {
+            until("the replica accepts calls again", async || !refuses_calls(replica).await).await;
+        } else {
+            sleep(Duration::from_secs(6)).await;
+            assert!(refuses_calls(replica).await);
+        }
+    };
+
+    tokio::join!(run(true), run(false));
 }
 
 #[tokio::test]
