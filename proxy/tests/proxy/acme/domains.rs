@@ -1,7 +1,9 @@
 //! Each domain has its own certificate.
 
+use std::fs;
+
 use super::fixture::*;
-use crate::support::{Port, TestProxy, pebble::Pebble, proxy::config_for_shards, stub};
+use crate::support::{Port, TestProxy, pebble::Pebble, proxy::config_for_shards, stub, until};
 
 #[tokio::test]
 #[ignore = "needs pebble: make test-all"]
@@ -49,6 +51,9 @@ async fn certificate_is_reused_after_its_domain_or_authority_was_changed_and_cha
     pebble.resolve(video, "127.0.0.1");
 
     let original = store_shared_certificate(state.path(), &pebble.directory(), &[meet], 1);
+    let stored =
+        || ["certificate.pem", "certificate.backup.pem"].map(|name| fs::read(state.path().join(name)).unwrap());
+    let original_files = stored();
     let config = |domain: &str, directory: &str| {
         let fields = format!("domains: [{domain}], state: '{}'", state.path().display());
         config_for_shards(&[("s1", stub.addr)], &sections(plain.address(), directory, &pebble.ca(), &fields))
@@ -62,6 +67,9 @@ async fn certificate_is_reused_after_its_domain_or_authority_was_changed_and_cha
         proxy.restart().await;
         until_next_order_is_after(&proxy, 60).await;
         assert_eq!(chain_for(&proxy, meet).await[0], original);
+
+        // The proxy serves the certificate before it has stored it, and is killed at the end of this iteration.
+        until("the original certificate is stored again", async || stored() == original_files).await;
     }
 
     let proxy = TestProxy::start(&config(meet, "https://127.0.0.1:1/unreachable")).await;
