@@ -9,8 +9,9 @@ use controller::{
     build::Kinds,
     validate::Defaults,
 };
+use k8s_openapi::api::core::v1::Node;
 use kube::{
-    ResourceExt,
+    Api, ResourceExt,
     api::{ApiResource, DeleteParams, ListParams},
     core::GroupVersionKind,
 };
@@ -151,6 +152,15 @@ async fn rbac_roles_grant_exactly_what_controller_uses() {
     kit.wait_deleted("jitsi-sample-1").await;
     kit.jitsis().delete("jitsi-sample", &DeleteParams::default()).await.unwrap();
     kit.wait_deleted("jitsi-sample-0").await;
+
+    // Whether the controller fetches an existing node depends on timing, but it always fetches one that is missing
+    // from its watch cache.
+    let is_node_fetch = |request: &RequestInfo| request.verb == "get" && request.resource == "nodes";
+    let node_fetches = || kit.requests_by(USER).into_iter().filter(is_node_fetch).count();
+    let earlier_fetches = node_fetches();
+    Api::<Node>::all(kit.client()).delete_collection(&DeleteParams::default(), &ListParams::default()).await.unwrap();
+    kit.eventually("a missing node is fetched", async || node_fetches() > earlier_fetches).await;
+
     controller.end().await;
 
     assert_eq!(kit.faults().forbidden_requests(), Vec::<String>::new(), "the roles lack a permission");
