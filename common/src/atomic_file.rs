@@ -50,9 +50,7 @@ impl Staged {
     /// Fails if the file cannot be renamed, or its directory cannot be synced.
     pub fn commit(self) -> io::Result<()> {
         fs::rename(&self.temporary, &self.path)?;
-
-        let parent = self.path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        sync_directory(parent.unwrap_or(Path::new(".")))
+        sync_parent(&self.path)
     }
 }
 
@@ -63,6 +61,20 @@ impl Staged {
 pub fn replace(path: &Path, temporary: PathBuf, content: &[u8]) -> io::Result<()> {
     let (staged, ()) = Staged::write(path, temporary, |mut file| file.write_all(content))?;
     staged.commit()
+}
+
+/// Removes a file, so that it stays removed after a power failure.
+///
+/// # Errors
+/// Fails if the file cannot be removed, or its directory cannot be synced.
+pub fn remove(path: &Path) -> io::Result<()> {
+    fs::remove_file(path)?;
+    sync_parent(path)
+}
+
+fn sync_parent(path: &Path) -> io::Result<()> {
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    sync_directory(parent.unwrap_or(Path::new(".")))
 }
 
 /// Syncs a directory, so that a rename in it survives a power failure.

@@ -6,6 +6,7 @@
 
 use std::{fs, io, path::Path, time::Duration};
 
+use common::atomic_file;
 use router_core::time::Timestamp;
 
 use super::file;
@@ -22,9 +23,11 @@ pub(super) fn mark(snapshot: &Path, now: Timestamp) -> io::Result<()> {
 pub(crate) fn take_mark(snapshot: &Path, now: Timestamp) -> bool {
     let marker = file::with_suffix(snapshot, SUFFIX);
     let written = fs::read_to_string(&marker).ok().and_then(|text| text.trim().parse().ok());
-    let is_recent = written.is_some_and(|written| now.since(Timestamp(written)) < MAX_AGE);
+    // The previous process's clock may have been slightly ahead. A time far in the future is not evidence of anything.
+    let is_recent = written.is_some_and(|written| Duration::from_millis(now.0.abs_diff(written)) < MAX_AGE);
 
-    fs::remove_file(marker).is_ok() && is_recent
+    // The removal must be durable, or the marker could return after a power failure.
+    atomic_file::remove(&marker).is_ok() && is_recent
 }
 
 #[cfg(test)]
@@ -43,5 +46,8 @@ mod tests {
 
         mark(&snapshot, NOW).unwrap();
         assert!(!take_mark(&snapshot, NOW + MAX_AGE));
+
+        mark(&snapshot, NOW + MAX_AGE).unwrap();
+        assert!(!take_mark(&snapshot, NOW));
     }
 }
