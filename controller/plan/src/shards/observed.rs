@@ -83,7 +83,7 @@ pub struct Observed {
     /// The shard's ability to host meetings.
     pub health: Health,
     /// Whether the shard runs with outdated login settings, and so may admit participants whom the current spec
-    /// refuses. Such a shard is never returned to service as a fallback.
+    /// refuses. Once such a shard drains, it is never returned to service.
     pub has_outdated_login: bool,
     /// Whether the shard is unused and has been failing for `ABANDON_TIMEOUT`. It is then removed without waiting for
     /// its replacement, because it may hold resources that the replacement needs.
@@ -135,7 +135,10 @@ impl Observed {
     /// updated or evicted.
     #[must_use]
     pub fn needs_replacement(&self, wanted: Wanted) -> bool {
-        !updatable(self, wanted) || (self.cordoned && self.announced) || self.health == Health::Lost
+        // A draining shard is not updated, so it would return to service with its old login settings.
+        let must_not_return = self.has_outdated_login && self.is_leaving();
+
+        !updatable(self, wanted) || must_not_return || (self.cordoned && self.announced) || self.health == Health::Lost
     }
 
     /// Returns whether the plan can change merely because time passes.

@@ -175,6 +175,18 @@ fn safe_changes_are_applied_in_place() {
 }
 
 #[test]
+fn draining_shard_with_outdated_login_is_not_taken_back_even_without_graceful_upgrades() {
+    let wanted = Wanted { shards: 1, spares: None, at_once: true };
+    let mut shards = [Observed::from(shard("0,old,drains"))];
+
+    shards[0].has_outdated_login = true;
+    assert_eq!(plan_observed(wanted, &shards, &BTreeSet::new()).actions, [Action::Create(1)]);
+
+    shards[0].has_outdated_login = false;
+    assert_eq!(plan_observed(wanted, &shards, &BTreeSet::new()).actions, [Action::Undrain("x-0".into())]);
+}
+
+#[test]
 fn jitsi_status_includes_what_its_shards_are_waiting_for() {
     let waits_for = |text, what: &str| Shard { waiting_for: Some(what.into()), ..shard(text) };
     let (web, bridge) = ("web to have a ready pod", "a bridge to be ready (no node fits)");
