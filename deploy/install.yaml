@@ -4273,8 +4273,9 @@ spec:
                 type: object
               nodeDrainDeadline:
                 description: |-
-                  Maximum time that a shard, bridge or Jigasi drains while its node is being removed. Set it below the time that
-                  your platform allows. All shards on such nodes are then replaced at once. See docs/managed-kubernetes.md.
+                  Maximum time that a shard, bridge or Jigasi drains after the controller notices that its node will be removed.
+                  Set it below the time that your platform allows. All shards on such nodes are then replaced at once. See
+                  docs/managed-kubernetes.md.
                 maxLength: 20
                 nullable: true
                 type: string
@@ -11813,8 +11814,9 @@ spec:
                 type: object
               nodeDrainDeadline:
                 description: |-
-                  Maximum time that a shard, bridge or Jigasi drains while its node is being removed. Set it below the time that
-                  your platform allows. All shards on such nodes are then replaced at once. See docs/managed-kubernetes.md.
+                  Maximum time that a shard, bridge or Jigasi drains after the controller notices that its node will be removed.
+                  Set it below the time that your platform allows. All shards on such nodes are then replaced at once. See
+                  docs/managed-kubernetes.md.
                 maxLength: 20
                 nullable: true
                 type: string

@@ -402,8 +402,9 @@ pub struct ReconcileSettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain_deadline: Option<TimeText>,
 
-    /// Maximum time that a shard, bridge or Jigasi drains while its node is being removed. Set it below the time that
-    /// your platform allows. All shards on such nodes are then replaced at once. See docs/managed-kubernetes.md.
+    /// Maximum time that a shard, bridge or Jigasi drains after the controller notices that its node will be removed.
+    /// Set it below the time that your platform allows. All shards on such nodes are then replaced at once. See
+    /// docs/managed-kubernetes.md.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_drain_deadline: Option<TimeText>,
 
