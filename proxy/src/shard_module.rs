@@ -30,7 +30,7 @@ pub(crate) use self::{
     connection::{FEED_HEADER, Status, is_feed_header},
     follow::follow_shards,
     protocol::Health,
-    store::{Loss, Outlook},
+    store::{Loss, Outlook, TransferredRecord},
 };
 use crate::{
     config::{Config, Extensions},
@@ -132,6 +132,24 @@ impl Modules {
     /// has left, which must not remove the participant's rights from the record.
     pub(crate) fn freeze(&self, room: RoomKey, shard: &ShardName) {
         self.store.lock().freeze(room, shard, Instant::now());
+    }
+
+    /// Returns the record that follows `previous`, for the new process of an in-place upgrade.
+    pub(crate) fn export_record(&self, previous: Option<&TransferredRecord>) -> Option<TransferredRecord> {
+        self.store.lock().export(previous, Instant::now())
+    }
+
+    /// Stores the records of the old process of an in-place upgrade. The pins must have been received before.
+    pub(crate) fn import_records(&self, records: Vec<TransferredRecord>) {
+        if !self.is_enabled() {
+            return;
+        }
+
+        for record in records {
+            if !self.store.lock().import(record, Instant::now(), |room, shard| self.is_home(room, shard)) {
+                self.metrics.refused.inc();
+            }
+        }
     }
 
     /// Returns whether the room is on `shard`, so that this shard's records of it are authoritative. After a hand-over,

@@ -273,7 +273,7 @@ impl Components {
             .publish(&router.handle_all(self.takeover.inherited_shards(&router.shards(), snapshot), clock.now()));
         self.updates.publish(&router.handle_all(self.takeover.inherited_failures(&config.probes), clock.now()));
 
-        self.takeover.take_over(router, *clock).await?;
+        self.takeover.take_over(router, &self.shared.modules, *clock).await?;
         if let (Some(membership), Some(mesh)) = (&self.membership, self.mesh.take()) {
             membership.join(mesh);
             membership.wait_for_links().await;

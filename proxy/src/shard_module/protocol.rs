@@ -23,7 +23,7 @@ pub(super) type Protections = BTreeMap<String, bool>;
 
 /// Identifies a meeting without storing its name. It includes a hash of the JID, because several JIDs can have the same
 /// room key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub(super) struct MeetingId {
     pub(super) room: RoomKey,
     pub(super) jid: [u8; 32],

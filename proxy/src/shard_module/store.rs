@@ -10,6 +10,7 @@
 
 #[cfg(test)]
 mod tests;
+mod transfer;
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -20,6 +21,7 @@ use std::{
 
 use router_core::{room::RoomKey, shard::ShardName};
 
+pub(crate) use self::transfer::TransferredRecord;
 use super::protocol::{MeetingId, Protections, Record};
 
 /// Time for which a record is kept after its shard has stopped confirming it. That is enough for a shard to reboot, and

@@ -100,7 +100,12 @@ impl HandOver {
     ///
     /// # Errors
     /// Fails if the new process exits or times out before it serves.
-    pub(crate) async fn hand_over(&mut self, mut stream: UnixStream, socket: &UpgradeSocket) -> io::Result<UnixStream> {
+    pub(crate) async fn hand_over(
+        &mut self,
+        mut stream: UnixStream,
+        socket: &UpgradeSocket,
+        takes_records: bool,
+    ) -> io::Result<UnixStream> {
         let version = env!("CARGO_PKG_VERSION").to_owned();
         let known = self.shared.routing.router.shards();
         let tunnels = self.shared.tunnels.open_by_shard();
@@ -131,6 +136,10 @@ impl HandOver {
         wire::send(&mut stream, &Message::Table).await?;
         expect_message(&mut stream, READY_TIMEOUT, |message| matches!(message, Message::Ready)).await?;
 
+        if takes_records {
+            self.send_records(&mut stream).await?;
+        }
+
         // Send the changed pins once more while requests are still being served, so that few remain to be sent while
         // placement is paused.
         let more = sent.send_changes(&router, clock, &mut stream).await?;
@@ -153,6 +162,16 @@ impl HandOver {
         wire::send(&mut stream, &Message::Accept).await?;
         tracing::info!(pins, more, last, parked_ms = paused_at.elapsed().as_millis(), "handed over");
         Ok(stream)
+    }
+
+    async fn send_records(&self, stream: &mut UnixStream) -> io::Result<()> {
+        let mut previous = None;
+
+        while let Some(record) = self.shared.modules.export_record(previous.as_ref()) {
+            wire::send(stream, &Message::Record(Box::new(record.clone()))).await?;
+            previous = Some(record);
+        }
+        Ok(())
     }
 
     async fn rejoin_cluster(&self, membership: &Membership) -> anyhow::Result<()> {

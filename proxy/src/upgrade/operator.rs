@@ -39,7 +39,14 @@ pub(crate) fn upgrade(socket: &Path, if_needed: bool) -> Result<Option<u32>, Str
 async fn request_upgrade(socket: &Path, if_needed: bool) -> io::Result<Message> {
     let mut stream = UnixStream::connect(socket).await?;
     let version = env!("CARGO_PKG_VERSION").into();
-    let request = Message::Hello { protocol: wire::PROTOCOL, version, wants: Intent::Upgrade, room_key: 0, if_needed };
+    let request = Message::Hello {
+        protocol: wire::PROTOCOL,
+        version,
+        wants: Intent::Upgrade,
+        room_key: 0,
+        if_needed,
+        takes_records: false,
+    };
 
     wire::send(&mut stream, &request).await?;
     wire::receive_message(&mut stream).await

@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{
     clock::Clock,
+    shard_module::TransferredRecord,
     upgrade::socket::{self, UpgradeSocket},
 };
 
@@ -49,6 +50,8 @@ pub(crate) struct Predecessor {
     pub(super) down: Vec<ShardName>,
     /// Addresses of the shards on which the old process has calls.
     pub(super) in_use: Vec<(ShardName, Vec<SocketAddr>)>,
+    /// The shard module's records, which arrive during [`Self::take_over`].
+    pub(super) records: Vec<TransferredRecord>,
     /// Number of processes that preceded this one.
     pub(super) generation: u32,
     /// See [`Router::is_complete`].
@@ -82,6 +85,7 @@ impl Predecessor {
             sockets: Vec::new(),
             down: Vec::new(),
             in_use: Vec::new(),
+            records: Vec::new(),
             generation: 0,
             has_complete_pins: false,
             pid,
@@ -181,6 +185,7 @@ impl Predecessor {
                 }
                 Frame::Message(Message::Orders(orders)) => _ = router.order_all(orders, clock.now()),
                 Frame::Message(Message::Down(shards)) => self.down = shards,
+                Frame::Message(Message::Record(record)) => self.records.push(*record),
                 Frame::Message(message) if is_last(&message) => break,
                 Frame::Message(Message::No(why)) => return Err(TakeoverError::Refused(why)),
                 Frame::Message(other) => return Err(wire::unexpected(&other).into()),

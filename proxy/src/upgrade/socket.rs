@@ -35,7 +35,7 @@ const MAX_QUEUED_CALLERS: usize = 4;
 #[derive(Debug)]
 pub(crate) enum Caller {
     /// A new process that wants to take over.
-    NewProcess(UnixStream),
+    NewProcess { stream: UnixStream, takes_records: bool },
     /// An operator who requests an upgrade. With `if_needed`, a reload is preferred.
     Operator { stream: UnixStream, if_needed: bool },
 }
@@ -144,7 +144,7 @@ async fn receive(mut stream: UnixStream, shared: Arc<ProxyState>, room_key: u64,
     }
 
     let hello = tokio::time::timeout(HELLO_TIMEOUT, wire::receive_message(&mut stream)).await;
-    let Ok(Ok(Message::Hello { protocol, version, wants, room_key: theirs, if_needed })) = hello else {
+    let Ok(Ok(Message::Hello { protocol, version, wants, room_key: theirs, if_needed, takes_records })) = hello else {
         return tracing::warn!("upgrade.socket: refused a connection without a valid hello message");
     };
 
@@ -166,7 +166,7 @@ async fn receive(mut stream: UnixStream, shared: Arc<ProxyState>, room_key: u64,
 
     let caller = match wants {
         Intent::Bond => return link::serve_old(stream, shared).await,
-        Intent::Takeover => Caller::NewProcess(stream),
+        Intent::Takeover => Caller::NewProcess { stream, takes_records },
         Intent::Upgrade => Caller::Operator { stream, if_needed },
     };
     // Ignore a send error: the main loop ends only when the process exits.
@@ -175,7 +175,10 @@ async fn receive(mut stream: UnixStream, shared: Arc<ProxyState>, room_key: u64,
 
 /// Builds the first message that a client sends.
 pub(crate) fn hello(wants: Intent, room_key: u64) -> Message {
-    Message::Hello { protocol: PROTOCOL, version: env!("CARGO_PKG_VERSION").into(), wants, room_key, if_needed: false }
+    let version = env!("CARGO_PKG_VERSION").into();
+    let takes_records = wants == Intent::Takeover;
+
+    Message::Hello { protocol: PROTOCOL, version, wants, room_key, if_needed: false, takes_records }
 }
 
 #[cfg(test)]

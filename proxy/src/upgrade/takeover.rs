@@ -16,6 +16,7 @@ use crate::{
     clock::Clock,
     config::{Probes, Upgrade},
     request::ProxyState,
+    shard_module::Modules,
     snapshot::addresses,
     upgrade::{link, socket::UpgradeSocket, sockets::Sockets},
 };
@@ -150,9 +151,10 @@ impl Takeover {
     ///
     /// # Errors
     /// Fails if the old process disconnects or times out.
-    pub(crate) async fn take_over(&mut self, router: &Router, clock: Clock) -> anyhow::Result<()> {
+    pub(crate) async fn take_over(&mut self, router: &Router, modules: &Modules, clock: Clock) -> anyhow::Result<()> {
         if let Some(predecessor) = &mut self.predecessor {
             predecessor.take_over(router, clock).await?;
+            modules.import_records(std::mem::take(&mut predecessor.records));
         }
         Ok(())
     }

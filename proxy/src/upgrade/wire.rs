@@ -25,6 +25,7 @@ use tokio::{
 
 use crate::{
     routing::decider::{Query, QueryResult},
+    shard_module::TransferredRecord,
     tunnel_registry::older::{HeldRoom, RemoteClose},
 };
 
@@ -66,6 +67,9 @@ pub(crate) enum Message {
         /// Whether a reload may take the place of the requested upgrade. Earlier releases ignore this field.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         if_needed: bool,
+        /// Whether the client understands [`Message::Record`]. Earlier releases neither send nor read this field.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        takes_records: bool,
     },
     /// Accepts a hello.
     Welcome {
@@ -92,6 +96,8 @@ pub(crate) enum Message {
     Table,
     /// The new process has everything that it needs to serve.
     Ready,
+    /// The rules of one meeting, from the shard module. The records are sent between `Ready` and `Yours`.
+    Record(Box<TransferredRecord>),
     /// The old process has stopped placing rooms, has left the cluster and has sent all pins.
     Yours,
     /// The new process is able to accept connections.

@@ -49,6 +49,21 @@ impl World {
         self.store.record(ID, None).map(|record| record.state).unwrap_or_default()
     }
 
+    /// Replaces the store as an in-place upgrade does. The new process has first received these reports itself.
+    fn upgrade(&mut self, reports: &[(&str, u64, &str)]) {
+        let new = Store { max_bytes: self.store.max_bytes, ..Store::default() };
+        let old = std::mem::replace(&mut self.store, new);
+        for (from, generation, state) in reports {
+            self.report(from, *generation, state);
+        }
+
+        let records = std::iter::successors(old.export(None, self.now), |last| old.export(Some(last), self.now));
+        for record in records {
+            let received = serde_json::from_slice(&serde_json::to_vec(&record).unwrap()).unwrap();
+            assert!(self.store.import(received, self.now, |_, shard| shard.as_str() == self.home));
+        }
+    }
+
     fn loss_on_b(&self) -> Option<Loss> {
         self.store.outlook(ID.room, Some("locked"), &[shard("b")]).unwrap().loss.map(|(_, loss)| loss)
     }
@@ -62,6 +77,31 @@ fn record_lasts_as_long_as_its_meeting() {
     world.report("a", 1, "");
     assert_eq!(world.state_after(0), "");
     assert_eq!(world.store.bytes(), 0);
+}
+
+#[test]
+fn upgrade_keeps_the_records_of_a_lost_shard_until_they_expire() {
+    let mut world = World::new();
+    assert!(world.report_for(MeetingId { room: RoomKey(0), ..ID }, "a", 1, "another"));
+    world.store.disconnect(&shard("a"));
+    world.state_after(200);
+    let bytes = world.store.bytes();
+
+    world.upgrade(&[]);
+    assert_eq!((world.store.count(), world.store.bytes()), (2, bytes));
+    assert_eq!(world.state_after(99), "locked");
+    assert_eq!(world.state_after(2), "");
+}
+
+#[test]
+fn upgrade_keeps_a_frozen_record_but_not_an_outdated_one() {
+    let mut world = World::new();
+    world.upgrade(&[("a", 1, "changed")]);
+    assert_eq!(world.state_after(0), "changed");
+
+    world.store.freeze(ID.room, &shard("a"), world.now);
+    world.upgrade(&[("a", 1, "abandoned")]);
+    assert_eq!(world.state_after(0), "changed");
 }
 
 #[test]

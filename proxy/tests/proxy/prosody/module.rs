@@ -337,6 +337,25 @@ async fn replica_that_starts_after_the_shard_has_died_restores_the_lock_too() {
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
+async fn lock_survives_an_upgrade_of_all_replicas_after_the_shard_has_died() {
+    let mut site = Site::start().await;
+    let [mut host, _member] = locked(&site, "board").await;
+    site.interrupt(Event::Kill, &[]).await;
+
+    let mut upgrades = Upgrades::default();
+    for replica in &mut site.cluster.replicas {
+        upgrades.upgrade(&replica.proxy).await;
+        // The old process would answer the module's lookups for as long as it runs.
+        replica.proxy.process.kill();
+    }
+    site.cluster.wait_for_full_mesh().await;
+
+    assert_eq!(site.person(0, "stranger", "board").await.enter("").await, NEEDS_PASSWORD);
+    assert_eq!(host.come_back().await, MODERATOR);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn rules_survive_the_loss_of_the_bridges_and_apply_before_anybody_joins() {
     let site = Site::start().await;
     let [mut host, mut member] = locked(&site, "board").await;
