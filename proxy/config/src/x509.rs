@@ -1,6 +1,13 @@
 //! Certificate fields that rustls does not expose, or not for every X.509 version (RFC 5280 §4.1).
 
-use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate, X509Version};
+use x509_parser::{
+    asn1_rs::{Any, Class},
+    prelude::{FromDer, ParsedExtension, X509Certificate, X509Version},
+};
+
+/// The fields between a certificate's optional version and its public key: the serial number, the signature algorithm,
+/// the issuer, the validity and the subject.
+const FIELDS_BEFORE_KEY: usize = 5;
 
 fn parse(certificate: &[u8]) -> Option<X509Certificate<'_>> {
     X509Certificate::from_der(certificate).ok().map(|(_, parsed)| parsed)
@@ -12,9 +19,21 @@ pub(crate) fn validity(certificate: &[u8]) -> Option<(i64, i64)> {
     Some((validity.not_before.timestamp(), validity.not_after.timestamp()))
 }
 
-/// The DER-encoded `SubjectPublicKeyInfo`, or `None` if the certificate is malformed.
+/// The DER-encoded `SubjectPublicKeyInfo`, or `None` if the certificate is malformed. The other fields are skipped
+/// without being parsed, because they do not matter in a certificate that is pinned or not verified.
 pub(crate) fn public_key(certificate: &[u8]) -> Option<&[u8]> {
-    Some(parse(certificate)?.tbs_certificate.subject_pki.raw)
+    let (_, whole) = Any::from_der(certificate).ok()?;
+    let (_, signed) = Any::from_der(whole.data).ok()?;
+    let (after_first, first) = Any::from_der(signed.data).ok()?;
+
+    let has_version = first.class() == Class::ContextSpecific;
+    let mut rest = if has_version { after_first } else { signed.data };
+    for _ in 0..FIELDS_BEFORE_KEY {
+        (rest, _) = Any::from_der(rest).ok()?;
+    }
+
+    let (after_key, _) = Any::from_der(rest).ok()?;
+    rest.strip_suffix(after_key)
 }
 
 /// The authority key identifier and the serial number, or `None` if the certificate lacks the former.
@@ -61,6 +80,18 @@ mod tests {
         // RFC 9773 §4.1 needs the serial number as it is encoded, with its leading zero.
         assert_eq!(identifier(&der), Some((&[1, 2, 3][..], &[0, 0x80][..])));
         assert_eq!(legacy_version(&der), None);
+    }
+
+    #[test]
+    fn public_key_is_read_despite_an_impossible_date() {
+        let mut der = certificate();
+        let key = parse(&der).unwrap().public_key().raw.to_vec();
+
+        let date = der.windows(8).position(|text| text == b"99991231").unwrap();
+        der[date..date + 8].copy_from_slice(b"99990230");
+
+        assert_eq!(validity(&der), None);
+        assert_eq!(public_key(&der), Some(&key[..]));
     }
 
     #[test]
