@@ -1,7 +1,10 @@
 //! Parsing of PEM public keys: `PUBLIC KEY` (SubjectPublicKeyInfo) and `RSA PUBLIC KEY` (PKCS#1).
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use pkcs8::spki::{ObjectIdentifier, SubjectPublicKeyInfoRef};
+use pkcs8::{
+    der::{Decode, Encode, SliceReader, asn1::UintRef},
+    spki::{ObjectIdentifier, SubjectPublicKeyInfoRef},
+};
 
 use super::Error;
 
@@ -28,11 +31,8 @@ impl PublicKey {
 
             let body: String = body.chars().filter(|c| !c.is_ascii_whitespace()).collect();
             let der = STANDARD.decode(body).map_err(|_| Error::Key)?;
-            let key = match label {
-                "PUBLIC KEY" => rsa_key_from_spki(&der).ok_or(Error::Key)?.to_vec(),
-                "RSA PUBLIC KEY" => der,
-                _ => return Err(Error::Key),
-            };
+            let is_public_key = matches!(label, "PUBLIC KEY" | "RSA PUBLIC KEY");
+            let key = rsa_key(&der).filter(|_| is_public_key).ok_or(Error::Key)?;
 
             if keys.len() == MAX_KEYS {
                 return Err(Error::Key);
@@ -49,8 +49,23 @@ impl PublicKey {
     }
 }
 
-/// Extracts the PKCS#1 key from a SubjectPublicKeyInfo. Returns `None` if it is not an RSA key.
-fn rsa_key_from_spki(der: &[u8]) -> Option<&[u8]> {
-    let info = SubjectPublicKeyInfoRef::try_from(der).ok()?;
-    info.subject_public_key.as_bytes().filter(|_| info.algorithm.oid == RSA_ENCRYPTION)
+/// Returns an RSA key in PKCS#1 format, or `None` if `der` does not start with one. The content decides between the two
+/// formats, because files are often mislabelled.
+///
+/// A malformed key must not load. It would verify no token, so the tokens of sidecars would not be recognised, and
+/// would not be restricted.
+fn rsa_key(der: &[u8]) -> Option<Vec<u8>> {
+    let pkcs1 = match first_value::<SubjectPublicKeyInfoRef<'_>>(der) {
+        Some(info) if info.algorithm.oid == RSA_ENCRYPTION => info.subject_public_key.as_bytes()?,
+        Some(_) => return None,
+        None => der,
+    };
+
+    let modulus_and_exponent: [UintRef<'_>; 2] = first_value(pkcs1)?;
+    modulus_and_exponent.to_der().ok()
+}
+
+/// Decodes a value, and ignores any bytes that follow it.
+fn first_value<'a, T: Decode<'a>>(der: &'a [u8]) -> Option<T> {
+    T::decode(&mut SliceReader::new(der).ok()?).ok()
 }

@@ -127,10 +127,31 @@ fn spki_and_pkcs1_keys_are_parsed() {
         "hello",
         "-----BEGIN PUBLIC KEY-----",
         "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----",
+        "-----BEGIN RSA PUBLIC KEY-----\nAAAA\n-----END RSA PUBLIC KEY-----",
         include_str!("../../tests/data/jwt/elliptic.pub.pem"),
+        &include_str!("../../tests/data/jwt/elliptic.pub.pem").replace("PUBLIC", "RSA PUBLIC"),
         include_str!("../../tests/data/jwt/signer.pem"),
+        &include_str!("../../tests/data/jwt/signer.pem").replace("PRIVATE", "PUBLIC"),
     ] {
         assert_eq!(PublicKey::all_of(bad), Err(Error::Key), "{bad}");
+    }
+}
+
+#[test]
+fn key_is_recognised_despite_the_other_label_and_trailing_bytes() {
+    use base64::engine::general_purpose::STANDARD;
+
+    let spki = include_str!("../../tests/data/jwt/signer.pub.pem");
+    let pkcs1 = include_str!("../../tests/data/jwt/signer.pkcs1.pem");
+
+    for file in [spki, pkcs1] {
+        let body: String = file.lines().filter(|line| !line.starts_with('-')).collect();
+        let body = STANDARD.encode([STANDARD.decode(body).unwrap(), vec![0; 3]].concat());
+
+        for label in ["PUBLIC KEY", "RSA PUBLIC KEY"] {
+            let pem = format!("-----BEGIN {label}-----\n{body}\n-----END {label}-----\n");
+            assert_eq!(PublicKey::all_of(&pem), Ok(keys()), "{pem}");
+        }
     }
 }
 

@@ -87,8 +87,7 @@ pub fn server(base: &str, ttl: Duration) -> anyhow::Result<Keys> {
     Ok(Keys::Server(KeyServer::new(key_server(base)?, ttl)))
 }
 
-/// Logs a message at startup if the API accepts all clients without authentication, or if it rejects all clients. The
-/// first case is logged as a warning.
+/// Logs a message at startup if the API accepts all clients without authentication, or if it rejects all clients.
 pub fn announce(guard: &Guard) {
     match guard {
         Guard::Open => tracing::warn!(
@@ -98,6 +97,11 @@ pub fn announce(guard: &Guard) {
             "no public key is configured (--asap-pub-key-base-url or --asap-pub-key-file): \
              the REST API returns 401 to all clients"
         ),
+        Guard::Tokens(Keys::File(file), _) => {
+            if let Err(KeyError::Unreachable(why)) = file.get(jiff::Timestamp::UNIX_EPOCH) {
+                tracing::warn!("--asap-pub-key-file: {why}; the REST API returns 503 until the file is corrected");
+            }
+        }
         Guard::Tokens(..) => {}
     }
 }
