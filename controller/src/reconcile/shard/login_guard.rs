@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use kube::{Api, ResourceExt, api::Patch};
+use kube::{Api, Resource, ResourceExt, api::Patch};
 use serde_json::json;
 
 use super::reconciler::ShardReconciler;
@@ -14,7 +14,7 @@ use crate::{
     apply::{Error, MANAGER, patching, write},
     build::{self, Component},
     observe::PodView,
-    plan::elapsed,
+    plan::{Note, elapsed},
     status::{kinds, true_since},
 };
 
@@ -36,13 +36,15 @@ impl ShardReconciler<'_> {
         if must_stop == is_stopped {
             return Ok(must_stop);
         }
-        if must_stop {
-            tracing::warn!(name, "stopping Prosody until its login settings are valid again");
-        }
 
         let api: Api<StatefulSet> = Api::namespaced(self.context.client.clone(), &self.namespace());
         let patch = Patch::Merge(json!({"spec": {"replicas": u8::from(!must_stop)}}));
         write(&self.context.leadership, &format!("scale {name}"), api.patch(&name, &patching(MANAGER), &patch)).await?;
+
+        if must_stop {
+            let note = Note::warning("ProsodyStopped", "Prosody is stopped until its login settings are valid again.");
+            self.context.events.publish(&self.shard.object_ref(&()), &[note]).await;
+        }
         Ok(must_stop)
     }
 

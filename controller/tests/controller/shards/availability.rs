@@ -120,6 +120,8 @@ async fn secret_that_breaks_the_login_is_not_rolled_out() {
         assert_eq!(replicas().await, 1);
         kit.pods().delete(&format!("{OLD}-prosody-0"), &DeleteParams::default()).await.unwrap();
         kit.eventually("Prosody does not restart with the new value", async || replicas().await == 0).await;
+        kit.eventually("the stop is an event", async || kit.event_reasons().await.contains(&"ProsodyStopped".into()))
+            .await;
 
         kit.api().patch("v1/secrets/jwt", MERGE, &good).await.ok();
         kit.eventually("Prosody starts again", async || replicas().await == 1).await;
