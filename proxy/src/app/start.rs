@@ -271,7 +271,10 @@ impl Components {
         let snapshot = config.snapshot.as_ref().map(|snapshot| snapshot.path.as_path());
         self.updates
             .publish(&router.handle_all(self.takeover.inherited_shards(&router.shards(), snapshot), clock.now()));
-        self.updates.publish(&router.handle_all(self.takeover.inherited_failures(&config.probes), clock.now()));
+
+        let mut checks = self.takeover.inherited_successes(&config.probes);
+        checks.extend(self.takeover.inherited_failures(&config.probes));
+        self.updates.publish(&router.handle_all(checks, clock.now()));
 
         self.takeover.take_over(router, &self.shared.modules, *clock).await?;
         if let (Some(membership), Some(mesh)) = (&self.membership, self.mesh.take()) {

@@ -113,7 +113,9 @@ impl HandOver {
         let in_use = known.iter().filter(|shard| tunnels.contains_key(&shard.id) || bosh.contains(&shard.id));
         let shards = in_use.map(|shard| (shard.name.clone(), shard.addresses.to_vec())).collect();
         let incomplete = !self.shared.routing.router.is_complete();
-        wire::send(&mut stream, &Message::Welcome { version, generation: self.generation, shards, incomplete }).await?;
+        let checked = self.shared.routing.router.shards_with_optional_path();
+        let welcome = Message::Welcome { version, generation: self.generation, shards, incomplete, checked };
+        wire::send(&mut stream, &welcome).await?;
 
         let mut sockets = self.ports.copies()?;
         sockets.push((Role::Upgrade, socket.path().display().to_string(), socket.socket()?));

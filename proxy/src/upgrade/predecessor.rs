@@ -48,6 +48,8 @@ pub(crate) struct Predecessor {
     sockets: Vec<(Role, String, OwnedFd)>,
     /// Shards that the old process considers down.
     pub(super) down: Vec<ShardName>,
+    /// Shards that have passed the old process's optional HTTP check.
+    pub(super) checked: Vec<ShardName>,
     /// Addresses of the shards on which the old process has calls.
     pub(super) in_use: Vec<(ShardName, Vec<SocketAddr>)>,
     /// The shard module's records, which arrive during [`Self::take_over`].
@@ -84,6 +86,7 @@ impl Predecessor {
             stream,
             sockets: Vec::new(),
             down: Vec::new(),
+            checked: Vec::new(),
             in_use: Vec::new(),
             records: Vec::new(),
             generation: 0,
@@ -92,9 +95,10 @@ impl Predecessor {
         };
 
         match this.receive_message().await? {
-            Message::Welcome { version, generation, shards, incomplete } => {
+            Message::Welcome { version, generation, shards, incomplete, checked } => {
                 this.has_complete_pins = !incomplete;
                 this.in_use = shards;
+                this.checked = checked;
                 tracing::info!(pid, version, "taking over from the running process");
                 this.generation = generation + 1;
             }

@@ -129,6 +129,17 @@ impl Takeover {
         })
     }
 
+    /// Returns a successful HTTP check for each shard that has passed the old process's optional check. Failures of that
+    /// check count only after a success, so this process would otherwise keep a failing shard in service.
+    pub(crate) fn inherited_successes(&self, probes: &Probes) -> Vec<ShardInput> {
+        let is_optional = probes.http.as_ref().is_some_and(|probe| probe.may_lack);
+        let checked = self.predecessor.iter().filter(|_| is_optional).flat_map(|predecessor| &predecessor.checked);
+
+        checked
+            .map(|shard| ShardInput::Probed { shard: shard.clone(), probe: ProbeKind::Http, result: Ok(()) })
+            .collect()
+    }
+
     /// Returns failed health checks for the shards that the old process considered down, so that they stay down until
     /// this process's own checks succeed.
     pub(crate) fn inherited_failures(&self, probes: &Probes) -> Vec<ShardInput> {

@@ -82,6 +82,9 @@ pub(crate) enum Message {
         /// Whether the pin table may lack recent rooms. Earlier releases neither send nor read this field.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         incomplete: bool,
+        /// Shards that have passed the optional HTTP check. Earlier releases neither send nor read this field.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        checked: Vec<ShardName>,
     },
     /// Rejects a hello, or tells an operator why the upgrade failed.
     No(String),

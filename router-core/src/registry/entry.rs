@@ -171,6 +171,12 @@ impl ShardRecord {
         }
     }
 
+    /// Returns whether the HTTP check is optional, and has succeeded at least once.
+    pub(super) fn has_optional_path(&self) -> bool {
+        let probe = self.probes[ProbeKind::Http as usize].as_ref();
+        self.settings.http_may_lack && probe.is_some_and(|probe| probe.check.verdict().is_some())
+    }
+
     /// Stores a diagnosis. If no health check is enabled, the diagnosis is discarded, because nothing would ever clear
     /// it.
     pub(super) fn set_diagnosis(&mut self, diagnosis: Option<Diagnosis>) {

@@ -162,6 +162,26 @@ async fn shard_that_is_down_stays_down_after_upgrade() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn default_check_still_detects_a_failed_prosody_after_upgrades() {
+    let a = stub("a").await;
+    let b = stub("b").await;
+    let proxy = TestProxy::start(&format!("{}{UPGRADE_SOCKET}probes: {{}}\n", fixed([&a, &b]))).await;
+    let passed = r#"roompin_probe_results_total{probe="http",result="ok",shard="b"}"#;
+    proxy.metric_reaches(passed, 2.0).await;
+
+    b.set_prosody(false);
+    let mut upgrades = Upgrades::default();
+    upgrades.upgrade(&proxy).await;
+    upgrades.upgrade(&proxy).await;
+
+    until("the HTTP check marks the shard as down", async || {
+        let shard = proxy.shard("b").await;
+        shard["state"] == "down" && shard["why"].as_str().unwrap().starts_with("HTTP probe")
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrade_fails_if_it_would_swap_shards_with_calls() {
     let a = stub("a").await;
     let b = stub("b").await;
