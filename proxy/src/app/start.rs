@@ -272,11 +272,13 @@ impl Components {
         self.updates
             .publish(&router.handle_all(self.takeover.inherited_shards(&router.shards(), snapshot), clock.now()));
 
+        self.takeover.take_over(router, &self.shared.modules, *clock).await?;
+
+        // A shard may have gone down while this process was starting, so use the old process's final list.
         let mut checks = self.takeover.inherited_successes(&config.probes);
         checks.extend(self.takeover.inherited_failures(&config.probes));
         self.updates.publish(&router.handle_all(checks, clock.now()));
 
-        self.takeover.take_over(router, &self.shared.modules, *clock).await?;
         if let (Some(membership), Some(mesh)) = (&self.membership, self.mesh.take()) {
             membership.join(mesh);
             membership.wait_for_links().await;

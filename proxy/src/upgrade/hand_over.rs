@@ -125,11 +125,7 @@ impl HandOver {
         wire::send_sockets(&stream, &passed).await?;
         drop(sockets);
 
-        let orders = self.shared.routing.router.orders();
-        wire::send(&mut stream, &Message::Orders(orders)).await?;
-        let opinions = self.shared.routing.router.opinions(self.shared.routing.clock.now());
-        let down = opinions.into_iter().filter(|(_, down, _)| *down).map(|(shard, ..)| shard).collect();
-        wire::send(&mut stream, &Message::Down(down)).await?;
+        self.send_shard_states(&mut stream).await?;
 
         let mut sent = PinSender::new(self.room_key);
         let router = Arc::clone(&self.shared.routing.router);
@@ -155,7 +151,7 @@ impl HandOver {
             membership.leave().await;
         }
 
-        wire::send(&mut stream, &Message::Orders(router.orders())).await?;
+        self.send_shard_states(&mut stream).await?;
         let last = sent.send_changes(&router, clock, &mut stream).await?;
         wire::send(&mut stream, &Message::Yours).await?;
         expect_message(&mut stream, SERVING_TIMEOUT, |message| matches!(message, Message::Serving)).await?;
@@ -164,6 +160,16 @@ impl HandOver {
         wire::send(&mut stream, &Message::Accept).await?;
         tracing::info!(pins, more, last, parked_ms = paused_at.elapsed().as_millis(), "handed over");
         Ok(stream)
+    }
+
+    /// Sends the operators' overrides and the shards that are down.
+    async fn send_shard_states(&self, stream: &mut UnixStream) -> io::Result<()> {
+        let routing = &self.shared.routing;
+        wire::send(stream, &Message::Orders(routing.router.orders())).await?;
+
+        let opinions = routing.router.opinions(routing.clock.now());
+        let down = opinions.into_iter().filter(|(_, down, _)| *down).map(|(shard, ..)| shard).collect();
+        wire::send(stream, &Message::Down(down)).await
     }
 
     async fn send_records(&self, stream: &mut UnixStream) -> io::Result<()> {
