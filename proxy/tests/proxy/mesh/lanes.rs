@@ -37,35 +37,31 @@ async fn stalled_peer_uses_bounded_memory_and_does_not_affect_other_links() {
     slow.linked(&[1]).await;
     healthy.linked(&[1]).await;
     a.linked(&[2, 3]).await;
-    // `slow` stops consuming events and therefore stops reading. The kernel's buffers fill first, then the send queue.
+
+    // `slow` stops consuming events and therefore stops reading. The kernel's buffers take some frames out of the send
+    // queue, so it is filled again in each round.
     let body = Bytes::from(vec![1; 32 * 1024]);
-    let deadline = Instant::now() + TEST_TIMEOUT;
-    while a.handle.send(slow.id, Lane::Urgent, body.clone()) != Sent::Full {
-        assert!(Instant::now() < deadline, "the send queue never filled");
-        tokio::task::yield_now().await;
-    }
-    while a.event().await != MeshEvent::Overflowed(slow.id) {}
-    let waiting = |a: &Replica| a.handle.links().iter().map(|link| link.waiting.0).max().unwrap();
-    for _ in 0..1_000 {
-        a.handle.send(slow.id, Lane::Urgent, body.clone());
-    }
-    assert!(waiting(&a) <= LaneBounds::default().urgent, "{}", waiting(&a));
-    // Of the 32 MiB sent, the kernel may have buffered 10 MiB.
-    assert!(a.counters().dropped(Lane::Urgent) >= 500);
-    for _ in 0..20 {
+    let mut queued = 0;
+    for round in 1..=20 {
+        while a.handle.send(slow.id, Lane::Urgent, body.clone()) == Sent::Queued {
+            queued += 1;
+            assert!(queued < 2_000, "the send queue never filled");
+        }
+        if round == 1 {
+            while a.event().await != MeshEvent::Overflowed(slow.id) {}
+        }
+
+        let waiting = a.handle.links().iter().map(|link| link.waiting.0).max().unwrap();
+        assert!(waiting <= LaneBounds::default().urgent, "{waiting} bytes are queued");
+        assert_eq!(a.counters().dropped(Lane::Urgent), round);
         ping(&mut a, &mut healthy).await;
     }
-    // The slow peer resumes reading and receives every frame that was not dropped.
-    let queued = waiting(&a);
-    assert!(queued > LaneBounds::default().urgent / 2);
-    eventually("the send queue is drained", || {
-        while let Ok(event) = slow.events.try_recv() {
-            assert!(matches!(event, MeshEvent::Frame { .. }), "{event:?}");
-        }
-        waiting(&a) == 0
-    })
-    .await;
-    ping(&mut a, &mut healthy).await;
+
+    // The slow peer resumes reading and receives every frame that was not dropped, and no other.
+    for _ in 0..queued {
+        assert_eq!(slow.frame().await, (a.id, body.clone()));
+    }
+    ping(&mut a, &mut slow).await;
 }
 
 #[tokio::test]
