@@ -116,6 +116,8 @@ async fn nothing_is_ordered_without_a_usable_state_directory() {
     fs::create_dir(state.path().join("history.json.tmp")).unwrap();
     let proxy = TestProxy::start(&authority.config(&fields)).await;
     proxy.until_logged(&["The state cannot be stored", "history.json"]).await;
-    assert_eq!((proxy.metric(FAILING).await, chain(&proxy).await.len()), (1.0, 1));
+    // The error is logged before the metric is set.
+    proxy.metric_reaches(FAILING, 1.0).await;
+    assert_eq!(chain(&proxy).await.len(), 1);
     assert_eq!(authority.requests.load(SeqCst), 0);
 }
