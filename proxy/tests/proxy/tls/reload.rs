@@ -25,7 +25,8 @@ async fn new_certificate_is_served_without_interrupting_tunnels() {
     assert_eq!(secure.proxy.metric(OK).await, 1.0);
     let series = "roompin_tls_certificate_expiry_timestamp_seconds{certificate=\"";
     let series = format!("{series}{}/meet", secure.certificates.path().display());
-    assert_eq!(secure.proxy.metric(&series).await, 3_786_912_000.0, "2090-01-01");
+    // The metric is updated after the certificate is in use.
+    until("the expiry is 2090-01-01", async || secure.proxy.metric(&series).await == 3_786_912_000.0).await;
 
     // If the new files of one certificate are invalid, its previous version stays in use. Other certificates can still
     // be replaced.
