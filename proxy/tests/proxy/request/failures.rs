@@ -106,7 +106,8 @@ async fn unresponsive_shard_results_in_504() {
     for request in [get("/http-bind?room=a"), get("/"), post("/http-bind?room=a", "hi"), upgrade("a", "")] {
         assert_eq!(proxy.send_raw(&request).await.status, 504, "{request}");
     }
-    until("the upstream connections to close", async || shard.open() == 0).await;
+    // A request can time out before the shard has accepted its connection.
+    until("the upstream connections to close", async || shard.heads().len() >= 4 && shard.open() == 0).await;
     // Each request is sent once: a request that the shard may have processed is not retried.
     assert_eq!(shard.heads().len(), 4);
     assert_eq!(proxy.metric("roompin_requests_total{outcome=\"shard_timeout\",shard=\"s1\"}").await, 3.0);
