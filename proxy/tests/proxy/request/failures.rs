@@ -41,7 +41,9 @@ async fn unpinned_request_fails_over_to_another_shard() {
 /// A pinned room gets 503 until health checks mark its shard down. Then it moves permanently.
 #[tokio::test]
 async fn pinned_room_gets_503_until_its_shard_is_down_then_moves() {
-    let (a, b) = (stub("a").await, stub("b").await);
+    // The reservation keeps other tests from listening on the port after the shard has stopped.
+    let port = Port::reserve();
+    let (a, b) = (StubShard::start("a", port.address()).await.unwrap(), stub("b").await);
     let more = "probes: {grace: 0s, tcp: {interval: 1s, timeout: 500ms, rise: 1, fall: 2}}\n\
                 upstream: {connect_attempts: 1}\n";
     let proxy = TestProxy::for_shards(&[("a", a.addr), ("b", b.addr)], more).await;

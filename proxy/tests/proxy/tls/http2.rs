@@ -13,6 +13,7 @@ use h2::{
     client::{self, ResponseFuture, SendRequest},
 };
 use http::{Request, Response};
+use loadtest::stub::StubShard;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     task::{JoinHandle, JoinSet},
@@ -24,7 +25,7 @@ use super::{
     secure::{TlsProxy, echoed_header},
 };
 use crate::support::{
-    RawShard, stub, until,
+    Port, RawShard, stub, until,
     wire::{STEP_TIMEOUT, get},
 };
 
@@ -191,7 +192,10 @@ async fn shard_receives_an_ordinary_http_1_request() {
 
 #[tokio::test]
 async fn rejected_stream_does_not_affect_the_connection() {
-    let (secure, stub) = TlsProxy::with_stub("", "front: {head_max_bytes: 8KiB}\n").await;
+    // The reservation keeps other tests from listening on the port after the shard has stopped.
+    let port = Port::reserve();
+    let stub = StubShard::start("s1", port.address()).await.unwrap();
+    let secure = TlsProxy::start(&[("s1", stub.addr)], "", "front: {head_max_bytes: 8KiB}\n").await;
     let connection = Http2::connect(secure.proxy.front()).await;
     let long_name = format!("/http-bind?room={}", "x".repeat(3000));
     assert_eq!(connection.get(&long_name).await.status(), 414);
