@@ -1,7 +1,7 @@
 //! The per-shard connection limit. Excess requests wait in a bounded queue with a timeout, and never go to another
 //! shard.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
@@ -162,7 +162,8 @@ async fn failed_connect_leaks_no_slot() {
         let request = if turn % 2 == 0 { post(&target, &"x".repeat(20_000)) } else { get(&target) };
         assert_eq!(proxy.send_raw(request).await.status, 503);
     }
+    // On the pingora path, a request releases its slot and is counted only after its response has been sent.
+    proxy.metric_reaches(r#"roompin_front_refusals_total{reason="queue_full"}"#, 20.0).await;
     assert_eq!((proxy.refused("queue_full").await, proxy.refused("unreachable").await), (20.0, 0.0));
-    tokio::time::sleep(Duration::from_millis(50)).await;
     assert_eq!(proxy.metric("roompin_shard_connections{").await, 1.0);
 }
