@@ -118,7 +118,8 @@ async fn queue_timeout_results_in_503() {
     assert_eq!(fixture.proxy.refused("queue_timeout").await, 2.0);
     fixture.release_response();
     assert_eq!(first.read_response().await.status, 200);
-    // Every slot is released again.
+    // Every slot is released again. That happens after the response, and can take longer than the queue timeout.
+    until("the slot to be free", async || fixture.proxy.metric("roompin_shard_connections{").await == 0.0).await;
     fixture.release_response();
     assert_eq!(fixture.proxy.send_raw(get(ROOM)).await.status, 200);
     assert_eq!(fixture.shards[1].0.heads().len(), 0, "a request went to the other shard");
