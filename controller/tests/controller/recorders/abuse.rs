@@ -100,6 +100,15 @@ impl WebhookFixture {
         Api::namespaced(self.cluster.client(), self.cluster.namespace())
     }
 
+    /// Waits until the webhook's watch cache has a recorder with this state label.
+    pub(super) async fn wait_for_cached_state(&self, state: &str) {
+        eventually("the label change is cached", Duration::from_secs(20), async || {
+            let cached = self.rest.pods.state();
+            cached.iter().any(|pod| pod.labels().get("apps.jit.si/state").map(String::as_str) == Some(state))
+        })
+        .await;
+    }
+
     pub(super) async fn connect(&self, from: &str) -> TcpStream {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(SocketAddr::new(from.parse::<IpAddr>().unwrap(), 0)).unwrap();
@@ -206,11 +215,7 @@ async fn unauthorized_reports_are_rejected_and_change_nothing() {
     assert_eq!(fixture.post(FIRST_RECORDER_IP, &valid_path, "BUSY").await, 200);
     let pod = fixture.pods().get("x-0-jibri-0").await.unwrap();
     assert_eq!(pod.labels()["apps.jit.si/state"], "busy");
-    eventually("the label change is cached", Duration::from_secs(20), async || {
-        let cached = fixture.rest.pods.state();
-        cached.iter().any(|pod| pod.labels().get("apps.jit.si/state").map(String::as_str) == Some("busy"))
-    })
-    .await;
+    fixture.wait_for_cached_state("busy").await;
     // A delayed IDLE report does not mark a busy recorder as idle.
     assert_eq!(fixture.post(FIRST_RECORDER_IP, &valid_path, "IDLE").await, 200);
     assert_eq!(fixture.pods().get("x-0-jibri-0").await.unwrap().labels()["apps.jit.si/state"], "busy");

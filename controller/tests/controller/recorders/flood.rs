@@ -39,6 +39,8 @@ async fn flood(stream: TcpStream, requests: Vec<String>) -> (usize, usize) {
 async fn flood_of_invalid_reports_is_rejected_and_counted() {
     let fixture = WebhookFixture::start().await;
     assert_eq!(fixture.post(FIRST_RECORDER_IP, &fixture.path("x-0-jibri-0"), "IDLE").await, 200);
+    // With a stale cache, the next report would cause a conflicting write and be counted under another result.
+    fixture.wait_for_cached_state("idle").await;
     let before = fixture.state().await;
     // The requests have no body. A server that rejects a request before its body arrives may close the connection,
     // which would end the flood.
