@@ -92,7 +92,11 @@ impl WebhookFixture {
             let path = format!("v1/pods/{}/status", meta["name"].as_str().unwrap());
             api.patch(&path, MERGE, &status).await.ok();
         }
-        eventually("the pods are cached", Duration::from_secs(20), async || fixture.rest.pods.state().len() >= 2).await;
+        eventually("the recorders' addresses are cached", Duration::from_secs(20), async || {
+            let cached = fixture.rest.pods.state();
+            cached.iter().filter_map(|pod| pod.status.as_ref()?.pod_ip.as_ref()).count() >= 2
+        })
+        .await;
         fixture
     }
 
