@@ -62,8 +62,14 @@ async fn bridges_scale_up_under_load_and_down_afterwards() {
         .await;
 
     // Every step appears in the audit log and in the leader's metrics.
-    let items = audit::items(&fixture.client(), &fixture.shard().await, GroupKind::Jvb).await.unwrap();
-    let summaries: Vec<_> = items.into_iter().map(|item| summarize(item.entry)).collect();
+    let summaries = fixture
+        .eventually("the deletion is in the audit log", async || {
+            let items = audit::items(&fixture.client(), &fixture.shard().await, GroupKind::Jvb).await.unwrap();
+            let has_ended = items.iter().any(|item| matches!(item.entry, Entry::Ended { .. }));
+            let summaries: Vec<_> = items.into_iter().map(|item| summarize(item.entry)).collect();
+            if has_ended { Ok(summaries) } else { Err(format!("{summaries:?}")) }
+        })
+        .await;
     let expected =
         ["+alone-jvb-0", "up 1-2: stress", "+alone-jvb-1", "down 2-1: stress", "!alone-jvb-0", "-alone-jvb-0"];
     assert!(

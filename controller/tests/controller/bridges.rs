@@ -58,8 +58,12 @@ async fn bridge_is_replaced_without_interrupting_calls() {
 async fn drain_deadline_disconnects_participants_and_emits_event() {
     let fixture = start_with_surplus_bridge(json!({"gracefulShutdownTimeout": "2m"})).await;
     fixture.wait_deleted("alone-jvb-1").await;
-    let events = fixture.events("DrainDeadlineExceeded").await;
-    assert!(events.iter().any(|text| text.contains('4')), "{events:?}");
+    fixture
+        .eventually("an event reports the number of participants", async || {
+            let events = fixture.events("DrainDeadlineExceeded").await;
+            if events.iter().any(|text| text.contains('4')) { Ok(()) } else { Err(format!("{events:?}")) }
+        })
+        .await;
     fixture
         .eventually("the interruption is recorded", async || fixture.instances.interrupted() == ["alone-jvb-1"])
         .await;
