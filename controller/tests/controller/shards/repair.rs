@@ -236,6 +236,8 @@ async fn secret_keeps_passwords_after_losing_labels() {
         Ok(())
     })
     .await;
+    // The labels may have been restored before the key was removed.
+    kit.eventually("the key is restored", async || api.get(path).await.ok()["data"][&lost].is_string()).await;
     for (path, mut data) in before {
         let mut now = api.get(&path).await.ok()["data"].clone();
         if path.ends_with("jitsi-sample-0-secrets") {
