@@ -174,10 +174,11 @@ async fn standby_replica_writes_nothing() {
     let leads = ["first", "second"].map(|user| user == leader);
     assert!(leads[0] != leads[1], "{leader}");
     assert_eq!(writers(&kit), leads, "{leader} leads");
-    kit.clear_requests();
     let (dying, other) = if leads[0] { (first, second) } else { (second, first) };
     dying.kill();
     tokio::time::sleep(Duration::from_secs(20)).await;
+    // Clear the log only now, because a request that the leader had queued is still sent after it is killed.
+    kit.clear_requests();
     kit.scale(2).await;
     kit.wait_ready(2).await;
     assert_eq!(kit.leader().await.unwrap(), if leads[0] { "second" } else { "first" });
