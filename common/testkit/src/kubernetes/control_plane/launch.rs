@@ -3,7 +3,6 @@
 use std::{
     error::Error,
     fs,
-    net::TcpListener,
     path::{Path, PathBuf},
     thread,
     time::{Duration, Instant},
@@ -18,7 +17,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use serde_json::{Value, json};
 
 use super::processes::Processes;
-use crate::Json;
+use crate::{Json, Port};
 
 type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
@@ -59,9 +58,9 @@ pub(super) fn launch(programs: &Path, definitions: &[PathBuf]) -> Result<Process
 
 async fn start(programs: &Path, definitions: &[PathBuf]) -> Result<Processes> {
     let mut processes = Processes::new(programs)?;
-    // The kernel picks ephemeral ports at random, so another process is unlikely to take this port before the API
-    // server binds it.
-    let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
+    // The reservation ends with this function, by which time the API server has bound the port.
+    let reservation = Port::reserve();
+    let port = reservation.address().port();
     let kubeconfig = write_credentials(processes.directory(), port)?;
     let client = Client::try_from(Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?)?;
 
