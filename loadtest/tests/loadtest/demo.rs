@@ -5,6 +5,7 @@ use std::{
     io::{BufRead, BufReader, Read},
     path::Path,
     process::{Child, ChildStdout, Command, Output, Stdio},
+    time::{Duration, Instant},
 };
 
 use serde_json::Value;
@@ -49,15 +50,16 @@ fn demo_reports_splits_and_startup_failures() {
     );
 }
 
-/// Starts a demo and waits for its first table, which shows that the proxies are up. Returns the demo, its stdout, and
-/// the proxies' process IDs.
+/// Starts a demo and waits for a table that counts participants. Returns the demo, its stdout, and the proxies' process
+/// IDs.
 fn start_demo(args: &str) -> (Child, BufReader<ChildStdout>, Vec<u32>) {
     let mut command = Command::new(LOADTEST);
     let mut demo = command.args(args.split(' ')).arg(proxy()).stdout(Stdio::piped()).spawn().unwrap();
     let mut stdout = BufReader::new(demo.stdout.take().unwrap());
     let mut line = String::new();
-    while !line.contains("Try it") {
-        assert!(stdout.read_line(&mut line).unwrap() > 0, "{line}");
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while line.rsplit_once("  participants ").is_none_or(|(_, count)| count.starts_with('0')) {
+        assert!(stdout.read_line(&mut line).unwrap() > 0 && Instant::now() < deadline, "{line}");
     }
     let children = children_of(demo.id());
     assert_eq!(children.len(), 2, "two proxies run");
