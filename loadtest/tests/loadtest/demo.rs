@@ -8,9 +8,14 @@ use std::{
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::{FAKE_PROXY, LOADTEST, output_text, proxy, run};
+
+/// Held while a demo runs. A demo considers ports 8080 and 8081 free until a proxy listens on them, so two demos that
+/// start together would both choose them.
+static PREFERRED_PORTS: Mutex<()> = Mutex::new(());
 
 /// Parses the JSON line on stdout, and returns its counts of rooms, participants, splits and errors.
 fn verdict(output: &Output) -> [u64; 4] {
@@ -23,6 +28,7 @@ fn verdict(output: &Output) -> [u64; 4] {
 
 #[test]
 fn demo_passes_with_roompin() {
+    let _ports = PREFERRED_PORTS.lock();
     let output = run("demo --once --duration 3s --proxy", &[&proxy()]);
     let [rooms, participants, splits, errors] = verdict(&output);
     assert_eq!((rooms, splits, errors, output.status.code()), (8, 0, 0, Some(0)), "{}", output_text(&output));
@@ -33,6 +39,7 @@ fn demo_passes_with_roompin() {
 
 #[test]
 fn demo_reports_splits_and_startup_failures() {
+    let _ports = PREFERRED_PORTS.lock();
     let demo = |random: &str| {
         let mut demo = Command::new(LOADTEST);
         demo.args(["demo", "--once", "--duration", "2s", "--proxy", FAKE_PROXY])
@@ -84,6 +91,7 @@ fn kill(signal: &str, pid: u32) {
 
 #[test]
 fn demo_stops_all_processes_on_proxy_exit_or_interrupt() {
+    let _ports = PREFERRED_PORTS.lock();
     for (signal, code, expected) in [("-KILL", 1, "exited (signal: 9 (SIGKILL))"), ("-INT", 0, "splits 0  errors 0")] {
         let (mut demo, mut stdout, children) = start_demo("demo --proxy");
         kill(signal, if signal == "-KILL" { children[0] } else { demo.id() });
