@@ -45,8 +45,14 @@ fn init_container_waits_until_prosody_accepts_connections() {
     let shell = Shell::new("0");
     assert!(shell.run(&script, &local_prosody));
     assert_eq!(shell.lines("slept").len(), 0, "Prosody is listening");
-    drop(listener);
-    // Nothing listens on the port any more. The third sleep ends the script.
+
+    // A socket that is bound but does not listen refuses connections. Closing the listener would not be enough, because
+    // a process that another test has forked keeps it open until exec.
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let port = closed.local_addr().unwrap().port().to_string();
+    let local_prosody = [("XMPP_SERVER", "localhost"), ("XMPP_PORT", port.as_str())];
+    // The third sleep ends the script.
     fs::write(shell.path("sleep"), "echo x >> \"$HERE/slept\"\n[ \"$(wc -l < \"$HERE/slept\")\" -lt 3 ] || exit 9\n")
         .unwrap();
     assert!(!shell.run(&script.replace("sleep 2", "sleep 2 || exit 1"), &local_prosody));
