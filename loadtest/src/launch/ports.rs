@@ -39,8 +39,8 @@ mod tests {
 
     #[test]
     fn picked_port_is_reserved_for_explicit_bind() {
-        let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap();
-        let _server = TcpListener::bind(taken).unwrap();
+        let other = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let taken = other.local_addr().unwrap();
         let picked = pick(taken.port()).unwrap();
         assert!(picked != taken && picked.ip().is_loopback());
         // Binding the reserved port without `SO_REUSEADDR` fails.
