@@ -147,7 +147,8 @@ async fn proxy_obtains_and_renews_its_certificate_during_conferences() {
         }
         let redirect = proxy.run("curl --silent --write-out '%{redirect_url}' --output /dev/null meet.test/a").await;
         assert_eq!(redirect, "https://meet.test/a");
-        assert!(proxy.run(&blocks("logs")).await.contains("/colibri-ws/"));
+        let logs = async || proxy.run(&blocks("logs")).await;
+        poll_until("the bridge's access log line", logs, |logs| logs.contains("/colibri-ws/")).await;
 
         // The second shard also stands in for the shard of the second Jitsi.
         second.run("ip address add 10.0.0.13/24 dev eth0").await;
