@@ -5,7 +5,7 @@ use std::{fs, mem::discriminant};
 use serde_json::{Value, json};
 use testkit::repository::{read, released};
 
-use crate::support::{Port, TestProxy, fixed, stub};
+use crate::support::{Port, TestProxy, fixed, stub, until};
 
 /// Asserts that `current` has every field of `old`, with the same type unless one of the values is null.
 fn assert_same_shape(old: &Value, current: &Value, path: &str) {
@@ -34,6 +34,8 @@ async fn admin_api_keeps_its_routes_and_fields() {
         for shard in &shards {
             proxy.until_shard(&shard.name, "a health check", |shard| shard["last_check"].is_object()).await;
         }
+        // The proxy is ready before the media router has published its first view.
+        until("media is routed", async || proxy.admin_request("GET", "/v1/media").await.status == 200).await;
         proxy.put("standup", "beta").await;
         // Each line has the form `METHOD TARGET [REQUEST BODY] RESPONSE BODY -> STATUS`.
         for line in read(&path).replace("\n ->", " ->").lines() {
