@@ -63,6 +63,8 @@ async fn only_an_upgrade_can_take_over_the_media_port() {
     let mut upgrades = Upgrades::default();
     upgrades.upgrade(&router.proxy).await;
     router.proxy.until_logged(&["routing media", "restored=1"]).await;
+    // A restored flow drops the media of a client that stays silent for 2.5 s.
+    router.assert_media_flows(&call);
     TestProxy::launch(&router.config).until_logged(&["binding the media port", "in use"]).await;
     router.assert_media_flows(&call);
 }

@@ -101,6 +101,8 @@ async fn call_outlasts_restarts_of_the_machines_process_and_the_router() {
     router.proxy.process.wait(TEST_TIMEOUT).await;
     respond(list(&["idle"]));
     router.proxy.restart().await;
+    // A restored flow drops the media of a client that stays silent for 2.5 s.
+    router.assert_media_flows(&call);
     router.until_bridges(&["first", "idle"]).await;
     respond(list(&[]));
     router.until_bridges(&["first"]).await;
