@@ -73,6 +73,8 @@ async fn only_an_upgrade_can_take_over_the_media_port() {
 async fn draining_router_stays_ready_until_its_last_flow_ends() {
     let mut router = Router::start("127.0.0.1", "").await;
     let call = router.call("127.0.0.1:0", "127.0.0.1", 0).await;
+    // The drain counts the flows of the last sweep.
+    router.until_flows("open", 1).await;
     router.proxy.process.signal("TERM");
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!(router.proxy.admin_request("GET", "/readyz").await.status, 200);
@@ -82,6 +84,7 @@ async fn draining_router_stays_ready_until_its_last_flow_ends() {
     router.proxy.write(&format!("{}  drain: 1s", router.config));
     router.proxy.restart().await;
     router.call("127.0.0.1:0", "127.0.0.1", 0).await;
+    router.until_flows("open", 1).await;
     router.proxy.process.terminate().await;
     router.proxy.until_logged(&["media.drain expired", "flows=1"]).await;
 }
