@@ -8,7 +8,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::support::{TestProxy, Tunnel, cluster::TestCluster, stub};
+use crate::support::{TestProxy, Tunnel, cluster::TestCluster, stub, until};
 
 /// Builds a `ctl` command for the given admin address.
 fn ctl(admin: SocketAddr, args: &[&str]) -> Command {
@@ -75,6 +75,9 @@ async fn events_are_listed_and_followed() {
     let a = stub("a").await;
     let proxy = proxy(&[("a", a.addr)]).await;
     let admin = proxy.admin();
+    // The proxy is ready before it records this event.
+    until("the start is recorded", async || proxy.admin_request("GET", "/v1/events").await.body.contains("is serving"))
+        .await;
     let mut follow = ctl(admin, &["events", "--follow"]).stdout(Stdio::piped()).spawn().unwrap();
     let mut following = BufReader::new(follow.stdout.take().unwrap()).lines();
     ctl_text(admin, &["drain", "a"]);
