@@ -73,7 +73,7 @@ async fn operator_sees_shard_failure_finds_room_and_drains_shard() {
     // With the token, shard `a` is drained and its tunnels stay open.
     browser.type_into("#order-token", TOKEN).await;
     browser.click("#order-go").await;
-    browser.until("the dialog is closed", "return !document.querySelector('#order').open").await;
+    until_dialog_closes(&browser).await;
     browser.until_text("#shard-rows", "set to draining by an operator").await;
     assert_eq!(proxy.shard("a").await["state"], "draining");
     browser.until_text("#log", "an operator requested drain for a").await;
@@ -102,6 +102,7 @@ async fn operator_sees_shard_failure_finds_room_and_drains_shard() {
     assert_eq!(browser.run(focus).await, json!("order-go"));
     let go = browser.client.active_element().await.unwrap();
     go.send_keys(&String::from(char::from(Key::Enter))).await.unwrap();
+    until_dialog_closes(&browser).await;
     browser.until_text("#f-shards", "2 of 3").await;
     assert_eq!(proxy.shard("a").await["state"], "ready");
 
@@ -109,11 +110,17 @@ async fn operator_sees_shard_failure_finds_room_and_drains_shard() {
     browser.type_into("#order-weight", "50").await;
     browser.until_text("#order-will", "from 100 to 50").await;
     browser.click("#order-go").await;
+    until_dialog_closes(&browser).await;
     browser.until_text("button[aria-label='Weight 50 of c…']", "Weight 50").await;
 
     move_and_unpin_room(&browser, &proxy).await;
     assert_self_contained(&browser, &proxy).await;
     browser.close().await;
+}
+
+/// The dialog blocks the page until its request has a response, which can be after the page shows the result.
+async fn until_dialog_closes(browser: &Browser) {
+    browser.until("the dialog is closed", "return !document.querySelector('#order').open").await;
 }
 
 async fn move_and_unpin_room(browser: &Browser, proxy: &TestProxy) {
@@ -126,7 +133,7 @@ async fn move_and_unpin_room(browser: &Browser, proxy: &TestProxy) {
     browser.click("#room-rows tr button:first-child").await;
     browser.until_text("#order-will", &format!("The room moves from {at} to {to}")).await;
     browser.click("#order-go").await;
-    browser.until("the dialog is closed", "return !document.querySelector('#order').open").await;
+    until_dialog_closes(browser).await;
     assert_eq!(proxy.json("/v1/rooms/standup").await["shard"], to);
     browser.click("#room-rows tr button:last-child").await;
     browser.until_text("#order-will", "is deleted").await;
