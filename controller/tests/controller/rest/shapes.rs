@@ -81,7 +81,8 @@ async fn group_report_has_every_field() {
         stats["at"] = json!(now.to_string());
         stats.to_string()
     };
-    let later = now + jiff::SignedDuration::from_secs(60);
+    // The clock keeps running while `annotate` waits for the watch cache, at over a minute per real second.
+    let later = now + jiff::SignedDuration::from_hours(24);
     kit.annotate(
         "meet-0-jvb-0",
         json!({
