@@ -10,6 +10,7 @@ use controller::{
     clients::{BridgeClient, HttpPodClient, JicofoClient, JigasiClient, PodClient, Ports},
     plan::report::{Busy, Report},
 };
+use testkit::Port;
 use tokio::{net::TcpListener, task::JoinHandle};
 
 /// A stub server that responds from a table and records requests, such as `POST /colibri/shutdown
@@ -160,6 +161,9 @@ async fn invalid_oversized_and_missing_responses_are_errors() {
     let bridge = unresponsive.local_addr().unwrap().port();
     let client = HttpPodClient::with_ports(Ports { bridge, ..Ports::default() }).unwrap();
     assert_eq!(client.bridge(LOCALHOST).await, Err("request timed out".to_owned()));
-    drop(unresponsive);
+
+    // Dropping the listener would not close its port while a child process of another test is between fork and exec.
+    let closed = Port::reserve();
+    let bridge = closed.address().port();
     assert_eq!(send(bridge, async |client| client.bridge(LOCALHOST).await).await, Err("no connection".to_owned()));
 }
