@@ -31,8 +31,8 @@ async fn shutdown_serves_during_the_delay_then_closes_tunnels_gradually() {
     let mut idle = proxy.connect().await;
     assert_eq!(idle.request(get("/libs/x.js")).await.status, 200);
 
-    proxy.process.signal("TERM");
     let signalled_at = Instant::now();
+    proxy.process.signal("TERM");
     until("/readyz returns 503", async || proxy.admin_request("GET", "/readyz").await.status == 503).await;
     assert!(proxy.admin_request("GET", "/readyz").await.body.contains("draining"));
     assert_eq!(proxy.visit("room0").await, "a", "load balancers have not noticed yet");

@@ -42,12 +42,12 @@ async fn remaining_tunnels_get_a_close_frame_when_the_window_ends() {
     for n in 0..10 {
         tunnels.push(proxy.tunnel(&format!("room{n}")).await);
     }
+    let requested = Instant::now();
     upgrades.upgrade(&proxy).await;
-    let upgraded = Instant::now();
     for tunnel in &mut tunnels {
         let (code, at) = tunnel.closed().await;
         assert_eq!(code, Some(1012));
-        assert!(at - upgraded > Duration::from_millis(2_500), "closed before the window ended: {:?}", at - upgraded);
+        assert!(at - requested >= Duration::from_secs(3), "closed before the window ended: {:?}", at - requested);
     }
     assert!(proxy.process.wait(TEST_TIMEOUT).await.success());
     assert_eq!(proxy.visit("room1").await, "a");
