@@ -133,7 +133,8 @@ async fn long_poll_from_before_the_shutdown_closes_the_connection() {
 
 #[tokio::test]
 async fn idle_connection_serves_a_request_sent_as_the_listener_closes() {
-    let (mut proxy, _stub) = TestProxy::with_stub("shutdown: {drain_delay: 0}\n").await;
+    // Without a window, a single proxy would exit 250 ms after it closes the listener.
+    let (mut proxy, _stub) = TestProxy::with_stub("shutdown: {drain_delay: 0, drain_window: 10s}\n").await;
     let mut idle = proxy.connect().await;
     assert!(!closes(&idle.request(get("/libs/x.js")).await));
     proxy.process.signal("TERM");
