@@ -6,6 +6,7 @@ use router_core::cluster::Lane;
 use tokio::net::TcpStream;
 
 use super::replica::{eventually, linked_pair};
+use crate::support::until;
 
 #[tokio::test]
 async fn frames_sent_before_shutdown_are_delivered() {
@@ -29,7 +30,8 @@ async fn frames_sent_before_shutdown_are_delivered() {
     assert_eq!(b.frame().await.1, "goodbye");
     b.linked(&[]).await;
     assert_eq!(a.handle.links(), []);
-    assert!(TcpStream::connect(a.address).await.is_err(), "the listener is closed");
+    // A child that another test is spawning holds a copy of the listener until it calls exec.
+    until("the listener is closed", async || TcpStream::connect(a.address).await.is_err()).await;
 }
 
 #[tokio::test]

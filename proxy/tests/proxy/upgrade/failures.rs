@@ -38,8 +38,8 @@ async fn failed_upgrade_does_not_affect_clients() {
         .await;
 
     // The new process receives all state and then fails to bind a newly configured port that is in use.
-    let taken = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let _taken = TcpListener::bind(taken).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let taken = listener.local_addr().unwrap();
     proxy.write(&format!("listen: [\"@LISTEN@\", \"{taken}\"]\n{body}"));
     let refused = run_upgrade(&proxy).await;
     assert_eq!(refused.status.code(), Some(69), "{refused:?}");
