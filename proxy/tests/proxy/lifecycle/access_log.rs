@@ -77,6 +77,8 @@ async fn access_setting_selects_the_logged_requests() {
     assert!(proxy.reload(&with("access: off")).await);
     let so_far = count();
     proxy.visit("Sekrit1").await;
+    // The proxy decides whether to log a request after it has sent the response.
+    proxy.until_no_connections().await;
     assert!(proxy.reload(&with("access: requests")).await);
     assert_eq!(proxy.get("/_health").await.status, 200);
     proxy.visit("Sekrit1").await;
