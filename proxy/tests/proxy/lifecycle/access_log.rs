@@ -95,6 +95,8 @@ async fn failed_request_logs_one_line() {
     let proxy = TestProxy::start(&format!("{shards}{more}")).await;
     proxy.visit("Sekrit1").await;
     proxy.until_logged(&["roompin_access", "status=200"]).await;
+    // The last line of the start-up can follow the first request.
+    proxy.until_logged(&["status page:"]).await;
     let log = proxy.process.log();
     assert!(!log.contains(" WARN ") && !log.contains(" ERROR "), "{log}");
     a.stop().await;
