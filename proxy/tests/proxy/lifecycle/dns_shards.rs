@@ -67,8 +67,9 @@ async fn rooms_survive_dns_gaps_and_address_changes_but_leave_a_removed_shard() 
     proxy.until_shard("b", "is back", |shard| shard["present"] == true).await;
     assert_eq!(proxy.visit_all(&rooms).await, placements);
 
-    // The shard gets a new address under the same name.
-    b.stop().await;
+    // The shard gets a new address under the same name. The old address stays up until then, because a late result of
+    // a failed check would mark the shard down.
+    let previous = b;
     let b = StubShard::start("b", "127.0.0.2:0".parse().unwrap()).await.unwrap();
     announce(&dns, &[&a, &b]);
     let address = b.addr.to_string();
@@ -77,6 +78,7 @@ async fn rooms_survive_dns_gaps_and_address_changes_but_leave_a_removed_shard() 
             shard["addresses"][0].as_str() == Some(address.as_str()) && shard["state"] == "ready"
         })
         .await;
+    previous.stop().await;
     assert_eq!(proxy.visit_all(&rooms).await, placements, "pins follow the name");
     assert_eq!(b.rooms_seen().len(), on_b, "the rooms of b, and no others, are at its new address");
     let metrics = proxy.metrics().await;
