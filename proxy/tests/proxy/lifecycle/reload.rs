@@ -56,6 +56,7 @@ async fn reload_changes_limits_and_log_level() {
         (metrics.get("roompin_table_limit"), metrics.get("roompin_table_refusals_total")),
         (Some(1.0), Some(1.0))
     );
+    proxy.until_no_connections().await;
     let mut many = Vec::new();
     for _ in 0..5 {
         many.push(proxy.connect().await);
