@@ -61,6 +61,8 @@ async fn tls_tunnels_and_requests_survive_an_upgrade() {
     let clients: JoinSet<_> = (0..2).map(|_| run_client(front, Arc::clone(&stop))).collect();
     sleep(SETTLE_DELAY).await;
     upgrades.upgrade(proxy).await;
+    // The old process reports its tunnels only after it has stopped accepting and has ended keep-alive.
+    proxy.metric_reaches("roompin_upgrade_old_tunnels", 10.0).await;
     sleep(SETTLE_DELAY).await;
     stop.store(true, Relaxed);
     assert_eq!(clients.join_all().await, [1, 1], "each client gets one GOAWAY");
