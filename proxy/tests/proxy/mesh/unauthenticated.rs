@@ -136,6 +136,9 @@ async fn half_open_connections_do_not_lock_out_replicas() {
 async fn slow_handshake_times_out() {
     let limits = Limits { handshake: Duration::from_millis(300), ..config().limits };
     let (mut a, mut b) = linked_pair_with(MeshConfig { limits, ..config() }).await;
+    // The short timeout may also have ended an earlier attempt to establish the link.
+    let counters = a.counters();
+    let before = counters.handshakes(Side::Accepted, Outcome::Timeout);
     let mut stream = TcpStream::connect(a.address).await.unwrap();
     let handshake_bytes = [b"RPIN\x01".as_slice(), &[3; 48]].concat();
     let mut sent = 0;
@@ -147,8 +150,7 @@ async fn slow_handshake_times_out() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert!(sent > 1);
-    let counters = a.counters();
-    assert_eq!(counters.handshakes(Side::Accepted, Outcome::Timeout), 1, "{sent} bytes were accepted");
+    assert_eq!(counters.handshakes(Side::Accepted, Outcome::Timeout), before + 1, "{sent} bytes were accepted");
     // The timeout also applies when dialling a peer that never responds.
     let silent = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     a.handle.dial(silent.local_addr().unwrap());
