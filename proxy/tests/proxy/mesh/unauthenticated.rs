@@ -13,6 +13,7 @@ use tokio::{
 };
 
 use super::replica::{Replica, TEST_TIMEOUT, config, eventually, key, linked_pair, linked_pair_with, ping};
+use crate::support::raise_file_limit;
 
 /// Sends `bytes` on a new connection and returns everything received until the mesh closes it.
 async fn send_unauthenticated(address: SocketAddr, bytes: &[u8]) -> Vec<u8> {
@@ -97,6 +98,7 @@ async fn replayed_handshake_creates_no_link() {
 
 #[tokio::test]
 async fn half_open_connections_do_not_lock_out_replicas() {
+    raise_file_limit(4_000);
     // Use a long handshake timeout. The next test covers the timeout itself.
     let limits = Limits { handshake: TEST_TIMEOUT, ..config().limits };
     let (mut a, mut b) = linked_pair_with(MeshConfig { limits, ..config() }).await;
