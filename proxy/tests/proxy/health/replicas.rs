@@ -1,6 +1,6 @@
 //! Replicas that are cut off, or that disagree.
 
-use std::{fs, os::unix::fs::PermissionsExt, time::Duration};
+use std::{fs, process::Command, time::Duration};
 
 use super::{run, until_status};
 use crate::support::{
@@ -84,8 +84,10 @@ async fn replica_whose_clock_is_hours_ahead_does_not_join() {
     let variables = format!("LD_PRELOAD={library} FAKETIME=+2h DONT_FAKE_MONOTONIC=1");
     let script = format!("#!/bin/sh\n{variables} exec {} \"$@\"\n", config.program.display());
     config.program = cluster.proxy(0).file("ahead");
-    fs::write(&config.program, script).unwrap();
-    fs::set_permissions(&config.program, fs::Permissions::from_mode(0o755)).unwrap();
+    let source = cluster.proxy(0).file("source");
+    fs::write(&source, script).unwrap();
+    // A file that this process has written may still be open in a concurrent fork, and then cannot be executed.
+    assert!(Command::new("install").args([&source, &config.program]).status().unwrap().success());
     cluster.launch(Port::reserve(), &config);
 
     until_status(cluster.proxy(0), 0, "its clock differs").await;
