@@ -145,8 +145,11 @@ async fn metrics_reflect_every_kind_of_event() {
 
     // Without requests, all pins expire except the one with an open tunnel.
     assert!(proxy.reload(&with(&both, "{ttl: 1s}")).await);
-    let metrics = proxy.until_metrics("pins expire", |m| m.get("roompin_table_entries") == Some(1.0)).await;
-    assert_eq!(metrics.get("roompin_pins_expired_total"), Some(19.0));
+    let metrics = proxy
+        .until_metrics("pins expire", |m| {
+            m.get("roompin_table_entries") == Some(1.0) && m.get("roompin_pins_expired_total") == Some(19.0)
+        })
+        .await;
     assert_well_formed(metrics).await;
 
     // The series of a removed shard are deleted. If it still has a tunnel, they are deleted when the tunnel closes.
@@ -158,9 +161,9 @@ async fn metrics_reflect_every_kind_of_event() {
     let d = stub("d").await;
     assert!(proxy.reload(&with(&fixed([&d]), "{}")).await);
     proxy.until_shard("a", "is gone", serde_json::Value::is_null).await;
-    let metrics = proxy.metrics().await;
+    let metrics =
+        proxy.until_metrics("a is absent", |m| m.get(r#"roompin_shard_present{shard="a"}"#) == Some(0.0)).await;
     assert_eq!(metrics.get(r#"roompin_tunnels_open{shard="a"}"#), Some(1.0), "{}", metrics.0);
-    assert_eq!(metrics.get(r#"roompin_shard_present{shard="a"}"#), Some(0.0));
     kept.leave().await;
     assert_well_formed(proxy.until_metrics("the series of a are gone", |m| !about(m, "a")).await).await;
 }
