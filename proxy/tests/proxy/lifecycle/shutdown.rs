@@ -177,7 +177,7 @@ async fn stuck_clients_do_not_prevent_the_exit() {
     a.set_delay(Duration::from_secs(60));
     let mut waiting = proxy.connect().await;
     waiting.send(get("/http-bind?room=y")).await;
-    until("the request is in flight", async || a.hits() >= 2).await;
+    until("the request is in flight", async || a.rooms_seen().contains_key("y")).await;
     proxy.process.signal("TERM");
     let signalled_at = Instant::now();
     assert!(proxy.process.wait(TEST_TIMEOUT).await.success());
