@@ -4,7 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::{io::AsyncWriteExt, net::TcpListener, sync::watch};
 
-use super::{state::State, stop::wait_for_stop};
+use super::{
+    state::State,
+    stop::{close, wait_for_stop},
+};
 
 /// Timeout for writing to one client. Clients are served sequentially, because there are only a few.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -29,4 +32,6 @@ pub(super) async fn serve(listener: TcpListener, state: Arc<State>, mut stop: wa
             tracing::debug!(shard = state.name, "failed to send the agent-check response");
         }
     }
+
+    close(listener);
 }

@@ -10,7 +10,11 @@ use tokio::{
     task::JoinSet,
 };
 
-use super::{routes, state::State, stop::wait_for_stop};
+use super::{
+    routes,
+    state::State,
+    stop::{close, wait_for_stop},
+};
 
 /// Maximum number of concurrent connections. Further ones wait in the listen backlog.
 const MAX_CONNECTIONS: usize = 65_536;
@@ -40,7 +44,7 @@ pub(super) async fn serve(listener: TcpListener, state: Arc<State>, mut stop: wa
             }
         }
     }
-    drop(listener);
+    close(listener);
     // Aborting a task closes its socket. Wait for the aborted tasks, so that all sockets are closed when `stop`
     // returns.
     connections.shutdown().await;

@@ -1,13 +1,15 @@
 //! Reserves ports for tests. A reservation is effective even before a server listens on the port.
 
 use std::{
-    net::{SocketAddr, TcpListener},
+    net::SocketAddr,
     os::{
         linux::net::SocketAddrExt,
         unix::net::{self as unix, UnixDatagram},
     },
     sync::atomic::{AtomicU16, Ordering},
 };
+
+use tokio::net::TcpSocket;
 
 /// Ports below Linux's ephemeral range (32768 and up), so that outgoing connections of parallel tests never use them.
 const RANGE: std::ops::Range<u16> = 20_000..32_000;
@@ -36,7 +38,7 @@ impl Port {
             let name =
                 unix::SocketAddr::from_abstract_name(format!("roompin-test-port-{number}")).expect("a short name");
             if let Ok(lock) = UnixDatagram::bind_addr(&name)
-                && TcpListener::bind(("127.0.0.1", number)).is_ok()
+                && is_free(number)
             {
                 return Self { number, _lock: lock };
             }
@@ -48,4 +50,12 @@ impl Port {
     pub fn address(&self) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.number))
     }
+}
+
+/// Returns whether a server could bind the port. The probe does not listen, because a child process that another test is
+/// spawning would keep it listening until the child calls `exec`.
+fn is_free(port: u16) -> bool {
+    let probe = TcpSocket::new_v4().expect("a socket");
+    probe.set_reuseaddr(true).expect("a valid socket option");
+    probe.bind(SocketAddr::from(([127, 0, 0, 1], port))).is_ok()
 }

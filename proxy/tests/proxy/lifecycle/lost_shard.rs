@@ -111,8 +111,7 @@ async fn room_moves_if_its_shard_refuses_or_drops_connections() {
 async fn black_hole(address: std::net::SocketAddr) -> (TcpListener, Vec<TcpStream>) {
     let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
     socket.set_reuse_address(true).unwrap();
-    // A child that another test is spawning holds a copy of the previous listener until it calls exec.
-    until("the address is free", async || socket.bind(&address.into()).is_ok()).await;
+    socket.bind(&address.into()).unwrap();
     socket.listen(0).unwrap();
     let mut waiting = Vec::new();
     while let Ok(Ok(stream)) = timeout(Duration::from_millis(200), TcpStream::connect(address)).await {
