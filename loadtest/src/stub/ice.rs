@@ -59,8 +59,13 @@ impl Peer {
     /// Receives the next packet, and returns it with its source address.
     pub fn receive(&self) -> io::Result<(Vec<u8>, SocketAddr)> {
         let mut packet = [0; 4096];
-        let (length, from) = self.socket.recv_from(&mut packet)?;
-        Ok((packet[..length].to_vec(), from))
+        loop {
+            match self.socket.recv_from(&mut packet) {
+                // The kernel does not restart a call that has a timeout, even after the process was merely stopped.
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                received => return received.map(|(length, from)| (packet[..length].to_vec(), from)),
+            }
+        }
     }
 
     /// Sends a packet to the address `by`, and checks that it is the next packet that `other` receives. Returns the

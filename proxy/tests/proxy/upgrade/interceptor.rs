@@ -102,7 +102,7 @@ impl Interceptor {
             for (from, to, frames) in &mut directions {
                 from.set_read_timeout(Some(POLL_INTERVAL)).unwrap();
                 let (read, sockets) = match receive(from, &mut bytes) {
-                    Err(error) if error.kind() == ErrorKind::WouldBlock => continue,
+                    Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => continue,
                     received => received.unwrap(),
                 };
                 assert!(read > 0, "{kill_point:?}: a process closed the socket after {messages:?}");
