@@ -3,6 +3,7 @@
 use std::{collections::VecDeque, io, process::Stdio, sync::Arc, time::Duration};
 
 use anyhow::{Context, anyhow};
+use futures_util::future::join_all;
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
@@ -11,6 +12,7 @@ use parking_lot::Mutex;
 use tokio::{
     io::{AsyncRead, AsyncReadExt},
     process::{Child as Process, Command},
+    task::JoinHandle,
     time::{Instant, sleep, timeout},
 };
 
@@ -20,8 +22,8 @@ pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Amount of recent output that is kept for error messages.
 const MAX_OUTPUT_BYTES: usize = 8 << 10;
-/// Time to wait for the remaining output after a process has exited.
-const OUTPUT_DELAY: Duration = Duration::from_millis(100);
+/// Maximum time to wait for the remaining output after a process has exited. Its own children may keep the pipes open.
+const OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A child process that is killed on drop.
 #[derive(Debug)]
@@ -29,6 +31,7 @@ pub(crate) struct Child {
     name: String,
     process: Process,
     output: Arc<Mutex<VecDeque<u8>>>,
+    captures: Vec<JoinHandle<()>>,
 }
 
 impl Child {
@@ -41,12 +44,14 @@ impl Child {
             let binary = command.as_std().get_program().to_string_lossy();
             format!("cannot run {binary} (use --proxy or --haproxy to set the path)")
         })?;
+
         let output = Arc::default();
+        let mut captures = Vec::new();
         if let (Some(out), Some(stderr)) = (process.stdout.take(), process.stderr.take()) {
-            tokio::spawn(capture(out, Arc::clone(&output)));
-            tokio::spawn(capture(stderr, Arc::clone(&output)));
+            captures.push(tokio::spawn(capture(out, Arc::clone(&output))));
+            captures.push(tokio::spawn(capture(stderr, Arc::clone(&output))));
         }
-        Ok(Self { name: name.to_owned(), process, output })
+        Ok(Self { name: name.to_owned(), process, output, captures })
     }
 
     /// Returns the process ID, or 0 after the process has been reaped.
@@ -77,7 +82,8 @@ impl Child {
     /// Fails if the process has exited. The error includes its last output.
     pub(crate) async fn ensure_running(&mut self) -> anyhow::Result<()> {
         let Some(status) = self.process.try_wait()? else { return Ok(()) };
-        sleep(OUTPUT_DELAY).await;
+
+        let _ = timeout(OUTPUT_TIMEOUT, join_all(self.captures.drain(..))).await;
         Err(self.failed(&format!("exited ({status})")))
     }
 
