@@ -98,23 +98,26 @@ impl MediaParts {
 pub(crate) struct MediaRouter {
     config: watch::Sender<Media>,
     metrics: Arc<MediaMetrics>,
+    /// Changes after each sweep, once the metrics have its counts.
+    swept: watch::Receiver<()>,
     task: JoinHandle<()>,
 }
 
 impl MediaRouter {
     pub(crate) fn start(config: &Media, port: MediaPort, parts: MediaParts) -> Self {
         let (config, configured) = watch::channel(config.clone());
+        let (sweeps, swept) = watch::channel(());
         let metrics = Arc::clone(&parts.metrics);
 
         let task = tokio::spawn(TASKS.essential("media router", async move {
-            if let Err(error) = run(configured, port, &parts).await {
+            if let Err(error) = run(configured, sweeps, port, &parts).await {
                 tracing::error!("media.listen: {error}; no media is routed until the next start or upgrade");
                 parts.readiness.set_media(Some(error.to_string()));
                 TASKS.fail("media router");
             }
         }));
 
-        Self { config, metrics, task }
+        Self { config, metrics, swept, task }
     }
 
     /// Applies a reloaded configuration, with new bridges and flow limits.
@@ -131,7 +134,13 @@ impl MediaRouter {
 
         let is_busy = || open() > 0_usize || open_relays() > 0;
         let ended = async {
-            sleep(delay.max(2 * SWEEP_INTERVAL)).await;
+            sleep(delay.max(SWEEP_INTERVAL)).await;
+
+            // The flows are counted by the sweeps, which a slow disk delays. An old count may miss a new call.
+            let mut swept = self.swept.clone();
+            swept.mark_unchanged();
+            let _ = swept.changed().await;
+
             while is_busy() {
                 sleep(SWEEP_INTERVAL).await;
             }
@@ -149,7 +158,12 @@ impl MediaRouter {
 }
 
 /// Runs the media router until the sender of `configured` is dropped.
-async fn run(mut configured: watch::Receiver<Media>, port: MediaPort, parts: &MediaParts) -> io::Result<()> {
+async fn run(
+    mut configured: watch::Receiver<Media>,
+    sweeps: watch::Sender<()>,
+    port: MediaPort,
+    parts: &MediaParts,
+) -> io::Result<()> {
     let MediaParts { clock, metrics, readiness, discovery_events } = parts;
     let mut config = configured.borrow_and_update().clone();
     let public = port.sockets(&config).await?;
@@ -181,6 +195,7 @@ async fn run(mut configured: watch::Receiver<Media>, port: MediaPort, parts: &Me
         tokio::select! {
             _ = sweep.tick() => {
                 metrics.update(&config, &flows.bridges(), &flows.sweep(clock.now()));
+                sweeps.send_replace(());
                 file.write_if_due(&flows, clock.now()).await;
             }
             () = sources.changed(&flows, metrics) => sources.apply(&flows, readiness),

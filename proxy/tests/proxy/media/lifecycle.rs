@@ -1,6 +1,6 @@
 //! Media flows across restarts, upgrades and changes of the bridges.
 
-use std::{fs, time::Duration};
+use std::{fs, process::Command, time::Duration};
 
 use loadtest::stub::ice::{MEDIA, request, success};
 use serde_json::json;
@@ -73,8 +73,6 @@ async fn only_an_upgrade_can_take_over_the_media_port() {
 async fn draining_router_stays_ready_until_its_last_flow_ends() {
     let mut router = Router::start("127.0.0.1", "").await;
     let call = router.call("127.0.0.1:0", "127.0.0.1", 0).await;
-    // The drain counts the flows of the last sweep.
-    router.until_flows("open", 1).await;
     router.proxy.process.signal("TERM");
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!(router.proxy.admin_request("GET", "/readyz").await.status, 200);
@@ -87,6 +85,26 @@ async fn draining_router_stays_ready_until_its_last_flow_ends() {
     router.until_flows("open", 1).await;
     router.proxy.process.terminate().await;
     router.proxy.until_logged(&["media.drain expired", "flows=1"]).await;
+}
+
+#[tokio::test]
+async fn drain_waits_for_a_call_that_started_while_the_disk_was_hung() {
+    // Opening a FIFO for writing blocks until it has a reader.
+    let directory = tempfile::tempdir().unwrap();
+    let fifo = directory.path().join("flows.tmp");
+    assert!(Command::new("mkfifo").arg(&fifo).status().unwrap().success());
+    let router = Router::start("127.0.0.1", &format!("state: {}/flows", directory.path().display())).await;
+    until("the first sweep", async || router.proxy.admin_request("GET", "/v1/media").await.status == 200).await;
+
+    let call = router.call("127.0.0.1:0", "127.0.0.1", 0).await;
+    router.proxy.process.signal("TERM");
+    router.proxy.until_logged(&["draining media", "flows=0"]).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    router.assert_media_flows(&call);
+
+    fs::read(&fifo).unwrap();
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    router.assert_media_flows(&call);
 }
 
 #[tokio::test]
