@@ -10,7 +10,9 @@ use super::{
 use crate::support::{
     TestProxy,
     dns::{DnsBehaviour, DnsServer},
-    fixed, stub, until,
+    fixed,
+    proxy::TEST_TIMEOUT,
+    stub, until,
 };
 
 /// Builds the `run` command that a supervisor would use to start the proxy.
@@ -159,6 +161,33 @@ async fn shard_that_is_down_stays_down_after_upgrade() {
     for n in 0..20 {
         assert_eq!(proxy.visit(&format!("room{n}")).await, "a");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn shard_that_goes_down_during_an_upgrade_stays_down() {
+    let a = stub("a").await;
+    let mut proxy = TestProxy::start(&format!("{}{UPGRADE_SOCKET}", fixed([&a]))).await;
+
+    // The new process waits for DNS after it has received the old one's state. Its own health checks are too slow to
+    // detect the failure.
+    let dns = DnsServer::start().await;
+    dns.host("web.test", 1, &["127.0.0.1"]);
+    dns.set_behaviour("web.test", DnsBehaviour::ServFail);
+    let source = format!("{{host: web.test, port: {}, shard: a, servers: [\"{}\"]}}", a.addr.port(), dns.address());
+    let probes = "probes: {tcp: {interval: 1m, timeout: 1s, rise: 3, fall: 3}}\n";
+    proxy.write(&format!("shards: {{dns: [{source}]}}\n{probes}{UPGRADE_SOCKET}"));
+
+    let mut upgrades = Upgrades::default();
+    let failure = async {
+        until("the new process queries DNS", async || dns.queries() != (0, 0)).await;
+        a.stop().await;
+        proxy.until_state("a", "down").await;
+        dns.set_behaviour("web.test", DnsBehaviour::Normal);
+    };
+    tokio::join!(upgrades.upgrade(&proxy), failure);
+
+    assert!(proxy.process.wait(TEST_TIMEOUT).await.success());
+    assert_eq!(proxy.shard("a").await["state"], "down");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
