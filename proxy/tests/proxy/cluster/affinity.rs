@@ -4,7 +4,7 @@ use loadtest::stub::SHARD_HEADER;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::SliceRandom};
 
-use crate::support::{Tunnel, cluster::TestCluster, fixed_with, proxy::client};
+use crate::support::{Tunnel, cluster::TestCluster, fixed_with, proxy::client, until};
 
 /// Simulated browsers that send each request to a random replica.
 struct Browsers<'a> {
@@ -76,7 +76,7 @@ async fn all_requests_for_a_room_reach_one_shard() {
     for replicas in 1..=5 {
         let cluster = TestCluster::with_more(3, replicas, "claim_timeout: 2s, ", "").await;
         let mut browsers = Browsers::new(&cluster);
-        for _ in 0..40 {
+        for rooms in 1..=40 {
             let (name, tenant) = (browsers.name(), if browsers.rng.random() { browsers.name() } else { String::new() });
             let tenant_path = if tenant.is_empty() { String::new() } else { format!("/{}", encoded(&tenant)) };
             // Path segments before the tenant are ignored.
@@ -109,6 +109,11 @@ async fn all_requests_for_a_room_reach_one_shard() {
                 };
                 assert_eq!(actual, expected_shard, "{replicas} replicas, request {kind} of {page}");
             }
+
+            // A page creates no pin, and its shard is announced asynchronously. Until that announcement arrives, a
+            // replica chooses the same shard only if it counts the same rooms.
+            let pins = (rooms * replicas) as f64;
+            until("all replicas have the pin", async || cluster.sum("roompin_table_entries", "").await == pins).await;
         }
         assert_eq!(cluster.sum("roompin_conflicts_total", "").await, 0.0);
     }
