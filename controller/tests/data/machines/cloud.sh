@@ -19,6 +19,7 @@ run_machine() {
   local id=$1 participants=$1 stopping=false stress stats
   local instance="{\"instanceId\": \"$id\", \"instanceType\": \"JVB\", \"group\": \"$2\", \"privateIp\": \"10.0.0.$id\"}"
   [[ -z ${IDLE:-} ]] || participants=0
+  exec 4>"$CLOUD/running-$id" && flock 4
   while [[ -e $CLOUD/machines/$id ]] && kill -0 "$TEST_PID"; do
     read -r stress <"$CLOUD/stress"
     stats="{\"participants\": $participants, \"stress_level\": $stress}"
@@ -53,6 +54,8 @@ delete() {
   [[ -e $CLOUD/empty-$1 ]] && state=empty
   [[ -e $CLOUD/machines/$1 ]] && echo "$1 $state $(date +%s.%N)" >>"$CLOUD/deleted"
   rm -f "$CLOUD/machines/$1"
+  # Wait until the machine has stopped, because a deleted machine sends no reports.
+  flock "$CLOUD/running-$1" true
 }
 
 case "${1:-} ${2:-}" in
