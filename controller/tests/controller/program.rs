@@ -242,6 +242,26 @@ async fn replica_is_not_ready_before_initial_sync() {
 }
 
 #[tokio::test]
+async fn unusable_key_file_causes_a_warning_at_startup() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("kubeconfig"), UNREACHABLE_KUBECONFIG).unwrap();
+    fs::write(directory.path().join("keys.pem"), "not a key").unwrap();
+    let ports = [Port::reserve(), Port::reserve()];
+    let [http, rest] = ports.each_ref().map(|port| port.address().to_string());
+
+    let mut command = program();
+    command
+        .args(["run", "--listen", &http, "--rest-listen", &rest, "--asap-pub-key-file", "keys.pem"])
+        .args(["--asap-jwt-aud", "roompin", "--asap-jwt-iss", "operator"])
+        .env("KUBECONFIG", "kubeconfig")
+        .current_dir(directory.path());
+    let process = Process::start("keys", directory, command);
+
+    let is_warning = |line: &str| line.contains("WARN") && line.contains("--asap-pub-key-file: ");
+    eventually("the warning is logged", WAIT_TIMEOUT, async || process.log().lines().any(is_warning)).await;
+}
+
+#[tokio::test]
 async fn refused_certificate_is_logged_once_with_address_and_cause() {
     let mut config = testkit::ControlPlane::shared().credentials();
     let cluster = config.clusters[0].cluster.as_mut().unwrap();
