@@ -155,17 +155,13 @@ async fn rolling_restart_and_kill_move_none_of_1000_conferences() {
     println!("{open_tunnels} participants reconnected {:?} after kill -9", killed.elapsed());
     cluster.replicas[0].proxy.process.restart();
     cluster.ready().await;
+    until("the background clients have visited 200 rooms", async || found.rooms() > 200).await;
     over.send_replace(true);
     let visits: usize = visiting.join_all().await.into_iter().sum();
     let participants = connected.join_all().await;
     println!("{visits} visits of {} rooms; {} refused by every replica", found.rooms(), refused.all().len());
     assert_eq!(refused.all(), Vec::<String>::new(), "refused by every replica");
-    assert!(
-        count(&disconnects).1 as f64 >= open_tunnels && found.rooms() > 200,
-        "{:?} {}",
-        count(&disconnects),
-        found.rooms()
-    );
+    assert!(count(&disconnects).1 as f64 >= open_tunnels, "{:?}", count(&disconnects));
     assert_eq!((disconnects.moved.load(Relaxed), found.split()), (0, vec![]));
     assert_eq!(placements(&participants), before);
     assert_still_connected(participants).await;
