@@ -3,7 +3,7 @@
 use loadtest::stub::ice::{MEDIA, Peer, request, success};
 
 use super::{Router, namespace::isolated};
-use crate::{operators::ctl::ctl_text, page::browser::Browser};
+use crate::{operators::ctl::ctl_text, page::browser::Browser, support::until};
 
 #[tokio::test]
 async fn clients_with_equal_ports_get_separate_flows_and_the_right_source_address() {
@@ -85,7 +85,8 @@ async fn flood_stays_within_the_limits_and_interrupts_no_call() {
                 .unwrap();
         }
         router.assert_media_flows(&call);
-        assert!(router.proxy.process.descriptors() <= before + 10);
+        // At most 10 flows are pending, but a sweep frees their slots before it closes their sockets.
+        assert!(router.proxy.process.descriptors() <= before + 20);
     }
     router.dropped("source_full", 40).await;
     router.dropped("asking_full", 40).await;
@@ -94,7 +95,16 @@ async fn flood_stays_within_the_limits_and_interrupts_no_call() {
         .metric_reaches(r#"roompin_media_flows_ended_total{bridge="second",reason="bridge_silent"}"#, 10.0)
         .await;
     router.until_flows("asking", 0).await;
-    router.call("127.0.0.2:0", "127.0.0.1", 0).await;
+
+    // The end of the flood may have taken the slots again since that sweep, so repeat the request as a real client does.
+    let client = Peer::bind("127.0.0.2:0").unwrap();
+    let bridge = &router.bridges[0];
+    bridge.socket.set_nonblocking(true).unwrap();
+    until("a new client reaches its bridge", async || {
+        client.socket.send_to(&request("first+1:c"), call.outer).unwrap();
+        bridge.receive().is_ok()
+    })
+    .await;
 }
 
 #[tokio::test]
