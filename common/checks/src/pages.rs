@@ -70,6 +70,19 @@ fn documentation_links_resolve() {
     assert_eq!(broken(&here, bad), ["docs/nothing.md: no such file", "README.md#nothing: no such heading"]);
 }
 
+/// Without the option, `sed` replaces a link with a copy, and later changes to the original have no effect.
+#[test]
+fn commands_that_edit_a_file_keep_links() {
+    let mut edits = 0;
+    for (path, text) in all() {
+        for line in text.lines().filter(|line| line.contains("sed -i") || line.contains("sed --in-place")) {
+            assert!(line.contains("--follow-symlinks"), "{}: {line}", path.display());
+            edits += 1;
+        }
+    }
+    assert!(edits > 0, "no page edits a file with sed");
+}
+
 /// Asserts that everything the pages mention exists, and that more than `min_spans` spans were checked. `exists`
 /// returns `None` for spans that it does not apply to.
 fn check(min_spans: usize, exists: impl Fn(&str) -> Option<bool>) {

@@ -38,6 +38,8 @@ use text::{blocks, sections};
 const SHORT_LIFETIME: u64 = 30;
 const LONG_LIFETIME: u64 = 90 * 86_400;
 
+const PROSODY_SITE: &str = "/etc/prosody/conf.avail/meet.test.cfg.lua";
+
 /// Runs a block in a directory that holds the shard package and the module's key, which the first machine creates.
 async fn install_module(machine: &Machine, block: &str) {
     static KEY: OnceCell<String> = OnceCell::const_new();
@@ -55,8 +57,12 @@ async fn shard(number: u8) -> Machine {
     machine.run("/source/deploy/tests/guide/install-jitsi").await;
     machine.run(&blocks("client address")).await;
     machine.run(&blocks("shard").replace("shard-1", &name)).await;
-    machine.run(&format!("grep {name}.example.org /etc/prosody/conf.d/*")).await;
     install_module(&machine, "module on shard").await;
+
+    // Jitsi's packages enable a login in `conf.avail`, so Prosody must still read that file.
+    let site = machine.run("realpath /etc/prosody/conf.d/meet.test.cfg.lua").await;
+    assert_eq!(site.trim(), PROSODY_SITE, "the guide has replaced the link");
+    machine.run(&format!("grep {name}.example.org {PROSODY_SITE}")).await;
 
     let prosody = "curl --fail --insecure --header 'Host: meet.test' https://localhost/http-bind";
     until("Prosody", async || machine.try_run(prosody).await.is_ok()).await;
@@ -202,7 +208,8 @@ async fn credentials_from_prosody_reach_the_media_router_through_port_443() {
         let secret = output.lines().find_map(|line| line.strip_prefix("static-auth-secret=")).unwrap();
         for shard in [&first, &second] {
             shard.write("/root/entry", &example("prosody.cfg.lua").replace("SECRET", secret)).await;
-            shard.run("sed -i '/^external_services/r /root/entry' /etc/prosody/conf.d/*; systemctl restart prosody").await;
+            shard.run(&format!("sed -i '/^external_services/r /root/entry' {PROSODY_SITE}")).await;
+            shard.run("systemctl restart prosody").await;
         }
         verify(&proxy).await;
 
