@@ -2,9 +2,12 @@
 // It depends on the application's internals. If anything is unexpected, nobody is unmuted.
 if (typeof window === 'object' && window.document) (function () {
   const page = /** @type {any} */ (window);
-  /** @typedef {{ jid: string, at: number, audio: boolean, video: boolean, protections: string[] }} Move */
+  /** @typedef {{ jid: string, at: number, protections: string[] }} Move */
   /** @type {{ conference?: any, move?: Move, wasEncrypted?: boolean, awaitsEncryption?: boolean }} */
   const last = {};
+  // The devices that were on before the move, and that nobody has muted since.
+  const wanted = { audio: false, video: false };
+  let watchesMuting = false;
 
   /** @param {string} title @returns {void} */
   function warn(title) {
@@ -18,14 +21,33 @@ if (typeof window === 'object' && window.document) (function () {
       moderated.video && 'video moderation', conference.isE2EEEnabled() && 'end-to-end encryption'].filter(Boolean);
   }
 
+  // The application ignores a request to mute while it has no track, such as the release of the push-to-talk key.
+  /** @param {string} method @param {'audio' | 'video'} type @returns {void} */
+  function watchMuting(method, type) {
+    const own = page.APP.conference, original = own[method];
+    own[method] = function (/** @type {boolean} */ mute) {
+      if (mute) wanted[type] = false;
+      return original.apply(own, arguments);
+    };
+  }
+
   /** @param {any} conference @returns {void} */
   function leave(conference) {
     const store = page.APP.store, own = page.APP.conference, state = store.getState();
     if (state['features/base/config'].iAmRecorder) window.location.replace('about:blank');
 
+    if (!watchesMuting) {
+      watchMuting('muteAudio', 'audio');
+      watchMuting('muteVideo', 'video');
+      watchesMuting = true;
+    }
+
+    // A camera's track stays on for a moment after the participant has turned it off.
+    wanted.audio = !own.isLocalAudioMuted();
+    wanted.video = !own.isLocalVideoMuted() && !state['features/base/media'].video.muted;
+
     // The application ends the picture of a screen share, but not its sound.
     const sound = state['features/screen-share'].desktopAudioTrack;
-    const audio = !own.isLocalAudioMuted(), video = !own.isLocalVideoMuted();
     if (sound) {
       sound.dispose();
       store.dispatch({ type: 'SET_SCREENSHARE_TRACKS', desktopAudioTrack: null });
@@ -36,8 +58,7 @@ if (typeof window === 'object' && window.document) (function () {
     state['features/lobby'].knockingParticipants.forEach(function (/** @type {any} */ guest) {
       store.dispatch({ type: 'KNOCKING_PARTICIPANT_LEFT', id: guest.id });
     });
-    last.move = { jid: conference.room.roomjid, at: Date.now(), audio: audio, video: video,
-      protections: protections(conference) };
+    last.move = { jid: conference.room.roomjid, at: Date.now(), protections: protections(conference) };
   }
 
   /** @param {any} conference @param {Move} move @param {number} joinedAt @returns {void} */
@@ -59,8 +80,8 @@ if (typeof window === 'object' && window.document) (function () {
     const used = page.APP.store.getState()['features/base/tracks'].map(function (/** @type {any} */ track) {
       return track.local && track.mediaType;
     });
-    if (isRecent && move.audio && used.indexOf('audio') < 0) own.muteAudio(false);
-    if (isRecent && move.video && used.indexOf('video') < 0) own.muteVideo(false);
+    if (isRecent && wanted.audio && used.indexOf('audio') < 0) own.muteAudio(false);
+    if (isRecent && wanted.video && used.indexOf('video') < 0) own.muteVideo(false);
   }
 
   /** @returns {void} */

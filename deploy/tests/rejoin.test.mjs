@@ -1,0 +1,140 @@
+// Runs deploy/shard/rejoin.js in a model of the Jitsi Meet web application, on a simulated clock.
+import assert from "node:assert/strict";
+import { EventEmitter } from "node:events";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { runInNewContext } from "node:vm";
+
+const SCRIPT = readFileSync(new URL("../shard/rejoin.js", import.meta.url), "utf8");
+const ROOM = "board@conference.meet.test";
+
+/** A page in a meeting, with the microphone and camera on. */
+class Page {
+  state = {
+    "features/base/conference": {},
+    "features/base/config": {},
+    "features/base/connection": {},
+    "features/base/media": { audio: { muted: false }, video: { muted: false } },
+    "features/base/tracks": [],
+    "features/e2ee": {},
+    "features/lobby": { knockingParticipants: [] },
+    "features/screen-share": {},
+  };
+  own = {
+    isLocalAudioMuted: () => !this.isOn("audio"),
+    isLocalVideoMuted: () => !this.isOn("video"),
+    muteAudio: async (muted) => this.mute("audio", muted),
+    muteVideo: (muted) => this.mute("video", muted),
+  };
+  listeners = [];
+  timers = [];
+
+  constructor() {
+    const store = { getState: () => this.state, subscribe: (listener) => this.listeners.push(listener), dispatch() {} };
+    const window = { name: "", document: {}, APP: { store, conference: this.own } };
+    const setTimeout = (callback, _delay, ...values) => this.timers.push(() => callback(...values));
+    runInNewContext(SCRIPT, { window, setTimeout, Date: { now: () => 0 } });
+
+    this.runTimers();
+    this.join();
+    this.own.muteAudio(false);
+    this.own.muteVideo(false);
+  }
+
+  runTimers() {
+    this.timers.splice(0).forEach((timer) => timer());
+  }
+
+  track(type) {
+    return this.state["features/base/tracks"].find((track) => track.mediaType === type);
+  }
+
+  isOn(type) {
+    return this.track(type)?.muted === false;
+  }
+
+  /** Unmuting creates a missing track, but muting does not. */
+  mute(type, muted) {
+    this.state["features/base/media"][type] = { muted };
+    if (this.track(type)) this.track(type).muted = muted;
+    else if (!muted) this.state["features/base/tracks"].push({ local: true, mediaType: type, muted });
+  }
+
+  setConference(conference) {
+    this.state["features/base/conference"] = { conference };
+    this.listeners.forEach((listener) => listener());
+    this.runTimers();
+  }
+
+  join({ isModerated = false } = {}) {
+    const avModeration = { _moderationEnabledByType: { audio: isModerated } };
+    this.conference = {
+      room: { roomjid: ROOM, eventEmitter: new EventEmitter(), avModeration },
+      connection: { addEventListener() {} },
+      isE2EEEnabled: () => false,
+      isModerator: () => false,
+    };
+    this.setConference(this.conference);
+  }
+
+  /** Receives the proxy's request to rejoin, after which the application disposes of its tracks. */
+  leave() {
+    this.conference.room.eventEmitter.emit("xmpp.muc_destroyed", ROOM);
+    this.state["features/base/tracks"] = [];
+    this.setConference(undefined);
+  }
+
+  devices() {
+    return ["audio", "video"].filter((type) => this.isOn(type));
+  }
+}
+
+test("devices that were on are restored after each move", () => {
+  const page = new Page();
+  for (let move = 0; move < 2; move++) {
+    page.leave();
+    page.join();
+    assert.deepEqual(page.devices(), ["audio", "video"]);
+  }
+
+  page.own.muteAudio(true);
+  page.leave();
+  page.join();
+  assert.deepEqual(page.devices(), ["video"]);
+});
+
+test("device that is muted during a move stays off", () => {
+  for (const [method, remaining] of [["muteAudio", "video"], ["muteVideo", "audio"]]) {
+    const page = new Page();
+    page.leave();
+    page.own[method](true);
+    page.join();
+    assert.deepEqual(page.devices(), [remaining]);
+  }
+});
+
+test("push-to-talk key that is released before the media session starts leaves the microphone off", () => {
+  const page = new Page();
+  page.leave();
+  page.join({ isModerated: true });
+  assert.deepEqual(page.devices(), []);
+
+  page.own.muteAudio(true);
+  page.conference.jvbJingleSession = {};
+  page.runTimers();
+  assert.deepEqual(page.devices(), ["video"]);
+});
+
+test("camera that is being turned off when the move starts stays off", () => {
+  const page = new Page();
+  page.state["features/base/media"].video = { muted: true };
+  page.leave();
+  page.join();
+  assert.deepEqual(page.devices(), ["audio"]);
+});
+
+test("application still receives the promise on which it chains push-to-talk", () => {
+  const page = new Page();
+  page.leave();
+  assert.ok(page.own.muteAudio(true) instanceof Promise);
+});
