@@ -95,8 +95,14 @@ module:hook("muc-occupant-pre-join", function(event)
         meeting.has_new_focus = false;
     end
 
-    -- muc_rate_limit would admit only three participants per second.
+    -- Until somebody returns, guests wait for a host as they do in any empty room.
     local rights = meeting:reservation(session);
+    if rights and not meeting.rules.lobby then
+        rooms.resume(room);
+        meeting.waiting = {};
+    end
+
+    -- muc_rate_limit would admit only three participants per second.
     if rights and #rooms.participants(room) < MAX_UNLIMITED_JOINS then event.stanza.delayed_join_skip = true; end
 end, 9.5);
 

@@ -192,6 +192,9 @@ function Meeting:observe(room)
     local rules = rooms.read_rules(room);
     local rights = rooms.read_rights(room, nicks);
 
+    -- A guest who arrives before anybody has returned must not change the rules, which would cancel seats.
+    if rooms.awaits_host(room) then rules.lobby = self.rules.lobby; end
+
     local is_outdated = not equals(rules, self.rules);
     for address, current in pairs(rights) do
         for right in pairs(self.rights[address] or current) do is_outdated = is_outdated or not current[right]; end

@@ -213,7 +213,7 @@ end
 ---@param rules Rules
 function rooms.apply_rules(room, focus, rules)
     -- Otherwise, muc_wait_for_host would remove the lobby when the first host returns.
-    room.has_host = true;
+    if rules.lobby then room.has_host = true; end
 
     if rules.password then room:set_password(rules.password); end
     if rules.subject then room:set_subject(room.jid, rules.subject); end
@@ -242,6 +242,28 @@ function rooms.apply_rules(room, focus, rules)
             host.events.fire_event(rules.lobby and "jitsi-lobby-enabled" or "jitsi-lobby-disabled", { room = room });
         end
     end
+end
+
+--- Returns whether a room is empty, and has the lobby in which muc_wait_for_host holds guests.
+---@param room table
+---@return boolean
+function rooms.awaits_host(room)
+    return room._data.lobby_extra_reason == "waiting-for-host" and #rooms.participants(room) == 0;
+end
+
+--- Tells muc_wait_for_host that a meeting without a lobby of its own continues, although its host may have left.
+---@param room table
+function rooms.resume(room)
+    room.has_host = true;
+    if not rooms.awaits_host(room) then return; end
+
+    room:set_members_only(false);
+    room:set_persistent(false);
+    prosody.events.fire_event("destroy-lobby-room", {
+        room = room,
+        newjid = rooms.public_jid(room.jid),
+        message = "The meeting continues.",
+    });
 end
 
 --- Tells Jicofo which media are moderated. Jitsi does so only at the moment when moderation starts.

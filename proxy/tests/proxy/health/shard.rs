@@ -47,7 +47,7 @@ impl Shard {
             configuration
                 .replace("authentication = \"anybody\"", login)
                 .replace("\"client_proxy\"", "'client_proxy'\nmodules_enabled = { 'services' }")
-                .replace("{ \"roompin\" }", "{ 'roompin', 'token_verification' }")
+                .replace("\"wait_for_host\"", "'token_verification'")
                 .replace("\"roompin_brewery\"", "")
                 .replace("shard_name =", "--")
                 + &guests

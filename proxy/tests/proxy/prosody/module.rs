@@ -3,6 +3,7 @@
 mod calls;
 mod feed;
 mod site;
+mod wait_for_host;
 
 use std::{fs, time::Duration};
 

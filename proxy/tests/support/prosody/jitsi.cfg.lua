@@ -12,7 +12,7 @@ Component "lobby.meet.test" "muc"
     muc_room_locking = false
 
 Component "conference.meet.test" "muc"
-    modules_enabled = { "roompin" }
+    modules_enabled = { "roompin", "wait_for_host" }
     admins = { "jicofo@focus.meet.test" }
     component_admins_as_room_owners = true
     roompin_key_file = "shard.key"

@@ -1,0 +1,53 @@
+//! On a site where guests wait for a host, a restored room admits no stranger while it is empty.
+
+use super::{
+    Meeting, locked,
+    site::{IN_LOBBY, MODERATOR, NEEDS_PASSWORD, PARTICIPANT, Site},
+};
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn stranger_waits_in_a_room_that_everybody_has_left_while_a_seat_is_reserved() {
+    let site = Site::start().await;
+    let mut host = site.host("waiting").await;
+    let mut absent = site.person(1, "absent", "waiting").await;
+    assert_eq!(absent.enter("").await, PARTICIPANT);
+    site.sync("a").await;
+
+    site.pin("waiting", "b").await;
+    assert_eq!(host.come_back().await, MODERATOR);
+    host.leave("").await;
+    site.sync("b").await;
+
+    assert_eq!(site.person(1, "stranger", "waiting").await.enter("").await, IN_LOBBY);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn stranger_who_arrives_first_waits_until_somebody_returns_and_cancels_no_seat() {
+    let site = Site::start().await;
+    let [mut host, mut member] = locked(&site, "waiting").await;
+    site.pin("waiting", "b").await;
+
+    let mut stranger = site.person(1, "stranger", "waiting").await;
+    assert_eq!(stranger.enter("secret").await, IN_LOBBY);
+    site.sync("b").await;
+
+    assert_eq!(member.come_back().await, PARTICIPANT);
+    assert_eq!(stranger.enter("").await, NEEDS_PASSWORD);
+    assert_eq!(stranger.enter("secret").await, PARTICIPANT);
+    assert_eq!(host.come_back().await, MODERATOR);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn lobby_that_a_moderator_has_enabled_stays_when_a_host_arrives() {
+    let site = Site::start().await;
+    let mut meeting = Meeting::start(&site, ("waiting", IN_LOBBY)).await;
+    site.sync("a").await;
+    site.pin("waiting", "b").await;
+
+    assert_eq!(site.person(0, "host", "waiting").await.enter("").await, MODERATOR);
+    assert_eq!(meeting.member.come_back().await, PARTICIPANT);
+    assert_eq!(meeting.guest.come_back().await, IN_LOBBY);
+}
