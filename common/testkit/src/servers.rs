@@ -6,12 +6,12 @@ mod metrics;
 mod ports;
 mod process;
 mod prometheus;
-mod wait;
+pub(crate) mod wait;
 
 pub use self::{
     metrics::Metrics,
     ports::Port,
     process::{Process, http_status, raise_file_limit, require},
     prometheus::Prometheus,
-    wait::{PollResult, eventually, poll_until, until, with_scheduling_delay},
+    wait::{PollResult, eventually, eventually_in_real_time, poll_until, until, with_scheduling_delay},
 };

@@ -64,13 +64,6 @@ impl Clock {
         InFlightGuard(self.in_flight.clone())
     }
 
-    /// Returns whether the test has paused tokio's clock.
-    pub(crate) fn is_paused() -> bool {
-        let before = Instant::now();
-        sleep_real_time(Duration::from_millis(1));
-        Instant::now() == before
-    }
-
     /// Advances tokio's paused clock in steps, and no faster than real time while `is_lagging` returns true.
     pub(crate) async fn run(self, is_lagging: impl Fn() -> bool) {
         let mut last_step = std::time::Instant::now();

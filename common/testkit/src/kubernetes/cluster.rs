@@ -17,13 +17,14 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
 use crate::{
-    ControlPlane, Json, eventually,
+    ControlPlane, Json, eventually_in_real_time,
     kubernetes::{
         clock::Clock,
         fault_layer::{FaultLayer, FaultService, TEST_USER},
         node::{Nodes, OWNER_LABEL},
         workloads::Workloads,
     },
+    servers::wait::is_clock_paused,
 };
 
 const RBAC: &str = "rbac.authorization.k8s.io";
@@ -75,7 +76,7 @@ impl Cluster {
             tasks: Vec::new(),
         };
 
-        if Clock::is_paused() {
+        if is_clock_paused() {
             let workloads = (nodes > 0).then(|| Workloads::watch(&client, pods.clone()));
             let is_lagging = move || workloads.as_ref().is_some_and(Workloads::are_lagging);
             cluster.tasks.push(tokio::spawn(cluster.faults.clock.clone().run(is_lagging)));
@@ -86,7 +87,7 @@ impl Cluster {
         api.post("/api/v1/namespaces", &json!({"metadata": {"name": namespace, "labels": labels}})).await.ok();
         // The API server rejects pods until the default service account exists.
         let account = async || api.get("v1/serviceaccounts/default").await.code == 200;
-        eventually("the namespace has a service account", SETUP_TIMEOUT, account).await;
+        eventually_in_real_time("the namespace has a service account", SETUP_TIMEOUT, account).await;
         if nodes > 0 {
             Nodes::create(&client, &namespace, nodes)
                 .await
@@ -194,7 +195,7 @@ impl Cluster {
             let review = json!({"spec": {"user": "somebody", "groups": [self.namespace], "resourceAttributes": {
                 "namespace": self.namespace, "verb": rule["verbs"][0], "group": rule["apiGroups"][0],
                 "resource": rule["resources"][0]}}});
-            eventually("the role binding takes effect", SETUP_TIMEOUT, async || {
+            eventually_in_real_time("the role binding takes effect", SETUP_TIMEOUT, async || {
                 let response = api.post("/apis/authorization.k8s.io/v1/subjectaccessreviews", &review).await.ok();
                 response["status"]["allowed"] == true
             })

@@ -6,8 +6,6 @@ use tokio::time::{Instant, sleep};
 
 /// Timeout in real time for any condition. It is generous because tests may share two cores with a compiler.
 pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
-/// Maximum timeout in real time for a condition that is awaited on a paused clock.
-const MAX_REAL_TIMEOUT: Duration = Duration::from_secs(300);
 /// Maximum interval between two polls.
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -47,27 +45,53 @@ impl<T, E: std::fmt::Display> PollResult for Result<T, E> {
 /// Polls `predicate` until it succeeds.
 ///
 /// # Panics
-/// If it has not succeeded after `limit`, both on the test's clock and in real time, because it may depend on another
-/// program. The real limit is between one and five minutes. The message includes the last result.
+/// If it has not succeeded after `limit` on a paused clock. On the real clock, the limit is at least a minute, because
+/// the machine may be busy. The message includes the last result.
 pub async fn eventually<A: PollResult>(
     description: &str,
     limit: Duration,
+    predicate: impl AsyncFnMut() -> A,
+) -> A::Value {
+    let started = Instant::now();
+    let has_expired = || started.elapsed() >= limit && (started.elapsed() >= WAIT_TIMEOUT || is_clock_paused());
+    poll(description, limit, has_expired, predicate).await
+}
+
+/// Like [`eventually`], but `limit` is real time even on a paused clock. Use it only to wait for another program.
+pub async fn eventually_in_real_time<A: PollResult>(
+    description: &str,
+    limit: Duration,
+    predicate: impl AsyncFnMut() -> A,
+) -> A::Value {
+    let started = std::time::Instant::now();
+    poll(description, limit, || started.elapsed() >= limit, predicate).await
+}
+
+async fn poll<A: PollResult>(
+    description: &str,
+    limit: Duration,
+    has_expired: impl Fn() -> bool,
     mut predicate: impl AsyncFnMut() -> A,
 ) -> A::Value {
-    let end = Instant::now() + limit;
-    let real = std::time::Instant::now() + limit.clamp(WAIT_TIMEOUT, MAX_REAL_TIMEOUT);
-
     let mut pause = Duration::from_millis(20);
     loop {
         let last = match predicate().await.into_result() {
             Ok(value) => return value,
             Err(last) => last,
         };
-        let timed_out = Instant::now() >= end && std::time::Instant::now() >= real;
-        assert!(!timed_out, "timed out after {limit:?} waiting until {description}; last result: {last}");
+        assert!(!has_expired(), "timed out after {limit:?} waiting until {description}; last result: {last}");
+
         sleep(pause).await;
         pause = (pause * 2).min(MAX_POLL_INTERVAL);
     }
+}
+
+/// Returns whether the test has paused tokio's clock.
+#[allow(clippy::disallowed_methods, reason = "real time must pass while the runtime does not run")]
+pub(crate) fn is_clock_paused() -> bool {
+    let before = Instant::now();
+    std::thread::sleep(Duration::from_millis(1));
+    Instant::now() == before
 }
 
 /// Polls until `accept` returns true for the result, and returns that result. Panics with the last result after a
@@ -102,5 +126,24 @@ pub async fn with_scheduling_delay<T>(done: impl Future<Output = T>) -> (T, Dura
             () = sleep(TICK_INTERVAL) => late += asleep.elapsed().saturating_sub(2 * TICK_INTERVAL),
             done = &mut done => return (done, late),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    #[should_panic(expected = "timed out after 10s")]
+    async fn wait_fails_when_its_simulated_time_has_passed() {
+        let started = Instant::now();
+        eventually("12 s have passed", Duration::from_secs(10), async || started.elapsed().as_secs() >= 12).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn wait_for_another_program_ignores_simulated_time() {
+        let started = Instant::now();
+        eventually_in_real_time("two minutes have passed", WAIT_TIMEOUT, async || started.elapsed() > 2 * WAIT_TIMEOUT)
+            .await;
     }
 }

@@ -23,7 +23,7 @@ use kube::{
     api::{Patch, PatchParams, PostParams},
 };
 use serde_json::{Value, json};
-use testkit::{Cluster, eventually};
+use testkit::{Cluster, eventually_in_real_time};
 use tokio::task::JoinHandle;
 use tower::ServiceExt;
 
@@ -137,7 +137,7 @@ impl RestFixture {
             },
         });
         self.shards().patch(name, &PatchParams::apply("kubectl"), &Patch::Apply(shard)).await.unwrap();
-        eventually("the shard is cached", Duration::from_secs(30), async || {
+        eventually_in_real_time("the shard is cached", Duration::from_secs(60), async || {
             self.rest.shard(self.cluster.namespace(), name).is_some()
         })
         .await;
@@ -176,7 +176,7 @@ impl RestFixture {
     /// Waits until the REST API's cache has this version of the pod.
     pub(crate) async fn wait_cached(&self, pod: &Pod) {
         let (name, version) = (pod.name_any(), pod.resource_version());
-        eventually(&format!("{name} is cached"), Duration::from_secs(30), async || {
+        eventually_in_real_time(&format!("{name} is cached"), Duration::from_secs(60), async || {
             self.rest.pods.state().iter().any(|one| one.name_any() == name && one.resource_version() == version)
         })
         .await;

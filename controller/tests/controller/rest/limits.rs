@@ -73,7 +73,7 @@ async fn only_leader_exports_group_metrics() {
         {"kind": "jibri", "desired": 2, "count": 2, "ready": 2, "idle": 1, "busy": 1},
     ]))
     .await;
-    testkit::eventually("the status is cached", Duration::from_secs(30), async || {
+    testkit::eventually_in_real_time("the status is cached", Duration::from_secs(60), async || {
         let shard = kit.rest.shard(kit.cluster.namespace(), "meet-0");
         shard.is_some_and(|shard| shard.status.as_ref().is_some_and(|status| !status.groups.is_empty()))
     })

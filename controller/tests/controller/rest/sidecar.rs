@@ -141,8 +141,10 @@ async fn sidecar_reports_reconfigures_and_shuts_down() {
 
     // After the pod is deleted, the sidecar is treated as an unknown instance and receives no commands.
     kit.pods().delete(BRIDGE, &DeleteParams::default().grace_period(0)).await.unwrap();
-    testkit::eventually("the deletion is cached", Duration::from_secs(30), async || kit.rest.pods.state().is_empty())
-        .await;
+    testkit::eventually_in_real_time("the deletion is cached", Duration::from_secs(60), async || {
+        kit.rest.pods.state().is_empty()
+    })
+    .await;
     sidecar.run_iteration().await;
     kit.assert_metric(r#"roompin_controller_sidecar_calls_total{result="unknown",route="status"} 1"#);
     assert!(kit.metrics.text().contains("autoscaler_stats_handled "));

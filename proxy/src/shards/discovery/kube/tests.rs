@@ -14,7 +14,8 @@ use crate::{
     shards::discovery::{DiscoveryEvent, FirstReport},
 };
 
-const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+/// Watch events arrive in real time, in which this is a few seconds. It is too short for a resync to hide a broken watch.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(RESYNC_INTERVAL.as_secs() / 2);
 
 /// Returns a source with the default selector and settings.
 pub(super) fn source() -> KubernetesSource {
