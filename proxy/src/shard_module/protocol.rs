@@ -181,7 +181,21 @@ fn derive(key: &[u8], purpose: &[u8]) -> Option<LessSafeKey> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::Value;
+    use testkit::repository::{read, released};
+
     use super::*;
+
+    #[test]
+    fn records_of_earlier_releases_are_passed_on_whole() {
+        for path in released("module-page.json") {
+            let page: Page = serde_json::from_str(&read(&path)).unwrap();
+            let original: Value = serde_json::from_str(&read(&path)).unwrap();
+
+            assert!(!page.records.is_empty() && page.health.is_some_and(|health| !health.muc.is_empty()));
+            assert_eq!(serde_json::to_value(page.records).unwrap(), original["records"]);
+        }
+    }
 
     #[test]
     fn response_is_valid_only_unchanged_and_for_its_own_request() {

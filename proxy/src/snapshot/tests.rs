@@ -1,4 +1,4 @@
-use std::{fs, os::unix::fs::PermissionsExt};
+use std::{fs, os::unix::fs::PermissionsExt, time::Duration};
 
 use proptest::prelude::*;
 use router_core::{
@@ -338,6 +338,32 @@ async fn stored_overrides_keep_their_timestamps_and_a_corrupt_file_is_set_aside(
     fs::write(&path, &stored[..40]).unwrap();
     assert_eq!(fixture.restore_overrides().await.0.orders(), []);
     assert!(matches!(&fixture.files()[..], [only] if only.starts_with("pins.overrides.damaged-")));
+}
+
+#[test]
+fn shard_addresses_of_earlier_releases_are_restored() {
+    for path in released("pins.snapshot.shards") {
+        let addresses = addresses::load(&path.with_file_name("pins.snapshot"));
+        let expected = [("alpha", "127.0.0.1:31002"), ("beta", "127.0.0.1:31003")];
+
+        assert_eq!(addresses, expected.map(|(shard, address)| (name(shard), vec![address.parse().unwrap()])).into());
+        assert_eq!(serde_json::to_string(&addresses).unwrap(), read(&path));
+    }
+}
+
+#[test]
+fn final_snapshot_of_an_earlier_release_counts_as_complete() {
+    for path in released("pins.snapshot.complete") {
+        let fixture = Fixture::new();
+        let marker = fixture.dir.path().join("pins.complete");
+        let written = Timestamp(read(&path).parse().unwrap());
+
+        fs::copy(&path, &marker).unwrap();
+        assert!(completeness::take_mark(&fixture.path(), written + Duration::from_secs(60)));
+
+        completeness::mark(&fixture.path(), written).unwrap();
+        assert_eq!(read(&marker), read(&path));
+    }
 }
 
 #[test]

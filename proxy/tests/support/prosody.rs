@@ -25,6 +25,9 @@ pub(crate) struct Prosody {
 }
 
 impl Prosody {
+    /// The directory of the current shard module.
+    pub(crate) const MODULE: &str = "deploy/shard";
+
     /// Starts a Prosody that identifies itself as shard `name`, and waits until its HTTP server responds.
     pub(crate) async fn start(name: &str) -> Self {
         Self::start_with(name, "anonymous").await
@@ -47,15 +50,16 @@ impl Prosody {
         Self::launch(name, authentication, jicofo, |_| {}).await
     }
 
-    /// Starts Prosody with stand-ins for Jitsi's parts, and with the shard module if it has a `key`.
-    pub(crate) async fn as_jitsi(name: &str, key: Option<&str>) -> Self {
-        Self::as_edited_jitsi(name, key, |configuration| configuration).await
-    }
-
-    /// Like [`Prosody::as_jitsi`], with changes to the configuration.
-    pub(crate) async fn as_edited_jitsi(name: &str, key: Option<&str>, edit: impl FnOnce(String) -> String) -> Self {
+    /// Starts Prosody with stand-ins for Jitsi's parts, and with the shard module in the directory `module` if it has a
+    /// `key`. `edit` can change the configuration.
+    pub(crate) async fn as_jitsi(
+        name: &str,
+        module: &str,
+        key: Option<&str>,
+        edit: impl FnOnce(String) -> String,
+    ) -> Self {
         let prepare = |directory: &Path| {
-            let sources = ["proxy/tests/support/prosody"].into_iter().chain(key.map(|_| "deploy/shard"));
+            let sources = ["proxy/tests/support/prosody"].into_iter().chain(key.map(|_| module));
             for file in sources.flat_map(|path| fs::read_dir(testkit::repository::root().join(path)).unwrap()).flatten()
             {
                 fs::copy(file.path(), directory.join("modules").join(file.file_name())).unwrap();

@@ -52,7 +52,7 @@ impl Shard {
                 .replace("shard_name =", "--")
                 + &guests
         };
-        let prosody = Prosody::as_edited_jitsi(name, Some(&"k".repeat(32)), edit).await;
+        let prosody = Prosody::as_jitsi(name, Prosody::MODULE, Some(&"k".repeat(32)), edit).await;
 
         let directory = tempfile::tempdir().unwrap();
         let root = directory.path().to_owned();

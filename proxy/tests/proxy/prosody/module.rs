@@ -2,6 +2,8 @@
 
 mod calls;
 mod feed;
+mod records;
+mod released;
 mod site;
 mod wait_for_host;
 

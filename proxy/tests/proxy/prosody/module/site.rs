@@ -1,6 +1,6 @@
 //! Two shards and two replicas with the shard module, and clients that join as Jitsi Meet does.
 
-use std::{fs, time::Duration};
+use std::{convert::identity, fs, time::Duration};
 
 use serde_json::Value;
 use tokio::time::timeout;
@@ -14,7 +14,13 @@ use crate::{
         session::{Session, Transport},
         xml::Element,
     },
-    support::{CONFERENCE, Prosody, cluster::TestCluster, poll_until, shards::named, until},
+    support::{
+        CONFERENCE, Prosody,
+        cluster::{ReplicaConfig, TestCluster},
+        poll_until,
+        shards::named,
+        until,
+    },
     upgrade::upgrades::{UPGRADE_SOCKET, Upgrades},
 };
 
@@ -41,6 +47,16 @@ pub(super) enum Event {
     Restart(&'static str),
 }
 
+/// The proxy's binary, and the directories of the modules on shards `a` and `b`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Versions<'a> {
+    pub(super) proxy: &'a str,
+    pub(super) modules: [&'a str; 2],
+}
+
+pub(super) const CURRENT: Versions<'_> =
+    Versions { proxy: env!("CARGO_BIN_EXE_roompin-proxy"), modules: [Prosody::MODULE; 2] };
+
 pub(super) struct Site {
     pub(super) cluster: TestCluster,
     pub(super) shards: [Prosody; 2],
@@ -53,21 +69,25 @@ impl Site {
 
     /// A shard without a key has no module.
     pub(super) async fn with_keys(keys: [Option<&str>; 2]) -> Self {
-        Self::with_settings(keys, "").await
+        Self::with_settings(keys, CURRENT, "").await
+    }
+
+    pub(super) async fn with_versions(versions: Versions<'_>) -> Self {
+        Self::with_settings([Some(KEY); 2], versions, "").await
     }
 
     /// Like [`Self::with_keys`], but the replicas have run for long enough to accept telephone calls.
     pub(super) async fn for_calls(keys: [Option<&str>; 2]) -> (Self, Upgrades) {
-        let mut site = Self::with_settings(keys, SNAPSHOT).await;
+        let mut site = Self::with_settings(keys, CURRENT, SNAPSHOT).await;
         let successor = complete_pins(&mut site.cluster).await;
         site.until_modules(keys).await;
 
         (site, successor)
     }
 
-    async fn with_settings(keys: [Option<&str>; 2], more: &str) -> Self {
-        let shards: [Prosody; 2] =
-            tokio::join!(Prosody::as_jitsi("a", keys[0]), Prosody::as_jitsi("b", keys[1])).into();
+    async fn with_settings(keys: [Option<&str>; 2], versions: Versions<'_>, more: &str) -> Self {
+        let start = |name, n: usize| Prosody::as_jitsi(name, versions.modules[n], keys[n], identity);
+        let shards: [Prosody; 2] = tokio::join!(start("a", 0), start("b", 1)).into();
         let mut cluster = TestCluster::with(Vec::new());
         let key_file = cluster.key("shard");
         fs::write(&key_file, KEY).unwrap();
@@ -75,7 +95,11 @@ impl Site {
         let addresses = named(&shards.each_ref().map(|shard| (shard.name(), shard.address())));
         let sections =
             format!("{addresses}{REJOIN}{UPGRADE_SOCKET}{more}shard_module: {{key_file: {}}}\n", key_file.display());
-        cluster.start_replicas(2, |_, config| config.shards.clone_from(&sections)).await;
+        let configure = |_, config: &mut ReplicaConfig| {
+            config.shards.clone_from(&sections);
+            config.program = versions.proxy.into();
+        };
+        cluster.start_replicas(2, configure).await;
 
         let site = Self { cluster, shards };
         site.until_modules(keys).await;
@@ -129,10 +153,7 @@ impl Site {
     }
 
     pub(super) async fn person(&self, replica: usize, name: &str, room: &str) -> Person {
-        let base = self.cluster.proxy(replica).base();
-        let client = ResumableClient::log_in_as(&base, name.into(), room.into()).await.unwrap();
-
-        Person { client, base, name: name.into(), room: format!("{room}@{CONFERENCE}"), request: "", seen: Vec::new() }
+        Person::log_in(self.cluster.proxy(replica).base(), name, room).await
     }
 
     /// Logs in by BOSH with the URL that Jigasi has. Returns `None` if the proxy refuses the call.
@@ -223,6 +244,12 @@ pub(super) struct Person {
 }
 
 impl Person {
+    pub(super) async fn log_in(base: String, name: &str, room: &str) -> Self {
+        let client = ResumableClient::log_in_as(&base, name.into(), room.into()).await.unwrap();
+
+        Self { client, base, name: name.into(), room: format!("{room}@{CONFERENCE}"), request: "", seen: Vec::new() }
+    }
+
     /// Returns whether Jicofo has opened the room.
     pub(super) async fn ask_jicofo(&mut self) -> bool {
         let Self { room, name, request, .. } = self;
