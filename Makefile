@@ -1,16 +1,23 @@
-# `make test` needs only the build tools, and installs nothing. On Debian 12 and 13, the other targets install the tools
-# that they need. Debian packages are installed only when make runs as root; otherwise the target lists them and fails.
+# On Debian 12 and 13, each target installs the tools that it needs. `make test` needs only the build tools. Debian
+# packages are installed only when make runs as root; otherwise the target lists them and fails.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
 # Debian installs servers in /usr/sbin, which is not in an ordinary user's PATH.
 export PATH := $(PATH):/usr/sbin
-.PHONY: help demo check check-format check-files test-build test-unit released-paths test test-all test-system test-packages test-clouds test-package test-turn test-release e2e thorough released released-api released-upgrade released-mesh lint lint-other install-tools lint-scripts bench bench-all pgo dist fuzz \
+.PHONY: help demo check check-format check-files test-build test-unit released-paths test test-all test-gate test-system nightly test-packages test-clouds test-package test-turn test-release e2e thorough released released-api released-upgrade released-mesh released-module lint lint-other install-tools lint-scripts bench bench-all pgo dist fuzz \
 	oracle-signatures reference manifest package package-shard package-kubernetes publish deny deny-tool advisories workflows control-plane \
-	build-tools bench-tools cloud-tools package-tools sbom-tool helm release-test-tools test-tools
+	build-tools bench-tools cloud-tools gate-tools package-tools sbom-tool helm release-test-tools test-tools
 
 export CARGO ?= cargo
-TEST = $(CARGO) test --workspace --no-fail-fast
+TEST = $(CARGO) --config .ci/retry.toml test --workspace --no-fail-fast
+RUN_STAGES = .ci/report target/$@.log .ci/stages
+# The stages of .ci/stages: those of the merge gate, and those that need root.
+GATE_STAGES = scripts prosody invariants
+ROOT_STAGES = turn package
+SYSTEM_STAGES = peers other-prosody clouds loadtest crowd controller $(ROOT_STAGES) release
+# For `make nightly`.
+STAGES = $(SYSTEM_STAGES) e2e
 # Programs are started directly, because `cargo run` for one package would build them again with other features.
 TARGET = $(or $(CARGO_TARGET_DIR),target)
 LOADTEST = $(TARGET)/release/roompin-loadtest
@@ -40,9 +47,10 @@ RUFF_VERSION := 0.17.5
 SCHEMATHESIS_VERSION := 4.32.5
 SEMVER_CHECKS_VERSION := 0.51.0
 # The releases that the current code must stay compatible with.
-RELEASES := b23aab2 48650f9 99428d7 8c39cf4
+RELEASES := b23aab2 48650f9 99428d7 8c39cf4 db0a5fb
 FIRST_RELEASE := $(firstword $(RELEASES))
 LATER_RELEASES := $(filter-out $(FIRST_RELEASE),$(RELEASES))
+RELEASES_WITH_MODULE := $(filter-out b23aab2 48650f9 99428d7 8c39cf4,$(RELEASES))
 LAST_RELEASE := $(lastword $(RELEASES))
 # For `make control-plane`: conda or go. The default is conda where micromamba is installed.
 CONTROL_PLANE_SOURCE =
@@ -60,11 +68,11 @@ CLOUD_PACKAGES = hcloud:hcloud-cli jq curl shellcheck unshare:util-linux ip:ipro
 	$(call PYTHON_MODULES,configobj jinja2 jsonpatch.py jsonschema oauthlib requests serial yaml)
 PACKAGING_PACKAGES = objcopy:binutils jq python3
 RELEASE_PACKAGES = docker-registry git unshare:util-linux ip:iproute2
-TEST_PACKAGES = $(BUILD_PACKAGES) $(BENCH_PACKAGES) $(CLOUD_PACKAGES) $(PACKAGING_PACKAGES) $(RELEASE_PACKAGES) \
-	prosody prometheus promtool:prometheus kubectl:kubernetes-client chromium chromedriver:chromium-driver firefox-esr \
+GATE_PACKAGES = prosody nginx node:nodejs /usr/share/lua/5.4/cjson:lua-cjson /usr/share/lua/5.4/openssl.lua:lua-luaossl
+TEST_PACKAGES = $(BUILD_PACKAGES) $(GATE_PACKAGES) $(BENCH_PACKAGES) $(CLOUD_PACKAGES) $(PACKAGING_PACKAGES) $(RELEASE_PACKAGES) \
+	prometheus promtool:prometheus kubectl:kubernetes-client chromium chromedriver:chromium-driver firefox-esr \
 	javac:default-jdk-headless mvn:maven npm faketime pebble certbot keepalived nft:nftables certutil:libnss3-tools pgrep:procps \
 	debootstrap systemd-nspawn:systemd-container /var/lib/dpkg/info/python3-venv.list:python3-venv \
-	/usr/share/lua/5.4/cjson:lua-cjson /usr/share/lua/5.4/openssl.lua:lua-luaossl \
 	$(call PYTHON_MODULES,aiohttp aiortc socketio)
 
 help: ## List the targets
@@ -99,32 +107,39 @@ test-unit: test-build
 	@.ci/stage 'API docs' $(TEST) --quiet --doc
 	@.ci/stage 'unit tests' $(TEST) --quiet --lib
 
-test: ## Run the unit tests, the simulations and the proxy's black-box tests (needs only the build tools)
-	@.ci/need --check $(BUILD_PACKAGES)
-	@.ci/test
+test: build-tools ## Run the unit tests, the simulations and the proxy's black-box tests (needs only the build tools)
+	@.ci/report target/test.log $(TEST)
+
+test-gate: gate-tools test-build ## Run the other tests of the merge gate: those with Prosody, and the controller's invariants
+	@$(RUN_STAGES) $(GATE_STAGES)
+
+nightly: install-tools test-build ## Run everything that the merge gate leaves out, or only STAGES="…" (needs root)
+	@$(RUN_STAGES) $(STAGES)
 
 test-all: test-packages test test-system ## Run test and test-system: all tests that do not need a Kubernetes node
 
 test-system: install-tools test-build ## Install HAProxy, Prosody, browsers and other peers, and run the tests that need them
-	@.ci/test-system
+ifeq ($(shell id -u),0)
+	@$(RUN_STAGES) $(GATE_STAGES) $(SYSTEM_STAGES)
+else
+	@$(RUN_STAGES) $(GATE_STAGES) $(filter-out $(ROOT_STAGES),$(SYSTEM_STAGES))
+	@echo 'TURN and the Debian package were not tested. Run as root: make nightly STAGES="$(ROOT_STAGES)"'
+endif
 
 test-clouds: cloud-tools test-build ## Test roompin-keys, the cloud-init file, and the AWS and Hetzner scripts against mocks
-	.ci/test-clouds
+	@$(RUN_STAGES) clouds
 
 test-package: test-tools test-build ## Test the Debian package and its guide in containers with systemd (needs root)
-	.ci/test-package
-	$(TEST) --test proxy -- --ignored --test-threads 3 debian::guide::
+	@$(RUN_STAGES) package
 
 test-turn: test-tools ## Test TURN on port 443 with coturn, Chromium and Firefox (needs root)
-	$(TEST) --test proxy -- --ignored media::turn::
+	@$(RUN_STAGES) turn
 
 test-release: release-test-tools test-build ## Run the release workflow locally without publishing anything
-	.ci/test-release
+	@$(RUN_STAGES) release
 
 e2e: build-tools install-tools ## Test calls during routine operations on Kubernetes nodes (needs root and cgroup v1, or KUBECONFIG_TEST)
-	@# .ci/run sets E2E_TIMEOUT. E2E_KUBECONFIG applies only here, whereas KUBECONFIG_TEST also applies to `make test-all`.
-	@KUBECONFIG_TEST=$${E2E_KUBECONFIG:-$$KUBECONFIG_TEST} .ci/stage 'end-to-end scenarios' \
-	$(if $(E2E_TIMEOUT),timeout --verbose --kill-after 1m $(E2E_TIMEOUT)) deploy/e2e/run $(ARGS)
+	@$(RUN_STAGES) e2e
 
 # `make test-all` runs only a sample of these seeds and crash points.
 thorough: export PROPTEST_RNG_SEED := $(shell date +%s)
@@ -136,7 +151,7 @@ thorough: build-tools ## Run the simulations with 10,000 seeds and crash at ever
 	test -n "$$CONTROL_PLANE$$KUBECONFIG_TEST" || { CONTROL_PLANE=$$(.ci/control-plane go) && export CONTROL_PLANE; } && \
 	$(CARGO) test --workspace $(ALL_TARGETS) -- --nocapture simulation:: crash:: random_seeds_uphold_invariants
 
-released: released-api released-upgrade released-mesh test-tools ## Test compatibility with earlier releases: all `released-` targets, then an upgrade on Kubernetes
+released: released-api released-upgrade released-mesh released-module test-tools ## Test compatibility with earlier releases: all `released-` targets, then an upgrade on Kubernetes
 	for commit in $(LATER_RELEASES); do \
 	ROOMPIN_RELEASED_TREE=$$PWD/target/release-$$commit/tree ROOMPIN_RELEASED_BIN=$$PWD/target/release-$$commit/debug \
 	deploy/e2e/run --ignored released || exit; done
@@ -145,13 +160,20 @@ released-mesh: build-tools ## Test that replicas of earlier releases and the cur
 	for commit in $(LATER_RELEASES); do \
 	.ci/build-release $$commit && \
 	ROOMPIN_RELEASED=$$PWD/target/release-$$commit/debug/roompin-proxy \
-	$(CARGO) test --workspace --test proxy -- --ignored --nocapture cluster::released || exit; done
+	$(TEST) --test proxy -- --ignored --nocapture cluster::released || exit; done
+
+released-module: build-tools ## Test the shard module of each release with the current proxy, and the reverse
+	@.ci/need $(GATE_PACKAGES)
+	for commit in $(RELEASES_WITH_MODULE); do \
+	.ci/build-release $$commit && \
+	ROOMPIN_RELEASED=$$PWD/target/release-$$commit/debug/roompin-proxy ROOMPIN_RELEASED_TREE=$$PWD/target/release-$$commit/tree \
+	$(TEST) --test proxy -- --ignored prosody::module::released || exit; done
 
 released-upgrade: build-tools package-tools ## Test in-place upgrades from each release to the current code, and back
 	for commit in $(RELEASES); do \
 	.ci/build-release $$commit && \
 	ROOMPIN_RELEASED=$$PWD/target/release-$$commit/debug/roompin-proxy \
-	$(CARGO) test --workspace --test proxy -- --ignored upgrade::released || exit; done
+	$(TEST) --test proxy -- --ignored upgrade::released || exit; done
 	$(CARGO) build --workspace && .ci/test-package target/release-$(FIRST_RELEASE)/debug/roompin-proxy
 
 # `testkit` is left out: it is only a dev-dependency of this workspace's tests. `page` has a compile test instead.
@@ -277,6 +299,10 @@ build-tools:
 
 bench-tools:
 	@.ci/need $(BENCH_PACKAGES)
+
+gate-tools:
+	@.ci/stage 'installation of Prosody' .ci/need $(GATE_PACKAGES)
+	@.ci/stage 'installation of the control plane' $(MAKE) --no-print-directory control-plane
 
 cloud-tools:
 	@.ci/need $(CLOUD_PACKAGES)

@@ -26,8 +26,11 @@ jobs:
           path: target/package
           if-no-files-found: error
 
+  tests:
+    uses: ./.github/workflows/nightly.yml
+
   publish:
-    needs: package
+    needs: [package, tests]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

@@ -1,5 +1,5 @@
 //! `docs/reference/parity.md` and `docs/reference/testing.md` cite a test for each guarantee that they list. These
-//! tests check that the cited tests exist.
+//! tests check that the cited tests exist, and also those that `.ci/invariant-tests` names.
 
 use std::collections::BTreeSet;
 
@@ -36,6 +36,17 @@ fn tests_cited_in_testing_doc_exist() {
     let functions = functions();
     let missing: Vec<_> = named.difference(&functions).collect();
     assert!(!named.is_empty() && missing.is_empty(), "docs/reference/testing.md cites unknown tests: {missing:?}");
+}
+
+/// A name that matches no test would silently leave the merge gate.
+#[test]
+fn tests_of_the_merge_gate_exist() {
+    let list = read(".ci/invariant-tests");
+    let named: Vec<_> = list.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+    let suite: String = find("controller/tests/controller", "rs").iter().map(read).collect();
+
+    let missing: Vec<_> = named.iter().filter(|name| !suite.contains(&format!("fn {name}("))).collect();
+    assert!(!named.is_empty() && missing.is_empty(), ".ci/invariant-tests names unknown tests: {missing:?}");
 }
 
 #[test]

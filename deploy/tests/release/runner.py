@@ -46,6 +46,10 @@ def run_workflow(origin, tag, state):
     assert any(Path(tag).match(pattern) for pattern in workflow[True]["push"]["tags"])
     finished = set()
     for name, job in workflow["jobs"].items():
+        # The tests include this dry run, so they are not started. Later jobs must still wait for them.
+        if job == {"uses": "./.github/workflows/nightly.yml"}:
+            finished.add(name)
+            continue
         require_known(job, "needs", "strategy", "runs-on", "container", "permissions", "env", "steps", "timeout-minutes")
         needs = job.get("needs", [])
         assert finished <= set([needs] if isinstance(needs, str) else needs), f"{name} does not wait for {finished}"

@@ -37,6 +37,7 @@ mod tests {
 
     use super::*;
 
+    // Uses real sockets.
     #[test]
     fn picked_port_is_reserved_for_explicit_bind() {
         let other = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();

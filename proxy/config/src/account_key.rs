@@ -103,6 +103,7 @@ mod tests {
 
     use super::*;
 
+    // Uses real processes.
     #[test]
     fn all_usual_forms_of_a_key_have_one_thumbprint_and_other_keys_are_refused() {
         let directory = tempfile::tempdir().unwrap();

@@ -50,6 +50,7 @@ mod tests {
     use super::*;
 
     /// The test runs itself in a child process, which re-executes regardless of the processor vendor.
+    // Uses real processes.
     #[test]
     fn re_execution_keeps_the_program_and_its_arguments() {
         const CHILD: &str = "ROOMPIN_TEST_CHILD";

@@ -106,6 +106,7 @@ async fn stall_or_panic_in_file_io_does_not_fail_the_check() {
     assert_eq!((tasks.check(), tasks.panics()), (Ok(()), 1));
 }
 
+// Uses real time.
 #[test]
 fn watchdog_reports_a_failure() {
     static REPORTED: AtomicU64 = AtomicU64::new(0);

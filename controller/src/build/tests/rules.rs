@@ -61,6 +61,7 @@ fn no_probe_restarts_a_pod_that_carries_calls() {
 }
 
 /// The last call can take hours to end. Of the thousands of polls in that time, any may time out or fail.
+// Uses real processes.
 #[test]
 fn jigasi_hook_waits_until_the_process_has_exited() {
     let spec = from_spec(&json!({"domain": "m.org", "jigasi": {"enabled": true, "sipSecret": {"name": "sip"}}}));

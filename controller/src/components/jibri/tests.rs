@@ -81,6 +81,7 @@ const BUCKET: [(&str, &str); 5] = [
     ("S3_SECRET_KEY", "secret"),
 ];
 
+// Uses real processes.
 #[test]
 fn upload_is_retried_until_it_succeeds() {
     // curl's exit codes: unknown host, connection refused, HTTP error. Then a redirect, and success.
@@ -98,6 +99,7 @@ fn upload_is_retried_until_it_succeeds() {
     assert!(!call.contains("secret"), "any process in the pod can read the command line");
 }
 
+// Uses real processes.
 #[test]
 fn large_recording_is_uploaded_in_parts() {
     let shell = Shell::new("0");
@@ -111,6 +113,7 @@ fn large_recording_is_uploaded_in_parts() {
     assert!(parts.eq(video), "the parts add up to the original file");
 }
 
+// Uses real processes.
 #[test]
 fn recording_without_a_bucket_is_kept_for_a_day() {
     let script = finalize();
@@ -130,6 +133,7 @@ fn recording_without_a_bucket_is_kept_for_a_day() {
     assert_eq!(shell.lines("state/result"), ["STORED"]);
 }
 
+// Uses real processes.
 #[test]
 fn recording_is_kept_if_the_custom_script_fails() {
     for (custom, result, reports) in [("/bin/true", "STORED", 0), ("/bin/false", "LOST", 2)] {

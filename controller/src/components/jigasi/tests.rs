@@ -36,6 +36,7 @@ fn jigasi_script(path: &str) -> String {
     script.replace("meet-0-prosody", "localhost")
 }
 
+// Uses real processes.
 #[test]
 fn init_container_waits_until_prosody_accepts_connections() {
     let script = jigasi_script("/spec/initContainers/0/command/2");
@@ -64,6 +65,7 @@ fn init_container_waits_until_prosody_accepts_connections() {
 }
 
 /// Jigasi gives up if its first connection or login is refused.
+// Uses real processes.
 #[test]
 fn liveness_probe_fails_when_disconnected_without_calls() {
     let script = jigasi_script("/spec/containers/0/livenessProbe/exec/command/2");

@@ -206,6 +206,7 @@ fn run_bridge_hook(responses: &[&str]) -> (usize, bool) {
     (shell.lines("slept").len(), calls.iter().any(|call| call.ends_with("/colibri/shutdown")))
 }
 
+// Uses real processes.
 #[test]
 fn bridge_hook_waits_for_calls_but_not_for_a_deleted_shard() {
     let busy = r#"0 {"local_endpoints": 10, "shutting_down": false, "muc_clients_connected": 1}"#;

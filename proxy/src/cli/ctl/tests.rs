@@ -97,6 +97,7 @@ fn roompin(arguments: &[&str]) -> (bool, String, String) {
     (code == std::process::ExitCode::SUCCESS, text(out), text(err))
 }
 
+// Uses real sockets.
 #[test]
 fn rooms_are_fetched_in_pages() {
     let room = |key: &str| json!({"key": key, "shard": "s"});
@@ -114,6 +115,7 @@ fn rooms_are_fetched_in_pages() {
     assert!(requests[1].starts_with("GET /v1/rooms?limit=1000&shard=s&search=a%20b&after=2 "), "{requests:?}");
 }
 
+// Uses real sockets.
 #[test]
 fn changes_send_the_right_requests_and_report_errors() {
     let response = json!({"outcome": "moved", "from": "a", "tunnels_closing": 2, "room": {"key": "k", "name": null, "shard": "b"}});
@@ -142,6 +144,7 @@ fn unreachable_admin_port_is_reported_with_a_hint() {
     assert!(!ok && err.starts_with("127.0.0.1:1: no response: ") && err.contains("--address"), "{err}");
 }
 
+// Uses real sockets.
 #[test]
 fn top_refreshes_count_times_and_shows_the_trend() {
     let shards = |rooms: u64| (200, json!({"shards": [{"name": "a", "rooms": rooms, "tunnels": 1}]}));
@@ -152,6 +155,7 @@ fn top_refreshes_count_times_and_shows_the_trend() {
     assert!(out.contains("5 rooms, 1 tunnel ") && out.contains("3 rooms (-2), 1 tunnel "), "{out}");
 }
 
+// Uses real sockets.
 #[test]
 fn large_response_is_accepted() {
     let (port, _) = port([(200, json!({"shards": [{"name": "a"}], "padding": "x".repeat(5 << 20)}))]);
@@ -159,6 +163,7 @@ fn large_response_is_accepted() {
     assert!(ok && out.lines().count() == 2, "{err}");
 }
 
+// Uses real sockets.
 #[test]
 fn reload_uses_the_configuration_file_and_prints_the_result() {
     let (port, requests) = port([

@@ -72,6 +72,7 @@ fn errors_name_the_line_but_no_value() {
     }
 }
 
+// Uses real processes.
 #[test]
 fn encrypted_keys_open_with_their_pass_phrase() {
     let expected = load_files(ORACLE_CONFIG.as_bytes(), PRIVATE_KEY.as_bytes(), None);
