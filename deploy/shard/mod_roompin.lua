@@ -106,6 +106,16 @@ module:hook("muc-occupant-pre-join", function(event)
     if rights and #rooms.participants(room) < MAX_UNLIMITED_JOINS then event.stanza.delayed_join_skip = true; end
 end, 9.5);
 
+--- Returns whether a client has not logged in, and would be alone in a meeting that waits for its participants.
+---@param event table The muc-occupant-pre-join event.
+---@param meeting Meeting
+---@return boolean
+local function is_lone_guest(event, meeting)
+    local is_guest = not event.origin.auth_token and jid.host(event.occupant.bare_jid) ~= domain;
+    local is_empty = #rooms.participants(event.room) == 0 and not next(meeting.away);
+    return is_guest and is_empty and meeting:expects_anybody();
+end
+
 -- This runs after token_affiliation, which would overwrite the role, and just before the lobby.
 module:hook("muc-occupant-pre-join", function(event)
     local room = event.room;
@@ -121,6 +131,10 @@ module:hook("muc-occupant-pre-join", function(event)
     elseif room:get_members_only() then
         meeting.waiting[address] = true;
         tracker.schedule(room.jid);
+
+        -- Jitsi's lobby admits whoever knows the password, but a guest must not open the meeting.
+        local join = event.stanza:get_child("x", MUC);
+        if join and is_lone_guest(event, meeting) then join:remove_children("password", MUC); end
     end
 
     -- The client has forgotten the password, and needs it again when it comes back from a breakout room.

@@ -2,12 +2,17 @@
 // It depends on the application's internals. If anything is unexpected, nobody is unmuted.
 if (typeof window === 'object' && window.document) (function () {
   const page = /** @type {any} */ (window);
+  /** @type {Record<string, 'audio' | 'video' | undefined>} */
+  const SHORTCUTS = { Space: 'audio', KeyM: 'audio', KeyV: 'video' };
   /** @typedef {{ jid: string, at: number, protections: string[] }} Move */
   /** @type {{ conference?: any, move?: Move, wasEncrypted?: boolean, awaitsEncryption?: boolean }} */
   const last = {};
   // The devices that were on before the move, and that nobody has muted since.
   const wanted = { audio: false, video: false };
   let watchesMuting = false;
+  // The time until which a device's shortcut counts as in use, and the conference in which the space bar went down.
+  /** @type {{ audio: number, video: number, pressedIn?: any }} */
+  const keys = { audio: 0, video: 0 };
 
   /** @param {string} title @returns {void} */
   function warn(title) {
@@ -21,7 +26,23 @@ if (typeof window === 'object' && window.document) (function () {
       moderated.video && 'video moderation', conference.isE2EEEnabled() && 'end-to-end encryption'].filter(Boolean);
   }
 
-  // The application ignores a request to mute while it has no track, such as the release of the push-to-talk key.
+  // The application has no keyboard shortcuts during a move, so it misses the release of the push-to-talk key.
+  /** @param {KeyboardEvent} event @returns {void} */
+  function watchKey(event) {
+    const type = SHORTCUTS[event.code], target = /** @type {any} */ (event.target);
+    const isTyping = target.isContentEditable || /^(INPUT|TEXTAREA)$/.test(target.tagName);
+    if (!type || isTyping) return;
+
+    const isHeld = event.code === 'Space' && event.type === 'keydown';
+    keys[type] = isHeld ? Infinity : Date.now() + 1000;
+    if (!isHeld) return;
+
+    // A key that still repeats after the move would open the microphone, and a release at that moment would be lost.
+    if (!event.repeat) keys.pressedIn = last.conference;
+    if (keys.pressedIn !== last.conference) event.stopImmediatePropagation();
+  }
+
+  // The application drops a request to mute while it has no track, such as one through the iframe API.
   /** @param {string} method @param {'audio' | 'video'} type @returns {void} */
   function watchMuting(method, type) {
     const own = page.APP.conference, original = own[method];
@@ -80,8 +101,8 @@ if (typeof window === 'object' && window.document) (function () {
     const used = page.APP.store.getState()['features/base/tracks'].map(function (/** @type {any} */ track) {
       return track.local && track.mediaType;
     });
-    if (isRecent && wanted.audio && used.indexOf('audio') < 0) own.muteAudio(false);
-    if (isRecent && wanted.video && used.indexOf('video') < 0) own.muteVideo(false);
+    if (isRecent && wanted.audio && keys.audio < move.at && used.indexOf('audio') < 0) own.muteAudio(false);
+    if (isRecent && wanted.video && keys.video < move.at && used.indexOf('video') < 0) own.muteVideo(false);
   }
 
   /** @returns {void} */
@@ -123,6 +144,9 @@ if (typeof window === 'object' && window.document) (function () {
     window.history.replaceState(window.history.state, '', window.location.href.replace(/^[^#]*$/, '$&#')
       + '&config.startWithAudioMuted=true&config.startWithVideoMuted=true');
   }
+
+  window.addEventListener('keydown', watchKey, true);
+  window.addEventListener('keyup', watchKey, true);
 
   setTimeout(function watch() {
     if (!page.APP || !page.APP.store) return void setTimeout(watch, 100);

@@ -193,7 +193,7 @@ function Meeting:observe(room)
     local rights = rooms.read_rights(room, nicks);
 
     -- A guest who arrives before anybody has returned must not change the rules, which would cancel seats.
-    if rooms.awaits_host(room) then rules.lobby = self.rules.lobby; end
+    if rooms.awaits_host(room) and self:expects_anybody() then rules.lobby = self.rules.lobby; end
 
     local is_outdated = not equals(rules, self.rules);
     for address, current in pairs(rights) do

@@ -244,11 +244,11 @@ function rooms.apply_rules(room, focus, rules)
     end
 end
 
---- Returns whether a room is empty, and has the lobby in which muc_wait_for_host holds guests.
+--- Returns whether a room has the lobby in which muc_wait_for_host holds guests.
 ---@param room table
 ---@return boolean
 function rooms.awaits_host(room)
-    return room._data.lobby_extra_reason == "waiting-for-host" and #rooms.participants(room) == 0;
+    return room._data.lobby_extra_reason == "waiting-for-host";
 end
 
 --- Tells muc_wait_for_host that a meeting without a lobby of its own continues, although its host may have left.

@@ -28,12 +28,15 @@ class Page {
   };
   listeners = [];
   timers = [];
+  keyListeners = {};
+  now = 100_000;
 
   constructor() {
     const store = { getState: () => this.state, subscribe: (listener) => this.listeners.push(listener), dispatch() {} };
-    const window = { name: "", document: {}, APP: { store, conference: this.own } };
+    const addEventListener = (type, listener) => (this.keyListeners[type] = listener);
+    const window = { name: "", document: {}, addEventListener, APP: { store, conference: this.own } };
     const setTimeout = (callback, _delay, ...values) => this.timers.push(() => callback(...values));
-    runInNewContext(SCRIPT, { window, setTimeout, Date: { now: () => 0 } });
+    runInNewContext(SCRIPT, { window, setTimeout, Date: { now: () => this.now } });
 
     this.runTimers();
     this.join();
@@ -58,6 +61,15 @@ class Page {
     this.state["features/base/media"][type] = { muted };
     if (this.track(type)) this.track(type).muted = muted;
     else if (!muted) this.state["features/base/tracks"].push({ local: true, mediaType: type, muted });
+  }
+
+  /** The application has its shortcuts only while it is in a conference. This models only push-to-talk. */
+  key(type, code, { repeat = false, tagName = "BODY" } = {}) {
+    let isStopped = false;
+    this.keyListeners[type]?.({ type, code, repeat, target: { tagName }, stopImmediatePropagation: () => (isStopped = true) });
+
+    const hasShortcuts = this.state["features/base/conference"].conference && tagName === "BODY";
+    if (hasShortcuts && !isStopped && code === "Space") this.own.muteAudio(type === "keyup");
   }
 
   setConference(conference) {
@@ -113,7 +125,54 @@ test("device that is muted during a move stays off", () => {
   }
 });
 
-test("push-to-talk key that is released before the media session starts leaves the microphone off", () => {
+test("push-to-talk key that is released during a move leaves the microphone off", () => {
+  const page = new Page();
+  page.key("keydown", "Space");
+  page.now += 5000;
+  page.leave();
+  page.key("keyup", "Space");
+  page.now += 5000;
+  page.join();
+  assert.deepEqual(page.devices(), ["video"]);
+});
+
+test("push-to-talk key that is held throughout a move must be pressed again", () => {
+  const page = new Page();
+  page.key("keydown", "Space");
+  page.leave();
+  page.join();
+  page.key("keydown", "Space", { repeat: true });
+  assert.deepEqual(page.devices(), ["video"]);
+
+  page.key("keyup", "Space");
+  page.key("keydown", "Space");
+  assert.deepEqual(page.devices(), ["audio", "video"]);
+});
+
+test("device whose shortcut is pressed during a move stays off", () => {
+  for (const [code, remaining] of [["KeyM", "video"], ["KeyV", "audio"]]) {
+    const page = new Page();
+    page.leave();
+    page.key("keyup", code);
+    page.join();
+    assert.deepEqual(page.devices(), [remaining]);
+  }
+});
+
+test("earlier shortcuts and text that is typed during a move turn nothing off", () => {
+  const page = new Page();
+  page.key("keydown", "Space");
+  page.key("keyup", "Space");
+  page.own.muteAudio(false);
+  page.now += 5000;
+
+  page.leave();
+  for (const code of ["Space", "KeyM", "KeyV"]) page.key("keydown", code, { tagName: "TEXTAREA" });
+  page.join();
+  assert.deepEqual(page.devices(), ["audio", "video"]);
+});
+
+test("microphone that is muted before the media session starts stays off", () => {
   const page = new Page();
   page.leave();
   page.join({ isModerated: true });

@@ -98,9 +98,14 @@ async fn locked(site: &Site, room: &str) -> [Person; 2] {
 
 /// Seats on shard `b` expire after 10 s.
 async fn site_with_short_seat_timeout() -> Site {
+    site_with_edited_shard(|configuration| format!("roompin_seat_timeout = 10\n{configuration}")).await
+}
+
+/// Changes the configuration of Prosody on shard `b`.
+async fn site_with_edited_shard(edit: impl FnOnce(String) -> String) -> Site {
     let mut site = Site::start().await;
     let path = site.shards[1].key_file().with_file_name("prosody.cfg.lua");
-    fs::write(&path, "roompin_seat_timeout = 10\n".to_owned() + &fs::read_to_string(&path).unwrap()).unwrap();
+    fs::write(&path, edit(fs::read_to_string(&path).unwrap())).unwrap();
 
     site.shards[1].process.kill();
     site.until_module("b", "unreachable").await;

@@ -43,16 +43,21 @@ pub(crate) enum Session {
 
 impl Session {
     /// Connects and authenticates as `user`, or anonymously if it is `None`. `start` is awaited just before the first
-    /// request.
+    /// request. On a WebSocket, `user` can have the form `NAME@DOMAIN`.
     pub(crate) async fn connect(
         transport: Transport,
         url: &str,
         user: Option<&str>,
         start: impl Future<Output = ()>,
     ) -> anyhow::Result<Self> {
+        let (user, domain) = match user.and_then(|user| user.split_once('@')) {
+            Some((name, domain)) => (Some(name), domain),
+            None => (user, DOMAIN),
+        };
+
         let open = async {
             anyhow::Ok(match transport {
-                Transport::WebSocket => Self::open_websocket(url, start).await?,
+                Transport::WebSocket => Self::open_websocket(url, domain, start).await?,
                 Transport::Bosh => Self::Bosh(Bosh::open(url, start).await?),
             })
         };
@@ -65,7 +70,7 @@ impl Session {
         session.send(&format!("<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism={mechanism}</auth>")).await?;
         session.expect("success").await?;
         match &mut session {
-            Self::WebSocket(stream, _) => stream.send(&xmpp::open(DOMAIN)).await?,
+            Self::WebSocket(stream, _) => stream.send(&xmpp::open(domain)).await?,
             Self::Bosh(stream) => stream.restart().await?,
             Self::Closed => bail!("the session is closed"),
         }
@@ -73,7 +78,7 @@ impl Session {
         Ok(session)
     }
 
-    async fn open_websocket(url: &str, start: impl Future<Output = ()>) -> anyhow::Result<Self> {
+    async fn open_websocket(url: &str, domain: &str, start: impl Future<Output = ()>) -> anyhow::Result<Self> {
         let mut request = url.replacen("http://", "ws://", 1).into_client_request()?;
         request.headers_mut().insert("Origin", "https://meet.test".parse()?);
         request.headers_mut().insert("User-Agent", "Mozilla/5.0".parse()?);
@@ -81,7 +86,7 @@ impl Session {
         connection.set_nodelay(true)?;
         start.await;
         let (mut stream, headers) = Stream::connect(connection, request).await?;
-        stream.send(&xmpp::open(DOMAIN)).await?;
+        stream.send(&xmpp::open(domain)).await?;
         let shard = headers.get("x-jitsi-shard").and_then(|value| value.to_str().ok()).map(str::to_owned);
         Ok(Self::WebSocket(Box::new(stream), shard))
     }

@@ -2,8 +2,25 @@
 
 use super::{
     Meeting, locked,
-    site::{IN_LOBBY, MODERATOR, NEEDS_PASSWORD, PARTICIPANT, Site},
+    site::{IN_LOBBY, MODERATOR, NEEDS_PASSWORD, PARTICIPANT, Person, Site},
+    site_with_edited_shard,
 };
+use crate::prosody::resumption::ResumableClient;
+
+/// Shard `b` has a domain for guests.
+async fn site_with_guests() -> Site {
+    site_with_edited_shard(|configuration| {
+        configuration + "VirtualHost 'guest.meet.test'\nauthentication = 'anybody'\n"
+    })
+    .await
+}
+
+async fn guest(site: &Site, room: &str) -> Person {
+    let mut guest = site.person(1, "stranger", room).await;
+    guest.client =
+        ResumableClient::log_in_as(&guest.base, "stranger@guest.meet.test".into(), room.into()).await.unwrap();
+    guest
+}
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
@@ -25,11 +42,11 @@ async fn stranger_waits_in_a_room_that_everybody_has_left_while_a_seat_is_reserv
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
 async fn stranger_who_arrives_first_waits_until_somebody_returns_and_cancels_no_seat() {
-    let site = Site::start().await;
+    let site = site_with_guests().await;
     let [mut host, mut member] = locked(&site, "waiting").await;
     site.pin("waiting", "b").await;
 
-    let mut stranger = site.person(1, "stranger", "waiting").await;
+    let mut stranger = guest(&site, "waiting").await;
     assert_eq!(stranger.enter("secret").await, IN_LOBBY);
     site.sync("b").await;
 
@@ -50,4 +67,20 @@ async fn lobby_that_a_moderator_has_enabled_stays_when_a_host_arrives() {
     assert_eq!(site.person(0, "host", "waiting").await.enter("").await, MODERATOR);
     assert_eq!(meeting.member.come_back().await, PARTICIPANT);
     assert_eq!(meeting.guest.come_back().await, IN_LOBBY);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn password_passes_the_lobby_of_an_empty_room_only_with_a_login() {
+    let site = site_with_guests().await;
+    let [mut host, _member] = locked(&site, "board").await;
+    host.client.configure("membersonly", "1").await;
+    site.sync("a").await;
+    site.pin("board", "b").await;
+
+    let mut stranger = guest(&site, "board").await;
+    assert_eq!(stranger.enter("secret").await, IN_LOBBY);
+
+    assert_eq!(site.person(0, "colleague", "board").await.enter("secret").await, PARTICIPANT);
+    assert_eq!(stranger.enter("secret").await, PARTICIPANT);
 }
