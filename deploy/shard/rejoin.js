@@ -4,15 +4,19 @@ if (typeof window === 'object' && window.document) (function () {
   const page = /** @type {any} */ (window);
   /** @type {Record<string, 'audio' | 'video' | undefined>} */
   const SHORTCUTS = { Space: 'audio', KeyM: 'audio', KeyV: 'video' };
+  // Milliseconds within which a participant must be back, and the longest pause within a typed message.
+  const RESTORE_TIMEOUT = 30000, TYPING_TIMEOUT = 3000;
+
   /** @typedef {{ jid: string, at: number, protections: string[] }} Move */
   /** @type {{ conference?: any, move?: Move, wasEncrypted?: boolean, awaitsEncryption?: boolean }} */
   const last = {};
-  // The devices that were on before the move, and that nobody has muted since.
-  const wanted = { audio: false, video: false };
-  let watchesMuting = false;
-  // The time until which a device's shortcut counts as in use, and the conference in which the space bar went down.
+  // The devices that were on before the move and have not been muted since, and the time by which they are back on.
+  const wanted = { audio: false, video: false, until: 0 };
+  // The times until which each device's shortcut counts as in use, and the conference in which the space bar went down.
   /** @type {{ audio: number, video: number, pressedIn?: any }} */
   const keys = { audio: 0, video: 0 };
+  // The time of the last key in a text field, and the time until which keys are still meant for a field that has closed.
+  const typing = { at: 0, until: 0 };
 
   /** @param {string} title @returns {void} */
   function warn(title) {
@@ -26,15 +30,16 @@ if (typeof window === 'object' && window.document) (function () {
       moderated.video && 'video moderation', conference.isE2EEEnabled() && 'end-to-end encryption'].filter(Boolean);
   }
 
+  /** @returns {void} */
+  function releaseKey() {
+    keys.audio = Math.min(keys.audio, Date.now());
+  }
+
   // The application has no keyboard shortcuts during a move, so it misses the release of the push-to-talk key.
   /** @param {KeyboardEvent} event @returns {void} */
-  function watchKey(event) {
-    const type = SHORTCUTS[event.code], target = /** @type {any} */ (event.target);
-    const isTyping = target.isContentEditable || /^(INPUT|TEXTAREA)$/.test(target.tagName);
-    if (!type || isTyping) return;
-
-    const isHeld = event.code === 'Space' && event.type === 'keydown';
-    keys[type] = isHeld ? Infinity : Date.now() + 1000;
+  function watchShortcut(event) {
+    const type = SHORTCUTS[event.code], isHeld = event.code === 'Space' && event.type === 'keydown';
+    if (type) keys[type] = isHeld ? Infinity : Date.now() + 1000;
     if (!isHeld) return;
 
     // A key that still repeats after the move would open the microphone, and a release at that moment would be lost.
@@ -42,13 +47,31 @@ if (typeof window === 'object' && window.document) (function () {
     if (keys.pressedIn !== last.conference) event.stopImmediatePropagation();
   }
 
-  // The application drops a request to mute while it has no track, such as one through the iframe API.
-  /** @param {string} method @param {'audio' | 'video'} type @returns {void} */
-  function watchMuting(method, type) {
-    const own = page.APP.conference, original = own[method];
-    own[method] = function (/** @type {boolean} */ mute) {
-      if (mute) wanted[type] = false;
-      return original.apply(own, arguments);
+  // A move closes the chat. The rest of the message would act as shortcuts, which turn the microphone and camera on.
+  /** @param {KeyboardEvent} event @returns {void} */
+  function watchKey(event) {
+    const target = /** @type {any} */ (event.target), isInterrupted = Date.now() < typing.until;
+    if (isInterrupted) typing.until = Date.now() + TYPING_TIMEOUT;
+
+    if (target.isContentEditable || /^(INPUT|TEXTAREA)$/.test(target.tagName)) {
+      typing.at = Date.now();
+      releaseKey();
+    } else if (isInterrupted) {
+      event.stopImmediatePropagation();
+    } else {
+      watchShortcut(event);
+    }
+  }
+
+  // The iframe API does not report that a move turns a device off, so a toggle before it is back on means "mute".
+  /** @param {'audio' | 'video'} type @param {string} name @returns {void} */
+  function watchToggle(type, name) {
+    const own = page.APP.conference, toggle = own['toggle' + name + 'Muted'];
+    own['toggle' + name + 'Muted'] = function () {
+      if (!wanted[type] || Date.now() > wanted.until) return toggle.apply(own, arguments);
+
+      wanted[type] = false;
+      own['mute' + name](true);
     };
   }
 
@@ -57,15 +80,16 @@ if (typeof window === 'object' && window.document) (function () {
     const store = page.APP.store, own = page.APP.conference, state = store.getState();
     if (state['features/base/config'].iAmRecorder) window.location.replace('about:blank');
 
-    if (!watchesMuting) {
-      watchMuting('muteAudio', 'audio');
-      watchMuting('muteVideo', 'video');
-      watchesMuting = true;
+    if (!wanted.until) {
+      watchToggle('audio', 'Audio');
+      watchToggle('video', 'Video');
     }
 
     // A camera's track stays on for a moment after the participant has turned it off.
     wanted.audio = !own.isLocalAudioMuted();
     wanted.video = !own.isLocalVideoMuted() && !state['features/base/media'].video.muted;
+    wanted.until = Date.now() + RESTORE_TIMEOUT;
+    typing.until = typing.at + TYPING_TIMEOUT;
 
     // The application ends the picture of a screen share, but not its sound.
     const sound = state['features/screen-share'].desktopAudioTrack;
@@ -91,7 +115,7 @@ if (typeof window === 'object' && window.document) (function () {
 
     // Under moderation, Jicofo mutes a participant on the bridge when it starts the media session.
     const awaitsBridge = /moderation/.test(kept.join()) && !conference.isModerator() && !conference.jvbJingleSession;
-    const isRecent = Date.now() - move.at < 30000;
+    const isRecent = Date.now() - move.at < RESTORE_TIMEOUT;
     if (lost.length || awaitsBridge && isRecent) return void setTimeout(restore, 50, conference, move, joinedAt);
 
     // The application shows a restored approval as a moderator's new request to unmute.
@@ -103,6 +127,9 @@ if (typeof window === 'object' && window.document) (function () {
     });
     if (isRecent && wanted.audio && keys.audio < move.at && used.indexOf('audio') < 0) own.muteAudio(false);
     if (isRecent && wanted.video && keys.video < move.at && used.indexOf('video') < 0) own.muteVideo(false);
+
+    // The browser needs a moment to open the devices.
+    wanted.until = Date.now() + 2000;
   }
 
   /** @returns {void} */
@@ -147,6 +174,7 @@ if (typeof window === 'object' && window.document) (function () {
 
   window.addEventListener('keydown', watchKey, true);
   window.addEventListener('keyup', watchKey, true);
+  window.addEventListener('blur', releaseKey);
 
   setTimeout(function watch() {
     if (!page.APP || !page.APP.store) return void setTimeout(watch, 100);

@@ -25,6 +25,8 @@ class Page {
     isLocalVideoMuted: () => !this.isOn("video"),
     muteAudio: async (muted) => this.mute("audio", muted),
     muteVideo: (muted) => this.mute("video", muted),
+    toggleAudioMuted: () => this.mute("audio", this.isOn("audio")),
+    toggleVideoMuted: () => this.mute("video", this.isOn("video")),
   };
   listeners = [];
   timers = [];
@@ -115,13 +117,16 @@ test("devices that were on are restored after each move", () => {
   assert.deepEqual(page.devices(), ["video"]);
 });
 
-test("device that is muted during a move stays off", () => {
-  for (const [method, remaining] of [["muteAudio", "video"], ["muteVideo", "audio"]]) {
+test("device that the iframe API toggles during a move stays off until the next toggle", () => {
+  for (const [method, remaining] of [["toggleAudioMuted", "video"], ["toggleVideoMuted", "audio"]]) {
     const page = new Page();
     page.leave();
-    page.own[method](true);
+    page.own[method]();
     page.join();
     assert.deepEqual(page.devices(), [remaining]);
+
+    page.own[method]();
+    assert.deepEqual(page.devices(), ["audio", "video"]);
   }
 });
 
@@ -159,16 +164,39 @@ test("device whose shortcut is pressed during a move stays off", () => {
   }
 });
 
-test("earlier shortcuts and text that is typed during a move turn nothing off", () => {
-  const page = new Page();
-  page.key("keydown", "Space");
-  page.key("keyup", "Space");
-  page.own.muteAudio(false);
-  page.now += 5000;
+test("earlier use of push-to-talk turns nothing off, wherever the key was released", () => {
+  const releases = [
+    (page) => page.key("keyup", "Space"),
+    (page) => page.key("keyup", "Space", { tagName: "TEXTAREA" }),
+    (page) => page.keyListeners.blur(),
+  ];
+  for (const release of releases) {
+    const page = new Page();
+    page.key("keydown", "Space");
+    release(page);
+    page.own.muteAudio(false);
+    page.now += 5000;
 
+    page.leave();
+    page.join();
+    assert.deepEqual(page.devices(), ["audio", "video"]);
+  }
+});
+
+test("message that a move interrupts does not act as shortcuts until the participant pauses", () => {
+  const page = new Page();
+  page.own.muteAudio(true);
+  page.key("keydown", "KeyH", { tagName: "TEXTAREA" });
   page.leave();
-  for (const code of ["Space", "KeyM", "KeyV"]) page.key("keydown", code, { tagName: "TEXTAREA" });
+  page.now += 2000;
+  page.key("keydown", "KeyV");
   page.join();
+  page.now += 2000;
+  page.key("keydown", "Space");
+  assert.deepEqual(page.devices(), ["video"]);
+
+  page.now += 5000;
+  page.key("keydown", "Space");
   assert.deepEqual(page.devices(), ["audio", "video"]);
 });
 
@@ -178,7 +206,7 @@ test("microphone that is muted before the media session starts stays off", () =>
   page.join({ isModerated: true });
   assert.deepEqual(page.devices(), []);
 
-  page.own.muteAudio(true);
+  page.key("keyup", "Space");
   page.conference.jvbJingleSession = {};
   page.runTimers();
   assert.deepEqual(page.devices(), ["video"]);
@@ -190,10 +218,4 @@ test("camera that is being turned off when the move starts stays off", () => {
   page.leave();
   page.join();
   assert.deepEqual(page.devices(), ["audio"]);
-});
-
-test("application still receives the promise on which it chains push-to-talk", () => {
-  const page = new Page();
-  page.leave();
-  assert.ok(page.own.muteAudio(true) instanceof Promise);
 });
