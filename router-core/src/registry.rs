@@ -24,7 +24,7 @@ use std::{
 };
 
 use self::{
-    entry::ShardRecord,
+    entry::{Condition, ShardRecord},
     names::Names,
     overrides::{Change, Overrides},
 };
@@ -36,6 +36,7 @@ use crate::{
 };
 
 pub use self::{
+    entry::MAX_SILENCE,
     input::{ByKind, Diagnosis, ProbeFailure, ProbeKind, RegistrySettings, ShardEvent, ShardInput, Sign},
     names::MAX_SHARD_NAMES,
     overrides::ShardOverride,
@@ -317,6 +318,7 @@ impl Registry {
     fn refresh(&mut self, now: Timestamp, events: &mut Vec<ShardEvent>) {
         self.remove_expired(now);
         self.retry_refused(now);
+        self.entries.values_mut().for_each(|entry| entry.track_silence(now));
         self.update_alternatives();
 
         for (name, entry) in &mut self.entries {

@@ -197,6 +197,15 @@ impl Router {
         events
     }
 
+    /// Records that the Prosody of each of these shards has sent something, by any path and however late. A slow shard
+    /// keeps its rooms for as long as this happens.
+    pub fn record_responses(&self, shards: &[ShardName], now: Timestamp) -> Vec<ShardEvent> {
+        let mut registry = self.registry();
+        let events = registry.record_responses(shards, now);
+        self.publish(&registry);
+        events
+    }
+
     /// Sets the verdict of the meeting check that is assumed for each shard discovered from now on, until that shard
     /// has been checked.
     pub fn set_initial_fitness(&self, fitness: Fitness) {

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+pub(crate) use self::fitness::Responsiveness;
 pub use self::{fitness::Fitness, votes::Votes};
 
 use crate::{
@@ -51,7 +52,7 @@ pub struct Shard {
     pub discovery: ShardState,
     /// An operator's override of the state, if any.
     pub operator: Option<ShardState>,
-    /// Result of this replica's TCP and HTTP health checks: ready or down.
+    /// Result of this replica's TCP and HTTP health checks: ready or down. A shard that is only slow is ready.
     pub health: ShardState,
     /// The cluster's health votes. If present, they take precedence over `health`.
     pub votes: Option<Votes>,
@@ -80,6 +81,8 @@ pub struct Shard {
     /// Whether the shard works from this replica's own point of view, regardless of the other replicas' votes: it
     /// passes the local checks, and has been neither set down nor removed on purpose.
     pub(crate) is_working: bool,
+    pub(crate) responsiveness: Responsiveness,
+    pub(crate) slowness: Option<String>,
     /// Hash of the name, used for rendezvous hashing.
     pub(crate) seed: u64,
 }
@@ -91,10 +94,22 @@ impl Shard {
         self.state == ShardState::Ready && self.weight > 0 && !self.addresses.is_empty()
     }
 
-    /// Returns whether the shard accepts new rooms, and the meeting check knows of no fault.
+    /// Returns whether the shard accepts new rooms, and no fault is known that keeps meetings from starting.
     #[must_use]
     pub fn can_start_meetings(&self) -> bool {
-        self.takes_rooms() && self.fitness == Fitness::Fit
+        self.takes_rooms() && self.fitness.allows_meetings() && self.responsiveness != Responsiveness::Lost
+    }
+
+    /// Returns a description if the shard accepts this replica's connections, but fails to respond in time.
+    #[must_use]
+    pub fn slowness(&self) -> Option<&str> {
+        self.slowness.as_deref()
+    }
+
+    /// Returns whether the shard is slow, and Prosody has sent nothing to this replica for several seconds.
+    #[must_use]
+    pub fn is_silent(&self) -> bool {
+        self.responsiveness >= Responsiveness::Silent
     }
 
     /// Returns whether this replica must report its calls on the shard, so that other replicas do not move those rooms.

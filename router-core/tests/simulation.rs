@@ -16,6 +16,7 @@ mod simulation {
     mod claims;
     pub(super) mod clients;
     pub(super) mod faults;
+    mod load;
     mod membership;
     pub(super) mod net;
     pub(super) mod plan;

@@ -82,6 +82,7 @@ impl Batch<'_> {
         let before = entry.view(order, votes);
         let others = accepting.saturating_sub(before.takes_rooms().into());
         update(entry, others == 0);
+        entry.track_silence(self.now);
         entry.track_failure(votes, self.now);
 
         let after = entry.view(order, votes);

@@ -1,18 +1,22 @@
 //! The registry's record of one shard, with the latest input from each source.
 
+mod condition;
 mod effective_state;
 mod presence;
 
 use std::{net::SocketAddr, sync::Arc};
 
-pub(super) use self::effective_state::push_change_events;
+pub use self::condition::MAX_SILENCE;
 use self::presence::Absence;
-use super::{ByKind, Diagnosis, ProbeFailure, ProbeKind, RegistrySettings, Votes, newcomers::Visibility, probe::Probe};
+pub(super) use self::{condition::Condition, effective_state::push_change_events};
+use super::{
+    ByKind, Diagnosis, ProbeFailure, ProbeKind, RegistrySettings, Sign, Votes, newcomers::Visibility, probe::Probe,
+};
 use crate::{
     agent_check::{AgentHealth, AgentReply, MAX_WEIGHT},
     placement,
     shard::{Labels, ShardId, ShardName, ShardSpec, ShardState},
-    shard_set::{Fitness, ReportedAgentState},
+    shard_set::{Fitness, ReportedAgentState, Responsiveness},
     time::Timestamp,
 };
 
@@ -37,8 +41,11 @@ pub(super) struct ShardRecord {
     diagnosis: Option<Diagnosis>,
     /// `None` until the shard is discovered.
     pub(super) fitness: Option<Fitness>,
-    /// Whether any shard can start meetings.
-    pub(super) has_alternative: bool,
+    /// Time of Prosody's last response while the shard is slow, or the time at which it became slow.
+    silent_since: Option<Timestamp>,
+    responsiveness: Responsiveness,
+    /// The best condition among the shards that are in service, including this one.
+    pub(super) best_condition: Option<Condition>,
     /// Whether any shard that discovery lists can start meetings.
     pub(super) has_listed_alternative: bool,
     /// Time until which this shard's rooms wait for it after an outage of all shards, instead of moving to a shard that
@@ -72,7 +79,9 @@ impl ShardRecord {
             agent: None,
             diagnosis: None,
             fitness: None,
-            has_alternative: false,
+            silent_since: None,
+            responsiveness: Responsiveness::Prompt,
+            best_condition: None,
             has_listed_alternative: false,
             recovers_until: None,
             failing_since: None,
@@ -99,7 +108,8 @@ impl ShardRecord {
 
     /// Returns the times at which the record changes without any input.
     pub(super) fn deadlines(&self, now: Timestamp) -> impl Iterator<Item = Timestamp> {
-        self.absence.iter().map(move |absence| absence.next_deadline(now)).chain(self.visibility.deadline())
+        let removal = self.absence.iter().map(move |absence| absence.next_deadline(now));
+        removal.chain(self.visibility.deadline()).chain(self.silence_deadlines())
     }
 
     /// Records that a source lists the shard. Fails if another source currently lists the same name, in which case the
@@ -153,20 +163,29 @@ impl ShardRecord {
     }
 
     /// Records a health check result. `is_last` means that no other shard accepts rooms.
-    pub(super) fn record_check(&mut self, kind: ProbeKind, result: Result<(), ProbeFailure>, is_last: bool) {
+    pub(super) fn record_check(&mut self, kind: ProbeKind, mut result: Result<(), ProbeFailure>, is_last: bool) {
         if kind == ProbeKind::Agent {
             return;
         }
         // Ignore a late result of a check that a reload has disabled.
         let Some(probe) = &mut self.probes[kind as usize] else { return };
 
-        let is_optional = kind == ProbeKind::Http && self.settings.http_may_lack;
-        let verdict = match result {
-            Err(failure) if is_optional && !probe.optional_failure_counts(&failure) => None,
-            Err(failure) if is_last && probe.ignores_timeout(&failure) => None,
-            result => probe.record(result.map_err(|failure| failure.why)),
-        };
-        if verdict == Some(false) {
+        let was_down = probe.is_down();
+        if let Err(failure) = &mut result {
+            let is_optional = kind == ProbeKind::Http && self.settings.http_may_lack;
+            if is_optional && !probe.optional_failure_counts(failure) {
+                return;
+            }
+
+            // Connections also time out if a listen queue is full. The last shard gets the benefit of the doubt,
+            // because its rooms have nowhere to go.
+            if failure.sign == Sign::Silent && is_last && !was_down {
+                failure.sign = Sign::Slow;
+            }
+        }
+
+        probe.record(result);
+        if probe.is_down() && !was_down {
             self.recovers_until = None;
         }
     }
@@ -210,14 +229,14 @@ impl ShardRecord {
         };
 
         match reply.health {
-            Some(AgentHealth::Up) => _ = health.record(Ok(())),
-            Some(AgentHealth::Down { reason }) => _ = health.record(Err(reason.unwrap_or_else(|| "down".into()))),
+            Some(AgentHealth::Up) => health.record(Ok(())),
+            Some(AgentHealth::Down { reason }) => health.record(Err(reason.as_deref().unwrap_or("down").into())),
             None => {}
         }
 
         let report = self.agent.get_or_insert_default();
         report.weight = reply.weight.or(report.weight);
         report.admin = reply.admin.or(report.admin);
-        report.down = (!health.check.is_up()).then(|| health.error.clone());
+        report.down = health.is_down().then(|| health.error.clone());
     }
 }

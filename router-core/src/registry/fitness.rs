@@ -1,6 +1,6 @@
-//! The consequences of the meeting check, which tests whether people can meet on a shard.
+//! Compares the conditions of the shards. `entry::condition` has the rule that is applied to the result.
 
-use super::{Registry, ShardEvent};
+use super::{Condition, Registry, ShardEvent, ShardRecord};
 use crate::{shard::ShardName, shard_set::Fitness, time::Timestamp};
 
 impl Registry {
@@ -17,21 +17,39 @@ impl Registry {
         events
     }
 
-    /// Records in each entry whether any shard can start meetings. A shard on which meetings fail is taken out of use
-    /// only if there is such an alternative, because if all shards fail the meeting check, the check may be at fault.
+    /// Records that the Prosody of each of these shards has responded, and returns the resulting events.
+    pub(crate) fn record_responses(&mut self, shards: &[ShardName], now: Timestamp) -> Vec<ShardEvent> {
+        for name in shards {
+            if let Some(entry) = self.entries.get_mut(name) {
+                entry.record_response(now);
+            }
+        }
+
+        let mut events = Vec::new();
+        self.refresh(now, &mut events);
+        events
+    }
+
+    /// Records in each entry what the other shards have to offer.
     pub(super) fn update_alternatives(&mut self) {
         for entry in self.entries.values_mut().filter(|entry| entry.is_discovered()) {
             entry.fitness.get_or_insert_with(|| self.initial_fitness.clone());
         }
 
-        let shards = || self.entries.iter().map(|(name, entry)| self.effective_shard(name, entry));
-        let is_listed = shards().any(|shard| shard.present && shard.can_start_meetings());
-        let exists = is_listed || shards().any(|shard| shard.can_start_meetings());
+        // This comes first, because it determines whether a shard that is no longer listed is in service.
+        let is_listed = self.best_condition(ShardRecord::is_listed).is_some_and(|best| !best.cannot_start_meetings);
+        self.entries.values_mut().for_each(|entry| entry.has_listed_alternative = is_listed);
 
-        for entry in self.entries.values_mut() {
-            entry.has_alternative = exists;
-            entry.has_listed_alternative = is_listed;
-        }
+        let best = self.best_condition(|_| true);
+        self.entries.values_mut().for_each(|entry| entry.best_condition = best);
+    }
+
+    fn best_condition(&self, is_candidate: impl Fn(&ShardRecord) -> bool) -> Option<Condition> {
+        let candidates = self.entries.iter().filter(|(name, entry)| {
+            is_candidate(entry) && entry.is_in_service(self.orders.get(name), self.votes.get(*name).copied())
+        });
+
+        candidates.map(|(_, entry)| entry.condition()).min()
     }
 }
 
@@ -68,8 +86,9 @@ mod tests {
     }
 
     #[test]
-    fn failing_shard_yields_only_to_one_that_passes_and_an_exposed_shard_always() {
+    fn shard_yields_only_to_one_in_a_better_condition_and_an_exposed_shard_always() {
         let [unfit, broken, exposed] = [Fitness::Unfit, Fitness::Broken, Fitness::Exposed].map(|kind| kind("x".into()));
+        let [suspect, slow] = [Fitness::Suspect, Fitness::Slow].map(|kind| kind("x".into()));
 
         for (a, b, expected, without_b) in [
             (&unfit, &Fitness::Fit, [Draining, Ready], Ready),
@@ -77,6 +96,12 @@ mod tests {
             (&broken, &unfit, [Ready, Ready], Ready),
             (&exposed, &broken, [Down, Ready], Down),
             (&Fitness::Unverified, &unfit, [Draining, Ready], Draining),
+            (&slow, &Fitness::Fit, [Draining, Ready], Ready),
+            (&slow, &slow, [Ready, Ready], Ready),
+            (&suspect, &slow, [Draining, Ready], Ready),
+            (&suspect, &suspect, [Ready, Ready], Ready),
+            (&unfit, &suspect, [Draining, Ready], Ready),
+            (&broken, &slow, [Down, Ready], Ready),
         ] {
             let mut registry = registry(Fitness::Fit);
             registry.set_fitness(vec![(name("a"), a.clone()), (name("b"), b.clone())], NOW);

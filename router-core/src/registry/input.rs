@@ -53,7 +53,8 @@ pub enum Sign {
     Down,
     /// The connection attempt timed out.
     Silent,
-    /// The shard accepted the connection but did not respond in time. It may only be busy.
+    /// The shard accepted the connection but did not serve the request in time. It may only be busy, so its rooms stay
+    /// until Prosody has been silent for [`MAX_SILENCE`](super::MAX_SILENCE).
     Slow,
     /// The shard responded that the requested path does not exist.
     NoPage,

@@ -37,7 +37,7 @@ impl References {
         }
     }
 
-    pub(super) fn is_referenced(&self, id: ShardId) -> bool {
+    pub(crate) fn is_referenced(&self, id: ShardId) -> bool {
         self.0.get(usize::from(id.0)).is_some_and(|count| count.load(Relaxed) > 0)
     }
 }

@@ -1,6 +1,6 @@
 //! State of one kind of health check for one shard.
 
-use super::{ProbeFailure, Sign};
+use super::{ProbeFailure, ProbeKind, Sign};
 use crate::health::RiseFall;
 
 /// Maximum length of a stored failure reason, in characters. Reasons contain text received from the network.
@@ -12,7 +12,10 @@ const MAX_INITIAL_FAILURES: u32 = 10;
 /// A health check's verdict, and its latest error.
 #[derive(Debug)]
 pub(super) struct Probe {
+    /// Counts every failure.
     pub(super) check: RiseFall,
+    /// Counts only the failures that a busy shard does not cause.
+    outage: RiseFall,
     pub(super) error: String,
     /// Whether the shard is assumed not to have the checked path.
     lacks_path: bool,
@@ -26,6 +29,7 @@ impl Probe {
     pub(super) fn new((rise, fall): (u32, u32)) -> Self {
         Self {
             check: RiseFall::new(rise, fall),
+            outage: RiseFall::new(rise, fall),
             error: String::new(),
             lacks_path: false,
             ignored_failures: 0,
@@ -40,23 +44,39 @@ impl Probe {
             None => Self::new((rise, fall)),
             Some(mut probe) => {
                 probe.check.set_counts(rise, fall);
+                probe.outage.set_counts(rise, fall);
                 probe
             }
         })
     }
 
-    /// Records one result. Returns the new state (`true` for up) if it changed.
-    pub(super) fn record(&mut self, result: Result<(), String>) -> Option<bool> {
+    /// Records one result.
+    pub(super) fn record(&mut self, result: Result<(), ProbeFailure>) {
         self.ignored_failure = None;
         if result.is_ok() {
             self.ignored_failures = 0;
         }
 
-        let verdict = self.check.record(result.is_ok());
-        if let Err(error) = result {
-            self.error = truncate_reason(&error);
+        self.check.record(result.is_ok());
+        self.outage.record(result.as_ref().err().is_none_or(|failure| failure.sign == Sign::Slow));
+        if let Err(failure) = result {
+            self.error = truncate_reason(&failure.why);
         }
-        verdict
+    }
+
+    /// Returns whether the check keeps failing, for whatever reason.
+    pub(super) fn is_failing(&self) -> bool {
+        !self.check.is_up()
+    }
+
+    /// Returns whether the check keeps failing, and not just because the shard is slow.
+    pub(super) fn is_down(&self) -> bool {
+        !self.outage.is_up()
+    }
+
+    /// Returns the latest error, with the kind of the check.
+    pub(super) fn describe(&self, kind: ProbeKind) -> String {
+        format!("{} probe: {}", kind.as_str().to_uppercase(), self.error)
     }
 
     /// Returns whether there are enough results for this replica to vote.
@@ -91,17 +111,6 @@ impl Probe {
                 Some(format!("HTTP probe: {why}; ignored because it is optional and has never passed"));
         }
         has_succeeded
-    }
-
-    /// Returns whether to ignore a failure of the last shard that accepts rooms. Timeouts are ignored: the shard may
-    /// only be busy, and marking it as down would not help, because its rooms cannot move anywhere.
-    pub(super) fn ignores_timeout(&mut self, failure: &ProbeFailure) -> bool {
-        let ignored = matches!(failure.sign, Sign::Slow | Sign::Silent) && self.check.is_up();
-        if ignored && self.ignored_failure.is_none() {
-            let why = truncate_reason(&failure.why);
-            self.ignored_failure = Some(format!("{why}; ignored because no other shard accepts rooms"));
-        }
-        ignored
     }
 }
 

@@ -2,6 +2,7 @@ mod batch;
 mod model;
 mod newcomers;
 mod pages;
+mod slow;
 
 use std::time::Duration;
 

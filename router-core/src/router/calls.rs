@@ -136,6 +136,13 @@ impl Router {
         self.calls.lock().bosh.keys().map(|(_, shard)| *shard).collect()
     }
 
+    /// Returns whether any room has a tunnel or a recent BOSH request to the shard through this replica.
+    #[must_use]
+    pub fn has_calls_on(&self, shard: ShardId) -> bool {
+        let calls = self.calls.lock();
+        calls.by_shard.is_referenced(shard) || calls.bosh.keys().any(|(_, at)| *at == shard)
+    }
+
     /// Returns whether the room's requests are waiting until the replicas have agreed on its shard.
     #[must_use]
     pub fn is_contested(&self, key: RoomKey, now: Timestamp) -> bool {

@@ -1,4 +1,4 @@
-//! The verdict of the meeting check.
+//! The verdict of the meeting check, and the speed at which a shard responds.
 
 /// Whether people can meet on a shard, according to the meeting check. The string in a variant describes the fault.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -16,4 +16,30 @@ pub enum Fitness {
     Broken(String),
     /// The shard admits people whom it should not. It is marked as down, even if no other shard is available.
     Exposed(String),
+    /// The shard may admit people whom it should not, but that is only inferred from its configuration. It gets no new
+    /// rooms as long as a shard that is not suspected can start meetings.
+    Suspect(String),
+    /// The check timed out. This has the same effect as a health check that times out.
+    Slow(String),
+}
+
+impl Fitness {
+    /// Returns whether meetings can start, as far as the check knows.
+    #[must_use]
+    pub fn allows_meetings(&self) -> bool {
+        matches!(self, Self::Fit | Self::Slow(_) | Self::Suspect(_))
+    }
+}
+
+/// How quickly a shard that accepts connections responds, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Responsiveness {
+    /// No check times out.
+    Prompt,
+    /// A check times out, but Prosody responds.
+    Slow,
+    /// Prosody has sent nothing for several seconds.
+    Silent,
+    /// Prosody has sent nothing for so long that Jitsi's clients have given up their connections.
+    Lost,
 }

@@ -105,7 +105,7 @@ impl World {
 
     /// Checks that a new room's shard satisfies the preference of one of its requests, whichever replica placed it.
     fn check_preferences(&mut self, room: usize, shard: usize) {
-        let shards_fail = matches!(self.plan.class, Class::Shards | Class::Chaos | Class::Calls);
+        let shards_fail = matches!(self.plan.class, Class::Shards | Class::Chaos | Class::Calls | Class::Load);
         if !self.plan.has_preferences() || self.plan.old_host().is_some() || shards_fail {
             return;
         }

@@ -169,6 +169,7 @@ impl World {
             let stay = Stay { client, slot, shard, id: known.id, opened: self.now, closed: None };
             self.clients.stays[state.plan.room].push(stay);
             self.clients.all[client].open = true;
+            self.broadcast_presence(self.clients.room_of(client), shard);
         } else {
             trace!(self, "client {client} has a stale route to shard-{shard} through replica {slot}");
             router.tunnel_closed(key, known.id, now);
@@ -189,7 +190,8 @@ impl World {
         let stay = self.clients.stays[room].iter_mut().rfind(|stay| stay.client == client).expect("an open tunnel");
         stay.closed = Some(self.now);
 
-        let Stay { slot, id, .. } = *stay;
+        let Stay { slot, shard, id, .. } = *stay;
+        self.broadcast_presence(room, shard);
         if self.replicas[slot].alive {
             self.check.used(room, self.now);
             self.replicas[slot].router.tunnel_closed(key(self.plan.seed, room), id, self.clock(slot));

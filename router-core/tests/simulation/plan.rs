@@ -36,6 +36,8 @@ pub(crate) enum Class {
     Full,
     /// Pins expire.
     Expiry,
+    /// Shards are slow, or a large room makes them slow. `load.rs` builds these scenarios.
+    Load,
 }
 
 /// A participant who joins a room.
@@ -105,7 +107,7 @@ fn label(kind: &str, n: usize) -> Option<Label> {
 }
 
 /// Time by which all replicas are ready.
-const BOOTED: Micros = 2 * SECOND;
+pub(crate) const BOOTED: Micros = 2 * SECOND;
 /// Interval between membership changes that must not overlap.
 const CHANGE_INTERVAL: Micros = 3_500 * MS;
 
@@ -147,7 +149,7 @@ impl Plan {
         }
         let mut generator = PlanGenerator { rng, plan };
         match class {
-            Class::Calm | Class::Full => generator.calm(),
+            Class::Calm | Class::Full | Class::Load => generator.calm(),
             Class::Churn => generator.churn(),
             Class::Links => generator.links(),
             Class::Shards => generator.shards(),
@@ -164,7 +166,7 @@ impl Plan {
         let plan = Self {
             seed,
             class,
-            strict: matches!(class, Class::Calm | Class::Churn | Class::Links | Class::Shards | Class::Expiry),
+            strict: !matches!(class, Class::Heal | Class::Chaos | Class::Calls | Class::Full),
             hosts,
             expected: hosts,
             shards: 5,

@@ -42,6 +42,8 @@ pub(crate) struct Replica {
 #[derive(Debug, Default)]
 pub(crate) struct ActualShard {
     pub(crate) down: bool,
+    /// Time until which Prosody is occupied with earlier work.
+    pub(crate) busy_until: Micros,
     /// Hosts that cannot reach the shard although it is healthy.
     pub(crate) unreachable_from: Vec<Host>,
     /// Time at which each of those hosts could reach the shard again.
@@ -188,7 +190,11 @@ impl World {
     /// Runs one health check of a shard from a host.
     pub(crate) fn probe(&mut self, host: Host, shard: usize) {
         let Some(slot) = self.hosts[host] else { return };
-        let result = if self.fails_health_check(host, shard) { Err("no response".into()) } else { Ok(()) };
+        let result = if self.fails_health_check(host, shard) {
+            Err("no response".into())
+        } else {
+            self.check_latency(host, shard)
+        };
         let now = self.clock(slot);
         let input = ShardInput::Probed { shard: shard_name(shard), probe: ProbeKind::Tcp, result };
         let events = self.replicas[slot].router.handle(input, now);

@@ -47,6 +47,7 @@ pub(crate) enum Event {
     Opened { client: usize, generation: u32 },
     Leaves { client: usize },
     Probe { host: Host, shard: usize },
+    Responded { host: Host, shard: usize },
     Fault(Fault),
 }
 
@@ -211,6 +212,7 @@ impl World {
             Event::Opened { client, generation } => self.opened(client, generation),
             Event::Leaves { client } => self.client_leaves(client),
             Event::Probe { host, shard } => self.probe(host, shard),
+            Event::Responded { host, shard } => self.responded(host, shard),
             Event::Fault(fault) => self.fault(fault),
         }
     }

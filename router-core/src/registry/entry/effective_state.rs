@@ -31,10 +31,10 @@ impl ShardRecord {
         all.filter_map(|(kind, probe)| Some((kind, probe.as_ref()?)))
     }
 
-    /// Returns `Down` if any local health check is failing or the diagnosis is fatal, and `Ready` otherwise.
+    /// Returns `Down` if any local health check has found the shard down or the diagnosis is fatal, and `Ready` otherwise.
     pub(super) fn health(&self) -> ShardState {
         let is_unusable = self.diagnosis.as_ref().is_some_and(|diagnosis| diagnosis.is_fatal);
-        if !is_unusable && self.probes().all(|(_, probe)| probe.check.is_up()) {
+        if !is_unusable && !self.probes().any(|(_, probe)| probe.is_down()) {
             ShardState::Ready
         } else {
             ShardState::Down
@@ -45,24 +45,21 @@ impl ShardRecord {
     /// an HTTP check starts with a TCP connection, so its error would only repeat that of a failing TCP check.
     fn check_error(&self) -> Option<String> {
         (self.health() == ShardState::Down).then(|| {
-            let failed = self.probes().find(|(_, probe)| !probe.check.is_up());
-            let error = failed.map(|(kind, probe)| format!("{} probe: {}", kind.as_str().to_uppercase(), probe.error));
+            let failed = self.probes().find(|(_, probe)| probe.is_down());
+            let error = failed.map(|(kind, probe)| probe.describe(kind));
             error.into_iter().chain(self.advice()).collect::<Vec<_>>().join("; ")
         })
     }
 
     /// Returns the reason why this replica reports the shard as down.
     pub(super) fn local_failure(&self) -> Option<String> {
-        self.check_error().or_else(|| match &self.fitness {
-            Some(Fitness::Broken(why)) if self.has_alternative => Some(why.clone()),
-            _ => None,
-        })
+        self.check_error().or_else(|| self.reason_to_move())
     }
 
     /// See [`Shard::check_problem`].
     fn check_problem(&self) -> Option<String> {
         let ignored = || self.probes().find_map(|(_, probe)| probe.ignored_failure.clone());
-        self.check_error().or_else(|| self.advice()).or_else(ignored)
+        self.check_error().or_else(|| self.advice()).or_else(|| self.slowness()).or_else(ignored)
     }
 
     fn advice(&self) -> Option<String> {
@@ -80,7 +77,7 @@ impl ShardRecord {
         }
     }
 
-    /// Returns the states imposed by everything other than health, each with its reason.
+    /// Returns the states imposed by everything other than health and condition, each with its reason.
     fn verdicts(&self, operator: Option<ShardState>, weight: u32) -> Vec<(ShardState, String)> {
         use ShardState::{Down, Draining};
         let mut verdicts = Vec::new();
@@ -106,7 +103,6 @@ impl ShardRecord {
         match &self.fitness {
             Some(Fitness::Exposed(why)) => add(Down, why.clone()),
             Some(Fitness::Unverified) => add(Draining, "its login has not been verified yet".into()),
-            Some(Fitness::Unfit(why) | Fitness::Broken(why)) if self.has_alternative => add(Draining, why.clone()),
             _ => {}
         }
 
@@ -125,6 +121,16 @@ impl ShardRecord {
         verdicts
     }
 
+    /// Returns whether the shard would accept new rooms if no other shard were in a better condition.
+    pub(in crate::registry) fn is_in_service(&self, order: Option<&ShardOverride>, votes: Option<Votes>) -> bool {
+        let weight = self.effective_weight(order.and_then(|order| order.weight));
+        let verdicts = self.verdicts(order.and_then(|order| order.state), weight);
+
+        let checks_fail = votes.map_or_else(|| self.health() == ShardState::Down, Votes::say_down);
+        let agent_fails = self.agent.as_ref().is_some_and(|agent| agent.down.is_some());
+        !checks_fail && !agent_fails && verdicts.iter().all(|(state, _)| *state == ShardState::Ready)
+    }
+
     /// Builds the shard's snapshot. The strictest state wins, and `why` lists all reasons for that state.
     pub(in crate::registry) fn view(&self, shard_override: Option<&ShardOverride>, votes: Option<Votes>) -> Shard {
         let operator = shard_override.and_then(|shard_override| shard_override.state);
@@ -134,6 +140,8 @@ impl ShardRecord {
         let set_down = verdicts.iter().any(|v| v.0 == ShardState::Down);
 
         if !self.addresses.is_empty() {
+            verdicts.extend(self.reason_to_drain().map(|why| (ShardState::Draining, why)));
+
             let agent = self.agent.as_ref().and_then(|agent| agent.down.as_ref());
             let failures = [agent.map(|reason| format!("its agent reports down: {reason}")), self.failure(votes)];
             verdicts.extend(failures.into_iter().flatten().map(|why| (ShardState::Down, why)));
@@ -149,9 +157,9 @@ impl ShardRecord {
             ShardState::Ready if self.visibility == Visibility::SomeReplicas => {
                 "some replicas have not discovered it and reject its rooms; check that all list the same shards".into()
             }
-            ShardState::Ready => match &self.fitness {
-                Some(Fitness::Unfit(why) | Fitness::Broken(why)) => format!("{why}; ignored because no shard passes"),
-                _ => self.check_problem().unwrap_or_else(|| "no problem found".into()),
+            ShardState::Ready => match self.suspicion() {
+                Some(why) => format!("{why}; ignored because no shard passes"),
+                None => self.check_problem().unwrap_or_else(|| "no problem found".into()),
             },
             _ => strictest.collect::<Vec<_>>().join("; "),
         };
@@ -199,6 +207,8 @@ impl ShardRecord {
             awaited_until,
             is_set_down,
             is_working: !is_set_down && self.passes_local_checks(),
+            responsiveness: self.responsiveness,
+            slowness: self.slowness(),
             seed: self.seed,
         }
     }

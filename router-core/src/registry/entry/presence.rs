@@ -65,6 +65,10 @@ impl ShardRecord {
         absence.until != before
     }
 
+    pub(in crate::registry) fn is_listed(&self) -> bool {
+        self.absence.is_none()
+    }
+
     pub(in crate::registry) fn record_use(&mut self, now: Timestamp) {
         if let Some(absence) = &mut self.absence {
             absence.in_use_until = now + UNUSED_TTL;

@@ -18,11 +18,11 @@ impl Fixture {
         self.input(ShardInput::Probed { shard: name(shard), probe: ProbeKind::Http, result });
     }
 
-    fn http_checks(&mut self, shard: &str, count: u32, failure: Option<Sign>) {
+    pub(super) fn http_checks(&mut self, shard: &str, count: u32, failure: Option<Sign>) {
         (0..count).for_each(|_| self.http_check(shard, failure));
     }
 
-    fn local_vote(&self, shard: &str) -> Option<bool> {
+    pub(super) fn local_vote(&self, shard: &str) -> Option<bool> {
         let mut votes = self.registry.local_votes(Timestamp(self.now), |_| true);
         votes.find(|(_, name, _)| name.as_str() == shard).map(|(.., down)| down)
     }
@@ -77,32 +77,6 @@ fn switching_to_optional_path_discards_earlier_results() {
 }
 
 #[test]
-fn timeouts_do_not_mark_last_shard_down() {
-    let mut fixture = Fixture::with(&["a", "b"]);
-    fixture.http_check("a", None);
-    fixture.http_check("b", None);
-    fixture.http_checks("a", 2, Some(Sign::Slow));
-    assert_eq!(fixture.state("a"), Down, "another shard accepts rooms");
-    fixture.http_checks("b", 50, Some(Sign::Slow));
-    fixture.http_checks("b", 50, Some(Sign::Silent));
-    assert_eq!(fixture.state("b"), Ready);
-    assert!(
-        fixture.shard("b").why.ends_with("; ignored because no other shard accepts rooms"),
-        "{}",
-        fixture.shard("b").why
-    );
-    fixture.http_check("b", None);
-    assert_eq!(fixture.shard("b").why, "no problem found");
-    fixture.http_checks("a", 2, None);
-    fixture.http_checks("b", 2, Some(Sign::Slow));
-    assert_eq!((fixture.state("a"), fixture.state("b")), (Ready, Down), "a accepts rooms again");
-    let mut fixture = Fixture::with(&["a"]);
-    fixture.http_check("a", None);
-    fixture.http_checks("a", 2, Some(Sign::Down));
-    assert_eq!(fixture.state("a"), Down, "only timeouts are ignored");
-}
-
-#[test]
 fn diagnosis_is_shown_and_only_a_fatal_one_marks_the_shard_down() {
     let mut fixture = with_optional_path(&["a", "b"]);
     let diagnose = |fixture: &mut Fixture, is_fatal: Option<bool>| {
@@ -132,7 +106,7 @@ proptest! {
         let mut fixture = with_optional_path(&["a", "b"]);
         let (mut has_succeeded, mut down, mut failures, mut successes) = (false, false, 0, 0);
         for result in results {
-            let sign = [None, None, Some(Sign::Down), Some(Sign::Down), Some(Sign::Slow), Some(Sign::NoPage)][result];
+            let sign = [None, None, Some(Sign::Down), Some(Sign::Down), Some(Sign::Silent), Some(Sign::NoPage)][result];
             fixture.http_check("a", sign);
             match sign {
                 None => (has_succeeded, failures, successes) = (true, 0, successes + 1),
