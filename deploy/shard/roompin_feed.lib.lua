@@ -21,6 +21,10 @@ local FOLLOWER_TIMEOUT = 15;
 local STRAGGLER_TIMEOUT = 1;
 -- Seconds for which the end of a meeting stays in the feed. Replicas keep an unconfirmed record for less time.
 local TOMBSTONE_TTL = 360;
+-- Seconds between two responses that only report arrivals and departures, and the number of them that may come at once.
+local ROUTINE_INTERVAL = 1;
+local ROUTINE_BURST = 10;
+local TICK_INTERVAL = 0.25;
 local PAGE_BYTES = 512 * 1024;
 local PAGE_ITEMS = 500;
 
@@ -44,16 +48,27 @@ local key_problem;
 
 local boot = id.medium();
 local serial = 0;
+-- The position of the last change that must not wait: a change of rules, or the start or end of a meeting.
+local urgent_serial = 0;
 -- The latest record of each room, newest first.
 local log = cache.new(2 ^ 31);
 local lookups = {};
 -- The first entry stands for the replicas that have yet to reconnect after a restart.
-local followers = { starting = { seen = now() } };
+local followers = { starting = { seen = 0 } };
+local last_tick = now();
+local uptime_at_last_tick = 0;
 local is_flush_scheduled = false;
 -- The result of the latest health check, while a replica wants it.
 local shard_health;
 
 local feed = {};
+
+--- Returns the seconds since the start, without those in which Prosody was stalled. The replicas' timeouts use this
+--- clock, because their requests wait unread during a stall.
+---@return number
+local function uptime()
+    return uptime_at_last_tick + math.min(now() - last_tick, 2 * TICK_INTERVAL);
+end
 
 --- Reads the keys for each request, so that they can be rotated without a reload.
 ---@return string[]?
@@ -102,6 +117,17 @@ local function next_page(follower_id, cursor)
     return page;
 end
 
+--- Returns whether a page should be sent before its poll times out.
+---@param follower table
+---@param page table
+---@return boolean
+local function has_news(follower, page)
+    local is_urgent = urgent_serial > follower.poll.cursor or page.cursor < serial or next(page.lookups) ~= nil;
+    if is_urgent or follower.health ~= shard_health then return true; end
+
+    return next(page.records) ~= nil and now() >= follower.routine_due;
+end
+
 --- Responds to each poll that has news or has waited long enough.
 local function flush()
     is_flush_scheduled = false;
@@ -109,9 +135,10 @@ local function flush()
     for follower_id, follower in pairs(followers) do
         local poll = follower.poll;
         local page = poll and next_page(follower_id, poll.cursor);
-        local has_news = page and (next(page.records) or next(page.lookups) or follower.health ~= shard_health);
 
-        if has_news or page and now() >= poll.deadline then
+        if page and (has_news(follower, page) or now() >= poll.deadline) then
+            local earliest = now() - ROUTINE_BURST * ROUTINE_INTERVAL;
+            follower.routine_due = math.min(math.max(follower.routine_due, earliest), now()) + ROUTINE_INTERVAL;
             follower.poll = nil;
             follower.health = shard_health;
             page.health = shard_health;
@@ -132,7 +159,7 @@ local function complete_lookups()
     local completed = {};
 
     for room, lookup in pairs(lookups) do
-        local is_overdue = lookup.deadline and now() >= lookup.deadline;
+        local is_overdue = lookup.deadline and uptime() >= lookup.deadline;
         local is_complete = true;
 
         for follower_id, follower in pairs(followers) do
@@ -172,7 +199,7 @@ local function merge_answers(follower_id, answers)
             if answer.record and is_newer(answer.record, merged.record) then merged.record = answer.record; end
 
             lookup.answered[follower_id] = true;
-            lookup.deadline = lookup.deadline or now() + STRAGGLER_TIMEOUT;
+            lookup.deadline = lookup.deadline or uptime() + STRAGGLER_TIMEOUT;
         end
     end
 end
@@ -183,7 +210,7 @@ end
 local function count_followers(flag)
     local count = 0;
     for _, follower in pairs(followers) do
-        if follower[flag] and now() - follower.seen < POLL_TIMEOUT + 1 then count = count + 1; end
+        if follower[flag] and uptime() - follower.seen < POLL_TIMEOUT + 1 then count = count + 1; end
     end
     return count;
 end
@@ -223,12 +250,14 @@ local function handle_poll(body, supported)
         respond = respond,
     };
 
+    local previous = followers[request.follower] or {};
     followers[request.follower] = {
-        seen = now(),
+        seen = uptime(),
         poll = poll,
         is_active = request.active,
         wants_health = request.health,
-        health = (followers[request.follower] or {}).health,
+        health = previous.health,
+        routine_due = previous.routine_due or 0,
     };
     if request.health and not shard_health then check_health(); end
 
@@ -248,6 +277,10 @@ end
 ---@param record Record
 function feed.publish(room, record)
     serial = serial + 1;
+
+    local previous = log:get(room);
+    if not previous or previous.record.rules ~= record.rules then urgent_serial = serial; end
+
     log:set(room, { room = room, serial = serial, record = record });
     schedule_flush();
 
@@ -305,10 +338,13 @@ function feed.serve(supported)
     end, 100);
 
     tasks.every(1, check_health);
-    tasks.every(0.25, function()
+    tasks.every(TICK_INTERVAL, function()
+        uptime_at_last_tick = uptime();
+        last_tick = now();
+
         flush();
         for follower_id, follower in pairs(followers) do
-            if now() - follower.seen > FOLLOWER_TIMEOUT then followers[follower_id] = nil; end
+            if uptime() - follower.seen > FOLLOWER_TIMEOUT then followers[follower_id] = nil; end
         end
         complete_lookups();
     end);

@@ -16,6 +16,8 @@ local RETRY_CHECKS = 5;
 -- Jicofo gives up on a request after 15 seconds, and then avoids the bridge for a minute.
 local JICOFO_PATIENCE = 15;
 local JICOFO_PENALTY = 60;
+-- Seconds for which Prosody can be stalled before Jicofo's own health checks give up on every bridge.
+local MAX_STALL = 35;
 -- Seconds between two readings of the configuration and the accounts.
 local SETTINGS_INTERVAL = 20;
 
@@ -39,6 +41,7 @@ local ping_id = id.medium();
 local peers = {};
 -- Prosody destroys the brewery when Jicofo and all bridges have left it.
 local has_seen_bridges = false;
+local last_check = now();
 local configuration = { expires = 0 };
 
 local health = {};
@@ -166,9 +169,11 @@ local function read_configuration()
     end
 
     local modules = prosody.hosts[module.host].modules;
+    -- muc_wait_for_host takes everybody on the main domain for a host, with or without a token.
+    local admits_everybody = authentication == "token" and site:get_option("allow_empty_token");
     local flags = {
         token_verification = modules.token_verification and true,
-        waits_for_host = (modules.muc_wait_for_host or modules.token_owner_party) and true,
+        waits_for_host = (modules.muc_wait_for_host and not admits_everybody or modules.token_owner_party) and true,
         shard_name = site:get_option_string("shard_name", "") ~= "" or nil,
     };
     for name, host in pairs(prosody.hosts) do
@@ -190,6 +195,12 @@ end
 function health.check()
     local previous = peers;
     peers = {};
+
+    if now() - last_check > MAX_STALL then
+        for _, peer in pairs(previous) do peer.avoided_until = now() + JICOFO_PENALTY; end
+    end
+    last_check = now();
+
     if now() >= configuration.expires then configuration = read_configuration(); end
 
     local jicofo = prosody.hosts[focus] and ping(focus, previous);

@@ -15,6 +15,7 @@ pub mod events;
 mod findings;
 #[cfg(test)]
 mod fixtures;
+mod framing;
 #[cfg(any(fuzzing, test))]
 pub mod fuzzing;
 mod haproxy;

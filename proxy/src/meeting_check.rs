@@ -201,11 +201,20 @@ impl Checker {
         let requested = *self.state.requested.lock();
         let failed_joins = self.routing.metrics.shard(shard.id).joins.get(JoinOutcome::NoWebSocket).get();
         let has_module = self.modules.report(name).is_some();
-        let target =
-            client::Target { connector: &self.connector, addresses: &shard.addresses, jitsi: &jitsi, has_module };
+        let target = client::Target {
+            connector: &self.connector,
+            addresses: &shard.addresses,
+            jitsi: &jitsi,
+            has_module,
+            timeout: client::TIMEOUT,
+        };
 
         inspector.inspect_if_due(target, requested, failed_joins).await;
         inspector.ping_jicofo(target).await;
+
+        if inspector.seen.jicofo == Some(true) && inspector.seen.jicofo_http.is_none() {
+            self.routing.metrics.shard(shard.id).record_prosody_response();
+        }
     }
 
     fn store(&self, name: &ShardName, seen: &Observation) {
@@ -228,7 +237,7 @@ impl Checker {
         let change = |shard: &Shard| {
             let fitness = self.assess(shard, has_alternative).filter(|fitness| *fitness != shard.fitness)?;
             match &fitness {
-                Fitness::Unfit(why) | Fitness::Exposed(why) => {
+                Fitness::Unfit(why) | Fitness::Exposed(why) | Fitness::Suspect(why) | Fitness::Slow(why) => {
                     tracing::warn!(shard = %shard.name, why, "the meeting check fails");
                 }
                 Fitness::Fit => tracing::info!(shard = %shard.name, "the meeting check passes"),
@@ -254,7 +263,8 @@ impl Checker {
             Assessment::new(&jitsi, checked.observation.clone()?, report.as_deref(), checked.assessment.as_deref());
 
         let has_calls = || self.has_calls(shard, &assessment);
-        let fitness = checked.outage.fitness(&assessment, has_alternative, has_calls, Instant::now());
+        let is_slow = shard.slowness().is_some() || assessment.seen.is_slow();
+        let fitness = checked.outage.fitness(&assessment, has_alternative, is_slow, has_calls, Instant::now());
 
         checked.assessment = Some(Arc::new(assessment));
         Some(fitness)

@@ -168,6 +168,10 @@ impl Modules {
         let now = Instant::now();
         let is_home = |room, shard: &ShardName| self.is_home(room, shard);
 
+        if let Some(shard) = router.shards().by_name(shard.as_str()) {
+            self.routing.metrics.shard(shard.id).record_prosody_response();
+        }
+
         let report = ShardReport { boot: page.boot, proxies: page.proxies, health: page.health };
         self.reports.lock().insert(shard.clone(), Arc::new(report));
 

@@ -1,5 +1,6 @@
 //! Shard discovery, health checks, and distribution of shard changes to the rest of the proxy.
 
+pub(crate) mod activity;
 pub(crate) mod connect;
 pub mod discovery;
 pub(crate) mod probe;

@@ -14,6 +14,10 @@ const MAX_UNSENT_BYTES: u32 = 128 * 1024;
 const MAX_UNSENT_WEBSOCKET_BYTES: u32 = 16 * 1024;
 /// Requested size of a receive buffer that must not grow. The kernel doubles it.
 const FIXED_RECEIVE_BUFFER: usize = 64 * 1024;
+/// Interval between TCP keepalives on a connection whose peer is monitored.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
+/// Time for which the machine of a monitored peer may leave data or keepalives unacknowledged.
+const LOST_PEER_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Limits the unsent data of a socket. Connections inherit the limit from their listener.
 pub(crate) fn limit_unsent(socket: &impl AsFd) {
@@ -29,6 +33,15 @@ pub(crate) fn fix_receive_buffer(socket: &impl AsFd) {
 pub(crate) fn limit_for_websocket(socket: &impl AsFd) {
     fix_receive_buffer(socket);
     let _ = SockRef::from(socket).set_tcp_notsent_lowat(MAX_UNSENT_WEBSOCKET_BYTES);
+}
+
+/// Makes the connection fail if the peer's machine disappears or reboots, even while the connection is idle.
+pub(crate) fn detect_lost_peer(socket: &impl AsFd) {
+    let socket = SockRef::from(socket);
+    let keepalive = socket2::TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL).with_interval(KEEPALIVE_INTERVAL);
+
+    let _ = socket.set_tcp_keepalive(&keepalive);
+    let _ = socket.set_tcp_user_timeout(Some(LOST_PEER_TIMEOUT));
 }
 
 /// Returns the number of received bytes that wait in the kernel.

@@ -29,7 +29,7 @@ const PROXY: &[&[&str]] = &[
     &["log"],
     &["liveness"],
     &["config"],
-    &["clock", "socket_options", "stream"],
+    &["clock", "framing", "socket_options", "stream"],
 ];
 
 /// Layers of the submodules of `request`.

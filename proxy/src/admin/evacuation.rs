@@ -88,12 +88,17 @@ fn replicas_and_tunnels(routing: &Routing, shard: &ShardName) -> (usize, u32) {
 pub(super) fn check_destination(routing: &Routing, shard: &ShardName) -> Result<(), &'static str> {
     let shards = routing.router.shards();
 
-    // A working meeting must only move to a shard that can start meetings. If the source shard is failing, or the
-    // controller is about to delete it, any shard that accepts rooms will do.
-    let can_stay = shards
+    // A working meeting must only move to a shard that can start meetings, and whose login is no more doubtful. If the
+    // source shard is failing, or the controller is about to delete it, any shard that accepts rooms will do.
+    let is_suspect = |shard: &Shard| matches!(shard.fitness, Fitness::Suspect(_));
+    let working = shards
         .by_name(shard.as_str())
-        .is_some_and(|it| it.discovery == ShardState::Ready && it.fitness == Fitness::Fit);
-    let is_suitable = if can_stay { Shard::can_start_meetings } else { Shard::takes_rooms };
+        .filter(|source| source.discovery == ShardState::Ready && source.fitness.allows_meetings());
+
+    let is_suitable = |other: &Shard| match working {
+        Some(source) => other.can_start_meetings() && (is_suspect(source) || !is_suspect(other)),
+        None => other.takes_rooms(),
+    };
     let exists = shards.iter().any(|other| other.name != *shard && is_suitable(other));
 
     if exists { Ok(()) } else { Err("no other shard accepts new rooms") }

@@ -23,6 +23,7 @@ use crate::{
     routing::{Routing, decider::Decider},
     shard_module::{Modules, follow_shards},
     shards::{
+        activity::Activity,
         connect::Connector,
         discovery,
         discovery::{Discovery, DiscoveryEvents, DiscoveryHandle},
@@ -89,7 +90,7 @@ pub(super) fn watch_shards(
         watched,
         inputs,
         health_events,
-        failure_reports.clone(),
+        (failure_reports.clone(), Activity::new(&base.router, &base.metrics)),
         connector.clone(),
     );
 

@@ -15,6 +15,8 @@ use crate::{
 
 /// Grace period for an unverified login, in which the meeting check verifies it again after nginx or Prosody restarts.
 const VERIFICATION_DELAY: Duration = Duration::from_secs(5);
+/// Grace period for a suspected login, because a Jicofo that is starting seems to require none.
+const SUSPICION_DELAY: Duration = Duration::from_secs(10);
 const INSTALL_MODULE: &str = "Install the shard module: docs/moving-rooms.md#the-shard-module.";
 
 pub(super) fn check(
@@ -24,9 +26,14 @@ pub(super) fn check(
     shard: &Assessment,
     found: &mut Vec<Finding>,
 ) {
-    found.extend(shard.faults.iter().map(|fault| Critical.finding(fault.kind(), fault.to_string(), fault.cure())));
+    check_login(jitsi, facts, shard, found);
 
-    check_login(jitsi, shard, found);
+    // The other results of a slow shard are out of date, or are symptoms of its load.
+    if facts.shard.slowness().is_some() {
+        return;
+    }
+
+    found.extend(shard.faults.iter().map(|fault| Critical.finding(fault.kind(), fault.to_string(), fault.cure())));
     check_urls(jitsi, &shard.seen.site, found);
     check_rejoin(settings, &shard.seen.site, facts.health(), found);
     check_coverage(facts, shard, found);
@@ -36,7 +43,7 @@ pub(super) fn check(
     }
 }
 
-fn check_login(jitsi: &Jitsi, shard: &Assessment, found: &mut Vec<Finding>) {
+fn check_login(jitsi: &Jitsi, facts: &ShardFacts<'_>, shard: &Assessment, found: &mut Vec<Finding>) {
     if let Some(exposure) = &shard.exposure {
         let cure = "Configure the login in Prosody and Jicofo, or correct the jitsi section. The shard gets no \
                     rooms until then.";
@@ -49,6 +56,11 @@ fn check_login(jitsi: &Jitsi, shard: &Assessment, found: &mut Vec<Finding>) {
                 .finding("login", cause, "Make its WebSocket work, install the shard module, or remove jitsi.login.")
                 .after(VERIFICATION_DELAY),
         );
+    } else if jitsi.requires_login() && shard.seen.is_refused() && facts.report.is_none() {
+        let cause = "its login cannot be verified again, so after the next restart of nginx, Prosody or this proxy, \
+                     clients will not be sent to it";
+        let cure = "Let the proxies open /xmpp-websocket, for example by adding them to nginx's allow list.";
+        found.push(Critical.finding("login", cause, cure).after(VERIFICATION_DELAY));
     }
 
     let Some(access) = shard.access else { return };
@@ -59,7 +71,12 @@ fn check_login(jitsi: &Jitsi, shard: &Assessment, found: &mut Vec<Finding>) {
         found.push(Critical.finding("login", cause, "Correct Prosody's authentication, or the jitsi section."));
     }
 
-    if shard.guests_can_start == Some(true) {
+    if let Some(suspicion) = &shard.suspicion {
+        let cure = "Try it in a browser. If so, enable authentication in jicofo.conf, or muc_wait_for_host with a guest \
+                    domain. If another plugin holds guests back, remove jitsi.login. Meanwhile, the shard keeps its \
+                    rooms, and gets new ones only if no other shard passes.";
+        found.push(Warning.finding("login", suspicion, cure).after(SUSPICION_DELAY));
+    } else if shard.guests_can_start == Some(true) {
         // With JWT, this is only informational: some sites use tokens only to identify moderators.
         let severity = if access.login == Login::Jwt { Info } else { Warning };
         let cure = "Unless that is intended, enable authentication in jicofo.conf, or muc_wait_for_host in Prosody.";

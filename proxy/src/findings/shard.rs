@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use router_core::{shard::ShardState, shard_set::Fitness};
+use router_core::shard::ShardState;
 
 use super::{
     Finding, Settings,
@@ -25,6 +25,7 @@ pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterato
 
     // Skip the other checks for an unreachable shard, because they would all fail for the same reason.
     if shard.health != ShardState::Down && !shard.addresses.is_empty() {
+        found.extend(check_speed(facts));
         found.extend(facts.module.and_then(check_module));
         check_joins(facts, &mut found);
 
@@ -55,7 +56,7 @@ pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterato
     })
 }
 
-/// Reports a problem with the shard's state, unless the meeting check has caused that state.
+/// Reports a problem with the shard's state, unless the meeting check or its slowness has caused that state.
 fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
     let shard = facts.shard;
     let is_outvoted = shard.votes.is_some_and(|votes| !votes.say_down());
@@ -85,11 +86,9 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
             };
             Info.finding("out_of_service", state(), cure)
         }
-        _ if shard.state == ShardState::Down && shard.fitness == Fitness::Fit => Critical.finding(
-            "shard_down",
-            state(),
-            "Check the shard's agent, and run 'ctl status' on the other replicas.",
-        ),
+        _ if shard.state == ShardState::Down && shard.fitness.allows_meetings() && !shard.is_silent() => Critical
+            .finding("shard_down", state(), "Check the shard's agent, and run 'ctl status' on the other replicas."),
+        _ if shard.slowness().is_some() => return None,
         (Some(problem), _) => {
             // Without a `jitsi` section, the server may not run Jitsi and so have no `/http-bind` for the health check.
             // The problem is then usually only informational.
@@ -100,10 +99,26 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
     })
 }
 
+fn check_speed(facts: &ShardFacts<'_>) -> Option<Finding> {
+    let shard = facts.shard;
+    let slowness = shard.slowness()?;
+
+    Some(if shard.state == ShardState::Down && shard.is_silent() {
+        let cure = "Check Prosody's load and log, and restart it if it hangs.";
+        Critical.finding("shard_down", format!("the shard is down: {slowness}"), cure)
+    } else {
+        let cure = "Its rooms stay, and new ones prefer other shards. Check Prosody's load. If requests are rejected, \
+                    raise nginx's worker_connections, and exempt the proxies from limit_req and limit_conn.";
+        Warning.finding("slow", slowness, cure)
+    })
+}
+
 /// Selects the cure by the problem's text, because the registry keeps only the text of a failed health check.
 fn cure_for(problem: &str) -> &'static str {
     if problem.contains("shards.") {
         "Change that setting, and reload."
+    } else if problem.contains("status 500") || problem.contains("status 503") {
+        "Check nginx's error log and worker_connections, and exempt the proxies from limit_req and limit_conn."
     } else if problem.contains("status 50") || problem.contains("no response") {
         "Start or restart Prosody, and check its log and that nginx forwards /http-bind to it."
     } else if problem.contains("status") || problem.contains("/http-bind") {
@@ -117,7 +132,7 @@ fn cure_for(problem: &str) -> &'static str {
 fn check_module(status: Status) -> Option<Finding> {
     let cure = match status {
         Status::Connected => return None,
-        Status::Unreachable => "Check that Prosody runs, and that nginx forwards /http-bind to it.",
+        Status::Unreachable => "Check that Prosody runs, and that nginx forwards /http-bind to it without limit_req.",
         Status::Missing => {
             "Enable it on the main MUC component, restart Prosody, and check that nginx forwards /http-bind."
         }

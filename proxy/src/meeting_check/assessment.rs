@@ -81,8 +81,18 @@ impl Observation {
         matches!(self.connection_fault, Some(Fault::Handshake(429 | 503)))
     }
 
+    /// Returns whether the last inspection has timed out.
+    pub(super) fn is_slow(&self) -> bool {
+        matches!(self.connection_fault, Some(Fault::Timeout(_)))
+    }
+
+    /// Returns whether the web server refuses a new WebSocket, or Prosody refuses the stream.
+    pub(crate) fn is_refused(&self) -> bool {
+        self.connection_fault.is_some() && !self.is_slow()
+    }
+
     fn is_websocket_checked(&self) -> bool {
-        !self.site.is_unset("websocket") && !self.is_limited()
+        !self.site.is_unset("websocket") && !self.is_limited() && !self.is_slow()
     }
 
     pub(super) fn faults(&self) -> impl Iterator<Item = &Fault> {
@@ -106,8 +116,10 @@ pub(crate) struct Assessment {
     pub(crate) access: Option<Access>,
     /// Whether a guest can start a meeting although the shard has a login.
     pub(crate) guests_can_start: Option<bool>,
-    /// A description of how the shard admits more clients than `jitsi.login` and `jitsi.guests` allow, if it does.
+    /// How the shard is known to admit more clients than `jitsi.login` and `jitsi.guests` allow, if it is.
     pub(crate) exposure: Option<String>,
+    /// Like `exposure`, but inferred from the shard's configuration. A plugin that we do not know may close the gap.
+    pub(crate) suspicion: Option<String>,
     /// Whether `jitsi.login` requires a login, but the shard's current login could not be verified.
     pub(crate) is_unverified: bool,
     /// Whether the shard has ever been without a fault.
@@ -168,14 +180,16 @@ impl Assessment {
         };
 
         let relies_on_jicofo = has_guests && health.is_some_and(|health| !health.has("waits_for_host"));
-        let is_doubtful = current.is_none() || (relies_on_jicofo && seen.jicofo_denies_login);
+        let guests_may_start = guests_can_start == Some(true) || relies_on_jicofo && seen.jicofo_denies_login;
+        let has_admitted_guest = access == seen.access && access.is_some_and(|access| access.guests);
 
         Self {
             stale_assessments,
             has_passed: faults.is_empty() || previous.is_some_and(|previous| previous.has_passed),
             websocket: seen.is_websocket_checked().then_some(seen.connection_fault.is_none()),
-            exposure: access.and_then(|access| exposure(jitsi, access, guests_can_start)),
-            is_unverified: jitsi.requires_login() && is_doubtful,
+            exposure: access.and_then(|access| exposure(jitsi, access.login, has_admitted_guest)),
+            suspicion: suspicion(jitsi, has_guests, guests_may_start),
+            is_unverified: jitsi.requires_login() && current.is_none(),
             seen,
             faults,
             jicofo,
@@ -184,17 +198,42 @@ impl Assessment {
             guests_can_start,
         }
     }
+
+    fn fitness_without_faults(&self) -> Fitness {
+        if let Some(suspicion) = &self.suspicion {
+            return Fitness::Suspect(suspicion.clone());
+        }
+
+        match &self.seen.connection_fault {
+            Some(fault @ Fault::Timeout(_)) if !self.seen.site.is_unset("websocket") => {
+                Fitness::Slow(format!("meeting check: {fault}"))
+            }
+            _ => Fitness::Fit,
+        }
+    }
 }
 
-fn exposure(jitsi: &Jitsi, access: Access, guests_can_start: Option<bool>) -> Option<String> {
+fn exposure(jitsi: &Jitsi, login: Login, has_admitted_guest: bool) -> Option<String> {
     let stated = jitsi.login.filter(|_| jitsi.requires_login())?.as_str();
 
-    if access.login == Login::Open {
+    if login == Login::Open {
         Some(format!("Prosody requires no login, although jitsi.login is {stated}"))
-    } else if access.guests && jitsi.guests == Some(false) {
+    } else if has_admitted_guest && jitsi.guests == Some(false) {
         Some("Prosody admits guests, although jitsi.guests is false".into())
     } else {
-        guests_can_start?.then(|| format!("Jicofo lets guests start meetings, although jitsi.login is {stated}"))
+        None
+    }
+}
+
+fn suspicion(jitsi: &Jitsi, has_guests: bool, guests_may_start: bool) -> Option<String> {
+    let stated = jitsi.login.filter(|_| jitsi.requires_login())?.as_str();
+
+    if has_guests && jitsi.guests == Some(false) {
+        Some("Prosody seems to admit guests, although jitsi.guests is false".into())
+    } else if guests_may_start {
+        Some(format!("guests seem able to start meetings, although jitsi.login is {stated}"))
+    } else {
+        None
     }
 }
 
@@ -208,16 +247,17 @@ pub(super) struct Outage {
 
 impl Outage {
     /// Updates the outage from an assessment and returns the shard's fitness. `has_alternative` is whether any shard
-    /// can start meetings.
+    /// can start meetings. While the shard `is_slow`, missing responses of Jicofo and the bridges prove nothing.
     pub(super) fn fitness(
         &mut self,
         shard: &Assessment,
         has_alternative: bool,
+        is_slow: bool,
         has_calls: impl FnOnce() -> bool,
         now: Instant,
     ) -> Fitness {
         let is_failing = has_alternative && !shard.faults.is_empty();
-        let stops_meetings = shard.faults.iter().any(Fault::stops_meetings);
+        let stops_meetings = !is_slow && shard.faults.iter().any(Fault::stops_meetings);
         let is_useless = is_failing && (self.is_broken || stops_meetings || !has_calls());
 
         self.since = is_useless.then(|| self.since.unwrap_or(now));
@@ -228,7 +268,7 @@ impl Outage {
             Some(exposure) => Fitness::Exposed(exposure.clone()),
             None if self.is_broken => Fitness::Broken(why),
             None if shard.is_unverified => Fitness::Unverified,
-            None if shard.faults.is_empty() => Fitness::Fit,
+            None if shard.faults.is_empty() => shard.fitness_without_faults(),
             None => Fitness::Unfit(why),
         }
     }
@@ -248,19 +288,21 @@ mod tests {
 
     #[test]
     fn rooms_move_only_after_a_long_failure_that_their_meetings_cannot_survive() {
-        for (health, has_calls, moves) in [
-            (json!({"jicofo": false}), true, true),
-            (json!({"bridges": {"lost": 1}}), true, true),
-            (json!({"bridges": {"stopping": 1}}), true, false),
-            (json!({"bridges": {"stopping": 1}}), false, true),
-            (json!({"bridges": {"lost": 1, "working": 1}}), false, false),
+        for (health, has_calls, is_slow, moves) in [
+            (json!({"jicofo": false}), true, false, true),
+            (json!({"jicofo": false}), true, true, false),
+            (json!({"bridges": {"lost": 1}}), true, false, true),
+            (json!({"bridges": {"lost": 1}}), true, true, false),
+            (json!({"bridges": {"stopping": 1}}), true, false, false),
+            (json!({"bridges": {"stopping": 1}}), false, false, true),
+            (json!({"bridges": {"lost": 1, "working": 1}}), false, false, false),
         ] {
             let shard = assess(None, None, Observation::default(), health);
             let start = Instant::now();
             let mut outage = Outage::default();
             let mut is_broken = |seconds, has_alternative| {
                 let now = start + Duration::from_secs(seconds);
-                matches!(outage.fitness(&shard, has_alternative, || has_calls, now), Fitness::Broken(_))
+                matches!(outage.fitness(&shard, has_alternative, is_slow, || has_calls, now), Fitness::Broken(_))
             };
 
             // The first shard to recover from a common failure must not take the rooms of the others.
@@ -280,7 +322,7 @@ mod tests {
             let mut outage = Outage::default();
 
             for (seconds, has_calls) in [(0, true), (100, false), (103, true), (200, true)] {
-                let fitness = outage.fitness(&shard, true, || has_calls, start + Duration::from_secs(seconds));
+                let fitness = outage.fitness(&shard, true, false, || has_calls, start + Duration::from_secs(seconds));
                 assert!(matches!((status, fitness), (502, Fitness::Unfit(_)) | (503, Fitness::Fit)));
             }
         }
@@ -292,18 +334,19 @@ mod tests {
         let waits = json!({"flags": {"waits_for_host": true}});
 
         for (stated, allows_guests, actual, guests, health, expected) in [
-            (Some(Jwt), None, Open, true, Value::Null, true),
-            (None, None, Open, true, json!({}), false),
-            (Some(Jwt), None, Password, false, json!({}), false),
-            (Some(Jwt), Some(false), Jwt, true, waits.clone(), true),
-            (Some(Jwt), None, Jwt, true, waits, false),
-            (Some(Password), None, Password, true, json!({}), true),
-            (Some(Password), None, Password, true, Value::Null, false),
+            (Some(Jwt), None, Open, true, Value::Null, "Exposed"),
+            (None, None, Open, true, json!({}), "Fit"),
+            (Some(Jwt), None, Password, false, json!({}), "Fit"),
+            (Some(Jwt), Some(false), Jwt, true, waits.clone(), "Exposed"),
+            (Some(Jwt), None, Jwt, true, waits, "Fit"),
+            (Some(Password), None, Password, true, json!({}), "Suspect"),
+            (Some(Password), None, Password, true, Value::Null, "Fit"),
         ] {
             let access = Some(Access { login: actual, guests });
             let seen = Observation { access, jicofo_has_login: Some(false), ..Observation::default() };
             let shard = assess(stated, allows_guests, seen, health);
-            assert_eq!(shard.exposure.is_some(), expected, "{shard:?}");
+            let fitness = Outage::default().fitness(&shard, true, false, || true, Instant::now());
+            assert!(format!("{fitness:?}").starts_with(expected), "{shard:?}");
         }
     }
 
@@ -316,7 +359,7 @@ mod tests {
             [(Value::Null, Fitness::Unverified), (json!({"authentication": "token"}), Fitness::Fit)]
         {
             let shard = assess(Some(Login::Jwt), None, seen.clone(), health);
-            assert_eq!(Outage::default().fitness(&shard, true, || false, Instant::now()), expected);
+            assert_eq!(Outage::default().fitness(&shard, true, false, || false, Instant::now()), expected);
         }
     }
 }

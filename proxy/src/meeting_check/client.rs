@@ -25,11 +25,13 @@ use crate::{
 };
 
 /// Timeout for one network operation, such as a connection attempt, an HTTP request or an XMPP exchange.
-const TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of a fetched file. For comparison, Jitsi's `config.js` has about 90 KiB.
 const MAX_FILE_BYTES: usize = 2 << 20;
 const MAX_STANZA_BYTES: usize = 64 * 1024;
 const USER_AGENT: &str = "roompin-probe";
+/// The ID of every ping of Jicofo.
+const JICOFO_PING_ID: &str = "jicofo";
 const FRAMING: &str = "urn:ietf:params:xml:ns:xmpp-framing";
 
 /// The shard to connect to.
@@ -39,6 +41,8 @@ pub(super) struct Target<'a> {
     pub(super) addresses: &'a [SocketAddr],
     pub(super) jitsi: &'a Jitsi,
     pub(super) has_module: bool,
+    /// Timeout for each network operation.
+    pub(super) timeout: Duration,
 }
 
 pub(super) enum Failure {
@@ -61,10 +65,10 @@ fn stream_failure(error: impl fmt::Display) -> Failure {
     Fault::Stream(error.to_string()).into()
 }
 
-/// Runs `step` for up to `TIMEOUT`, and returns `None` if it times out. If the timer fires much too late, this process
+/// Runs `step` for up to `limit`, and returns `None` if it times out. If the timer fires much too late, this process
 /// was stalled, so the result is `Failure::Inconclusive` instead.
-async fn timed<T>(step: impl Future<Output = Result<T, Failure>>) -> Result<Option<T>, Failure> {
-    let deadline = Instant::now() + TIMEOUT;
+async fn timed<T>(limit: Duration, step: impl Future<Output = Result<T, Failure>>) -> Result<Option<T>, Failure> {
+    let deadline = Instant::now() + limit;
 
     match timeout_at(deadline, step).await {
         Ok(result) => result.map(Some),
@@ -78,7 +82,7 @@ impl Target<'_> {
         let classify = |error| if local_error::is_local(&error) { Failure::Inconclusive } else { web_failure(error) };
         let connect = async { self.connector.connect_any(self.addresses).await.map_err(classify) };
 
-        timed(connect).await?.ok_or_else(|| web_failure("the connection times out"))
+        timed(self.timeout, connect).await?.ok_or(Fault::Timeout("a connection").into())
     }
 }
 
@@ -105,7 +109,7 @@ impl Web {
             self.0 = Some(sender);
             Ok((head.status.as_u16(), body.to_bytes()))
         };
-        timed(exchange).await?.ok_or_else(|| web_failure("the request times out"))
+        timed(target.timeout, exchange).await?.ok_or(Fault::Timeout("an HTTP request").into())
     }
 
     async fn sender(&mut self, target: Target<'_>) -> Result<SendRequest<Empty<Bytes>>, Failure> {
@@ -163,6 +167,7 @@ pub(super) struct Xmpp {
     pub(super) offers_anonymous: bool,
     pub(super) is_logged_in: bool,
     requests: u64,
+    pub(super) timeout: Duration,
 }
 
 impl Xmpp {
@@ -187,10 +192,16 @@ impl Xmpp {
                 Err(tungstenite::Error::Http(response)) => Err(Fault::Handshake(response.status().as_u16()).into()),
                 Err(error) => Err(stream_failure(error)),
             });
-        let socket = timed(upgrade).await?.ok_or_else(silence)?;
+        let socket = timed(target.timeout, upgrade).await?.ok_or_else(silence)?;
 
-        let mut xmpp =
-            Self { socket, domain: domain.into(), offers_anonymous: false, is_logged_in: false, requests: 0 };
+        let mut xmpp = Self {
+            socket,
+            domain: domain.into(),
+            offers_anonymous: false,
+            is_logged_in: false,
+            requests: 0,
+            timeout: target.timeout,
+        };
         let features = xmpp.start_stream().await?;
         if !features.has("mechanism") {
             return Err(Fault::NoMechanism(domain.into()).into());
@@ -229,6 +240,14 @@ impl Xmpp {
         self.request(&format!("type='get' to='{to}'"), "<ping xmlns='urn:xmpp:ping'/>").await
     }
 
+    /// Like [`Self::ping`], but also accepts the response to an earlier ping, because a slow Jicofo is not dead.
+    pub(super) async fn ping_jicofo(&mut self, focus: &str) -> Result<Option<Stanza>, Failure> {
+        let attributes = format!("id='{JICOFO_PING_ID}' type='get' to='{focus}'");
+        let iq = format!("<iq xmlns='jabber:client' {attributes}><ping xmlns='urn:xmpp:ping'/></iq>");
+
+        self.exchange(iq, |stanza| stanza.id.as_deref() == Some(JICOFO_PING_ID)).await
+    }
+
     /// Sends an IQ stanza. Returns the response, which may be an error stanza, or `None` after the timeout.
     pub(super) async fn request(&mut self, attributes: &str, payload: &str) -> Result<Option<Stanza>, Failure> {
         self.requests += 1;
@@ -243,7 +262,7 @@ impl Xmpp {
         text: String,
         is_response: impl Fn(&Stanza) -> bool,
     ) -> Result<Option<Stanza>, Failure> {
-        timed(async {
+        timed(self.timeout, async {
             self.socket.send(Message::text(text)).await.map_err(stream_failure)?;
 
             while let Some(Ok(message)) = self.socket.next().await {
@@ -280,5 +299,5 @@ impl Drop for Xmpp {
 }
 
 pub(super) fn silence() -> Failure {
-    stream_failure("Prosody does not respond")
+    Fault::Timeout("a request to Prosody").into()
 }

@@ -27,6 +27,9 @@ pub(crate) enum Fault {
     NoBridge,
     #[error("no bridge accepts conferences ({0})")]
     BridgesUnavailable(String),
+    /// An operation has timed out. The shard is then slow, which does not keep meetings from starting.
+    #[error("{0} times out")]
+    Timeout(&'static str),
 }
 
 impl Fault {
@@ -37,6 +40,7 @@ impl Fault {
             Self::Handshake(_) | Self::Stream(_) | Self::UnknownDomain(_) | Self::NoMechanism(_) => "websocket",
             Self::Jicofo | Self::JicofoHttp => "jicofo",
             Self::NoBridge | Self::BridgesUnavailable(_) => "bridges",
+            Self::Timeout(_) => "slow",
         }
     }
 
@@ -65,7 +69,7 @@ impl Fault {
                 "nginx needs a location for /xmpp-websocket that forwards the Upgrade and Connection headers to Prosody \
                  over HTTP/1.1."
             }
-            Self::Stream(_) => "Check Prosody's log and load, and restart it if it hangs.",
+            Self::Stream(_) | Self::Timeout(_) => "Check Prosody's log and load, and restart it if it hangs.",
             Self::UnknownDomain(_) => {
                 "Make the hosts in config.js match Prosody's VirtualHost and Component lines. If the proxy cannot read \
                  them from config.js, set jitsi.xmpp_domain."

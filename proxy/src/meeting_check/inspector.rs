@@ -9,11 +9,12 @@ use std::{
 use futures_util::FutureExt;
 use http::Request;
 use memchr::memmem;
+use router_core::registry::MAX_SILENCE;
 use tokio::sync::Semaphore;
 
 use super::{
     assessment::{Access, Observation},
-    client::{Failure, Target, Web, Xmpp, silence},
+    client::{Failure, TIMEOUT, Target, Web, Xmpp, silence},
     fault::Fault,
     site_config::SiteConfig,
 };
@@ -28,12 +29,14 @@ const INTERVAL: Duration = Duration::from_secs(30);
 /// Minimum interval between inspections that are triggered by clients' failed joins. An inconclusive inspection is also
 /// repeated after this time.
 const SHORT_INTERVAL: Duration = Duration::from_millis(1500);
-/// Interval between inspections while a shard is rate limited, or has a fault that does not suggest a restart.
+/// Interval between inspections while a shard is slow or rate limited, or has a fault that does not suggest a restart.
 const FAULT_INTERVAL: Duration = Duration::from_secs(8);
 /// Interval between inspections while a shard's fault suggests that nginx or Prosody is restarting. It is also the
 /// minimum interval between inspections that an operator requests.
 const MIN_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// Time within which Prosody must respond, so that a missing response of Jicofo counts against Jicofo.
+const PROMPT_RESPONSE: Duration = Duration::from_millis(500);
 /// Interval between tests of the login. It is long because Prosody logs each refused login. That is safe because the
 /// login method only changes when Prosody restarts, which ends the XMPP session and triggers a new test.
 const LOGIN_INTERVAL: Duration = Duration::from_secs(300);
@@ -70,7 +73,6 @@ pub(super) struct Inspector {
     /// The value of `seen.inspected` when Jicofo was last queried over HTTP. Without `has_http_api`, it is queried only
     /// once per inspection.
     http_tried: Option<Instant>,
-    round_trip: Duration,
 }
 
 impl Inspector {
@@ -95,15 +97,24 @@ impl Inspector {
         self.failed_joins = failed_joins;
         self.login_tested.take_if(|tested| is_requested || tested.elapsed() > LOGIN_INTERVAL);
 
+        // Clients may be waiting for the login to be verified, so a slow shard gets as much time as they would give it.
+        let is_patient = self.seen.is_slow() && self.session.is_none();
+        let target = Target { timeout: if is_patient { MAX_SILENCE } else { TIMEOUT }, ..target };
+
         let _permit = INSPECTIONS.acquire().await;
         let mut result = Box::pin(self.inspect(target)).await;
         if result.is_err() {
             tokio::time::sleep(RETRY_DELAY).await;
             result = Box::pin(self.inspect(target)).await;
         }
+        if let Some(session) = &mut self.session {
+            session.timeout = TIMEOUT;
+        }
 
         self.due = Some(started + SHORT_INTERVAL);
         self.seen.connection_fault = match result {
+            // Only an inspection with the usual timeout shows that the shard is no longer slow.
+            Ok(()) if is_patient => self.seen.connection_fault.take(),
             Ok(()) => None,
             Err(Failure::Fault(fault)) => Some(fault),
             Err(Failure::Inconclusive) => return,
@@ -112,7 +123,8 @@ impl Inspector {
         self.seen.inspected = Some(started);
         let interval = match self.seen.faults().next() {
             Some(Fault::WebServer(_) | Fault::Stream(_) | Fault::Handshake(500..)) => MIN_INTERVAL,
-            None if !self.seen.is_limited() => INTERVAL.mul_f64(rand::random_range(0.75..1.25)),
+            None if self.seen.is_slow() && (is_patient || self.session.is_none()) => MIN_INTERVAL,
+            None if !self.seen.is_limited() && !self.seen.is_slow() => INTERVAL.mul_f64(rand::random_range(0.75..1.25)),
             _ => FAULT_INTERVAL,
         };
         self.due = Some(started + interval);
@@ -243,6 +255,14 @@ impl Inspector {
                 responds
             }
             Err(Failure::Inconclusive) => self.seen.jicofo,
+            // The session stays open, because it proves that Prosody has not restarted with another login.
+            Err(Failure::Fault(fault @ Fault::Timeout(_))) => {
+                if self.seen.connection_fault.is_none() {
+                    self.seen.connection_fault = Some(fault);
+                    self.due = None;
+                }
+                None
+            }
             Err(Failure::Fault(_)) => {
                 self.end_session();
                 self.seen.jicofo
@@ -258,20 +278,18 @@ impl Inspector {
         }
 
         let focus = self.seen.site.focus(target.jitsi);
-        let sent = Instant::now();
-        let Some(response) = session.ping(&focus).await? else {
+        let Some(response) = session.ping_jicofo(&focus).await? else {
             // The ping of Jicofo timed out. Ping Prosody itself, and blame Jicofo only if Prosody responds promptly.
             let asked = Instant::now();
             session.ping(&session.domain.clone()).await?.ok_or_else(silence)?;
+            if asked.elapsed() > PROMPT_RESPONSE {
+                return Err(silence());
+            }
+
             self.login_denials = Some(0);
-            return if asked.elapsed() < RETRY_DELAY + self.round_trip * 2 {
-                Ok(Some(false))
-            } else {
-                Err(Failure::Inconclusive)
-            };
+            return Ok(Some(false));
         };
 
-        self.round_trip = sent.elapsed();
         if response.has("error") && !response.has("feature-not-implemented") {
             self.login_denials = Some(0);
             return Ok(Some(false));

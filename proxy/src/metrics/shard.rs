@@ -1,6 +1,10 @@
 //! Per-shard metrics, with handles that the hot path can use without a label lookup.
 
-use std::{marker::PhantomData, time::Duration};
+use std::{
+    marker::PhantomData,
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    time::Duration,
+};
 
 use common::metrics::{counters, gauges, histograms};
 use parking_lot::{Mutex, MutexGuard};
@@ -80,6 +84,8 @@ pub struct ShardMetrics {
     pub(super) state: [IntGauge; 3],
     probes: ByKind<Counters<ProbeResult>>,
     recent_status: Mutex<RecentStatus>,
+    /// Not exported. See `shards::activity`.
+    prosody_responses: AtomicU64,
 }
 
 /// A shard's latest state change and health check, for diagnosing a shard that is down.
@@ -103,6 +109,15 @@ pub(crate) struct LastCheck {
 }
 
 impl ShardMetrics {
+    /// Records a sign of life of the shard's Prosody.
+    pub(crate) fn record_prosody_response(&self) {
+        self.prosody_responses.fetch_add(1, Relaxed);
+    }
+
+    pub(crate) fn prosody_responses(&self) -> u64 {
+        self.prosody_responses.load(Relaxed)
+    }
+
     /// Records the result and duration of a health check.
     pub(super) fn record_check(&self, probe: ProbeKind, ok: bool, took: Duration) {
         self.probed(probe, if ok { ProbeResult::Ok } else { ProbeResult::Failed });
@@ -317,6 +332,7 @@ impl ShardFamilies {
             present: self.present.with_label_values(&[shard]),
             state: STATES.map(|state| self.state.with_label_values(&[shard, state.as_str()])),
             probes: ProbeKind::ALL.map(probe),
+            prosody_responses: AtomicU64::new(0),
             recent_status: Mutex::default(),
         }
     }

@@ -297,6 +297,7 @@ impl Task {
 
                 tracing::info!(replica = %id, state = state.as_str(), "replica changed state");
                 if *id == self.me.id && *state == ReplicaState::Ready {
+                    self.check_isolation();
                     self.parts.readiness.set_joining(false);
                     if !self.cluster.knows_peers() {
                         tracing::warn!(

@@ -26,7 +26,7 @@ use http::HeaderValue;
 use router_core::shard::ShardId;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    time::timeout,
+    time::{sleep, timeout},
 };
 
 use self::{
@@ -61,6 +61,8 @@ const HEAD_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Duration for which a room's WebSocket upgrade is retried while health checks have not yet marked its shard as down.
 /// Retrying in the proxy is faster, because a refused client waits 3 to 9 s before it tries again.
 const UPGRADE_RETRY_TIMEOUT: Duration = Duration::from_secs(4);
+/// Timeout for a room's handshake with a slow shard. It is the default of nginx's `proxy_read_timeout`.
+const SLOW_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Delay between two attempts to open a tunnel.
 const RETRY_DELAY: Duration = Duration::from_millis(400);
 
@@ -152,12 +154,18 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
     let arrival = upgrade.routed.key().and_then(|room| shared.tunnels.arrivals.begin(room));
 
     let mut outcome = loop {
+        let attempt_started = Instant::now();
         let outcome = attempt(shared, &mut client, &mut upgrade, time_limit).await;
         if upgrade.routed.pin == PinOutcome::SearchesBridge
             && outcome.is_failure()
             && search_next_shard(shared, &mut upgrade, &mut searched)
         {
             continue;
+        }
+
+        // Time spent waiting for a shard that the room is leaving does not count towards the deadline.
+        if matches!(outcome, AttemptOutcome::Failed(_, Some(UpgradeError::Abandoned))) {
+            deadline += attempt_started.elapsed();
         }
 
         let may_retry =
@@ -167,7 +175,7 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
         }
 
         tokio::select! {
-            () = tokio::time::sleep(RETRY_DELAY) => {}
+            () = sleep(RETRY_DELAY) => {}
             () = client.disconnected() => break AttemptOutcome::ClientGone,
         }
 
@@ -272,22 +280,49 @@ async fn attempt(
     };
 
     let result = tokio::select! {
-        result = timeout(time_limit, send_upgrade(&mut shard, upgrade)) => Some(result),
+        result = send_upgrade(&mut shard, upgrade) => Some(result),
+        error = give_up(shared, &upgrade.routed, time_limit) => Some(Err(error)),
         () = client.disconnected() => None,
     };
-    if !matches!(result, Some(Ok(Ok(UpgradeResponse { status: 101, .. })))) {
+    if !matches!(result, Some(Ok(UpgradeResponse { status: 101, .. }))) {
         socket_options::reset_on_close(shard.tcp(), true);
     }
 
     let Some(result) = result else { return AttemptOutcome::ClientGone };
     let (refusal, cause, outcome) = match result {
-        Ok(Ok(response)) => return AttemptOutcome::Responded(shard, response),
-        Ok(Err(error)) => (Refusal::ShardBroken, Some(error), RequestOutcome::ShardFailed),
-        Err(_) => (Refusal::ShardTimeout, None, RequestOutcome::ShardTimeout),
+        Ok(response) => return AttemptOutcome::Responded(shard, response),
+        Err(UpgradeError::Timeout) => (Refusal::ShardTimeout, None, RequestOutcome::ShardTimeout),
+        Err(error) => (Refusal::ShardBroken, Some(error), RequestOutcome::ShardFailed),
     };
 
     count(shared, &upgrade.routed, TunnelOutcome::Failed, outcome);
     AttemptOutcome::Failed(refusal, cause)
+}
+
+/// Returns when a handshake should no longer wait for its response.
+///
+/// Jitsi's client waits for minutes, but reloads after one failed handshake, or after two if it is resuming. So a
+/// room's handshake waits for a slow shard for as long as the room does, and is retried when the room leaves.
+async fn give_up(shared: &ProxyState, routed: &Routed, time_limit: Duration) -> UpgradeError {
+    let started = Instant::now();
+    let Some(room) = routed.key() else {
+        sleep(time_limit).await;
+        return UpgradeError::Timeout;
+    };
+
+    let mut deadline = started + time_limit;
+    while Instant::now() < deadline {
+        sleep(RETRY_DELAY.min(time_limit)).await;
+
+        // After a hand-over, this process's pins are out of date.
+        if shared.routing.decider.is_local() && shared.routing.has_left(room, routed.shard) {
+            return UpgradeError::Abandoned;
+        }
+        if shared.routing.router.shards().get(routed.shard).is_some_and(|shard| shard.slowness().is_some()) {
+            deadline = started + time_limit.max(SLOW_HANDSHAKE_TIMEOUT);
+        }
+    }
+    UpgradeError::Timeout
 }
 
 async fn refuse(shared: &ProxyState, routed: &Routed, client: ClientStream, refusal: Refusal) {

@@ -3,13 +3,13 @@
 use std::{fmt, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use http::{Method, Request, StatusCode, header};
+use http::{Method, Request, StatusCode, header, response::Parts};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
-use router_core::shard_set::Shard;
+use router_core::{registry::MAX_SILENCE, shard_set::Shard};
 use serde::Serialize;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::protocol::{Page, Poll};
 use crate::{
@@ -20,8 +20,11 @@ use crate::{
 /// In a request, this header names the protocol's version. In a response, it lists the supported versions.
 pub(crate) const FEED_HEADER: &str = "roompin-feed";
 const VERSION: &str = "1";
-/// Timeout for a response. The module holds a poll for up to 5 s before it responds.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for a response. A busy shard stays connected, so that rooms that move there keep their protection.
+const RESPONSE_TIMEOUT: Duration = MAX_SILENCE;
+/// Delay before a request that a rate limit has rejected is repeated.
+const RATE_LIMIT_DELAY: Duration = Duration::from_secs(1);
+const MAX_RATE_LIMIT_RETRIES: u32 = 5;
 /// Maximum size of a response body. The module puts about 512 KiB of records into one response. The limit is well above
 /// that, because JSON escaping enlarges the records and the response also lists lookups.
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
@@ -137,6 +140,25 @@ impl Connection {
         response_key.open(&mut response).ok_or_else(|| Failure(Status::Incompatible, "invalid response".into()))
     }
 
+    /// Sends a request, and repeats it if the web server rejects it with the status of a rate limit.
+    async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<(Parts, Bytes), Failure> {
+        let mut retries = 0;
+
+        loop {
+            let (head, body) = self.sender.send_request(request.clone()).await?.into_parts();
+            let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await?.to_bytes();
+
+            let is_limited = matches!(head.status.as_u16(), 429 | 503) && !head.headers.contains_key(FEED_HEADER);
+            if !is_limited || retries == MAX_RATE_LIMIT_RETRIES {
+                return Ok((head, body));
+            }
+
+            retries += 1;
+            sleep(RATE_LIMIT_DELAY).await;
+            self.sender.ready().await?;
+        }
+    }
+
     async fn request(&mut self, method: Method, body: Vec<u8>) -> Result<Vec<u8>, Failure> {
         let request = Request::builder()
             .method(method)
@@ -146,8 +168,7 @@ impl Connection {
             .header(FEED_HEADER, VERSION)
             .body(Full::from(body))?;
 
-        let (head, body) = self.sender.send_request(request).await?.into_parts();
-        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await?.to_bytes();
+        let (head, body) = self.send(request).await?;
 
         let versions = head.headers.get(FEED_HEADER).and_then(|value| value.to_str().ok());
         let is_compatible = versions.map(|list| list.split(',').any(|version| version.trim() == VERSION));

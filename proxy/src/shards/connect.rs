@@ -5,7 +5,14 @@ mod proxy_header;
 mod tls;
 mod transport;
 
-use std::{io, net::SocketAddr, sync::Arc};
+use std::{
+    io,
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+};
 
 use arc_swap::ArcSwapOption;
 use futures_util::{StreamExt, future::select_ok, stream::FuturesUnordered};
@@ -25,6 +32,7 @@ use crate::{
 pub(crate) struct Connector {
     tls: Arc<ArcSwapOption<TlsSettings>>,
     send_proxy: Arc<ArcSwapOption<ProxyVersion>>,
+    settings_version: Arc<AtomicU64>,
 }
 
 /// A connection to a shard.
@@ -39,11 +47,22 @@ impl Connector {
     /// Sets the TLS configuration for new connections; `None` selects plain TCP.
     pub(crate) fn set(&self, tls: Option<ClientTls>) {
         self.tls.store(tls.map(|tls| Arc::new(TlsSettings::new(tls))));
+        self.settings_version.fetch_add(1, Relaxed);
     }
 
     /// Sets the version of the PROXY header that starts each new connection; `None` sends no header.
     pub(crate) fn set_send_proxy(&self, version: Option<ProxyVersion>) {
         self.send_proxy.store(version.map(Arc::new));
+        self.settings_version.fetch_add(1, Relaxed);
+    }
+
+    /// Returns a number that changes whenever the settings are replaced.
+    pub(super) fn settings_version(&self) -> u64 {
+        self.settings_version.load(Relaxed)
+    }
+
+    pub(super) fn without_tls(&self) -> Self {
+        Self { tls: Arc::default(), ..self.clone() }
     }
 
     /// Returns whether new connections use TLS.
@@ -69,7 +88,12 @@ impl Connector {
 
     /// Like [`Connector::connect_for`], for a connection that belongs to no client.
     pub(crate) async fn connect(&self, address: SocketAddr) -> io::Result<ShardStream> {
-        self.open(address, None, Purpose::Check).await
+        self.prepare_check(local_error::connect(address).await?, address).await
+    }
+
+    /// The part of [`Self::connect`] that follows the TCP handshake.
+    pub(super) async fn prepare_check(&self, tcp: TcpStream, address: SocketAddr) -> io::Result<ShardStream> {
+        self.prepare(tcp, address, None, Purpose::Check).await
     }
 
     /// Connects to a shard. `client` holds the source and destination addresses for the PROXY header. The caller must
@@ -83,16 +107,16 @@ impl Connector {
         address: SocketAddr,
         client: Option<(SocketAddr, SocketAddr)>,
     ) -> io::Result<ShardStream> {
-        self.open(address, client, Purpose::Forward).await
+        self.prepare(local_error::connect(address).await?, address, client, Purpose::Forward).await
     }
 
-    async fn open(
+    async fn prepare(
         &self,
+        mut tcp: TcpStream,
         address: SocketAddr,
         client: Option<(SocketAddr, SocketAddr)>,
         purpose: Purpose,
     ) -> io::Result<ShardStream> {
-        let mut tcp = local_error::connect(address).await?;
         // Writes are small and latency-sensitive, so disable Nagle's algorithm.
         let _ = tcp.set_nodelay(true);
         socket_options::limit_unsent(&tcp);
@@ -111,13 +135,15 @@ impl Connector {
         connects.filter_map(std::future::ready).next().await
     }
 
-    /// Like [`Self::first_reachable`], but returns the connection.
+    /// Like [`Self::first_reachable`], but returns the connection. It fails within seconds if the shard's machine
+    /// disappears, so the caller can afford to wait long for a busy Prosody.
     pub(crate) async fn connect_any(&self, addresses: &[SocketAddr]) -> io::Result<ShardStream> {
         if addresses.is_empty() {
             return Err(io::Error::other("the shard has no address"));
         }
 
         let (stream, _) = select_ok(addresses.iter().map(|address| Box::pin(self.connect(*address)))).await?;
+        socket_options::detect_lost_peer(stream.tcp());
         Ok(stream)
     }
 }

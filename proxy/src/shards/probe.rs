@@ -15,9 +15,12 @@ pub(crate) mod fuzzing;
 mod http;
 mod pace;
 mod passive_check;
-mod tcp;
+mod runner;
 
-use self::check::{Check, Success, probe};
+use self::{
+    check::{Check, Success},
+    runner::Runner,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -26,8 +29,7 @@ use std::{
     time::Duration,
 };
 
-use router_core::registry::ProbeKind;
-use router_core::registry::ShardInput;
+use router_core::registry::{ProbeFailure, ProbeKind, ShardInput, Sign};
 use router_core::shard::ShardId;
 use router_core::shard::ShardName;
 use router_core::shard_set::ShardSet;
@@ -37,11 +39,11 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::connect::Connector;
+use super::{activity::Activity, connect::Connector};
 use crate::config::{ProbePorts, Probes};
 use crate::liveness::TASKS;
 
-pub(crate) use self::{check::MAX_TIMER_DELAY, http::bosh_status};
+pub(crate) use self::{http::bosh_status, runner::MAX_TIMER_DELAY};
 use diagnosis::{Observation, Symptom};
 pub(crate) use error::ProbeError;
 use pace::{FAST_INTERVAL_FRACTION, Pace};
@@ -93,10 +95,10 @@ impl Prober {
         shards: watch::Receiver<Arc<ShardSet>>,
         inputs: mpsc::Sender<ShardInput>,
         events: ProbeEvents,
-        failure_reports: FailureReports,
+        (failure_reports, activity): (FailureReports, Activity),
         connector: Connector,
     ) -> ProberHandle {
-        let context = Context { ports, shards, inputs, events, failure_reports, connector };
+        let context = Context { ports, shards, inputs, events, failure_reports, activity, connector };
         let task = start(config.clone(), context.clone(), true);
         ProberHandle { config: config.clone(), context, task }
     }
@@ -149,6 +151,7 @@ struct Context {
     inputs: mpsc::Sender<ShardInput>,
     events: ProbeEvents,
     failure_reports: FailureReports,
+    activity: Activity,
     connector: Connector,
 }
 
@@ -238,6 +241,7 @@ async fn check_periodically(
     let timing = check.timing().clone();
     tokio::time::sleep(timing.interval.mul_f64(FIRST_CHECK_FRACTION * rand::random::<f64>())).await;
 
+    let mut runner = Runner::new(shard, check);
     let mut agent_problem = None;
     let mut failure_reports: Option<passive_check::Listener> = None;
     let mut checked_early = false;
@@ -245,13 +249,22 @@ async fn check_periodically(
         let started = Instant::now();
         let mut fraction = 1.0;
         if let Some((id, addresses, agent_port)) = addresses(context, shard) {
-            if timing.fast && failure_reports.as_ref().is_none_or(|reports| reports.shard != id) {
+            if failure_reports.as_ref().is_none_or(|reports| reports.shard != id) {
                 failure_reports = Some(context.failure_reports.subscribe(id));
+            }
+            if checked_early || failure_reports.as_mut().is_some_and(passive_check::Listener::take) {
+                runner.reconnect();
             }
 
             let transport = context.connector.transport();
             let port = check.port(context.ports, agent_port);
-            let outcome = probe(&context.connector, shard, check, &addresses, port).await;
+            let responses = context.activity.responses(id);
+            let outcome = runner.run(&context.connector, &addresses, port).await;
+            let has_responded = context.activity.responses(id) != responses;
+
+            if runner.has_late_response() {
+                context.activity.record_response(id);
+            }
             if outcome.as_ref().is_err_and(ProbeError::is_local) {
                 tokio::time::sleep_until(started + timing.interval).await;
                 continue;
@@ -278,12 +291,18 @@ async fn check_periodically(
                     (Err(error), None)
                 }
                 Err(error) => {
-                    let failure = error.failure();
+                    let sign = classify(&error, check, context, id, has_responded);
+                    let failure = ProbeFailure { why: error.to_string(), sign };
                     (Err(error), Some(Err(failure)))
                 }
             };
 
-            fraction = pace.next(result.as_ref().copied(), &timing);
+            let sign = match &input {
+                Some(Err(failure)) => Err(failure.sign),
+                _ => result.as_ref().copied().map_err(ProbeError::sign),
+            };
+            fraction = pace.next(sign, &timing);
+
             if let Some(result) = input {
                 let probed = ShardInput::Probed { shard: shard.clone(), probe: check.kind(), result };
                 if context.inputs.send(probed).await.is_err() {
@@ -303,6 +322,7 @@ async fn check_periodically(
         let jitter = 1.0 + JITTER * (2.0 * rand::random::<f64>() - 1.0);
         let next = started + timing.interval.mul_f64(fraction * jitter);
         if let Some(reports) = &mut failure_reports
+            && timing.fast
             && timeout_at(next, reports.wait()).await.is_ok()
         {
             // Failure reports can arrive in the thousands, so only the first may trigger an immediate check.
@@ -315,6 +335,15 @@ async fn check_periodically(
             tokio::time::sleep_until(next).await;
         }
     }
+}
+
+/// Decides what a failure says about the shard. Some failures of a busy shard look like those of a dead one, but a dead
+/// shard closes its tunnels and sends nothing. `has_responded` is whether Prosody sent anything during the check.
+fn classify(error: &ProbeError, check: &Check, context: &Context, shard: ShardId, has_responded: bool) -> Sign {
+    let is_congested = error.sign() == Sign::Silent && has_responded;
+    let is_at_limit = error.is_rejection() && check.reaches_web_server(context.ports);
+
+    if is_congested || is_at_limit && context.activity.has_calls(shard) { Sign::Slow } else { error.sign() }
 }
 
 /// Returns the shard's ID, current addresses and agent port, or `None` if it has no addresses or was just removed.

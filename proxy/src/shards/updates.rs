@@ -25,13 +25,14 @@ use crate::{
     metrics::Metrics,
     readiness::Readiness,
     shards::{
+        activity::SlowShards,
         discovery::{DiscoveryError, DiscoveryEvent, DiscoveryEvents},
         probe::ProbeEvents,
     },
     tunnel_registry::{HealthChange, Tunnels},
 };
 
-/// Interval at which hold-downs are checked for expiry.
+/// Interval at which hold-downs are checked for expiry, and slow shards for responses.
 const TICK_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum number of inputs that are applied together.
 const MAX_BATCH_LEN: usize = 16_384;
@@ -71,6 +72,7 @@ impl ShardUpdates {
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut next_batch = Instant::now();
         let mut batch = Vec::new();
+        let mut slow_shards = SlowShards::default();
 
         loop {
             tokio::select! {
@@ -80,6 +82,11 @@ impl ShardUpdates {
                 _ = tick.tick() => {
                     if !self.failing_sources.lock().is_empty() {
                         self.router.await_discovery(clock.now());
+                    }
+
+                    let responding = slow_shards.responding(&self.router, &self.metrics);
+                    if !responding.is_empty() {
+                        self.publish(&self.router.record_responses(&responding, clock.now()));
                     }
                     batch.push(ShardInput::Tick);
                 }

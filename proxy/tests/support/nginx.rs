@@ -24,6 +24,7 @@ pub(crate) async fn nginx_with(directory: TempDir, listen: SocketAddr, upstream:
         "daemon off; master_process off; pid nginx.pid; events {{}}
         http {{
             access_log off; {temporary}
+            limit_req_zone $server_port zone=strict:32k rate=1r/m;
             map $http_upgrade $connection_upgrade {{ default upgrade; '' ''; }}
             server {{
                 listen {listen}{more}

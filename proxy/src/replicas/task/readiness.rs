@@ -15,7 +15,7 @@ const ISOLATION_DELAY: Duration = Duration::from_secs(3);
 impl Task {
     pub(super) fn send_report(&self) {
         let has_joined = self.cluster.state() != ReplicaState::Joining;
-        let can_serve = self.parts.readiness.is_ready() && self.parts.router.shards().is_any_reachable();
+        let can_serve = self.parts.readiness.is_ready() && self.has_usable_shard();
         let is_isolated = self.isolated_since.is_some();
         let has_complete_pins = self.parts.router.is_complete();
 
@@ -56,12 +56,23 @@ impl Task {
         offset
     }
 
-    /// Makes this replica unready while it reaches no shard and another replica does.
+    /// Returns `false` after a restart during an outage of discovery. Shards that were restored from the snapshot then
+    /// carry their calls, but get no new rooms.
+    fn has_discovered_shard(&self) -> bool {
+        self.parts.router.shards().iter().any(|shard| shard.present || shard.takes_rooms())
+    }
+
+    fn has_usable_shard(&self) -> bool {
+        self.has_discovered_shard() && self.parts.router.shards().is_any_reachable()
+    }
+
+    /// Makes this replica unready while it has no usable shard and another replica does.
     pub(super) fn check_isolation(&mut self) {
-        let is_cut_off = !self.parts.router.shards().is_any_reachable() && self.reports.another_can_serve();
+        let is_cut_off = !self.has_usable_shard() && self.reports.another_can_serve();
         self.isolated_since = is_cut_off.then(|| self.isolated_since.unwrap_or_else(Instant::now));
 
-        let is_isolated = self.isolated_since.is_some_and(|since| since.elapsed() >= ISOLATION_DELAY);
+        let delay = if self.has_discovered_shard() { ISOLATION_DELAY } else { Duration::ZERO };
+        let is_isolated = self.isolated_since.is_some_and(|since| since.elapsed() >= delay);
         let was_isolated = self.parts.readiness.set_isolated(is_isolated);
         if is_isolated && !was_isolated {
             tracing::warn!("this replica is not ready, because it reaches no shard while another replica does");

@@ -27,6 +27,10 @@ const MAX_RESPONSE_HEAD: usize = 16 * 1024;
 pub(super) enum UpgradeError {
     #[error("the server closed the connection without a response")]
     Closed,
+    #[error("the server did not respond in time")]
+    Timeout,
+    #[error("the room left its shard before that responded")]
+    Abandoned,
     #[error("the server's response head exceeds {MAX_RESPONSE_HEAD} bytes")]
     TooLarge,
     /// The client requested WebSocket, and the proxy relays no other protocol.

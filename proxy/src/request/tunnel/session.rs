@@ -63,6 +63,7 @@ impl SessionStatus for Bookkeeping {
 
     fn scan_shard(&mut self, bytes: &[u8]) {
         if let Some(xmpp) = &mut self.xmpp {
+            self.counters.record_prosody_response();
             xmpp.scan_shard(bytes);
         }
     }

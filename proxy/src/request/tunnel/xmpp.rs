@@ -169,11 +169,12 @@ impl XmppSession {
     pub(super) fn suspend(&mut self, shared: &ProxyState, shard: ShardId) {
         let Some(mut observer) = self.observer.take() else { return };
 
-        // A frozen shard never disconnects: its clients do, when their pings time out. A shard that is down
-        // therefore counts as failed even if it did not close the tunnel.
+        // A frozen shard never disconnects: its clients do, when their pings time out. A shard that is silent
+        // or down therefore counts as failed even if it did not close the tunnel.
         let shards = shared.routing.router.shards();
-        observer.shard_failed |=
-            shards.get(shard).is_some_and(|shard| [shard.health, shard.state].contains(&ShardState::Down));
+        observer.shard_failed |= shards
+            .get(shard)
+            .is_some_and(|shard| shard.is_silent() || [shard.health, shard.state].contains(&ShardState::Down));
 
         if let Some((key, state)) = observer.suspend() {
             shared.sessions.publish(key, &state, shared.routing.cluster.as_ref());

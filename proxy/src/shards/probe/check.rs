@@ -1,23 +1,12 @@
-//! One health check of a shard.
+//! The kinds of health checks.
 
-use super::{ProbeError, agent, http, tcp};
-use crate::{
-    config::{HttpProbe, ProbePorts, ProbeTiming},
-    local_error::LocalError,
-    shards::connect::Connector,
-};
-use futures_util::{StreamExt, stream::FuturesUnordered};
+use super::ProbeError;
+use crate::config::{HttpProbe, ProbePorts, ProbeTiming, defaults::BOSH_PATH};
 use router_core::{
     agent_check::AgentReply,
     registry::{ProbeKind, Sign},
-    shard::ShardName,
 };
-use std::{collections::BTreeSet, net::SocketAddr, sync::Arc, time::Duration};
-use tokio::time::{Instant, timeout_at};
-
-/// Maximum time by which a timer may fire late. A longer delay shows that the proxy itself was stalled, so the timeout
-/// is not counted against the shard.
-pub(crate) const MAX_TIMER_DELAY: Duration = Duration::from_millis(250);
+use std::sync::Arc;
 
 /// The kind and configuration of a health check.
 #[derive(Clone)]
@@ -39,6 +28,16 @@ impl Check {
     pub(super) fn is_ignored(&self, result: &Result<(), ProbeError>) -> bool {
         let lacks_page = result.as_ref().is_err_and(|error| error.sign() == Sign::NoPage);
         lacks_page && matches!(self, Self::Http(probe) if probe.may_lack)
+    }
+
+    /// Returns whether an error of this check comes from the web server. On another path or port, it may be the verdict
+    /// of a program such as signal-sidecar.
+    pub(super) fn reaches_web_server(&self, ports: ProbePorts) -> bool {
+        match self {
+            Self::Tcp(_) => ports.tcp.is_none(),
+            Self::Http(probe) => ports.http.is_none() && (probe.path.ends_with('/') || probe.path.ends_with(BOSH_PATH)),
+            Self::Agent(_) => false,
+        }
     }
 
     /// Returns the separate port that this check uses, or `None` if it uses the port of the shard's address.
@@ -73,56 +72,4 @@ impl Success {
             Self::Connected | Self::Agent(_) => None,
         }
     }
-}
-
-/// Checks all addresses concurrently. Returns the first success, or else the last failure. An error that this process
-/// has caused takes precedence over other failures, because it left an address unchecked that may be healthy.
-pub(super) async fn probe(
-    connector: &Connector,
-    shard: &ShardName,
-    check: &Check,
-    addresses: &[SocketAddr],
-    port: Option<u16>,
-) -> Result<Success, ProbeError> {
-    let timeout = check.timing().timeout;
-    let addresses: BTreeSet<SocketAddr> = match port {
-        Some(port) => addresses.iter().map(|at| SocketAddr::new(at.ip(), port)).collect(),
-        None => addresses.iter().copied().collect(),
-    };
-
-    let end = Instant::now() + timeout;
-    let mut attempts: FuturesUnordered<_> = addresses
-        .into_iter()
-        .map(|address| async move {
-            // As in HAProxy, a check on its own port uses neither TLS nor the PROXY protocol.
-            let plain = Connector::default();
-            let connector = if port.is_some() { &plain } else { connector };
-            let timed_out = |error| match end.elapsed() > MAX_TIMER_DELAY {
-                true => ProbeError::Connect(LocalError::Stalled.record(address)),
-                false => error,
-            };
-
-            let connected = timeout_at(end, tcp::connect(connector, address)).await;
-            let stream = connected.unwrap_or_else(|_| Err(timed_out(ProbeError::Unreachable(timeout))))?;
-
-            let attempt = async {
-                match check {
-                    Check::Tcp(_) => Ok(Success::Connected),
-                    Check::Http(probe) => http::probe(stream, probe, shard).await.map(Success::Status),
-                    Check::Agent(_) => agent::probe(stream).await.map(Success::Agent),
-                }
-            };
-            timeout_at(end, attempt).await.unwrap_or_else(|_| Err(timed_out(ProbeError::Timeout(timeout))))
-        })
-        .collect();
-
-    let mut failure = ProbeError::Closed;
-    while let Some(outcome) = attempts.next().await {
-        match outcome {
-            Ok(success) => return Ok(success),
-            Err(_) if failure.is_local() => {}
-            Err(error) => failure = error,
-        }
-    }
-    Err(failure)
 }

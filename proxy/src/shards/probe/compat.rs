@@ -9,7 +9,7 @@ use super::FailureReports;
 pub use super::{ProbeEvent, ProbeEvents, ProberHandle, error::ProbeError};
 use crate::{
     config::{ProbePorts, Probes},
-    shards::connect::Connector,
+    shards::{activity::Activity, connect::Connector},
 };
 
 /// Entry point for starting health checks over plain TCP.
@@ -33,7 +33,7 @@ impl Prober {
             shards,
             inputs,
             events,
-            FailureReports::default(),
+            (FailureReports::default(), Activity::default()),
             Connector::default(),
         )
     }

@@ -3,10 +3,7 @@
 use crate::local_error;
 use std::{io, time::Duration};
 
-use router_core::{
-    agent_check::AgentCheckError,
-    registry::{ProbeFailure, Sign},
-};
+use router_core::{agent_check::AgentCheckError, registry::Sign};
 
 /// Reason why a health check failed. The admin API shows the message as the reason why a shard is down.
 #[derive(Debug, thiserror::Error)]
@@ -64,15 +61,21 @@ impl ProbeError {
     /// Classifies what the failure indicates about the shard.
     pub(super) fn sign(&self) -> Sign {
         match self {
-            Self::Timeout(_) => Sign::Slow,
+            Self::Timeout(_) | Self::Status(429 | 504) => Sign::Slow,
             Self::Unreachable(_) => Sign::Silent,
             Self::Status(400..=499) => Sign::NoPage,
             _ => Sign::Down,
         }
     }
 
-    /// Converts the error to the registry's failure type.
-    pub(super) fn failure(&self) -> ProbeFailure {
-        ProbeFailure { why: self.to_string(), sign: self.sign() }
+    /// Returns whether a web server at its limit of connections or requests fails in this way. A load balancer whose
+    /// shard has died does too.
+    pub(super) fn is_rejection(&self) -> bool {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+
+        match self {
+            Self::Connect(error) => matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof),
+            other => matches!(other, Self::Status(500 | 503) | Self::Closed | Self::Io(_)),
+        }
     }
 }

@@ -1,11 +1,13 @@
-//! The HTTP health check: one GET request on a new connection. Only the status is evaluated.
+//! The HTTP health check: one GET request, of whose response only the status is evaluated.
 
+use futures_util::FutureExt;
 use router_core::shard::ShardName;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::ProbeError;
 use crate::{
     config::{HttpProbe, defaults::BOSH_PATH},
+    framing::{chunks::ChunkScanner, response_body::ResponseBody},
     shards::connect::ShardStream,
 };
 
@@ -13,56 +15,116 @@ use crate::{
 const MAX_HEAD: usize = 16 * 1_024;
 /// Maximum number of response headers.
 const MAX_HEADERS: usize = 128;
+const READ_BYTES: usize = 2_048;
+/// Maximum size of a body that is read so that the connection can be reused.
+const MAX_BODY: usize = 128 * 1_024;
 
 /// The parts of a response that health checks evaluate.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ResponseHead {
     pub(super) status: u16,
     pub(super) location: Option<String>,
+    body: ResponseBody,
 }
 
-/// Sends the request, and returns the response status if it is an expected one. The caller must apply a timeout.
-pub(super) async fn probe(stream: ShardStream, probe: &HttpProbe, shard: &ShardName) -> Result<u16, ProbeError> {
-    let status = get(stream, &probe.path, probe.host.as_deref().unwrap_or(shard.as_str()), "").await?.status;
-    let expected = probe.expect.iter().any(|&(from, to)| (from..=to).contains(&status));
-    if expected { Ok(status) } else { Err(ProbeError::Status(status)) }
+impl ResponseHead {
+    fn new(status: u16, headers: &[httparse::Header<'_>]) -> Self {
+        let header = |name: &str| {
+            let header = headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
+            Some(String::from_utf8_lossy(header.value))
+        };
+
+        let body = if matches!(status, 204 | 304) {
+            ResponseBody::Length(0)
+        } else if header("transfer-encoding").is_some() {
+            ResponseBody::Chunked(ChunkScanner::for_response())
+        } else {
+            let length = header("content-length").and_then(|digits| digits.parse().ok());
+            length.map_or(ResponseBody::UntilClose, ResponseBody::Length)
+        };
+
+        Self { status, location: header("location").map(String::from), body }
+    }
+
+    pub(super) fn is_expected(&self, probe: &HttpProbe) -> bool {
+        probe.expect.iter().any(|&(from, to)| (from..=to).contains(&self.status))
+    }
+}
+
+/// An HTTP connection that carries one request at a time. The caller must apply timeouts.
+pub(super) struct Connection {
+    stream: ShardStream,
+    head: HeadParser,
+    /// The unread part of the last response.
+    body: ResponseBody,
+}
+
+impl Connection {
+    pub(super) fn new(stream: ShardStream) -> Self {
+        Self { stream, head: HeadParser::default(), body: ResponseBody::UntilClose }
+    }
+
+    /// Sends the check's request, and returns the response status if it is an expected one.
+    pub(super) async fn check(&mut self, probe: &HttpProbe, shard: &ShardName) -> Result<u16, ProbeError> {
+        let head = self.get(&probe.path, probe.host.as_deref().unwrap_or(shard.as_str()), "").await?;
+        if head.is_expected(probe) { Ok(head.status) } else { Err(ProbeError::Status(head.status)) }
+    }
+
+    /// Sends a GET request with additional header lines, and reads the response head.
+    pub(super) async fn get(&mut self, path: &str, host: &str, headers: &str) -> Result<ResponseHead, ProbeError> {
+        let request =
+            format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: roompin-probe\r\nAccept: */*\r\n{headers}\r\n");
+        self.stream.write_all(request.as_bytes()).await.map_err(ProbeError::Io)?;
+        self.stream.flush().await.map_err(ProbeError::Io)?;
+
+        self.response().await
+    }
+
+    /// Reads the response head. This method is cancel safe.
+    pub(super) async fn response(&mut self) -> Result<ResponseHead, ProbeError> {
+        let mut chunk = [0; READ_BYTES];
+        loop {
+            let read = self.stream.read(&mut chunk).await.map_err(ProbeError::Io)?;
+            if read == 0 {
+                return Err(ProbeError::Closed);
+            }
+
+            if let Some(response) = self.head.feed(&chunk[..read])? {
+                self.body = response.body;
+                return Ok(response);
+            }
+        }
+    }
+
+    /// Discards the body of the last response without waiting. Returns whether exactly that body has arrived, and the
+    /// connection is still open.
+    pub(super) fn is_reusable(&mut self) -> bool {
+        let rest = std::mem::take(&mut self.head).bytes;
+        if self.body.take(&rest) != Ok(rest.len()) {
+            return false;
+        }
+
+        let mut chunk = [0; READ_BYTES];
+        for _ in 0..MAX_BODY / READ_BYTES {
+            match self.stream.read(&mut chunk).now_or_never() {
+                None => return self.body.is_complete(),
+                Some(Ok(read @ 1..)) if self.body.take(&chunk[..read]) == Ok(read) => {}
+                Some(_) => return false,
+            }
+        }
+        false
+    }
 }
 
 /// Returns the status of a path that a shard's web server forwards to Prosody. The caller must apply a timeout.
 pub(crate) async fn bosh_status(stream: ShardStream, shard: &ShardName) -> Result<u16, ProbeError> {
-    Ok(get(stream, BOSH_PATH, shard.as_str(), "").await?.status)
-}
-
-/// Sends a GET request with additional header lines, and reads the response head. The caller must apply a timeout.
-pub(super) async fn get(
-    mut stream: ShardStream,
-    path: &str,
-    host: &str,
-    headers: &str,
-) -> Result<ResponseHead, ProbeError> {
-    let request = format!(
-        "GET {path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: roompin-probe\r\nAccept: */*\r\n{headers}\
-         Connection: close\r\n\r\n"
-    );
-    stream.write_all(request.as_bytes()).await.map_err(ProbeError::Io)?;
-    stream.flush().await.map_err(ProbeError::Io)?;
-
-    let mut head = HeadParser::default();
-    let mut chunk = [0; 2_048];
-    loop {
-        let read = stream.read(&mut chunk).await.map_err(ProbeError::Io)?;
-        if read == 0 {
-            return Err(ProbeError::Closed);
-        }
-        if let Some(response) = head.feed(&chunk[..read])? {
-            return Ok(response);
-        }
-    }
+    Ok(Connection::new(stream).get(BOSH_PATH, shard.as_str(), "").await?.status)
 }
 
 /// Incremental parser for a response head.
 #[derive(Default)]
 pub(super) struct HeadParser {
+    /// The bytes received so far or, once the head is complete, the start of the body.
     bytes: Vec<u8>,
     /// Number of bytes already searched for the end of a blank line.
     searched: usize,
@@ -91,10 +153,9 @@ impl HeadParser {
                         self.searched = 0;
                     }
                     Some(status) => {
-                        let location =
-                            response.headers.iter().find(|header| header.name.eq_ignore_ascii_case("location"));
-                        let location = location.map(|header| String::from_utf8_lossy(header.value).into_owned());
-                        return Ok(Some(ResponseHead { status, location }));
+                        let head = ResponseHead::new(status, response.headers);
+                        self.bytes.drain(..length);
+                        return Ok(Some(head));
                     }
                     None => return Err(ProbeError::NotHttp(httparse::Error::Status)),
                 },
@@ -132,7 +193,7 @@ mod tests {
         assert_eq!(all_at_once(response).unwrap(), Some(503));
         let mut head = HeadParser::default();
         let statuses: Vec<_> = response.iter().filter_map(|byte| head.feed(&[*byte]).unwrap()).collect();
-        assert_eq!(statuses.first(), Some(&ResponseHead { status: 503, location: None }));
+        assert_eq!(statuses.first(), Some(&ResponseHead::new(503, &[])));
     }
 
     #[test]

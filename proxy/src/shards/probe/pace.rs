@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use router_core::registry::Sign;
 
-use super::ProbeError;
 use crate::config::ProbeTiming;
 
 /// Fraction of the interval that is used for fast checks, while the health state is about to change.
@@ -16,6 +15,8 @@ pub(super) struct Pace {
     /// Remaining number of checks that use the fast interval regardless of their result.
     initial_fast_checks: u32,
     was_healthy: bool,
+    /// Whether the last failure may have been caused by load or by a rate limit.
+    was_busy: bool,
     /// Number of consecutive results equal to the last one.
     streak: u32,
     /// Number of fast checks that fit into the grace period. A shard's recovery must be detected within that period.
@@ -30,6 +31,7 @@ impl Pace {
         Self {
             initial_fast_checks: if new { timing.fall.saturating_sub(1) } else { 0 },
             was_healthy: true,
+            was_busy: false,
             streak: u32::MAX,
             grace_checks,
         }
@@ -41,15 +43,18 @@ impl Pace {
     }
 
     /// Records a result and returns the fraction of the interval to wait before the next check.
-    pub(super) fn next(&mut self, result: Result<(), &ProbeError>, timing: &ProbeTiming) -> f64 {
+    pub(super) fn next(&mut self, result: Result<(), Sign>, timing: &ProbeTiming) -> f64 {
         let healthy = result.is_ok();
         self.streak = if healthy == self.was_healthy { self.streak.saturating_add(1) } else { 1 };
         self.was_healthy = healthy;
 
-        // A shard that responds slowly may be overloaded, so it is not checked more often.
-        let slow = result.is_err_and(|error| error.sign() == Sign::Slow);
+        // A busy shard is not checked more often, not even while it recovers, because that could exceed a rate limit.
+        if let Err(sign) = result {
+            self.was_busy = sign == Sign::Slow;
+        }
+
         let needed = if healthy { timing.rise } else { timing.fall.saturating_add(self.grace_checks) };
-        let transitioning = timing.fast && !slow && self.streak < needed;
+        let transitioning = timing.fast && !self.was_busy && self.streak < needed;
         let quick = self.initial_fast_checks > 0 || transitioning;
 
         self.initial_fast_checks = self.initial_fast_checks.saturating_sub(1);
@@ -71,8 +76,8 @@ mod tests {
         let mut pace = Pace::new(new, &timing, grace);
         let share = |result| match result {
             '+' => pace.next(Ok(()), &timing),
-            's' => pace.next(Err(&ProbeError::Timeout(Duration::ZERO)), &timing),
-            _ => pace.next(Err(&ProbeError::Status(502)), &timing),
+            's' => pace.next(Err(Sign::Slow), &timing),
+            _ => pace.next(Err(Sign::Down), &timing),
         };
         results.chars().map(share).map(|share| if share < 1.0 { 'q' } else { '.' }).collect()
     }
@@ -92,6 +97,6 @@ mod tests {
 
     #[test]
     fn timeouts_do_not_trigger_fast_checks() {
-        assert_eq!(paces(false, true, "+sss+"), "....q");
+        assert_eq!(paces(false, true, "+sss+-"), ".....q");
     }
 }

@@ -61,6 +61,11 @@ pub(super) struct Listener {
 }
 
 impl Listener {
+    /// Returns whether there has been a report since the last call or wait.
+    pub(super) fn take(&mut self) -> bool {
+        self.reports.borrow_and_update().has_changed()
+    }
+
     /// Waits until there has been a report since the last wait ended.
     pub(super) async fn wait(&mut self) {
         if self.reports.changed().await.is_err() {

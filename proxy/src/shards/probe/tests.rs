@@ -68,7 +68,8 @@ async fn check_once(check: Check, addresses: &[SocketAddr]) -> &'static str {
     let (connector, shard) = (Connector::default(), fixtures::name("web-0"));
     // The agent check connects to the shard's IP address on the agent port.
     let agent = matches!(check, Check::Agent(_)).then(|| addresses[0].port());
-    let probe = probe(&connector, &shard, &check, addresses, agent);
+    let mut runner = Runner::new(&shard, &check);
+    let probe = runner.run(&connector, addresses, agent);
     timeout_at(Instant::now() + WAIT_TIMEOUT, probe).await.unwrap().map_or_else(|error| error.kind(), |_| "ok")
 }
 
@@ -123,9 +124,57 @@ async fn http_check_sends_configured_request_and_times_out() {
         };
         let (outcome, request) = tokio::join!(check_once(check, &addresses), server);
         let expected = format!("GET /about/health HTTP/1.1\r\nHost: {named}\r\nUser-Agent: roompin-probe\r\n");
-        assert!(request.starts_with(&expected) && request.contains("Connection: close\r\n"), "{request}");
+        assert!(request.starts_with(&expected), "{request}");
         assert_eq!(outcome, "timeout");
     }
+}
+
+/// Runs a check while a server handles one request on `stream`, or on a new connection if there is none.
+async fn check_with_response(
+    runner: &mut Runner<'_>,
+    listener: &TcpListener,
+    stream: &mut Option<TcpStream>,
+    response: &str,
+) -> &'static str {
+    let server = async {
+        let stream = match stream {
+            Some(stream) => stream,
+            None => stream.insert(listener.accept().await.unwrap().0),
+        };
+        assert!(request(stream).await.starts_with("GET "));
+        stream.write_all(response.as_bytes()).await.unwrap();
+    };
+
+    let (connector, addresses) = (Connector::default(), [listener.local_addr().unwrap()]);
+    let both = async { tokio::join!(runner.run(&connector, &addresses, None), server) };
+    let (result, ()) = timeout_at(Instant::now() + WAIT_TIMEOUT, both).await.unwrap();
+    result.map_or_else(|error| error.kind(), |_| "ok")
+}
+
+#[tokio::test]
+async fn http_check_reuses_its_connection_only_after_a_complete_response() {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let (shard, check) = (fixtures::name("web-0"), Check::Http(Arc::new(http())));
+    let mut runner = Runner::new(&shard, &check);
+    let mut stream = None;
+    let mut abandoned = Vec::new();
+
+    for (response, outcome, is_reused) in [
+        ("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok", "ok", true),
+        ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n", "ok", true),
+        ("HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\n\r\n", "status", true),
+        ("HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nok", "ok", false),
+        ("HTTP/1.1 200 OK\r\n\r\n", "ok", false),
+        ("HTTP/1.1 204 No Content\r\n\r\nHTTP/1.1 200 OK\r\n\r\n", "ok", false),
+        ("HTTP/1.1 204 No Content\r\n\r\n", "ok", true),
+    ] {
+        assert_eq!(check_with_response(&mut runner, &listener, &mut stream, response).await, outcome, "{response}");
+        abandoned.extend(stream.take_if(|_| !is_reused));
+    }
+
+    // A web server closes its idle connections when it reloads, which is no failure.
+    stream = None;
+    assert_eq!(check_with_response(&mut runner, &listener, &mut stream, "HTTP/1.1 200 OK\r\n\r\n").await, "ok");
 }
 
 /// A completed health check, with the kind of its error.
@@ -160,7 +209,7 @@ impl Fixture {
             follow,
             sender,
             events,
-            failure_reports.clone(),
+            (failure_reports.clone(), Activity::default()),
             Connector::default(),
         );
         Self { registry, set, inputs, probes, seen, changes: Vec::new(), failure_reports }

@@ -19,13 +19,13 @@ use crate::{
 };
 
 /// Returns the names of the shards that receive new rooms.
-async fn destinations(proxy: &TestProxy) -> String {
+pub(super) async fn destinations(proxy: &TestProxy) -> String {
     let placed = proxy.visit_all(&rooms(&format!("new{}-", rand::random::<u32>()), 40)).await;
     placed.into_values().collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// Returns whether a client can log in to the shard of the room `board`.
-async fn log_in(proxy: &TestProxy, token: &str) -> bool {
+pub(super) async fn log_in(proxy: &TestProxy, token: &str) -> bool {
     let url = format!("ws://{}/xmpp-websocket?room=board&token={token}", proxy.front());
     let mut request = url.into_client_request().unwrap();
     request.headers_mut().insert("sec-websocket-protocol", "xmpp".parse().unwrap());
@@ -142,12 +142,11 @@ async fn rooms_survive_a_restart_of_nginx_and_leave_a_shard_whose_bridge_stays_f
 #[tokio::test]
 #[ignore = "needs Prosody and nginx: make test-all"]
 async fn shard_that_is_more_open_than_stated_gets_no_room_even_as_the_last_one() {
-    let check = async |(a, b, fault, fields): (&str, &str, &str, &str)| {
-        let shards = Shards::start(a, b).await;
-        shards.0.set_fault(fault);
+    let check = async |(login, fields): (&str, &str)| {
+        let shards = Shards::start(login, TOKEN).await;
         until_status(&shards.proxy("", false).await, 2, "Set jitsi.login").await;
 
-        let proxy = shards.proxy(fields, !fault.is_empty()).await;
+        let proxy = shards.proxy(fields, false).await;
         assert_eq!(destinations(&proxy).await, "b");
         until_status(&proxy, 2, "The shard gets no rooms").await;
 
@@ -155,12 +154,47 @@ async fn shard_that_is_more_open_than_stated_gets_no_room_even_as_the_last_one()
         assert_eq!(proxy.get("/http-bind?room=last").await.status, 503);
     };
 
-    let mistakes = [
-        (OPEN, TOKEN, "", "login: jwt"),
-        (OPTIONAL_TOKEN, TOKEN, "", "login: jwt, guests: false"),
-        (WITH_GUESTS, WITH_GUESTS, "jicofo-open", "login: password"),
-    ];
-    join_all(mistakes.map(check)).await;
+    join_all([(OPEN, "login: jwt"), (OPTIONAL_TOKEN, "login: jwt, guests: false")].map(check)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn shard_that_only_seems_too_open_keeps_its_rooms_and_gets_new_ones_if_all_do() {
+    let check = async |(login, fields)| {
+        let shards = Shards::start(login, login).await;
+        shards.0.set_fault("jicofo-open");
+        let proxy = shards.proxy(fields, true).await;
+        proxy.put("board", "a").await;
+
+        until_status(&proxy, 2, "a: guests seem able to start meetings").await;
+        assert_eq!(destinations(&proxy).await, "b");
+        assert_eq!(proxy.visit("board").await, "a");
+        assert_eq!(run(&proxy, "ctl evacuate b").await.0, 1);
+
+        drop(proxy);
+        shards.1.set_fault("jicofo-open");
+        let proxy = shards.proxy(fields, true).await;
+        until_status(&proxy, 1, "a, b: guests seem able to start meetings").await;
+        assert_eq!(destinations(&proxy).await, "ab");
+    };
+
+    join_all([(WITH_GUESTS, "login: password"), (OPTIONAL_TOKEN, "login: jwt")].map(check)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn status_announces_that_a_login_which_cannot_be_tested_again_will_refuse_clients() {
+    let mut shards = Shards::start(TOKEN, TOKEN).await;
+    let proxy = shards.proxy("login: jwt", false).await;
+    proxy.put("board", "a").await;
+
+    shards.0.set_fault("forbidden");
+    until_status(&proxy, 2, "a: its login cannot be verified again, so after the next restart").await;
+    assert_eq!(proxy.visit("board").await, "a");
+
+    shards.0.nginx.kill();
+    shards.0.nginx.restart();
+    until_status(&proxy, 2, "a: its login cannot be verified, so clients are not sent to it").await;
 }
 
 #[tokio::test]

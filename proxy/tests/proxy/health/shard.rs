@@ -1,6 +1,6 @@
 //! A shard with real nginx and Prosody, into which a test can introduce mistakes.
 
-use std::{fs, path::PathBuf};
+use std::{fs, net::SocketAddr, path::PathBuf};
 
 use crate::support::{
     Port, Process, Prosody,
@@ -25,10 +25,14 @@ const CONFIG_JS: &str = "var config = {
 const SITE: &str = "root .; ssi on;
     if (-f $document_root/no-location) { rewrite ^/xmpp-websocket /index.html; }
     if (-f $document_root/bad-gateway) { rewrite ^/xmpp-websocket /bad-gateway; }
+    if (-f $document_root/forbidden) { rewrite ^/xmpp-websocket /forbidden; }
+    if (-f $document_root/rate-limit) { rewrite ^/http-bind /rate-limit; }
     set $client $http_x_forwarded_for;
     if (-f $document_root/untrusted) { set $client $remote_addr; }
     location = /http-bind { proxy_pass http://PROSODY; proxy_set_header X-Forwarded-For $client; }
     location = /bad-gateway { return 502; }
+    location = /forbidden { deny all; }
+    location = /rate-limit { limit_req zone=strict; proxy_pass http://PROSODY/http-bind; }
     location = /index.html { return 200 page; }
     location = /config.js {}";
 
@@ -42,12 +46,15 @@ pub(super) struct Shard {
 impl Shard {
     pub(super) async fn start(name: &str, login: &str) -> Self {
         let has_guests = login == WITH_GUESTS;
+        // Without a guest domain, muc_wait_for_host takes everybody for a host.
+        let plugins =
+            if login == OPTIONAL_TOKEN { "'token_verification', 'muc_wait_for_host'" } else { "'token_verification'" };
         let edit = |configuration: String| {
             let guests = if has_guests { format!("VirtualHost 'guest.meet.test'\n{OPEN}") } else { String::new() };
             configuration
                 .replace("authentication = \"anybody\"", login)
                 .replace("\"client_proxy\"", "'client_proxy'\nmodules_enabled = { 'services' }")
-                .replace("\"wait_for_host\"", "'token_verification'")
+                .replace("\"muc_wait_for_host\"", plugins)
                 .replace("\"roompin_brewery\"", "")
                 .replace("shard_name =", "--")
                 + &guests
@@ -66,14 +73,18 @@ impl Shard {
         shard
     }
 
-    /// Replaces the current fault of nginx, Jicofo or the bridge.
+    /// Replaces the current fault of nginx, Prosody, Jicofo or the bridge.
     pub(super) fn set_fault(&self, fault: &str) {
         fs::write(self.prosody.key_file().with_file_name("faults"), fault).unwrap();
 
-        for name in ["no-location", "bad-gateway", "untrusted"] {
+        for name in ["no-location", "bad-gateway", "forbidden", "rate-limit", "untrusted"] {
             let path = self.root.join(name);
             let _ = if name == fault { fs::write(path, "") } else { fs::remove_file(path) };
         }
+    }
+
+    pub(super) fn address(&self) -> SocketAddr {
+        self.port.address()
     }
 
     pub(super) fn append_to_config_js(&self, code: &str) {

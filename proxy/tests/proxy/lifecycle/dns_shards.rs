@@ -5,8 +5,10 @@ use std::{collections::BTreeMap, time::Duration};
 
 use crate::support::{
     TestProxy,
+    cluster::TestCluster,
     dns::DnsServer,
-    proxy::{FAST_HEALTH_CHECKS, rooms},
+    poll_until,
+    proxy::{FAST_HEALTH_CHECKS, client, rooms},
     stub, until,
 };
 use crate::upgrade::upgrades::{UPGRADE_SOCKET, Upgrades};
@@ -140,4 +142,34 @@ async fn restarted_proxy_reaches_the_rooms_of_a_shard_that_dns_omits() {
     assert!(proxy.process.wait(Duration::from_secs(30)).await.success());
     proxy.restart().await;
     assert_eq!(proxy.tunnel("call").await.shard_name().await, "b");
+}
+
+/// The restored shards get no new rooms, so the replica would refuse those that it owns.
+#[tokio::test]
+async fn replica_that_restarts_while_its_discovery_fails_is_not_ready() {
+    let mut cluster = TestCluster::new(2).await;
+    let dns = DnsServer::start().await;
+    announce(&dns, &[&cluster.shards[0], &cluster.shards[1]]);
+    cluster
+        .start_replicas(2, |replica, settings| {
+            if replica == 1 {
+                settings.shards = config(&dns) + "snapshot: { path: pins }\n";
+                settings.probes = "";
+            }
+        })
+        .await;
+    cluster.proxy(1).visit_all(&rooms("old", 10)).await;
+
+    announce(&dns, &[]);
+    let proxy = &mut cluster.replicas[1].proxy;
+    proxy.process.signal("TERM");
+    assert!(proxy.process.wait(Duration::from_secs(30)).await.success());
+    proxy.process.restart();
+
+    let url = format!("http://{}/readyz", proxy.admin());
+    let readiness = async || client().get(&url).send().await.ok()?.text().await.ok();
+    poll_until("isolation", readiness, |text| text.as_ref().is_some_and(|text| text.starts_with("isolated"))).await;
+
+    announce(&dns, &[&cluster.shards[0], &cluster.shards[1]]);
+    cluster.ready().await;
 }

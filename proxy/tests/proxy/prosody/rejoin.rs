@@ -120,7 +120,7 @@ async fn clients_of_a_killed_shard_rejoin_when_they_try_to_resume() {
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
-async fn clients_of_a_frozen_shard_rejoin_without_waiting_for_their_own_timeouts() {
+async fn clients_of_a_frozen_shard_wait_for_it_and_then_rejoin_at_their_first_attempt() {
     let deployment = Deployment::start().await;
     let mut clients = deployment.meeting().await;
     let source = clients[0].shard();
@@ -129,16 +129,15 @@ async fn clients_of_a_frozen_shard_rejoin_without_waiting_for_their_own_timeouts
     let checks = format!("roompin_probe_results_total{{probe=\"http\",result=\"ok\",shard=\"{source}\"}}");
     join_all(deployment.cluster.replicas.iter().map(|replica| replica.proxy.metric_reaches(&checks, 3.0))).await;
     deployment.shards[usize::from(target == "a")].process.signal("STOP");
-    for replica in &deployment.cluster.replicas {
-        replica.proxy.until_state(&source, "down").await;
-    }
+    let frozen = Instant::now();
 
-    // One client gives up by itself, and the proxy disconnects the others.
+    // One client gives up its connection after the application's shortest time. The proxy disconnects the others.
+    tokio::time::sleep(Duration::from_secs(15)).await;
     clients[0].disconnect().await;
-    for client in &mut clients[1..] {
-        client.wait_for_disconnect().await;
-    }
     deployment.assert_rejoin(&mut clients, target, 3, 1).await;
+
+    println!("all participants were together again after {:?}", frozen.elapsed());
+    assert!(frozen.elapsed() > router_core::registry::MAX_SILENCE);
 }
 
 /// The stream error would make the recorder reload into the new room.

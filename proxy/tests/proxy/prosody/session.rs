@@ -13,6 +13,8 @@ use crate::support::{CONFERENCE, DOMAIN};
 
 /// Timeout for each step.
 const STEP_TIMEOUT: Duration = Duration::from_secs(15);
+/// The proxy holds a handshake while its room waits for a slow shard.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 const DISCO_INFO: &str = "<query xmlns='http://jabber.org/protocol/disco#info'/>";
 
 /// Transport of an XMPP session.
@@ -61,7 +63,7 @@ impl Session {
                 Transport::Bosh => Self::Bosh(Bosh::open(url, start).await?),
             })
         };
-        let mut session = timeout(STEP_TIMEOUT, open).await.context("connecting")??;
+        let mut session = timeout(CONNECT_TIMEOUT, open).await.context("connecting")??;
         session.expect("features").await?;
         let mechanism = match user {
             Some(user) => format!("'PLAIN'>{}", STANDARD.encode(format!("\0{user}\0any"))),

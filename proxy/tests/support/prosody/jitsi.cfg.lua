@@ -9,10 +9,11 @@ Component "moderation.meet.test" "av_moderation_component"
     muc_component = "conference.meet.test"
 
 Component "lobby.meet.test" "muc"
+    modules_enabled = { "count_polls" }
     muc_room_locking = false
 
 Component "conference.meet.test" "muc"
-    modules_enabled = { "roompin", "wait_for_host" }
+    modules_enabled = { "roompin", "muc_wait_for_host" }
     admins = { "jicofo@focus.meet.test" }
     component_admins_as_room_owners = true
     roompin_key_file = "shard.key"

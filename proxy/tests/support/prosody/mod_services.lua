@@ -1,4 +1,6 @@
--- Stands in for Jicofo and a bridge as the meeting check sees them. The words in the file `faults` make them fail.
+-- Stands in for Jicofo and a bridge as the meeting check sees them. The words in the file `faults` make them fail,
+-- or make Prosody slow.
+local sleep = require "socket".sleep;
 local st = require "util.stanza";
 
 local BREWERY = "jvbbrewery@internal.meet.test";
@@ -21,6 +23,18 @@ module:add_timer(0, function()
     module:send(presence("bridge", has("bridge-stopped")):tag("stats", { xmlns = "http://jitsi.org/protocol/colibri" })
         :tag("stat", { name = "graceful_shutdown", value = tostring(has("bridge-stopping")) }));
     return 0.5;
+end);
+
+-- Prosody is stalled for four seconds at a time, and catches up in between.
+module:add_timer(0, function()
+    if not has("prosody-slow") then return 0.2; end
+
+    sleep(4);
+    return 4.05;
+end);
+
+module:hook_global("websocket-session", function()
+    if has("login-slow") then sleep(3.5); end
 end);
 
 module:hook("iq/host", function(event)

@@ -11,7 +11,7 @@ use crate::shards::{
     connect::{ShardStream, Transport},
     probe::{
         Check,
-        http::{ResponseHead, get},
+        http::{Connection, ResponseHead},
     },
 };
 
@@ -72,12 +72,8 @@ impl<'a> Trial<'a> {
                 }
 
                 // The failing and the working request differed only in their transport, so clients' requests fail
-                // too. The diagnosis is fatal only with the default check, because the failures of an explicitly
-                // configured check already mark the shard as down.
-                Some(Diagnosis {
-                    advice: advice::changes(transport, &working).join("; "),
-                    is_fatal: self.is_default_check,
-                })
+                // too.
+                Some(Diagnosis { advice: advice::changes(transport, &working).join("; "), is_fatal: true })
             }
         }
     }
@@ -142,7 +138,7 @@ impl<'a> Trial<'a> {
         host: &str,
     ) -> Option<ResponseHead> {
         let stream = self.connect(address, transport).await?;
-        timeout(self.timeout, get(stream, path, host, FORWARDED_HTTPS)).await.ok()?.ok()
+        timeout(self.timeout, Connection::new(stream).get(path, host, FORWARDED_HTTPS)).await.ok()?.ok()
     }
 
     async fn connect(&self, address: SocketAddr, transport: &Transport) -> Option<ShardStream> {

@@ -1,6 +1,8 @@
-//! Only the proxies can use the module's feed.
+//! The module's feed: only the proxies can use it, it is paced, and it survives a stall of Prosody.
 
-use std::fs;
+use std::{fs, time::Duration};
+
+use tokio::time::{Instant, sleep};
 
 use super::{
     locked,
@@ -50,4 +52,43 @@ async fn key_is_rotated_during_a_meeting_without_a_restart() {
     assert!(host.is_asked_to_rejoin().await);
     assert_eq!(site.person(1, "stranger", "board").await.enter("").await, NEEDS_PASSWORD);
     assert_eq!(host.come_back().await, MODERATOR);
+}
+
+/// The stall is longer than the time after which the module forgets a replica that does not poll.
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn stranger_who_arrives_during_a_long_stall_meets_the_restored_password() {
+    let site = Site::start().await;
+    let _people = locked(&site, "board").await;
+    site.pin("board", "b").await;
+    let mut stranger = site.person(1, "stranger", "board").await;
+
+    site.shards[1].process.signal("STOP");
+    sleep(Duration::from_secs(16)).await;
+    let thaw = async {
+        sleep(Duration::from_millis(200)).await;
+        site.shards[1].process.signal("CONT");
+    };
+    tokio::join!(stranger.ask_jicofo(), thaw);
+
+    assert_eq!(stranger.join(&stranger.room.clone(), "").await, NEEDS_PASSWORD);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn stream_of_arrivals_causes_about_one_poll_per_second() {
+    let site = Site::start().await;
+    let mut people = vec![site.host("lecture").await];
+    let polls = || fs::metadata(site.shards[0].key_file().with_file_name("polls")).unwrap().len();
+
+    let (before, started) = (polls(), Instant::now());
+    for n in 0..40 {
+        people.push(site.person(n % 2, &format!("student{n}"), "lecture").await);
+        people[n + 1].enter("").await;
+        sleep(Duration::from_millis(100)).await;
+    }
+
+    // Each of the two replicas may also get a burst of ten responses.
+    let (polls, elapsed) = (polls() - before, started.elapsed());
+    assert!(polls <= 2 * (elapsed.as_secs() + 14), "{polls} polls in {elapsed:?}");
 }
