@@ -97,7 +97,7 @@ impl Shard {
     /// Returns whether the shard accepts new rooms, and no fault is known that keeps meetings from starting.
     #[must_use]
     pub fn can_start_meetings(&self) -> bool {
-        self.takes_rooms() && self.fitness.allows_meetings() && self.responsiveness != Responsiveness::Lost
+        self.takes_rooms() && self.fitness.allows_meetings() && !self.is_lost()
     }
 
     /// Returns a description if the shard accepts this replica's connections, but fails to respond in time.
@@ -110,6 +110,12 @@ impl Shard {
     #[must_use]
     pub fn is_silent(&self) -> bool {
         self.responsiveness >= Responsiveness::Silent
+    }
+
+    /// Returns whether the shard has been silent for [`MAX_SILENCE`](crate::registry::MAX_SILENCE).
+    #[must_use]
+    pub fn is_lost(&self) -> bool {
+        self.responsiveness == Responsiveness::Lost
     }
 
     /// Returns whether this replica must report its calls on the shard, so that other replicas do not move those rooms.

@@ -86,7 +86,7 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
             };
             Info.finding("out_of_service", state(), cure)
         }
-        _ if shard.state == ShardState::Down && shard.fitness.allows_meetings() && !shard.is_silent() => Critical
+        _ if shard.state == ShardState::Down && shard.fitness.allows_meetings() && !shard.is_lost() => Critical
             .finding("shard_down", state(), "Check the shard's agent, and run 'ctl status' on the other replicas."),
         _ if shard.slowness().is_some() => return None,
         (Some(problem), _) => {
@@ -103,11 +103,10 @@ fn check_speed(facts: &ShardFacts<'_>) -> Option<Finding> {
     let shard = facts.shard;
     let slowness = shard.slowness()?;
 
-    Some(if shard.state == ShardState::Down && shard.is_silent() {
-        let cure = "Check Prosody's load and log, and restart it if it hangs.";
-        Critical.finding("shard_down", format!("the shard is down: {slowness}"), cure)
+    Some(if shard.is_lost() {
+        Critical.finding("shard_down", slowness, cure_for(slowness))
     } else {
-        let cure = "Its rooms stay, and new ones prefer other shards. Check Prosody's load. If requests are rejected, \
+        let cure = "Its rooms stay, and new ones prefer other shards. Check Prosody's load and the network. If requests are rejected, \
                     raise nginx's worker_connections, and exempt the proxies from limit_req and limit_conn.";
         Warning.finding("slow", slowness, cure)
     })
@@ -119,7 +118,7 @@ fn cure_for(problem: &str) -> &'static str {
         "Change that setting, and reload."
     } else if problem.contains("status 500") || problem.contains("status 503") {
         "Check nginx's error log and worker_connections, and exempt the proxies from limit_req and limit_conn."
-    } else if problem.contains("status 50") || problem.contains("no response") {
+    } else if problem.contains("status 50") || problem.contains("no response") || problem.contains("times out") {
         "Start or restart Prosody, and check its log and that nginx forwards /http-bind to it."
     } else if problem.contains("status") || problem.contains("/http-bind") {
         "Check jitsi.domain and probes.http, nginx's access rules, and that Prosody has this VirtualHost with \

@@ -32,6 +32,8 @@ fn shards(list: &[(&str, u32)]) -> ShardSet {
         ordered_weight: None,
         is_set_down: false,
         is_working: true,
+        responsiveness: Responsiveness::Prompt,
+        slowness: None,
         awaited_until: Timestamp(0),
         seed: seed(name),
     };
