@@ -4,8 +4,9 @@
 //! reported that it is open, or the new shard will restore exactly the access rules that the shard module last
 //! announced to that client.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::LazyLock};
 
+use memchr::memmem::Finder;
 use roxmltree::Node;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -19,8 +20,22 @@ const SELF_PRESENCE: &str = "110";
 /// Status code of a notice that the room's configuration has changed.
 const CONFIGURATION_CHANGED: &str = "104";
 
-/// Every stanza that matters to [`Evidence::received`] contains one of these strings. Others need not be parsed.
-pub(super) const MARKERS: [&str; 5] = ["<status ", "muc_", "av_moderation", E2EE_ENABLED, SHARD_MODULE];
+/// Searchers for the strings that reveal whether a stanza must be parsed. Building one costs more than a search.
+struct Markers {
+    status: Finder<'static>,
+    encryption: Finder<'static>,
+    room_info: Finder<'static>,
+    moderation: Finder<'static>,
+    rules: Finder<'static>,
+}
+
+static MARKERS: LazyLock<Markers> = LazyLock::new(|| Markers {
+    status: Finder::new("<status "),
+    encryption: Finder::new(E2EE_ENABLED),
+    room_info: Finder::new(DISCO_INFO),
+    moderation: Finder::new("av_moderation"),
+    rules: Finder::new(SHARD_MODULE),
+});
 
 /// What a client should do when its room has moved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,6 +118,21 @@ impl Evidence {
         let is_to_room = presence.attribute("to").map(bare_jid) == self.room.as_deref();
         if is_to_room && presence.attribute("type") == Some("unavailable") {
             self.leave();
+        }
+    }
+
+    /// Returns whether a stanza with this element name may matter to [`Self::received`]. Others need not be parsed.
+    ///
+    /// The number of presences grows with the square of a room's size, so they are selected by markup alone. The name of
+    /// a room or a participant cannot imitate that, because `<` is escaped in it.
+    pub(super) fn may_depend_on(&self, name: &[u8], stanza: &[u8]) -> bool {
+        let Markers { status, encryption, room_info, moderation, rules } = &*MARKERS;
+        let contains = |marker: &Finder<'_>| marker.find(stanza).is_some();
+
+        match name {
+            b"presence" => contains(status) || (!self.encrypted && has_element(stanza, encryption)),
+            b"iq" => contains(room_info),
+            _ => contains(status) || contains(moderation) || contains(rules),
         }
     }
 
@@ -189,6 +219,24 @@ impl Evidence {
 
 fn bare_jid(jid: &str) -> &str {
     jid.split_once('/').map_or(jid, |(bare, _)| bare)
+}
+
+/// Returns whether `name` occurs in the name of an element, as opposed to an attribute or text.
+fn has_element(stanza: &[u8], name: &Finder<'_>) -> bool {
+    let mut searched = 0;
+
+    while let Some(offset) = name.find(&stanza[searched..]) {
+        let before = &stanza[searched..searched + offset];
+        if before.iter().rfind(|byte| b"<> ".contains(byte)) == Some(&b'<') {
+            return true;
+        }
+
+        // Continue at the next tag, so that a text which repeats the name costs no more than any other.
+        let Some(length) = memchr::memchr(b'<', &stanza[searched + offset..]) else { break };
+        searched += offset + length;
+    }
+
+    false
 }
 
 fn text_of<'a>(stanza: Node<'a, '_>, name: &str) -> Option<&'a str> {

@@ -156,11 +156,16 @@ pub(super) fn text_frame(text: &str) -> Vec<u8> {
 }
 
 /// Returns the payload of a server's text frame of less than 64 KiB.
-pub(super) fn text_of(frame: &[u8]) -> Option<&str> {
+pub(super) fn payload_of(frame: &[u8]) -> Option<&[u8]> {
     match frame {
-        [0x81, 0..126, text @ ..] | [0x81, 126, _, _, text @ ..] => str::from_utf8(text).ok(),
+        [0x81, 0..126, text @ ..] | [0x81, 126, _, _, text @ ..] => Some(text),
         _ => None,
     }
+}
+
+/// Like [`payload_of`], but also validates the encoding.
+pub(super) fn text_of(frame: &[u8]) -> Option<&str> {
+    str::from_utf8(payload_of(frame)?).ok()
 }
 
 /// A client's frame that ends its XMPP session. The content is fixed, so the mask need not be random.

@@ -1,14 +1,16 @@
 //! Reassembles the WebSocket messages of one direction from the bytes that a relay copies.
 
-use super::frames::FrameScanner;
+use std::borrow::Cow;
+
+use super::frames::{FrameScanner, payload_of};
 
 /// Bytes that are kept of each message. The stanzas that the proxy reads take less than 4 KiB.
 pub(super) const MAX_MESSAGE_BYTES: usize = 32 * 1024;
 
 /// The payload of a data message.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Message {
-    Text(Vec<u8>),
+pub(super) enum Message<'a> {
+    Text(Cow<'a, [u8]>),
     /// The start of a text message that exceeds [`MAX_MESSAGE_BYTES`].
     Truncated(Vec<u8>),
     /// A binary or compressed message.
@@ -27,11 +29,23 @@ impl MessageReader {
         self.scanner.at_boundary()
     }
 
+    /// Returns the number of bytes that an incomplete message occupies.
+    pub(super) fn held(&self) -> usize {
+        self.partial.capacity()
+    }
+
     /// Consumes `bytes` up to the end of the next data message, and returns that message if it is complete.
-    pub(super) fn next(&mut self, bytes: &mut &[u8]) -> Option<Message> {
+    pub(super) fn next<'a>(&mut self, bytes: &mut &'a [u8]) -> Option<Message<'a>> {
         while !bytes.is_empty() {
             let end = self.scanner.scan_message(bytes);
             let part = bytes.split_off(..end.unwrap_or(bytes.len()))?;
+
+            // Almost every message of a shard is one unmasked frame that arrives in one read, so it needs no copy.
+            let is_whole = self.partial.is_empty() && end.is_some() && part.len() < MAX_MESSAGE_BYTES;
+            if is_whole && let Some(text) = payload_of(part) {
+                return Some(Message::Text(text.into()));
+            }
+
             let kept = &part[..part.len().min(MAX_MESSAGE_BYTES - self.partial.len())];
             self.partial.extend_from_slice(kept);
 
@@ -47,7 +61,7 @@ impl MessageReader {
 }
 
 /// Joins and unmasks the payloads of a message's frames (RFC 6455 §5.2). Returns `None` for a control frame.
-fn decode(mut frames: &[u8]) -> Option<Message> {
+fn decode(mut frames: &[u8]) -> Option<Message<'static>> {
     match frames.first()? & 0x7f {
         0x1 => {}
         0x8..=0xa => return None,
@@ -58,7 +72,7 @@ fn decode(mut frames: &[u8]) -> Option<Message> {
     let mut text = Vec::with_capacity(frames.len());
     while append_payload(&mut frames, &mut text).is_some() {}
 
-    Some(if is_truncated { Message::Truncated(text) } else { Message::Text(text) })
+    Some(if is_truncated { Message::Truncated(text) } else { Message::Text(text.into()) })
 }
 
 /// Consumes one frame, and appends its payload unless it is a control frame.
@@ -100,11 +114,11 @@ mod tests {
         let input = [masked, ping, fragments_around_ping, &long, compressed, &text_frame(&"b".repeat(200))].concat();
 
         let expected = [
-            Message::Text("Hello".into()),
-            Message::Text("Hello".into()),
+            Message::Text(b"Hello".into()),
+            Message::Text(b"Hello".into()),
             Message::Truncated(vec![b'a'; MAX_MESSAGE_BYTES - 10]),
             Message::Opaque,
-            Message::Text(vec![b'b'; 200]),
+            Message::Text(vec![b'b'; 200].into()),
         ];
         for size in [1, 2, 3, 7, 1000, input.len()] {
             let mut reader = MessageReader::default();
@@ -114,7 +128,7 @@ mod tests {
             }
 
             assert_eq!(messages, expected, "chunks of {size} bytes");
-            assert_eq!(reader.partial.capacity(), 0);
+            assert_eq!(reader.held(), 0);
         }
     }
 }

@@ -4,7 +4,7 @@ use roxmltree::{Document, Node, ParsingOptions};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    evidence::{Evidence, MARKERS, Verdict},
+    evidence::{Evidence, Verdict},
     messages::{Message, MessageReader},
 };
 use crate::replicas::sessions::SessionKey;
@@ -73,6 +73,11 @@ impl Observer {
         !(self.from_client.at_boundary() && self.from_shard.at_boundary())
     }
 
+    /// Returns the number of bytes that incomplete messages occupy.
+    pub(super) fn held(&self) -> u32 {
+        u32::try_from(self.from_client.held() + self.from_shard.held()).unwrap_or(u32::MAX)
+    }
+
     pub(super) fn scan_client(&mut self, mut bytes: &[u8]) {
         while let Some(message) = self.from_client.next(&mut bytes) {
             let Some(text) = self.readable_text(&message) else { continue };
@@ -92,9 +97,9 @@ impl Observer {
             let Some(text) = self.readable_text(&message) else { continue };
 
             match element_name(text) {
-                b"presence" | b"message" | b"iq" => {
+                name @ (b"presence" | b"message" | b"iq") => {
                     self.stanzas = self.stanzas.wrapping_add(1);
-                    if matches!(message, Message::Text(_)) && has_marker(text) {
+                    if matches!(message, Message::Text(_)) && self.evidence.may_depend_on(name, text) {
                         self.parse(text, |this, stanza| this.evidence.received(stanza));
                     }
                 }
@@ -109,7 +114,7 @@ impl Observer {
     /// Returns a message's text, or marks the evidence as incomplete if the message is unreadable. A truncated
     /// `message` or `iq` is harmless: among the stanzas that can report a room's protection, only a presence can be
     /// that long.
-    fn readable_text<'a>(&mut self, message: &'a Message) -> Option<&'a [u8]> {
+    fn readable_text<'a>(&mut self, message: &'a Message<'_>) -> Option<&'a [u8]> {
         match message {
             Message::Text(text) => Some(text),
             Message::Truncated(text) if matches!(element_name(text), b"message" | b"iq") => Some(text),
@@ -164,10 +169,6 @@ impl Observer {
 fn element_name(text: &[u8]) -> &[u8] {
     let tag = text.trim_ascii_start().strip_prefix(b"<").unwrap_or_default();
     tag.split(|byte| !byte.is_ascii_alphabetic()).next().unwrap_or_default()
-}
-
-fn has_marker(text: &[u8]) -> bool {
-    MARKERS.iter().any(|marker| memchr::memmem::find(text, marker.as_bytes()).is_some())
 }
 
 #[cfg(test)]

@@ -132,7 +132,7 @@ impl Future for Session {
         let Self { relay, bookkeeping, end } = &mut *self;
         let before = relay.byte_counts();
         let polled = relay.poll(cx, &mut **bookkeeping);
-        let polled = relay.account(cx, polled, &mut bookkeeping.permit.reservation);
+        let polled = relay.account(cx, polled, 0, &mut bookkeeping.permit.reservation);
         let after = relay.byte_counts();
 
         // Skip the counter of a direction without traffic, because all workers share the counters and writes contend.

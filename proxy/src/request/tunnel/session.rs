@@ -196,7 +196,8 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
 
         let before = this.relay.byte_counts();
         let polled = this.relay.poll(cx, &mut **bookkeeping);
-        let polled = this.relay.account(cx, polled, &mut bookkeeping.permits.0.reservation);
+        let observed = bookkeeping.xmpp.as_deref().map_or(0, XmppSession::held);
+        let polled = this.relay.account(cx, polled, observed, &mut bookkeeping.permits.0.reservation);
 
         if let Some(xmpp) = &mut bookkeeping.xmpp {
             xmpp.account(&mut bookkeeping.permits.0.reservation);

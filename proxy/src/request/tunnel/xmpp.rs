@@ -28,11 +28,7 @@ use super::{
 };
 use crate::{
     replicas::sessions::SessionKey,
-    request::{
-        ProxyState,
-        info::RequestInfo,
-        limits::{Reservation, TRANSFER_BYTES},
-    },
+    request::{ProxyState, info::RequestInfo, limits::Reservation},
     routing::Routed,
     tunnel_registry::HealthChange,
 };
@@ -121,11 +117,16 @@ impl XmppSession {
         }
     }
 
+    /// Returns the number of bytes that the observer's incomplete messages occupy.
+    pub(super) fn held(&self) -> u32 {
+        self.observer.as_deref().map_or(0, Observer::held)
+    }
+
     /// Reserves memory while the observer buffers an incomplete message. If the memory budget is exhausted, the
     /// observer is dropped and the tunnel continues without it.
     pub(super) fn account(&mut self, reservation: &mut Reservation) {
-        let is_buffering = self.observer.as_deref().is_some_and(Observer::is_buffering);
-        if is_buffering && !reservation.has_buffers() && reservation.hold_buffers(TRANSFER_BYTES).is_err() {
+        let held = self.held();
+        if held > 0 && reservation.hold_buffers(held).is_err() {
             self.observer = None;
         }
     }

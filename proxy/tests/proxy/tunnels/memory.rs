@@ -1,17 +1,21 @@
-//! Memory use of idle tunnels.
+//! Memory use of tunnels.
 
 use std::sync::Arc;
 
 use rustls::version::{TLS12, TLS13};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
     sync::Semaphore,
     task::JoinSet,
 };
 
 use crate::{
     support::{
-        RawShard, raise_file_limit,
+        RawShard, poll_until,
+        proxy::{TestProxy, config_for_shards},
+        raise_file_limit,
+        shards::SWITCHING_PROTOCOLS,
         tunnel::{TunnelTransport, upgraded},
     },
     tls::{
@@ -73,4 +77,30 @@ async fn idle_tunnels_stay_within_the_memory_budget() {
         drop((first, tunnels));
         secure.proxy.until_no_connections().await;
     }
+}
+
+#[tokio::test]
+async fn incomplete_messages_are_charged_by_their_size() {
+    let shard = RawShard::start(|mut wire, _| async move {
+        wire.send(SWITCHING_PROTOCOLS.replace("\r\n\r\n", "\r\nSec-WebSocket-Protocol: xmpp\r\n\r\n")).await;
+        let (mut tcp, _) = wire.into_parts();
+        let (mut from, mut to) = tcp.split();
+        let _ = tokio::io::copy(&mut from, &mut to).await;
+    })
+    .await;
+    let sections = "front: {memory: 1GiB}\ntunnels: {rejoin: {muc_domains: [muc.test], mobile_apps: true}}\n";
+    let proxy = TestProxy::start(&config_for_shards(&[("s1", shard.addr)], sections)).await;
+
+    let mut tunnels = Vec::new();
+    for _ in 0..20 {
+        let mut tunnel = upgraded(TcpStream::connect(proxy.front()).await.unwrap(), "board").await;
+        tunnel.write_u8(0x81).await.unwrap();
+        assert_eq!(tunnel.read_u8().await.unwrap(), 0x81);
+        tunnels.push(tunnel);
+    }
+
+    // One byte must count, but for less than the tunnel that carries it.
+    let used = async |budget| proxy.metric(&format!("roompin_budget_used_ratio{{budget=\"{budget}\"}}")).await;
+    let both = async || (used("buffers").await, used("memory").await);
+    poll_until("a small charge", both, |(buffers, memory)| *buffers > 0.0 && buffers <= memory).await;
 }

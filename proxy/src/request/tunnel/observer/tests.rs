@@ -82,6 +82,20 @@ fn occupant_of_an_open_room_rejoins() {
     }
 }
 
+/// These stanzas exceed the parser's limit, so parsing one would cause a reload.
+#[test]
+fn names_do_not_cause_presences_or_session_offers_to_be_parsed() {
+    let content = "<source/>".repeat(MAX_NODES as usize);
+
+    for name in ["muc_1", "av_moderation", "urn:roompin:1", "a:jitsi_participant_e2ee.enabled", "&lt;status "] {
+        let steps = [
+            Step::Shard(format!("<presence from='{name}@muc.test/other'><nick>{name}</nick>{content}</presence>")),
+            Step::Shard(format!("<iq type='set' from='{name}@muc.test/focus'><jingle>{content}</jingle></iq>")),
+        ];
+        assert_eq!(play(in_open_room(), &steps).verdict(|_| true), Verdict::Rejoin(ROOM), "{name}");
+    }
+}
+
 #[test]
 fn any_protection_or_doubt_causes_a_reload() {
     let occupant = format!("{ROOM}/other");
@@ -95,6 +109,8 @@ fn any_protection_or_doubt_causes_a_reload() {
         vec![moderate("audio"), moderation(&occupant, "audio", false)],
         vec![sent_presence(E2EE)],
         vec![other_presence(E2EE)],
+        vec![other_presence(&format!("<nick>jitsi_participant_e2ee.enabled</nick>{E2EE}"))],
+        vec![other_presence("<p:jitsi_participant_e2ee.enabled xmlns:p='p'>true</p:jitsi_participant_e2ee.enabled >")],
         vec![share(false)],
         vec![sent_presence("<SourceInfo>?</SourceInfo>")],
         vec![own_presence(ROOM, "type='unavailable'"), other_presence(&status(100)), open(ROOM)],

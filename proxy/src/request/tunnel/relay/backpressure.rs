@@ -7,15 +7,17 @@ use crate::{request::limits::Reservation, shards::connect::OverTcp, socket_optio
 
 impl<C: OverTcp, S: OverTcp> Relay<C, S> {
     /// Updates the tunnel's reservation after [`Self::poll`] has returned `polled`. The tunnel ends if its data does
-    /// not fit into the budget and its receiver has stopped reading.
+    /// not fit into the budget and its receiver has stopped reading. `observed` is the number of bytes that the
+    /// tunnel's observer holds.
     pub(in crate::request::tunnel) fn account(
         &mut self,
         cx: &mut Context<'_>,
         polled: Poll<TunnelEnd>,
+        observed: u32,
         reservation: &mut Reservation,
     ) -> Poll<TunnelEnd> {
         match polled {
-            Poll::Pending if self.has_stalled(cx, reservation) => {
+            Poll::Pending if self.has_stalled(cx, observed, reservation) => {
                 self.sockets().for_each(|socket| socket_options::reset_on_close(socket, true));
                 return Poll::Ready(TunnelEnd::Slow);
             }
@@ -25,8 +27,8 @@ impl<C: OverTcp, S: OverTcp> Relay<C, S> {
         polled
     }
 
-    fn has_stalled(&mut self, cx: &mut Context<'_>, reservation: &mut Reservation) -> bool {
-        let in_process = self.up.held() + self.down.held();
+    fn has_stalled(&mut self, cx: &mut Context<'_>, observed: u32, reservation: &mut Reservation) -> bool {
+        let in_process = self.up.held() + self.down.held() + u64::from(observed);
         let client = self.client.tcp();
         let shard = self.shard.as_ref().map(S::tcp);
 
