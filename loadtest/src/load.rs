@@ -43,7 +43,7 @@ use crate::{
     process::{kernel_bytes, memory_kib, raise_file_limit},
     result::{IdleRun, Mode, RequestRun, TunnelRun},
     runtime::{Usage, one_thread},
-    stub::RESPONSE_SIZE_PARAM,
+    stub::{RESPONSE_SIZE_PARAM, presence},
 };
 
 /// Default timeout for one connection attempt, handshake or request.
@@ -196,7 +196,9 @@ fn tunnel_pool(plan: &TunnelPlan) -> anyhow::Result<Pool> {
     let (host, rooms, seed) = (plan.target.to_string(), plan.rooms, plan.seed);
     let request = move |id| handshake(&host, &room_name(seed, id % rooms));
     let tls = plan.certificate.as_deref().map(tls::client_config).transpose()?.map(Arc::new);
-    Ok(Pool::new(plan.target, plan.pace.timeout, tls, Some(EchoMessage::new(plan.message_bytes, seed)), request)?)
+    let message =
+        if plan.requests_presence { presence::burst_request() } else { EchoMessage::new(plan.message_bytes, seed) };
+    Ok(Pool::new(plan.target, plan.pace.timeout, tls, Some(message), request)?)
 }
 
 /// Tracks the first shard of each room, and counts responses from other shards.

@@ -7,6 +7,7 @@ mod agent;
 mod echo;
 mod feed;
 pub mod ice;
+pub(crate) mod presence;
 mod protocol;
 mod response;
 mod routes;

@@ -134,7 +134,8 @@ impl Bench {
             sections += &format!("\nshard_module: {{ key_file: {:?} }}\n", key.path());
         }
         if setup.observes_sessions {
-            sections += "\ntunnels: { rejoin: { muc_domains: [conference.localhost] } }\n";
+            // With `mobile_apps`, a session is observed even if its client sends no browser's user agent.
+            sections += "\ntunnels: { rejoin: { muc_domains: [conference.localhost], mobile_apps: true } }\n";
         }
         sections
     }

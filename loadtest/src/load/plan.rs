@@ -76,6 +76,9 @@ pub(crate) struct TunnelPlan {
     /// Payload size of a message, in bytes
     #[arg(long, value_name = "N", default_value_t = 64)]
     pub(crate) message_bytes: usize,
+    /// Whether each message requests a burst of presence instead of an echo.
+    #[arg(skip)]
+    pub(crate) requests_presence: bool,
     /// Rate and duration. A tunnel carries one message at a time.
     #[command(flatten)]
     pub(crate) pace: Pace,

@@ -1,9 +1,9 @@
 //! A streaming WebSocket echo: frames are unmasked and sent back as their bytes arrive.
 //!
 //! Messages are never reassembled, so an idle tunnel needs almost no memory and an echo costs one read and one write.
-//! Only an initial `who` message and control frames (RFC 6455 §5) get special handling.
+//! Only an initial `who` message, requests for [presence] and control frames (RFC 6455 §5) get special handling.
 
-use super::protocol::WHO;
+use super::{presence, protocol::WHO};
 use crate::frame::{CLOSE, FIN, Header, PING, PONG, TEXT, frame, masked, put_header};
 
 /// Maximum payload size of an echoed frame.
@@ -16,7 +16,7 @@ const MAX_CONTROL: u64 = 125;
 pub(super) struct Echo {
     /// Buffered bytes of an incomplete header, or of a first frame that may be `who`.
     buffer: Vec<u8>,
-    /// Whether no data frame has been received yet.
+    /// Whether no data frame has been received yet, other than requests for presence.
     fresh: bool,
     frame: Option<CurrentFrame>,
 }
@@ -91,6 +91,13 @@ impl Echo {
                 if masked(message, mask).eq(WHO.bytes()) {
                     out.extend(frame(FIN | TEXT, name.as_bytes(), None));
                     input = &input[header.length + WHO.len()..];
+                    continue;
+                }
+                // One read gets at most one burst, which bounds the output.
+                if out.is_empty() && masked(message, mask).eq(presence::REQUEST.bytes()) {
+                    out.extend_from_slice(&presence::BURST);
+                    input = &input[header.length + WHO.len()..];
+                    self.fresh = true;
                     continue;
                 }
             }

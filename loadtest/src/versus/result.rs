@@ -133,6 +133,9 @@ pub(crate) struct Round {
     pub(crate) joins_peak: Option<Measured<RequestRun>>,
     /// Tunnel round trips at peak load.
     pub(crate) tunnels_peak: Option<Measured<TunnelRun>>,
+    /// Bursts of presence at peak load, each counted as one round trip. Absent in older results.
+    #[serde(default)]
+    pub(crate) presence_peak: Option<Measured<TunnelRun>>,
     /// Opening of many tunnels at peak load. The CPU use refers to the opening. Absent in older results.
     #[serde(default)]
     pub(crate) tunnels_opened: Option<Measured<TunnelRun>>,

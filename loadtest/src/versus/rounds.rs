@@ -68,7 +68,7 @@ impl Bench {
             access_log: kind.access_log,
             rsa: kind.handshake == Some(KeyType::Rsa),
             large_bodies: is_large,
-            observes_sessions: workload == Workload::Joins,
+            observes_sessions: matches!(workload, Workload::Joins | Workload::Presence),
             follows_feeds: true,
             pingora: kind.pingora,
             turn: coturn.as_ref().map(|coturn| coturn.address),
@@ -100,6 +100,15 @@ impl Bench {
                 };
                 for (index, run) in alternate::measure(&proxies, cores, extent, load).await?.iter().enumerate() {
                     store(index, &|round| round.tunnels_peak = Some(run.clone()));
+                }
+            }
+            Workload::Presence => {
+                let load = async |index, watch: &Arc<Watch>| {
+                    let plan = self.tunnel_plan(host(index), until_stopped(None));
+                    load::tunnels(&TunnelPlan { requests_presence: true, ..plan }, watch).await
+                };
+                for (index, run) in alternate::measure(&proxies, cores, extent, load).await?.iter().enumerate() {
+                    store(index, &|round| round.presence_peak = Some(run.clone()));
                 }
             }
             Workload::Opening => {

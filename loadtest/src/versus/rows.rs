@@ -8,6 +8,7 @@ use super::{
 use crate::{
     result::{IdleRun, Latency, RequestRun, TunnelRun},
     stats::{median, ratio},
+    stub::presence::BURST_STANZAS,
     table::{Cell, Table, Tone, format_count, format_number},
 };
 
@@ -263,6 +264,7 @@ impl Round {
             let (measured, run) = (measured?, &measured?.run);
             let rate = match workload {
                 Workload::Opening => measured.per_core(|run| run.connects_per_second),
+                Workload::Presence => measured.per_core(|run| run.per_second) * f64::from(BURST_STANZAS),
                 // A round trip relays the packet in both directions.
                 Workload::Turn => measured.per_core(|run| run.per_second) * 2.0 * run.message_bytes as f64 / 1e6,
                 _ => measured.per_core(|run| run.per_second),
@@ -278,6 +280,7 @@ impl Round {
         let first = [
             self.joins_peak.as_ref().map(|measured| requests(Workload::Joins, measured)),
             tunnels(Workload::RoundTrips, self.tunnels_peak.as_ref()),
+            tunnels(Workload::Presence, self.presence_peak.as_ref()),
             tunnels(Workload::Opening, self.tunnels_opened.as_ref()),
             self.requests_peak.as_ref().map(|measured| requests(Workload::Requests(SMALL), measured)),
             self.posts_peak.as_ref().map(|measured| requests(Workload::Requests(POST), measured)),

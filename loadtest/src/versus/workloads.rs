@@ -30,15 +30,17 @@ pub(super) const SPLITS_LABEL: &str = "Split rooms";
 pub(super) enum Workload {
     Joins,
     RoundTrips,
+    Presence,
     Opening,
     Requests(RequestKind),
     Turn,
 }
 
 impl Workload {
-    pub(super) const ALL: [Self; 21] = [
+    pub(super) const ALL: [Self; 22] = [
         Self::Joins,
         Self::RoundTrips,
+        Self::Presence,
         Self::Opening,
         Self::Requests(SMALL),
         Self::Requests(POST),
@@ -64,6 +66,7 @@ impl Workload {
         match self {
             Self::Joins => "Complete joins".to_owned(),
             Self::RoundTrips => "WebSocket round trips".to_owned(),
+            Self::Presence => "Presence stanzas in bursts".to_owned(),
             Self::Opening => "WebSockets opened".to_owned(),
             Self::Requests(kind) => kind.label(),
             Self::Turn => "TURN over TLS, MB relayed".to_owned(),

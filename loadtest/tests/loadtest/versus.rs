@@ -39,6 +39,7 @@ fn quick_comparison_is_complete_and_shows_haproxy_splits() {
         }
         assert!(round["joins_peak"]["run"]["requests"].as_u64() > Some(0), "{id}");
         assert!(round["tunnels_peak"]["run"]["round_trips"].as_u64() > Some(0), "{id}");
+        assert!(round["presence_peak"]["run"]["round_trips"].as_u64() > Some(0), "{id}");
     }
     for subject in [ours, tuned, large] {
         let counts = ["memory", "http2_memory", "http2_page_memory", "turn_memory"]
