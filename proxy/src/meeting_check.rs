@@ -8,6 +8,7 @@ mod assessment;
 mod client;
 mod fault;
 mod inspector;
+mod obstacle;
 mod site_config;
 
 use std::{
@@ -29,11 +30,11 @@ use tokio::{
 };
 
 pub(crate) use self::assessment::Assessment;
-pub(crate) use self::site_config::SiteConfig;
 use self::{
     assessment::{Observation, Outage},
     inspector::Inspector,
 };
+pub(crate) use self::{obstacle::Obstacle, site_config::SiteConfig};
 use crate::{
     config::Jitsi,
     liveness::TASKS,
@@ -96,6 +97,12 @@ impl MeetingCheck {
 
     pub(crate) fn assessment(&self, shard: &ShardName) -> Option<Arc<Assessment>> {
         self.shards.lock().get(shard)?.assessment.clone()
+    }
+
+    /// Returns whether the check can open the WebSocket of any shard.
+    fn is_site_served(&self) -> bool {
+        let shards = self.shards.lock();
+        shards.values().filter_map(|shard| shard.observation.as_ref()).any(|seen| seen.connection_fault.is_none())
     }
 
     /// Inspects all shards ahead of schedule, and waits up to `limit` for the results.
@@ -224,9 +231,11 @@ impl Checker {
         let Routing { router, clock, .. } = &*self.routing;
         let set = router.shards();
         let has_alternative = set.iter().any(Shard::can_start_meetings);
+        let is_site_served = self.state.is_site_served();
 
         let change = |shard: &Shard| {
-            let fitness = self.assess(shard, has_alternative).filter(|fitness| *fitness != shard.fitness)?;
+            let fitness =
+                self.assess(shard, has_alternative, is_site_served).filter(|fitness| *fitness != shard.fitness)?;
             match &fitness {
                 Fitness::Unfit(why) | Fitness::Exposed(why) => {
                     tracing::warn!(shard = %shard.name, why, "the meeting check fails");
@@ -243,15 +252,18 @@ impl Checker {
         }
     }
 
-    fn assess(&self, shard: &Shard, has_alternative: bool) -> Option<Fitness> {
+    fn assess(&self, shard: &Shard, has_alternative: bool, is_site_served: bool) -> Option<Fitness> {
         let Some(jitsi) = self.state.settings.load_full() else { return Some(Fitness::Fit) };
         let awaits_module = self.modules.is_enabled() && self.modules.status(&shard.name).is_none();
         let report = self.modules.report(&shard.name);
 
         let mut shards = self.state.shards.lock();
         let checked = shards.get_mut(&shard.name).filter(|checked| checked.assessment.is_some() || !awaits_module)?;
-        let assessment =
+        let mut assessment =
             Assessment::new(&jitsi, checked.observation.clone()?, report.as_deref(), checked.assessment.as_deref());
+        if is_site_served {
+            assessment.expect_site();
+        }
 
         let has_calls = || self.has_calls(shard, &assessment);
         let fitness = checked.outage.fitness(&assessment, has_alternative, has_calls, Instant::now());

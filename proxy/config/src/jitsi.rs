@@ -1,17 +1,22 @@
 //! The `jitsi` section, which describes the Jitsi site. It enables the meeting check, in which the proxy verifies that
 //! a meeting can start on each shard.
 
-use http::uri::Authority;
+use std::{cell::Cell, io, path::Path};
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use http::{HeaderValue, uri::Authority};
 
 use crate::{
     report::clip,
+    secret::{self, SecretError},
     section::{Field, Section, Switch},
 };
 
 const MAX_ALIASES: usize = 256;
+const MAX_PATH_BYTES: usize = 256;
 
 /// The `jitsi` section.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Jitsi {
     /// The host in the links to meetings, with its port unless that is 443.
     pub domain: String,
@@ -23,6 +28,11 @@ pub struct Jitsi {
     pub login: Option<Login>,
     /// Whether guests may join without the login. With `None`, a shard may either admit or refuse guests.
     pub guests: Option<bool>,
+    /// The path below which the shards serve the site, without a trailing slash. Empty for the root.
+    pub path: String,
+    /// The `Authorization` header of the proxy's own requests to the shards. It is marked as sensitive, so `Debug` does
+    /// not print it.
+    pub authorization: Option<HeaderValue>,
 }
 
 /// The credentials that are required to start a meeting.
@@ -62,6 +72,8 @@ impl Jitsi {
             xmpp_domain: section.optional("xmpp_domain", host),
             login: section.optional("login", |field| field.choice(&logins)),
             guests: section.optional("guests", Field::boolean),
+            path: section.read("path", String::new(), base_path),
+            authorization: credentials(&mut section),
         };
 
         if jitsi.guests.is_some() && !jitsi.requires_login() && section.all_valid(&["login"]) {
@@ -74,6 +86,12 @@ impl Jitsi {
     #[must_use]
     pub fn requires_login(&self) -> bool {
         self.login.is_some_and(|login| login != Login::Open)
+    }
+
+    /// Returns the path of one of the site's resources, such as `/config.js`.
+    #[must_use]
+    pub fn path_of(&self, resource: &str) -> String {
+        format!("{}{resource}", self.path)
     }
 
     /// Returns the domain without its port.
@@ -98,9 +116,72 @@ fn host(field: &Field<'_>) -> Result<String, String> {
     Err(format!("must be a host such as meet.example.org, in ASCII and without a path, not \"{}\"", clip(&text)))
 }
 
+fn base_path(field: &Field<'_>) -> Result<String, String> {
+    let text = field.text_up_to(MAX_PATH_BYTES)?;
+    let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "/-._~%".contains(c));
+
+    if text.starts_with('/') && is_plain && !text.contains("//") {
+        return Ok(text.trim_end_matches('/').to_owned());
+    }
+    Err(format!("must be a path such as /meet/, in ASCII and without a host or a query, not \"{}\"", clip(text)))
+}
+
+fn credentials(section: &mut Section<'_>) -> Option<HeaderValue> {
+    let authorization = Cell::new(None);
+
+    section.secret("credentials_file", |path| {
+        authorization.set(Some(read_authorization(path)?));
+        // The site has chosen the password, so its length causes no warning.
+        Ok(usize::MAX)
+    });
+    authorization.into_inner()
+}
+
+/// Reads a file with `user:password` (RFC 7617), or with the value of an `Authorization` header.
+fn read_authorization(path: &Path) -> Result<HeaderValue, SecretError> {
+    let content = common::text::utf8(secret::read_raw(path)?);
+    let line = content.trim_ascii();
+    let invalid = || io::Error::other("must contain one line: user:password, or Basic or Bearer and a token");
+
+    let has_scheme = [b"basic ".as_slice(), b"bearer "].iter().any(|it| line.to_ascii_lowercase().starts_with(it));
+    let value = if has_scheme && line.is_ascii() {
+        HeaderValue::from_bytes(line)
+    } else if line.contains(&b':') && !line.iter().any(u8::is_ascii_control) {
+        HeaderValue::try_from(format!("Basic {}", BASE64_STANDARD.encode(line)))
+    } else {
+        return Err(invalid().into());
+    };
+
+    let mut value = value.map_err(|_| invalid())?;
+    value.set_sensitive(true);
+    Ok(value)
+}
+
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::check_without_files;
+
+    #[test]
+    fn credentials_become_a_header_and_are_never_printed() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+
+        for (content, expected) in [
+            // The example in RFC 7617 §2.
+            ("Aladdin:open sesame\n", Some("Basic QWxhZGRpbjpvcGVuIHNlc2FtZQ==")),
+            ("\u{feff}Bearer a:sesame\r\n", Some("Bearer a:sesame")),
+            ("sesame", None),
+            ("a:sesame\nb:sesame", None),
+            ("Bearer sesame\r\nHost: a", None),
+            ("", None),
+        ] {
+            std::fs::write(&file, content).unwrap();
+            let result = read_authorization(file.path());
+
+            assert_eq!(result.as_ref().ok().map(|value| value.to_str().unwrap()), expected, "{content}");
+            assert!(!["sesame", "QWxh"].iter().any(|secret| format!("{result:?}").contains(secret)), "{result:?}");
+        }
+    }
 
     #[test]
     fn domain_is_required_and_guests_need_a_login() {
@@ -112,6 +193,9 @@ mod tests {
             ("{domain: meet.example.org/room}", Some("jitsi.domain")),
             ("{domain: 'meet.example.org:port'}", Some("jitsi.domain")),
             ("{domain: a, xmpp_domain: \"a'b\"}", Some("jitsi.xmpp_domain")),
+            ("{domain: a, path: /meet/}", None),
+            ("{domain: a, path: meet}", Some("jitsi.path")),
+            ("{domain: a, path: '/meet?a'}", Some("jitsi.path")),
             ("{domain: a, login: yes}", Some("jitsi.login")),
             ("{domain: a, guests: false}", Some("jitsi.guests")),
         ] {

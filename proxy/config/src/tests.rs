@@ -31,6 +31,7 @@ fn fixture_dir() -> TempDir {
     write("mesh.key", b"x2H4gNOuGPQJdXbtlpLzCcnnRZ3zuXNJKAIL8iQY0yM=\n");
     write("mesh-old.key", b"8fd57c8ba8f0a0f31c1b60d8d4cbf34f35c1a0c6b95b0cf5ad2a4b7d70e1e6a9");
     write("assignment.key", b"HMAC=c2VjcmV0");
+    write("site.credentials", b"user:password\n");
     write("empty.key", b"");
     write("blank.token", b" \n");
     write("words.key", b"correct horse battery staple");

@@ -8,7 +8,7 @@ use tokio::{sync::mpsc, time::Instant};
 use super::{bind::Base, haproxy, housekeeping};
 use crate::{
     admin::{AdminParts, AdminState},
-    config::{Config, Extensions, ProbePorts, secret, shard_tls::ClientTls},
+    config::{Config, Extensions, secret, shard_tls::ClientTls},
     findings::CertificateRow,
     liveness::TASKS,
     meeting_check::{Checker, MeetingCheck},
@@ -66,7 +66,7 @@ pub(super) fn routing(base: &Base, tunnels: &Arc<Tunnels>, membership: Option<&M
 /// to shards for both health checks and proxied requests.
 pub(super) fn watch_shards(
     config: &Config,
-    ports: ProbePorts,
+    extensions: &Extensions,
     base: &Base,
     updates: &ShardUpdates,
     events: DiscoveryEvents,
@@ -81,11 +81,12 @@ pub(super) fn watch_shards(
     let connector = Connector::default();
     connector.set(ClientTls::from_shards(&config.shards).map_err(anyhow::Error::msg)?);
     connector.set_send_proxy(config.shards.send_proxy);
+    connector.set_site(extensions.jitsi.clone());
 
     let watched = updates.watch();
     let prober = Prober::spawn(
         &config.probes,
-        ports,
+        extensions.probe_ports,
         watched,
         inputs,
         health_events,

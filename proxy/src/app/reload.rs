@@ -170,6 +170,7 @@ impl Reloader {
         self.shared.budgets.set_capacity(capacity);
         self.shared.connector.set(client_tls);
         self.shared.connector.set_send_proxy(config.shards.send_proxy);
+        self.shared.connector.set_site(extensions.jitsi.clone());
         self.shared.settings.store(Arc::new(settings));
         self.shared.modules.configure(&config, &extensions);
         self.admin.meeting_check.configure(extensions.jitsi.clone(), &self.shared.routing);

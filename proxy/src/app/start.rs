@@ -146,7 +146,7 @@ impl Components {
         let meeting_check = Arc::new(MeetingCheck::default());
         meeting_check.configure(extensions.jitsi.clone(), &routing);
         let (discovery, prober, connector) =
-            watch_shards(config, extensions.probe_ports, base, &updates, discovery_events, &failure_reports)?;
+            watch_shards(config, &extensions, base, &updates, discovery_events, &failure_reports)?;
         let modules = start_modules(config, &extensions, &meeting_check, &routing, &connector, &updates);
 
         let (reload_requests, reloads) = mpsc::channel(1);

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     config::{Jitsi, Login},
-    meeting_check::{Assessment, SiteConfig},
+    meeting_check::{Assessment, Obstacle, SiteConfig},
     shard_module::Health,
 };
 
@@ -29,6 +29,7 @@ pub(super) fn check(
     check_login(jitsi, shard, found);
     check_urls(jitsi, &shard.seen.site, found);
     check_rejoin(settings, &shard.seen.site, facts.health(), found);
+    check_obstacle(jitsi, shard, found);
     check_coverage(facts, shard, found);
 
     if let Some(health) = facts.health() {
@@ -52,7 +53,7 @@ fn check_login(jitsi: &Jitsi, shard: &Assessment, found: &mut Vec<Finding>) {
     }
 
     let Some(access) = shard.access else { return };
-    let lacks_guests = jitsi.guests == Some(true) && !access.guests;
+    let lacks_guests = jitsi.guests == Some(true) && !access.guests && shard.seen.site.knows("hosts.anonymousdomain");
     if let Some(stated) = jitsi.login.filter(|stated| *stated != access.login || lacks_guests) {
         let guests = if lacks_guests { " with guests" } else { "" };
         let cause = format!("its login is {access}, but the jitsi section says {}{guests}", stated.as_str());
@@ -152,6 +153,17 @@ fn check_prosody(settings: &Settings, health: &Health, shard: &Assessment, found
     }
 }
 
+fn check_obstacle(jitsi: &Jitsi, shard: &Assessment, found: &mut Vec<Finding>) {
+    let Some(obstacle) = shard.seen.obstacle() else { return };
+    if shard.websocket.is_some() {
+        return;
+    }
+
+    let are_credentials_refused = matches!(obstacle, Obstacle::Login(_)) && jitsi.authorization.is_some();
+    let severity = if are_credentials_refused { Warning } else { Info };
+    found.push(severity.finding("not_checked", format!("the WebSocket is not checked: {obstacle}"), obstacle.cure()));
+}
+
 /// Reports what the meeting check cannot verify.
 fn check_coverage(facts: &ShardFacts<'_>, shard: &Assessment, found: &mut Vec<Finding>) {
     if shard.seen.is_limited() {
@@ -166,11 +178,15 @@ fn check_coverage(facts: &ShardFacts<'_>, shard: &Assessment, found: &mut Vec<Fi
         return;
     }
 
+    let unknown = shard.seen.site.unknown_settings();
     if !shard.seen.site.is_known() {
         add(
-            "config.js is not checked, because the proxy cannot read it",
-            "Let the proxies fetch /config.js from the shard.",
+            "config.js is not checked, because the proxy cannot fetch it or does not understand its code",
+            "Let the proxies fetch config.js, and assign plain values to config in it.",
         );
+    } else if !unknown.is_empty() {
+        let cause = format!("config.js computes settings that are therefore not checked: {}", unknown.join(", "));
+        add(&cause, "Assign plain values to them.");
     }
     if shard.seen.site.is_unset("websocket") {
         add(

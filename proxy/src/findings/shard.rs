@@ -107,8 +107,8 @@ fn cure_for(problem: &str) -> &'static str {
     } else if problem.contains("status 50") || problem.contains("no response") {
         "Start or restart Prosody, and check its log and that nginx forwards /http-bind to it."
     } else if problem.contains("status") || problem.contains("/http-bind") {
-        "Check jitsi.domain and probes.http, nginx's access rules, and that Prosody has this VirtualHost with \
-         the bosh module."
+        "Check jitsi.domain, jitsi.path and probes.http, nginx's access rules, and that Prosody has this VirtualHost \
+         with the bosh module."
     } else {
         "Start nginx on the shard, and check the shard's address and the firewall."
     }
@@ -120,6 +120,10 @@ fn check_module(status: Status) -> Option<Finding> {
         Status::Unreachable => "Check that Prosody runs, and that nginx forwards /http-bind to it.",
         Status::Missing => {
             "Enable it on the main MUC component, restart Prosody, and check that nginx forwards /http-bind."
+        }
+        Status::NotForwarded => {
+            "If the site requires a password or is below a path, set jitsi.credentials_file or jitsi.path. Otherwise, \
+             check jitsi.domain, and that nginx forwards /http-bind for the proxies."
         }
         Status::NoKey => "Install the key on the shard, readable by Prosody's user. Prosody's log has the path.",
         Status::WrongKey => "Copy the key in shard_module.key_file to the shard.",

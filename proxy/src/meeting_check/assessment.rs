@@ -8,7 +8,7 @@ use std::{
 
 use router_core::shard_set::Fitness;
 
-use super::{fault::Fault, site_config::SiteConfig};
+use super::{fault::Fault, obstacle::Obstacle, site_config::SiteConfig};
 use crate::{
     config::{Jitsi, Login},
     shard_module::{Health, ShardReport},
@@ -56,6 +56,10 @@ pub(crate) struct Observation {
     /// The start of the latest inspection.
     pub(super) inspected: Option<Instant>,
     pub(crate) site: Arc<SiteConfig>,
+    /// The statuses with which the web server responded to the requests for `config.js` and the page.
+    pub(super) file_statuses: [u16; 2],
+    /// The XMPP domain that the check uses, if neither `jitsi.xmpp_domain` nor `config.js` names one.
+    pub(super) guessed_domain: Option<String>,
     pub(super) page_fault: Option<Fault>,
     pub(super) connection_fault: Option<Fault>,
     pub(super) access: Option<Access>,
@@ -82,7 +86,7 @@ impl Observation {
     }
 
     fn is_websocket_checked(&self) -> bool {
-        !self.site.is_unset("websocket") && !self.is_limited()
+        !self.site.is_unset("websocket") && !self.is_limited() && self.obstacle().is_none()
     }
 
     pub(super) fn faults(&self) -> impl Iterator<Item = &Fault> {
@@ -90,7 +94,11 @@ impl Observation {
             self.is_websocket_checked() || matches!(fault, Fault::WebServer(_) | Fault::UnknownDomain(_))
         };
 
-        self.connection_fault.iter().filter(matters).chain(&self.page_fault)
+        let obstacle = self.obstacle();
+        let connection_fault = if obstacle.is_some() { None } else { self.connection_fault.as_ref() };
+        let page_fault = if obstacle.is_some_and(Obstacle::hides_site) { None } else { self.page_fault.as_ref() };
+
+        connection_fault.into_iter().filter(matters).chain(page_fault)
     }
 }
 
@@ -241,7 +249,7 @@ mod tests {
     use super::*;
 
     fn assess(login: Option<Login>, guests: Option<bool>, seen: Observation, health: Value) -> Assessment {
-        let jitsi = Jitsi { domain: "meet.test".into(), aliases: Vec::new(), xmpp_domain: None, login, guests };
+        let jitsi = Jitsi { domain: "meet.test".into(), login, guests, ..Jitsi::default() };
         let report = ShardReport { boot: String::new(), proxies: 1, health: serde_json::from_value(health).unwrap() };
         Assessment::new(&jitsi, Arc::new(seen), Some(&report), None)
     }

@@ -4,7 +4,7 @@ use std::{fmt, net::SocketAddr, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{FutureExt, SinkExt, StreamExt};
-use http::{HeaderValue, header, request::Builder};
+use http::{HeaderMap, HeaderValue, header, request::Builder};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
@@ -74,6 +74,10 @@ async fn timed<T>(step: impl Future<Output = Result<T, Failure>>) -> Result<Opti
 }
 
 impl Target<'_> {
+    fn authorize(self, headers: &mut HeaderMap) {
+        headers.extend(self.jitsi.authorization.clone().map(|value| (header::AUTHORIZATION, value)));
+    }
+
     async fn connect(self) -> Result<ShardStream, Failure> {
         let classify = |error| if local_error::is_local(&error) { Failure::Inconclusive } else { web_failure(error) };
         let connect = async { self.connector.connect_any(self.addresses).await.map_err(classify) };
@@ -90,12 +94,13 @@ impl Web {
     /// Sends a request and returns the response's status and body. A body that is too large or incomplete is returned
     /// as empty.
     pub(super) async fn send(&mut self, target: Target<'_>, request: Builder) -> Result<(u16, Bytes), Failure> {
-        let request = request
+        let mut request = request
             .header(header::HOST, &target.jitsi.domain)
             .header(header::USER_AGENT, USER_AGENT)
             .header("x-forwarded-proto", "https")
             .body(Empty::new())
             .map_err(web_failure)?;
+        target.authorize(request.headers_mut());
 
         let exchange = async {
             let mut sender = self.sender(target).await?;
@@ -178,6 +183,7 @@ impl Xmpp {
         ] {
             request.headers_mut().insert(name, HeaderValue::from_str(value).map_err(stream_failure)?);
         }
+        target.authorize(request.headers_mut());
 
         let limit = Some(MAX_STANZA_BYTES);
         let config = WebSocketConfig::default().read_buffer_size(1024).max_frame_size(limit).max_message_size(limit);

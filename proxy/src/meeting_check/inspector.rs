@@ -65,6 +65,8 @@ pub(super) struct Inspector {
     /// Number of consecutive responses to `LOGOUT` which indicated that Jicofo requires no login. `None` if the request
     /// need not be sent.
     login_denials: Option<u32>,
+    /// Whether Jicofo has responded over XMPP.
+    has_found_jicofo: bool,
     /// Whether Jicofo has responded over HTTP. Its HTTP API is optional, so a failure only counts after a success.
     has_http_api: bool,
     /// The value of `seen.inspected` when Jicofo was last queried over HTTP. Without `has_http_api`, it is queried only
@@ -112,7 +114,9 @@ impl Inspector {
         self.seen.inspected = Some(started);
         let interval = match self.seen.faults().next() {
             Some(Fault::WebServer(_) | Fault::Stream(_) | Fault::Handshake(500..)) => MIN_INTERVAL,
-            None if !self.seen.is_limited() => INTERVAL.mul_f64(rand::random_range(0.75..1.25)),
+            None if !self.seen.is_limited() && self.seen.obstacle().is_none() => {
+                INTERVAL.mul_f64(rand::random_range(0.75..1.25))
+            }
             _ => FAULT_INTERVAL,
         };
         self.due = Some(started + interval);
@@ -145,7 +149,7 @@ impl Inspector {
 
         let site = Arc::clone(&self.seen.site);
         let domain = self.open_domain.as_deref().unwrap_or(site.xmpp_domain(target.jitsi));
-        let session = self.session.insert(Xmpp::open(target, site.websocket_path(), domain).await?);
+        let session = self.session.insert(Xmpp::open(target, &site.websocket_path(target.jitsi), domain).await?);
         self.seen.is_access_stale = false;
         if self.open_domain.is_none() || !session.log_in().await? {
             return Ok(());
@@ -160,13 +164,14 @@ impl Inspector {
 
     async fn read_site(&mut self, target: Target<'_>) -> Result<(), Failure> {
         let mut web = Web::default();
-        let (config_status, config) = web.send(target, Request::get("/config.js")).await?;
-        let (page_status, page) = web.send(target, Request::get("/index.html")).await?;
+        let (config_status, config) = web.send(target, Request::get(target.jitsi.path_of("/config.js"))).await?;
+        let (page_status, page) = web.send(target, Request::get(target.jitsi.path_of("/index.html"))).await?;
+        self.seen.file_statuses = [config_status, page_status];
 
         // Test whether Prosody sees the forwarded client address. The shard module answers this request with the
         // address that Prosody sees.
         if target.has_module && !target.connector.sends_proxy() {
-            let request = Request::get(BOSH_PATH)
+            let request = Request::get(target.jitsi.path_of(BOSH_PATH))
                 .header(FEED_HEADER, 1)
                 .header("x-forwarded-for", CLIENT)
                 .header("x-real-ip", CLIENT);
@@ -181,6 +186,7 @@ impl Inspector {
             self.login_tested.take_if(|_| site != *self.seen.site);
             self.seen.site = Arc::new(site);
         }
+        self.seen.guessed_domain = self.seen.site.guessed_domain(target.jitsi).map(String::from);
 
         // A missing file is a fault only if the other file is served. If both fail, the shard may deliberately serve
         // no files, or require a login for them.
@@ -199,7 +205,7 @@ impl Inspector {
     /// enough, because open sites and sites that require a token both offer `ANONYMOUS`.
     async fn test_login(&mut self, target: Target<'_>) -> Result<Access, Failure> {
         let site = Arc::clone(&self.seen.site);
-        let path = site.websocket_path();
+        let path = &site.websocket_path(target.jitsi);
         let domain = site.xmpp_domain(target.jitsi);
 
         let mut member = Xmpp::open(target, path, domain).await?;
@@ -236,7 +242,7 @@ impl Inspector {
     }
 
     pub(super) async fn ping_jicofo(&mut self, target: Target<'_>) {
-        self.seen.jicofo = match self.ping_over_xmpp(target).await {
+        self.seen.jicofo = match self.ping_over_xmpp(target).await.map(|responds| self.unless_guessed(responds)) {
             Ok(None) if !target.has_module => self.ping_over_http(target).await,
             Ok(responds) => {
                 self.seen.jicofo_http = None;
@@ -248,6 +254,12 @@ impl Inspector {
                 self.seen.jicofo
             }
         };
+    }
+
+    /// Discards a failed ping if Jicofo's address is only a guess, which no response has confirmed.
+    fn unless_guessed(&mut self, responds: Option<bool>) -> Option<bool> {
+        self.has_found_jicofo |= responds == Some(true);
+        if self.has_found_jicofo || self.seen.site.knows("hosts.focus") { responds } else { None }
     }
 
     async fn ping_over_xmpp(&mut self, target: Target<'_>) -> Result<Option<bool>, Failure> {
@@ -301,12 +313,13 @@ impl Inspector {
         }
         self.http_tried = self.seen.inspected;
 
-        let responds = match self.web.send(target, Request::options("/conference-request/v1")).await {
+        let [api, file] = ["/conference-request/v1", "/config.js"].map(|resource| target.jitsi.path_of(resource));
+        let responds = match self.web.send(target, Request::options(api)).await {
             Ok((200, _)) => Some(true),
             Ok((502 | 504, _)) => Some(false),
             Ok(_) => None,
             Err(Failure::Inconclusive) => return self.seen.jicofo,
-            Err(Failure::Fault(_)) => self.web.send(target, Request::head("/config.js")).await.ok().map(|_| false),
+            Err(Failure::Fault(_)) => self.web.send(target, Request::head(file)).await.ok().map(|_| false),
         };
 
         self.has_http_api = responds.is_some_and(|responds| responds || self.has_http_api);

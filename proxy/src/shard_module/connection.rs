@@ -3,7 +3,7 @@
 use std::{fmt, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use http::{Method, Request, StatusCode, header};
+use http::{HeaderValue, Method, Request, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
@@ -42,6 +42,7 @@ pub(crate) enum Status {
     NoKey,
     WrongKey,
     Incompatible,
+    NotForwarded,
 }
 
 impl Status {
@@ -61,6 +62,7 @@ impl fmt::Display for Status {
             Self::NoKey => "cannot read its key file",
             Self::WrongKey => "has no key in common with this proxy",
             Self::Incompatible => "has an incompatible version",
+            Self::NotForwarded => "does not get the proxy's requests",
         })
     }
 }
@@ -79,6 +81,7 @@ pub(super) struct Settings {
     pub(super) wants_health: bool,
     path: String,
     host: Option<String>,
+    authorization: Option<HeaderValue>,
     connect_timeout: Duration,
 }
 
@@ -91,7 +94,8 @@ impl Settings {
 
         Self {
             key_file,
-            path: path.unwrap_or(BOSH_PATH).into(),
+            path: path.map(String::from).or(jitsi.map(|jitsi| jitsi.path_of(BOSH_PATH))).unwrap_or(BOSH_PATH.into()),
+            authorization: jitsi.and_then(|jitsi| jitsi.authorization.clone()),
             host: jitsi.map(|jitsi| jitsi.domain.clone()).or_else(|| probe?.host.clone()),
             wants_health: jitsi.is_some(),
             connect_timeout: config.upstream.connect_timeout,
@@ -138,13 +142,14 @@ impl Connection {
     }
 
     async fn request(&mut self, method: Method, body: Vec<u8>) -> Result<Vec<u8>, Failure> {
-        let request = Request::builder()
+        let mut request = Request::builder()
             .method(method)
             .uri(&self.settings.path)
             .header(header::HOST, &self.host)
             .header(header::USER_AGENT, "roompin-feed")
             .header(FEED_HEADER, VERSION)
             .body(Full::from(body))?;
+        request.headers_mut().extend(self.settings.authorization.clone().map(|value| (header::AUTHORIZATION, value)));
 
         let (head, body) = self.sender.send_request(request).await?.into_parts();
         let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await?.to_bytes();
@@ -157,6 +162,7 @@ impl Connection {
             (Some(true), StatusCode::SERVICE_UNAVAILABLE) => Status::NoKey,
             (Some(_), _) => Status::Incompatible,
             (None, code) if code.is_server_error() || code == StatusCode::TOO_MANY_REQUESTS => Status::Unreachable,
+            (None, code) if matches!(code.as_u16(), 300..=399 | 401 | 403 | 404) => Status::NotForwarded,
             (None, _) => Status::Missing,
         };
         Err(Failure(status, format!("{} with Host {} returned {}", self.settings.path, self.host, head.status)))

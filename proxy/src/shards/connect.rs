@@ -15,7 +15,7 @@ pub(super) use transport::{ClientHello, Transport};
 pub(crate) use self::tls::TlsToShard;
 use self::tls::{Purpose, TlsSettings};
 use crate::{
-    config::{ProxyVersion, shard_tls::ClientTls},
+    config::{Jitsi, ProxyVersion, defaults::BOSH_PATH, shard_tls::ClientTls},
     local_error, socket_options,
     stream::Stream,
 };
@@ -25,6 +25,7 @@ use crate::{
 pub(crate) struct Connector {
     tls: Arc<ArcSwapOption<TlsSettings>>,
     send_proxy: Arc<ArcSwapOption<ProxyVersion>>,
+    site: Arc<ArcSwapOption<Jitsi>>,
 }
 
 /// A connection to a shard.
@@ -44,6 +45,24 @@ impl Connector {
     /// Sets the version of the PROXY header that starts each new connection; `None` sends no header.
     pub(crate) fn set_send_proxy(&self, version: Option<ProxyVersion>) {
         self.send_proxy.store(version.map(Arc::new));
+    }
+
+    /// Sets the site whose path and credentials apply to the proxy's own requests.
+    pub(crate) fn set_site(&self, jitsi: Option<Jitsi>) {
+        self.site.store(jitsi.map(Arc::new));
+    }
+
+    /// Returns the path that a shard's web server forwards to Prosody.
+    pub(crate) fn bosh_path(&self) -> String {
+        self.site.load().as_ref().map_or_else(|| BOSH_PATH.into(), |site| site.path_of(BOSH_PATH))
+    }
+
+    /// Returns the header line with the site's credentials, or an empty string. It must never be added to a client's
+    /// request.
+    pub(crate) fn authorization_line(&self) -> String {
+        let site = self.site.load();
+        let value = site.as_ref().and_then(|site| site.authorization.as_ref()?.to_str().ok());
+        value.map_or_else(String::new, |value| format!("Authorization: {value}\r\n"))
     }
 
     /// Returns whether new connections use TLS.

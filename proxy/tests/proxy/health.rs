@@ -4,6 +4,7 @@ mod meetings;
 mod process;
 mod replicas;
 mod shard;
+mod site_access;
 
 use tokio::process::Command;
 

@@ -24,7 +24,7 @@ pub(super) fn read(mut s: Section<'_>, shards: &Shards, jitsi: Option<&Jitsi>) -
             ports.http = port(&mut section);
             Some(http(section))
         }
-        Switch::Absent if unconfigured => Probes::default().http,
+        Switch::Absent if unconfigured => default_http(jitsi),
         Switch::Off | Switch::Absent => None,
     };
     if let Some((http, jitsi)) = http.as_mut().zip(jitsi) {
@@ -49,6 +49,14 @@ pub(super) fn read(mut s: Section<'_>, shards: &Shards, jitsi: Option<&Jitsi>) -
 
     let grace = s.duration("grace", defaults::PROBE_GRACE, Duration::ZERO, MAX_GRACE);
     (Probes { tcp, http, agent, grace }, ports)
+}
+
+fn default_http(jitsi: Option<&Jitsi>) -> Option<HttpProbe> {
+    let mut http = Probes::default().http?;
+    if let Some(jitsi) = jitsi {
+        http.path = jitsi.path_of(&http.path);
+    }
+    Some(http)
 }
 
 fn port(s: &mut Section<'_>) -> Option<u16> {

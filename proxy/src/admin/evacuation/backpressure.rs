@@ -118,7 +118,7 @@ impl<'a> Backpressure<'a> {
         let request = async |shard: &Shard| {
             let address = self.connector.first_reachable(&shard.addresses).await?;
             let stream = self.connector.connect(address).await.ok()?;
-            Some(probe::bosh_status(stream, &shard.name).await)
+            Some(probe::bosh_status(stream, &shard.name, self.connector).await)
         };
         let results = join_all(destinations.iter().map(|shard| timeout(RESPONSE_TIMEOUT, request(shard)))).await;
 

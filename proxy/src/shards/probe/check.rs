@@ -108,7 +108,7 @@ pub(super) async fn probe(
             let attempt = async {
                 match check {
                     Check::Tcp(_) => Ok(Success::Connected),
-                    Check::Http(probe) => http::probe(stream, probe, shard).await.map(Success::Status),
+                    Check::Http(probe) => http::probe(stream, probe, shard, connector).await.map(Success::Status),
                     Check::Agent(_) => agent::probe(stream).await.map(Success::Agent),
                 }
             };

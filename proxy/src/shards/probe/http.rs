@@ -5,8 +5,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::ProbeError;
 use crate::{
-    config::{HttpProbe, defaults::BOSH_PATH},
-    shards::connect::ShardStream,
+    config::HttpProbe,
+    shards::connect::{Connector, ShardStream},
 };
 
 /// Maximum size of a response head.
@@ -22,15 +22,25 @@ pub(super) struct ResponseHead {
 }
 
 /// Sends the request, and returns the response status if it is an expected one. The caller must apply a timeout.
-pub(super) async fn probe(stream: ShardStream, probe: &HttpProbe, shard: &ShardName) -> Result<u16, ProbeError> {
-    let status = get(stream, &probe.path, probe.host.as_deref().unwrap_or(shard.as_str()), "").await?.status;
+pub(super) async fn probe(
+    stream: ShardStream,
+    probe: &HttpProbe,
+    shard: &ShardName,
+    connector: &Connector,
+) -> Result<u16, ProbeError> {
+    let headers = connector.authorization_line();
+    let status = get(stream, &probe.path, probe.host.as_deref().unwrap_or(shard.as_str()), &headers).await?.status;
     let expected = probe.expect.iter().any(|&(from, to)| (from..=to).contains(&status));
     if expected { Ok(status) } else { Err(ProbeError::Status(status)) }
 }
 
 /// Returns the status of a path that a shard's web server forwards to Prosody. The caller must apply a timeout.
-pub(crate) async fn bosh_status(stream: ShardStream, shard: &ShardName) -> Result<u16, ProbeError> {
-    Ok(get(stream, BOSH_PATH, shard.as_str(), "").await?.status)
+pub(crate) async fn bosh_status(
+    stream: ShardStream,
+    shard: &ShardName,
+    connector: &Connector,
+) -> Result<u16, ProbeError> {
+    Ok(get(stream, &connector.bosh_path(), shard.as_str(), &connector.authorization_line()).await?.status)
 }
 
 /// Sends a GET request with additional header lines, and reads the response head. The caller must apply a timeout.

@@ -22,7 +22,7 @@ const CONFIG_JS: &str = "var config = {
 };";
 
 /// Like Jitsi's site, this one responds to an unknown path with the page. Files introduce faults.
-const SITE: &str = "root .; ssi on;
+pub(super) const SITE: &str = "root .; ssi on;
     if (-f $document_root/no-location) { rewrite ^/xmpp-websocket /index.html; }
     if (-f $document_root/bad-gateway) { rewrite ^/xmpp-websocket /bad-gateway; }
     set $client $http_x_forwarded_for;
@@ -41,6 +41,11 @@ pub(super) struct Shard {
 
 impl Shard {
     pub(super) async fn start(name: &str, login: &str) -> Self {
+        Self::with_site(name, login, SITE).await
+    }
+
+    /// `site` holds nginx's directives, in which `PROSODY` stands for Prosody's address.
+    pub(super) async fn with_site(name: &str, login: &str, site: &str) -> Self {
         let has_guests = login == WITH_GUESTS;
         let edit = |configuration: String| {
             let guests = if has_guests { format!("VirtualHost 'guest.meet.test'\n{OPEN}") } else { String::new() };
@@ -57,7 +62,7 @@ impl Shard {
         let directory = tempfile::tempdir().unwrap();
         let root = directory.path().to_owned();
         let port = Port::reserve();
-        let site = format!("; add_header {} {name}; {SITE}", loadtest::stub::SHARD_HEADER)
+        let site = format!("; add_header {} {name}; {site}", loadtest::stub::SHARD_HEADER)
             .replace("PROSODY", &prosody.address().to_string());
         let nginx = nginx_with(directory, port.address(), prosody.address(), &site).await;
 
