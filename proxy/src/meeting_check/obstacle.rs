@@ -1,5 +1,5 @@
-//! Recognises failures that result from what the meeting check lacks: credentials, the site's path, or a setting that it
-//! could not read from `config.js`. Browsers have all of these, so such a failure is no evidence against the shard.
+//! Recognises failures that result from what the meeting check lacks: credentials, the site's path, or a setting that
+//! it could not read from `config.js`. Browsers have all of these, so such a failure is no evidence against the shard.
 
 use super::{
     assessment::{Assessment, Observation},
@@ -32,7 +32,8 @@ impl Obstacle {
                  has no login, check nginx's access rules and redirects."
             }
             Self::NoSite => {
-                "If the site is below a path, set jitsi.path. Otherwise, check that nginx's server_name is jitsi.domain."
+                "If the site is below a path, set jitsi.path. Otherwise, check that nginx's server_name is \
+                 jitsi.domain."
             }
             Self::UnknownPath(_) => {
                 "Set websocket in config.js to a plain string. If the site is below a path, set jitsi.path."

@@ -123,8 +123,8 @@ impl Evidence {
 
     /// Returns whether a stanza with this element name may matter to [`Self::received`]. Others need not be parsed.
     ///
-    /// The number of presences grows with the square of a room's size, so they are selected by markup alone. The name of
-    /// a room or a participant cannot imitate that, because `<` is escaped in it.
+    /// The number of presences grows with the square of a room's size, so they are selected by markup alone. The name
+    /// of a room or a participant cannot imitate that, because `<` is escaped in it.
     pub(super) fn may_depend_on(&self, name: &[u8], stanza: &[u8]) -> bool {
         let Markers { status, encryption, room_info, moderation, rules } = &*MARKERS;
         let contains = |marker: &Finder<'_>| marker.find(stanza).is_some();
