@@ -5,6 +5,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::{
     shard::{Labels, ShardState},
+    shard_set::Responsiveness,
     time::Timestamp,
 };
 

@@ -6,9 +6,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::ProbeError;
 use crate::{
-    config::{HttpProbe, defaults::BOSH_PATH},
+    config::HttpProbe,
     framing::{chunks::ChunkScanner, response_body::ResponseBody},
-    shards::connect::ShardStream,
+    shards::connect::{Connector, ShardStream},
 };
 
 /// Maximum size of a response head.
@@ -65,8 +65,14 @@ impl Connection {
     }
 
     /// Sends the check's request, and returns the response status if it is an expected one.
-    pub(super) async fn check(&mut self, probe: &HttpProbe, shard: &ShardName) -> Result<u16, ProbeError> {
-        let head = self.get(&probe.path, probe.host.as_deref().unwrap_or(shard.as_str()), "").await?;
+    pub(super) async fn check(
+        &mut self,
+        probe: &HttpProbe,
+        shard: &ShardName,
+        connector: &Connector,
+    ) -> Result<u16, ProbeError> {
+        let host = probe.host.as_deref().unwrap_or(shard.as_str());
+        let head = self.get(&probe.path, host, &connector.authorization_line()).await?;
         if head.is_expected(probe) { Ok(head.status) } else { Err(ProbeError::Status(head.status)) }
     }
 
@@ -117,8 +123,13 @@ impl Connection {
 }
 
 /// Returns the status of a path that a shard's web server forwards to Prosody. The caller must apply a timeout.
-pub(crate) async fn bosh_status(stream: ShardStream, shard: &ShardName) -> Result<u16, ProbeError> {
-    Ok(Connection::new(stream).get(BOSH_PATH, shard.as_str(), "").await?.status)
+pub(crate) async fn bosh_status(
+    stream: ShardStream,
+    shard: &ShardName,
+    connector: &Connector,
+) -> Result<u16, ProbeError> {
+    let mut connection = Connection::new(stream);
+    Ok(connection.get(&connector.bosh_path(), shard.as_str(), &connector.authorization_line()).await?.status)
 }
 
 /// Incremental parser for a response head.

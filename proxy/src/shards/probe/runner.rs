@@ -90,7 +90,7 @@ impl<'a> Runner<'a> {
                 return result;
             }
 
-            if let Some(result) = self.reuse(&mut recent).await {
+            if let Some(result) = self.reuse(connector, &mut recent).await {
                 self.recent = Some(recent);
                 return result;
             }
@@ -107,7 +107,7 @@ impl<'a> Runner<'a> {
     }
 
     /// Sends the request on the previous connection. Returns `None` if that does not settle the check.
-    async fn reuse(&self, recent: &mut Recent) -> Option<Result<Success, ProbeError>> {
+    async fn reuse(&self, connector: &Connector, recent: &mut Recent) -> Option<Result<Success, ProbeError>> {
         let Check::Http(probe) = self.check else { return None };
         let connection = recent.connection.as_mut()?;
         if !connection.is_reusable() {
@@ -115,7 +115,7 @@ impl<'a> Runner<'a> {
         }
 
         let limit = probe.timing.timeout.mul_f64(REUSE_TIMEOUT_FRACTION);
-        match timeout(limit, connection.check(probe, self.shard)).await.ok()? {
+        match timeout(limit, connection.check(probe, self.shard, connector)).await.ok()? {
             Ok(status) => Some(Ok(Success::Status(status))),
             Err(error @ ProbeError::Status(_)) if recent.addresses.len() == 1 => Some(Err(error)),
             Err(_) => None,
@@ -164,7 +164,8 @@ impl<'a> Runner<'a> {
                 Check::Tcp(_) => Ok(Success::Connected),
                 Check::Agent(_) => agent::probe(stream).await.map(Success::Agent),
                 Check::Http(probe) => {
-                    connection.insert(Connection::new(stream)).check(probe, self.shard).await.map(Success::Status)
+                    let connection = connection.insert(Connection::new(stream));
+                    connection.check(probe, self.shard, connector).await.map(Success::Status)
                 }
             }
         };
