@@ -22,8 +22,6 @@ local FOCUS = "http://jitsi.org/protocol/focus";
 local REMOVED = { ["301"] = true, ["307"] = true, ["321"] = true, ["322"] = true };
 -- Seconds for which returning participants wait for Jicofo to open their room.
 local JICOFO_TIMEOUT = 5;
--- Participants who return at once. Each join is sent to all occupants, so more would stall the shard's other meetings.
-local MAX_UNLIMITED_JOINS = 100;
 -- Seconds for which Prosody holds a BOSH request of Jigasi. A stopping proxy serves requests for 5 seconds by default.
 local GATEWAY_BOSH_WAIT = 3;
 
@@ -102,8 +100,8 @@ module:hook("muc-occupant-pre-join", function(event)
         meeting.waiting = {};
     end
 
-    -- muc_rate_limit would admit only three participants per second.
-    if rights and #rooms.participants(room) < MAX_UNLIMITED_JOINS then event.stanza.delayed_join_skip = true; end
+    -- muc_rate_limit would admit only three participants per second, however idle Prosody is.
+    if rights then event.stanza.delayed_join_skip = true; end
 end, 9.5);
 
 --- Returns whether a client has not logged in, and would be alone in a meeting that waits for its participants.

@@ -137,8 +137,6 @@ function Meeting:take_seat(session)
     local tabs = self.reserved[seat_id];
     if not seat_id or not tabs then return nil; end
 
-    -- A large meeting returns through muc_rate_limit, which can take longer than the timeout.
-    self.reserved_until = self.reserved_until and math.max(self.reserved_until, time.monotonic() + seat_timeout / 4);
     self.outage = nil;
 
     if #tabs == 1 then self.reserved[seat_id] = nil; end

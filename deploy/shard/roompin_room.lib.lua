@@ -30,6 +30,9 @@ local MIN_MACHINE_ID_BYTES = 16;
 ---@field features table? The permissions that a moderator has inherited from another's token.
 
 local admins = module:get_option_inherited_set("admins", {}) / jid.prep;
+local recorder_prefixes = module:get_option_inherited_set("recorder_prefixes", {
+    "recorder@recorder.", "jibria@recorder.", "jibrib@recorder.",
+});
 
 local rooms = {};
 
@@ -90,6 +93,16 @@ end
 ---@return boolean
 function rooms.is_service(address)
     return (admins / jid.host):contains(jid.host(address));
+end
+
+--- Returns whether an account is Jibri's, by the option and the default of Jitsi's modules.
+---@param address string
+---@return boolean
+function rooms.is_recorder(address)
+    for prefix in recorder_prefixes do
+        if address:sub(1, #prefix) == prefix then return true; end
+    end
+    return false;
 end
 
 --- Returns Jicofo's occupant.

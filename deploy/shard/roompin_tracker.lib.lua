@@ -5,6 +5,7 @@ local now = require "util.time".monotonic;
 
 local Meeting = module:require "roompin_meeting";
 local feed = module:require "roompin_feed";
+local pacer = module:require "roompin_pacer";
 local rooms = module:require "roompin_room";
 local tasks = module:require "roompin_tasks";
 
@@ -34,12 +35,22 @@ function tracker.room(room_jid)
     return room and not room._data.destroyed and not room.destroying and room or nil;
 end
 
+--- Returns whether a participant has returned to its seat, and waits for its turn to join.
+---@param meeting Meeting
+---@return boolean
+local function is_returning(meeting)
+    for _, session in ipairs(pacer.sessions(meeting.jid)) do
+        if meeting:reservation(session) then return true; end
+    end
+    return false;
+end
+
 --- Cancels the reservations of participants who have not returned in time. Moderators keep theirs while the meeting has
 --- no other, because nobody could admit them.
 ---@param meeting Meeting
 ---@param room table?
 local function expire_seats(meeting, room)
-    if meeting.reserved_until and now() >= meeting.reserved_until then
+    if meeting.reserved_until and now() >= meeting.reserved_until and not is_returning(meeting) then
         meeting:keep_only_moderators();
         meeting.reserved_until = nil;
         if room and meeting:is_empty() then room:destroy(nil, "The meeting has been terminated"); end
@@ -211,6 +222,16 @@ function tracker.gateway_refusal(room_jid, session)
     return is_recent and "it may have just lost its rules in a move, or in a start of all proxies without pins" or nil;
 end
 
+--- Returns whether a client joins ahead of the others. Jigasi gives up a join that takes long, and ends the call.
+---@param room_jid string
+---@param session table
+---@return boolean
+local function goes_first(room_jid, session)
+    local rights = meetings[room_jid] and meetings[room_jid]:reservation(session);
+    local is_moderator = rights and rights.moderator;
+    return is_moderator or session.roompin_is_gateway or false;
+end
+
 local function sweep()
     -- Fetching a room by its JID would reorder Prosody's cache, and load the rooms that it has swapped out.
     local live = {};
@@ -304,11 +325,16 @@ module:hook_global("server-stopping", function() is_stopping = true; end, 1000);
 
 tasks.every(SWEEP_INTERVAL, sweep);
 feed.serve(rooms.supported);
+pacer.start(goes_first);
 
--- Later changes go unnoticed, so no client may rejoin with the last record.
 function module.unload()
     feed.stop();
-    for _, meeting in pairs(is_stopping and {} or meetings) do
+    if is_stopping then return; end
+
+    pacer.stop();
+
+    -- Later changes go unnoticed, so no client may rejoin with the last record.
+    for _, meeting in pairs(meetings) do
         meeting:revoke();
         meeting:announce();
     end

@@ -81,16 +81,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
     /// Receives the next element that is not stream framing. Cancel safe.
     pub async fn receive(&mut self) -> anyhow::Result<Element> {
         loop {
-            let text = match self.0.next().await.context("connection closed")?? {
-                Message::Text(text) => text,
-                Message::Close(frame) => bail!("closed by the peer: {frame:?}"),
-                _ => continue,
-            };
+            let text = self.receive_text().await?;
             let element = Element::parse(&text)?;
             match element.name.as_str() {
                 "open" => {}
-                "close" | "error" => return Err(StreamEnded(text.to_string()).into()),
+                "close" | "error" => return Err(StreamEnded(text).into()),
                 _ => return Ok(element),
+            }
+        }
+    }
+
+    /// Receives the next element without parsing it, including stream framing. Cancel safe.
+    pub async fn receive_text(&mut self) -> anyhow::Result<String> {
+        loop {
+            match self.0.next().await.context("connection closed")?? {
+                Message::Text(text) => return Ok(text.as_str().to_owned()),
+                Message::Close(frame) => bail!("closed by the peer: {frame:?}"),
+                _ => {}
             }
         }
     }

@@ -35,6 +35,7 @@ const FILES: &[(&str, &str)] = files![
     "roompin_feed.lib.lua",
     "roompin_health.lib.lua",
     "roompin_meeting.lib.lua",
+    "roompin_pacer.lib.lua",
     "roompin_room.lib.lua",
     "roompin_tasks.lib.lua",
     "roompin_tracker.lib.lua",

@@ -1,7 +1,9 @@
 //! With the shard module, a meeting keeps its rules and roles. The tests use real Prosody and two replicas.
 
+mod benchmark;
 mod calls;
 mod feed;
+mod pace;
 mod records;
 mod released;
 mod site;
@@ -99,6 +101,11 @@ async fn locked(site: &Site, room: &str) -> [Person; 2] {
 /// Seats on shard `b` expire after 10 s.
 async fn site_with_short_seat_timeout() -> Site {
     site_with_edited_shard(|configuration| format!("roompin_seat_timeout = 10\n{configuration}")).await
+}
+
+/// Enables a module on the main MUC component in Prosody's configuration.
+fn with_module(configuration: &str, name: &str) -> String {
+    configuration.replace("\"wait_for_host\"", &format!("\"wait_for_host\", \"{name}\""))
 }
 
 /// Changes the configuration of Prosody on shard `b`.
@@ -427,9 +434,9 @@ async fn clients_without_a_machine_id_return_with_the_password() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs Prosody: make test-all"]
-async fn room_of_five_hundred_keeps_every_seat() {
+async fn room_of_five_hundred_keeps_every_seat_and_bypasses_the_rate_limit() {
     raise_file_limit(4_000);
-    let site = Site::start().await;
+    let site = site_with_edited_shard(|configuration| with_module(&configuration, "muc_rate_limit")).await;
     let mut host = site.host("crowd").await;
     host.client.configure("roomsecret", "secret").await;
 
@@ -446,9 +453,14 @@ async fn room_of_five_hundred_keeps_every_seat() {
     let returns = stream::iter(&mut people).map(async |person| {
         assert!(person.is_asked_to_rejoin().await);
         assert_eq!(person.come_back().await, PARTICIPANT);
+        assert!(!person.has_seen("rate-limited"));
     });
     returns.buffered(8).collect::<()>().await;
 
     assert_eq!(host.come_back().await, MODERATOR);
     assert_eq!(host.client.occupants().await.unwrap(), 501);
+
+    let mut stranger = site.person(0, "stranger", "crowd").await;
+    assert_eq!(stranger.enter("secret").await, PARTICIPANT);
+    assert!(stranger.has_seen("rate-limited"));
 }

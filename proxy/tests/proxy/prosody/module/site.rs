@@ -85,8 +85,23 @@ impl Site {
         (site, successor)
     }
 
+    /// Lets `edit` change the configuration of both Prosodys. The replicas run their default health checks.
+    pub(super) async fn with_edited_shards(versions: Versions<'_>, edit: impl Fn(String) -> String) -> Self {
+        Self::launch([Some(KEY); 2], versions, "", edit, |config| config.probes = "probes: {}\n").await
+    }
+
     async fn with_settings(keys: [Option<&str>; 2], versions: Versions<'_>, more: &str) -> Self {
-        let start = |name, n: usize| Prosody::as_jitsi(name, versions.modules[n], keys[n], identity);
+        Self::launch(keys, versions, more, identity, |_| {}).await
+    }
+
+    async fn launch(
+        keys: [Option<&str>; 2],
+        versions: Versions<'_>,
+        more: &str,
+        edit_shard: impl Fn(String) -> String,
+        edit_replica: impl Fn(&mut ReplicaConfig),
+    ) -> Self {
+        let start = |name, n: usize| Prosody::as_jitsi(name, versions.modules[n], keys[n], &edit_shard);
         let shards: [Prosody; 2] = tokio::join!(start("a", 0), start("b", 1)).into();
         let mut cluster = TestCluster::with(Vec::new());
         let key_file = cluster.key("shard");
@@ -98,6 +113,7 @@ impl Site {
         let configure = |_, config: &mut ReplicaConfig| {
             config.shards.clone_from(&sections);
             config.program = versions.proxy.into();
+            edit_replica(config);
         };
         cluster.start_replicas(2, configure).await;
 
@@ -282,14 +298,19 @@ impl Person {
 
     /// Joins a room without asking Jicofo.
     pub(super) async fn join(&mut self, room: &str, password: &str) -> String {
-        let nick = format!("{room}/{}", self.name);
-        self.send(
-            "presence",
-            &format!("to='{nick}'"),
-            &format!("<x xmlns='{MUC}'><password>{password}</password></x>"),
-        )
-        .await;
+        self.send_join(room, password).await;
+        self.join_result(room).await
+    }
 
+    /// The first half of [`Self::join`].
+    pub(super) async fn send_join(&mut self, room: &str, password: &str) {
+        let attributes = format!("to='{room}/{}'", self.name);
+        self.send("presence", &attributes, &format!("<x xmlns='{MUC}'><password>{password}</password></x>")).await;
+    }
+
+    /// The second half of [`Self::join`].
+    pub(super) async fn join_result(&mut self, room: &str) -> String {
+        let nick = format!("{room}/{}", self.name);
         let is_response = |stanza: &Element| stanza.name == "presence" && stanza.attribute("from") == Some(&nick);
         let presence = self.until("the room's response", is_response).await;
         match presence.child("error") {
@@ -305,15 +326,33 @@ impl Person {
 
     /// Starts a new session with a new JID, as after a rejoin or a reload, and enters without a password.
     pub(super) async fn come_back(&mut self) -> String {
-        let user = format!("anonymous{}", rand::random::<u64>());
-        self.client = ResumableClient::log_in_as(&self.base, user, self.client.room.clone()).await.unwrap();
+        self.reconnect().await;
         self.enter("").await
     }
 
+    /// The first half of [`Self::come_back`].
+    pub(super) async fn reconnect(&mut self) {
+        let user = format!("anonymous{}", rand::random::<u64>());
+        self.client = ResumableClient::log_in_as(&self.base, user, self.client.room.clone()).await.unwrap();
+        self.seen.clear();
+    }
+
     pub(super) async fn leave(&mut self, status: &str) {
-        let attributes = format!("to='{}/{}' type='unavailable'", self.room, self.name);
-        self.send("presence", &attributes, &format!("<status>{status}</status>")).await;
-        self.catch_up().await;
+        let nick = self.nick();
+        self.send("presence", &format!("to='{nick}' type='unavailable'"), &format!("<status>{status}</status>")).await;
+        self.until_left(&nick).await;
+    }
+
+    pub(super) async fn until_left(&mut self, nick: &str) {
+        let has_left = |stanza: &Element| {
+            stanza.attribute("from") == Some(nick) && stanza.attribute("type") == Some("unavailable")
+        };
+        self.until("a departure", has_left).await;
+    }
+
+    /// Returns the occupant JID.
+    pub(super) fn nick(&self) -> String {
+        format!("{}/{}", self.room, self.name)
     }
 
     /// Reads everything that the shard has sent so far. Nagle's algorithm can delay it beyond the feed.
@@ -336,7 +375,7 @@ impl Person {
     }
 
     pub(super) async fn until_moderator(&mut self) {
-        let nick = format!("{}/{}", self.room, self.name);
+        let nick = self.nick();
         self.until("the role", |stanza| stanza.attribute("from") == Some(&nick) && role(stanza) == Some(MODERATOR))
             .await;
     }
