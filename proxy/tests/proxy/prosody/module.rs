@@ -436,7 +436,10 @@ async fn clients_without_a_machine_id_return_with_the_password() {
 #[ignore = "needs Prosody: make test-all"]
 async fn room_of_five_hundred_keeps_every_seat_and_bypasses_the_rate_limit() {
     raise_file_limit(4_000);
-    let site = site_with_edited_shard(|configuration| with_module(&configuration, "muc_rate_limit")).await;
+    let edit = |configuration: String| {
+        format!("roompin_seat_timeout = 600\n{}", with_module(&configuration, "muc_rate_limit"))
+    };
+    let site = site_with_edited_shard(edit).await;
     let mut host = site.host("crowd").await;
     host.client.configure("roomsecret", "secret").await;
 

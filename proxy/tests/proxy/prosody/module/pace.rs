@@ -89,9 +89,7 @@ async fn crowded_meeting(site: &Site) -> (Person, Vec<Person>) {
     host.client.configure("roomsecret", "secret").await;
 
     let mut crowd = log_in_crowd(site).await;
-    for person in &mut crowd {
-        assert_eq!(person.enter("secret").await, PARTICIPANT);
-    }
+    join_all(crowd.iter_mut().map(async |person| assert_eq!(person.enter("secret").await, PARTICIPANT))).await;
     join_all(crowd.iter_mut().map(Person::until_announced)).await;
     site.sync("a").await;
     (host, crowd)
