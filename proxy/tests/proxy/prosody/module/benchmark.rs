@@ -134,7 +134,7 @@ impl Client {
     }
 }
 
-/// Sends messages in a small meeting until `stop` changes. Returns their longest delay, or `None` if the meeting is cut.
+/// Sends messages in a small meeting until `stop` changes. Returns the longest delay, or `None` if it is cut off.
 async fn chat([mut sender, mut receiver]: [Person; 2], stop: watch::Receiver<bool>) -> Option<Duration> {
     let message = xmpp::message(&sender.room, "groupchat", "<body>hello</body>");
     let mut longest = Duration::ZERO;
