@@ -99,10 +99,11 @@ impl MeetingCheck {
         self.shards.lock().get(shard)?.assessment.clone()
     }
 
-    /// Returns whether the check can open the WebSocket of any shard.
+    /// Returns whether the check can open the WebSocket of any shard, even if that shard is slow at the moment.
     fn is_site_served(&self) -> bool {
         let shards = self.shards.lock();
-        shards.values().filter_map(|shard| shard.observation.as_ref()).any(|seen| seen.connection_fault.is_none())
+        let mut observations = shards.values().filter_map(|shard| shard.observation.as_ref());
+        observations.any(|seen| seen.access.is_some() && !seen.is_refused())
     }
 
     /// Inspects all shards ahead of schedule, and waits up to `limit` for the results.

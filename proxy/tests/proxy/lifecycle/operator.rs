@@ -12,21 +12,30 @@ use crate::support::{
     stub, until,
 };
 
+/// A handshake that the shard completes soon is closed, and one that takes longer is sent to the other shard.
 #[tokio::test]
-async fn marking_a_shard_down_closes_tunnels_that_are_still_opening() {
-    let (a, b) = (stub("a").await, stub("b").await);
-    let proxy = TestProxy::start(&fixed([&a, &b])).await;
-    let placements = proxy.visit_all(&rooms("room", 20)).await;
-    let room = placements.keys().find(|room| placements[*room] == "a").expect("a room at a");
-    a.set_delay(Duration::from_secs(2));
-    let before = a.rooms_seen()[room];
-    let (mut late, ()) = tokio::join!(proxy.tunnel(room), async {
-        until("the shard receives the upgrade request", async || a.rooms_seen()[room] > before).await;
-        assert_eq!(proxy.admin_request("POST", "/v1/shards/a/down").await.status, 200);
-    });
-    assert_eq!(late.closed().await.0, Some(1012));
-    proxy.metric_reaches(r#"roompin_tunnels_closed_total{reason="moved",shard="a"}"#, 1.0).await;
-    assert_eq!(proxy.visit(room).await, "b");
+async fn marking_a_shard_down_leaves_it_no_tunnel_that_was_still_opening() {
+    for (delay, must_be_retried) in [(Duration::from_millis(350), false), (Duration::from_secs(8), true)] {
+        let (a, b) = (stub("a").await, stub("b").await);
+        let proxy = TestProxy::start(&fixed([&a, &b])).await;
+        let placements = proxy.visit_all(&rooms("room", 20)).await;
+        let room = placements.keys().find(|room| placements[*room] == "a").expect("a room at a");
+
+        a.set_delay(delay);
+        let before = a.rooms_seen()[room];
+        let (mut late, ()) = tokio::join!(proxy.tunnel(room), async {
+            until("the shard receives the upgrade request", async || a.rooms_seen()[room] > before).await;
+            assert_eq!(proxy.admin_request("POST", "/v1/shards/a/down").await.status, 200);
+        });
+
+        if must_be_retried || b.rooms_seen().contains_key(room) {
+            assert_eq!(late.shard_name().await, "b");
+        } else {
+            assert_eq!(late.closed().await.0, Some(1012));
+            proxy.metric_reaches(r#"roompin_tunnels_closed_total{reason="moved",shard="a"}"#, 1.0).await;
+        }
+        assert_eq!(proxy.visit(room).await, "b");
+    }
 }
 
 #[tokio::test]

@@ -105,7 +105,7 @@ async fn site_with_short_seat_timeout() -> Site {
 
 /// Enables a module on the main MUC component in Prosody's configuration.
 fn with_module(configuration: &str, name: &str) -> String {
-    configuration.replace("\"wait_for_host\"", &format!("\"wait_for_host\", \"{name}\""))
+    configuration.replace("\"muc_wait_for_host\"", &format!("\"muc_wait_for_host\", \"{name}\""))
 }
 
 /// Changes the configuration of Prosody on shard `b`.
