@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     prosody::session::{Session, Transport},
-    support::{DOMAIN, proxy::TestProxy, raise_file_limit},
+    support::{DOMAIN, poll_until, proxy::TestProxy, raise_file_limit},
 };
 
 /// Starts a proxy whose checks have passed, with the room `board` on shard `a`.
@@ -25,7 +25,7 @@ async fn proxy(shards: &Shards, fields: &str, uses_module: bool, probes: &str) -
         proxy.metric_reaches(&checks, 3.0).await;
     }
 
-    proxy.put("board", "a").await;
+    poll_until("a accepts the room", async || proxy.put("board", "a").await.status, |status| *status == 200).await;
     proxy
 }
 
@@ -82,10 +82,12 @@ async fn login_of_a_slow_shard_is_verified() {
     let shards = Shards::start(TOKEN, TOKEN).await;
     shards.0.set_fault("login-slow");
 
+    // With only one shard in service, the room is placed there as soon as its login is verified.
     let proxy = shards.proxy("login: jwt", false).await;
-    proxy.put("board", "a").await;
-    proxy.until_shard("a", "is verified", |shard| shard["why"].to_string().contains("it is slow")).await;
+    run(&proxy, "ctl drain b").await;
+    proxy.until_state("a", "ready").await;
     assert!(log_in(&proxy, "right").await);
+    assert_eq!(proxy.visit("board").await, "a");
 }
 
 #[tokio::test]

@@ -163,8 +163,9 @@ async fn shard_that_only_seems_too_open_keeps_its_rooms_and_gets_new_ones_if_all
     let check = async |(login, fields)| {
         let shards = Shards::start(login, login).await;
         shards.0.set_fault("jicofo-open");
-        let proxy = shards.proxy(fields, true).await;
-        proxy.put("board", "a").await;
+        let proxy = shards.proxy("", true).await;
+        assert_eq!(proxy.put("board", "a").await.status, 200);
+        assert!(proxy.reload(&shards.configuration(fields, true)).await);
 
         until_status(&proxy, 2, "a: guests seem able to start meetings").await;
         assert_eq!(destinations(&proxy).await, "b");

@@ -69,9 +69,12 @@ async fn stranger_who_arrives_during_a_long_stall_meets_the_restored_password() 
         sleep(Duration::from_millis(200)).await;
         site.shards[1].process.signal("CONT");
     };
-    tokio::join!(stranger.ask_jicofo(), thaw);
+    let room = stranger.room.clone();
+    let (result, ()) = tokio::join!(stranger.join(&room, ""), thaw);
 
-    assert_eq!(stranger.join(&stranger.room.clone(), "").await, NEEDS_PASSWORD);
+    // The module refuses the join until Jicofo has opened the restored room.
+    assert_eq!(result, "not-allowed");
+    assert_eq!(stranger.enter("").await, NEEDS_PASSWORD);
 }
 
 #[tokio::test]
