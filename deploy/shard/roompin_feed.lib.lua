@@ -210,7 +210,7 @@ end
 local function count_followers(flag)
     local count = 0;
     for _, follower in pairs(followers) do
-        if follower[flag] and uptime() - follower.seen < POLL_TIMEOUT + 1 then count = count + 1; end
+        if follower[flag] and now() - follower.polled_at < POLL_TIMEOUT + 1 then count = count + 1; end
     end
     return count;
 end
@@ -253,6 +253,7 @@ local function handle_poll(body, supported)
     local previous = followers[request.follower] or {};
     followers[request.follower] = {
         seen = uptime(),
+        polled_at = now(),
         poll = poll,
         is_active = request.active,
         wants_health = request.health,

@@ -8,6 +8,7 @@ local st = require "util.stanza";
 local usermanager = require "core.usermanager";
 
 local rooms = module:require "roompin_room";
+local tasks = module:require "roompin_tasks";
 
 -- Checks, one per second, in which a ping may go unanswered. Unlike seconds, they do not pass while Prosody is stalled.
 local MAX_SILENCE = 3;
@@ -41,10 +42,17 @@ local ping_id = id.medium();
 local peers = {};
 -- Prosody destroys the brewery when Jicofo and all bridges have left it.
 local has_seen_bridges = false;
-local last_check = now();
+local last_tick = now();
 local configuration = { expires = 0 };
 
 local health = {};
+
+tasks.every(1, function()
+    if now() - last_tick > MAX_STALL then
+        for _, peer in pairs(peers) do peer.avoided_until = now() + JICOFO_PENALTY; end
+    end
+    last_tick = now();
+end);
 
 -- `send_iq` does not recognise a response that client_proxy has rewritten.
 for _, outcome in ipairs({ "result", "error" }) do
@@ -195,12 +203,6 @@ end
 function health.check()
     local previous = peers;
     peers = {};
-
-    if now() - last_check > MAX_STALL then
-        for _, peer in pairs(previous) do peer.avoided_until = now() + JICOFO_PENALTY; end
-    end
-    last_check = now();
-
     if now() >= configuration.expires then configuration = read_configuration(); end
 
     local jicofo = prosody.hosts[focus] and ping(focus, previous);

@@ -17,6 +17,8 @@ use crate::{
 const VERIFICATION_DELAY: Duration = Duration::from_secs(5);
 /// Grace period for a suspected login, because a Jicofo that is starting seems to require none.
 const SUSPICION_DELAY: Duration = Duration::from_secs(10);
+const ADMIT_PROXIES: &str = "Let the proxies open /xmpp-websocket: add them to nginx's allow list, or set \
+                             jitsi.credentials_file if the site has a password. The shard module can also verify the login.";
 const INSTALL_MODULE: &str = "Install the shard module: docs/moving-rooms.md#the-shard-module.";
 
 pub(super) fn check(
@@ -52,16 +54,11 @@ fn check_login(jitsi: &Jitsi, facts: &ShardFacts<'_>, shard: &Assessment, found:
     }
     if shard.is_unverified {
         let cause = "its login cannot be verified, so clients are not sent to it";
-        found.push(
-            Critical
-                .finding("login", cause, "Make its WebSocket work, install the shard module, or remove jitsi.login.")
-                .after(VERIFICATION_DELAY),
-        );
+        found.push(Critical.finding("login", cause, ADMIT_PROXIES).after(VERIFICATION_DELAY));
     } else if jitsi.requires_login() && shard.seen.is_refused() && facts.report.is_none() {
         let cause = "its login cannot be verified again, so after the next restart of nginx, Prosody or this proxy, \
                      clients will not be sent to it";
-        let cure = "Let the proxies open /xmpp-websocket, for example by adding them to nginx's allow list.";
-        found.push(Critical.finding("login", cause, cure).after(VERIFICATION_DELAY));
+        found.push(Critical.finding("login", cause, ADMIT_PROXIES).after(VERIFICATION_DELAY));
     }
 
     let Some(access) = shard.access else { return };

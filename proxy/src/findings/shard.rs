@@ -26,7 +26,9 @@ pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterato
     // Skip the other checks for an unreachable shard, because they would all fail for the same reason.
     if shard.health != ShardState::Down && !shard.addresses.is_empty() {
         found.extend(check_speed(facts));
-        found.extend(facts.module.and_then(check_module));
+        if !shard.is_silent() {
+            found.extend(facts.module.and_then(check_module));
+        }
         check_joins(facts, &mut found);
 
         match (&settings.jitsi, &facts.assessment) {
@@ -106,7 +108,8 @@ fn check_speed(facts: &ShardFacts<'_>) -> Option<Finding> {
     Some(if shard.is_lost() {
         Critical.finding("shard_down", slowness, cure_for(slowness))
     } else {
-        let cure = "Its rooms stay, and new ones prefer other shards. Check Prosody's load and the network. If requests are rejected, \
+        let cure = "New rooms prefer other shards, and its own stay unless Prosody is silent for 30 s. Check Prosody's \
+                    load and the network. If requests are rejected, \
                     raise nginx's worker_connections, and exempt the proxies from limit_req and limit_conn.";
         Warning.finding("slow", slowness, cure)
     })

@@ -138,6 +138,8 @@ pub(crate) struct Assessment {
     /// Whether the shard has ever been without a fault.
     pub(crate) has_passed: bool,
     stale_assessments: u32,
+    /// Whether Jicofo responds to the check or to the module. A busy Jicofo responds to each of them only now and then.
+    is_jicofo_alive: bool,
 }
 
 impl Assessment {
@@ -152,7 +154,8 @@ impl Assessment {
         let health = report.and_then(|report| report.health.as_ref());
         let mut faults: Vec<_> = seen.faults().cloned().collect();
 
-        let jicofo = seen.jicofo.into_iter().chain(health.and_then(|health| health.jicofo)).min();
+        let pings = [seen.jicofo, health.and_then(|health| health.jicofo)];
+        let jicofo = pings.into_iter().flatten().min();
         let fault = if seen.jicofo_http.is_some() { Fault::JicofoHttp } else { Fault::Jicofo };
         faults.extend((jicofo == Some(false)).then_some(fault));
 
@@ -198,6 +201,7 @@ impl Assessment {
 
         Self {
             stale_assessments,
+            is_jicofo_alive: pings.contains(&Some(true)),
             has_passed: faults.is_empty() || previous.is_some_and(|previous| previous.has_passed),
             websocket: seen.is_websocket_checked().then_some(seen.connection_fault.is_none()),
             exposure: access.and_then(|access| exposure(jitsi, access.login, has_admitted_guest)),
@@ -210,6 +214,11 @@ impl Assessment {
             access,
             guests_can_start,
         }
+    }
+
+    /// Returns whether a fault also stops the meetings that are in progress.
+    fn stops_meetings(&self) -> bool {
+        self.faults.contains(&Fault::NoBridge) || self.faults.contains(&Fault::Jicofo) && !self.is_jicofo_alive
     }
 
     fn fitness_without_faults(&self) -> Fitness {
@@ -270,7 +279,7 @@ impl Outage {
         now: Instant,
     ) -> Fitness {
         let is_failing = has_alternative && !shard.faults.is_empty();
-        let stops_meetings = !is_slow && shard.faults.iter().any(Fault::stops_meetings);
+        let stops_meetings = !is_slow && shard.stops_meetings();
         let is_useless = is_failing && (self.is_broken || stops_meetings || !has_calls());
 
         self.since = is_useless.then(|| self.since.unwrap_or(now));
@@ -322,6 +331,15 @@ mod tests {
             let results =
                 [(0, false), (100, false), (101, true), (115, true), (125, true)].map(|(at, it)| is_broken(at, it));
             assert_eq!(results, [false, false, false, false, moves], "{shard:?}");
+        }
+    }
+
+    #[test]
+    fn jicofo_that_responds_to_either_ping_keeps_its_meetings() {
+        for (to_check, to_module) in [(true, false), (false, true)] {
+            let seen = Observation { jicofo: Some(to_check), ..Observation::default() };
+            let shard = assess(None, None, seen, json!({"jicofo": to_module}));
+            assert_eq!((shard.stops_meetings(), shard.faults), (false, vec![Fault::Jicofo]));
         }
     }
 

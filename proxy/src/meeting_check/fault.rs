@@ -44,11 +44,6 @@ impl Fault {
         }
     }
 
-    /// Returns whether the fault also stops the meetings that are in progress.
-    pub(super) fn stops_meetings(&self) -> bool {
-        matches!(self, Self::Jicofo | Self::NoBridge)
-    }
-
     pub(crate) fn cure(&self) -> &'static str {
         match self {
             Self::WebServer(_) => "Check nginx, the shard's address and the firewall.",

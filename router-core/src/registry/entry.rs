@@ -41,8 +41,10 @@ pub(super) struct ShardRecord {
     diagnosis: Option<Diagnosis>,
     /// `None` until the shard is discovered.
     pub(super) fitness: Option<Fitness>,
-    /// Time of Prosody's last response while the shard is slow, or the time at which it became slow.
+    /// Time of Prosody's last response while a check times out, or the time at which that began.
     silent_since: Option<Timestamp>,
+    /// Time until which the shard counts as slow although its checks pass.
+    slow_until: Timestamp,
     responsiveness: Responsiveness,
     /// The best condition among the shards that are in service, including this one.
     pub(super) best_condition: Option<Condition>,
@@ -80,6 +82,7 @@ impl ShardRecord {
             diagnosis: None,
             fitness: None,
             silent_since: None,
+            slow_until: Timestamp(0),
             responsiveness: Responsiveness::Prompt,
             best_condition: None,
             has_listed_alternative: false,

@@ -36,7 +36,7 @@ impl Fitness {
 pub(crate) enum Responsiveness {
     /// No check times out.
     Prompt,
-    /// A check times out, but Prosody responds.
+    /// A check times out or has recently done so, but Prosody responds.
     Slow,
     /// Prosody has sent nothing for several seconds.
     Silent,

@@ -55,6 +55,10 @@ struct Bookkeeping {
 }
 
 impl SessionStatus for Bookkeeping {
+    fn is_xmpp(&self) -> bool {
+        self.xmpp.is_some()
+    }
+
     fn scan_client(&mut self, bytes: &[u8]) {
         if let Some(xmpp) = &mut self.xmpp {
             xmpp.scan_client(bytes);

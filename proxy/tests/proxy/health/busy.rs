@@ -139,3 +139,18 @@ async fn call_survives_a_rate_limit_on_the_checked_path() {
     assert_never_down(&proxy).await;
     ping(&mut call).await;
 }
+
+/// No proxy polls either shard meanwhile, which must not be taken for a stall.
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn bridges_are_recovering_after_a_stall_that_makes_jicofo_give_them_up() {
+    let shards = Shards::start(OPEN, OPEN).await;
+    until_status(&shards.proxy("", true).await, 0, "Healthy").await;
+
+    shards.0.prosody.process.signal("STOP");
+    sleep(Duration::from_secs(43)).await;
+    shards.0.prosody.process.signal("CONT");
+
+    let proxy = shards.proxy("", true).await;
+    until_status(&proxy, 2, "  a: no bridge accepts conferences (1 recovering)").await;
+}

@@ -3,14 +3,16 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::Context as _;
+use futures_util::StreamExt;
 use loadtest::xmpp::StreamEnded;
 use tokio::time::timeout;
+use tokio_tungstenite::{connect_async, tungstenite::client::IntoClientRequest};
 
 use super::{
     address::{Spelling, backend_safe, service_url},
     session::{Session, Transport},
 };
-use crate::support::{CONFERENCE, DOMAIN, Prosody, cluster::TestCluster, shards::named};
+use crate::support::{CONFERENCE, DOMAIN, Prosody, TestProxy, cluster::TestCluster, shards::named};
 
 const CLIENTS: usize = 20;
 /// Timeout for each step.
@@ -213,4 +215,21 @@ async fn sessions_resume_through_another_replica_after_shutdown() {
     for client in &mut clients {
         assert_eq!(client.next_message().await.unwrap(), "after");
     }
+}
+
+/// Jitsi's client ignores a Close frame until its stream is open, and would then stay disconnected without a notice.
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn stopping_proxy_sends_no_close_frame_before_the_stream_is_open() {
+    let shard = Prosody::start("a").await;
+    let shutdown = "shutdown: {drain_delay: 0s, drain_window: 100ms}\n";
+    let proxy = TestProxy::for_shards(&[("a", shard.address())], shutdown).await;
+
+    let mut request = format!("ws://{}/xmpp-websocket?room=late", proxy.front()).into_client_request().unwrap();
+    request.headers_mut().insert("sec-websocket-protocol", "xmpp".parse().unwrap());
+    let (mut socket, _) = connect_async(request).await.unwrap();
+
+    proxy.process.signal("TERM");
+    let end = timeout(STEP_TIMEOUT, socket.next()).await.unwrap();
+    assert!(!matches!(end, Some(Ok(_))), "{end:?}");
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use super::ShardRecord;
 use crate::{
+    shard::ShardState,
     shard_set::{Fitness, Responsiveness},
     time::Timestamp,
 };
@@ -23,6 +24,9 @@ pub const MAX_SILENCE: Duration = Duration::from_secs(30);
 /// Time without a response after which a slow shard counts as silent. It is less than the 15 s after which Jitsi's
 /// clients start to give up their connections.
 const MIN_SILENCE: Duration = Duration::from_secs(5);
+/// Time for which a shard still counts as slow after its checks pass again. Load comes in waves, and noticing the next
+/// one takes several seconds.
+const SLOWNESS_TTL: Duration = Duration::from_secs(20);
 
 /// How well a shard serves meetings. A lower value is better, and an earlier field outweighs the later ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,12 +78,16 @@ impl ShardRecord {
 
     /// Describes the slowness of a shard that accepts connections, but does not respond in time.
     pub(super) fn slowness(&self) -> Option<String> {
-        let symptom = self.slow_check()?;
+        let symptom = self.slow_check().unwrap_or_else(|| "a check has failed recently".into());
 
-        Some(match self.responsiveness {
-            Responsiveness::Lost => format!("Prosody has been silent for {} s ({symptom})", MAX_SILENCE.as_secs()),
-            _ => format!("it is slow ({symptom})"),
-        })
+        match self.responsiveness {
+            Responsiveness::Prompt => None,
+            Responsiveness::Slow => Some(format!("it is slow ({symptom})")),
+            Responsiveness::Silent => Some(format!("it is slow, and Prosody is silent ({symptom})")),
+            Responsiveness::Lost => {
+                Some(format!("Prosody has been silent for {} s ({symptom})", MAX_SILENCE.as_secs()))
+            }
+        }
     }
 
     fn slow_check(&self) -> Option<String> {
@@ -96,13 +104,21 @@ impl ShardRecord {
 
     /// Records that Prosody has sent something, by any path and however late.
     pub(in crate::registry) fn record_response(&mut self, now: Timestamp) {
-        self.silent_since = Some(now);
+        if let Some(since) = &mut self.silent_since {
+            *since = now;
+        }
     }
 
     pub(in crate::registry) fn track_silence(&mut self, now: Timestamp) {
         if self.slow_check().is_none() {
-            self.silent_since = None;
-            self.responsiveness = Responsiveness::Prompt;
+            let was_failing = self.silent_since.take().is_some();
+            if self.health() == ShardState::Down {
+                self.slow_until = Timestamp(0);
+            } else if was_failing {
+                self.slow_until = now + SLOWNESS_TTL;
+            }
+
+            self.responsiveness = if now < self.slow_until { Responsiveness::Slow } else { Responsiveness::Prompt };
             return;
         }
 
@@ -118,6 +134,7 @@ impl ShardRecord {
 
     /// Returns the times at which the shard's responsiveness changes unless Prosody responds.
     pub(super) fn silence_deadlines(&self) -> impl Iterator<Item = Timestamp> {
-        self.silent_since.into_iter().flat_map(|since| [since + MIN_SILENCE, since + MAX_SILENCE])
+        let silence = self.silent_since.into_iter().flat_map(|since| [since + MIN_SILENCE, since + MAX_SILENCE]);
+        silence.chain([self.slow_until])
     }
 }

@@ -158,7 +158,7 @@ impl ShardRecord {
                 "some replicas have not discovered it and reject its rooms; check that all list the same shards".into()
             }
             ShardState::Ready => match self.suspicion() {
-                Some(why) => format!("{why}; ignored because no shard passes"),
+                Some(why) => format!("{why}; it gets new rooms because no other shard does better"),
                 None => self.check_problem().unwrap_or_else(|| "no problem found".into()),
             },
             _ => strictest.collect::<Vec<_>>().join("; "),

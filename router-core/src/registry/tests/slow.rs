@@ -42,7 +42,11 @@ fn slow_shard_keeps_its_rooms_until_prosody_has_been_silent_for_long() {
 
     fixture.respond("a");
     assert_eq!(fixture.state("a"), Draining);
+
     fixture.http_checks("a", 2, None);
+    fixture.advance(Duration::from_secs(19));
+    assert_eq!((fixture.state("a"), fixture.shard("a").is_silent()), (Draining, false));
+    fixture.advance(Duration::from_secs(1));
     assert_eq!(fixture.shard("a").why, "no problem found");
 }
 

@@ -50,6 +50,10 @@ pub(in crate::request::tunnel) trait SessionStatus {
     /// Whether the data consists of WebSocket frames. Other data is not scanned, and no closing frames are added to it.
     const IS_WEBSOCKET: bool = true;
 
+    fn is_xmpp(&self) -> bool {
+        false
+    }
+
     /// Inspects the bytes that the client sends.
     fn scan_client(&mut self, _bytes: &[u8]) {}
 
@@ -212,7 +216,11 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Un
         let Some(lost) = is_open.then(|| session_status.end_if_lost(self.registered.tunnel())).flatten() else {
             // Close the shard's socket without a Close frame, which keeps the XMPP session resumable.
             self.shard = None;
-            if accepts_frames {
+
+            // Until its stream is open, Jitsi's client ignores a clean close and never reconnects. It does react to a
+            // connection that ends without a Close frame.
+            let is_unopened = session_status.is_xmpp() && self.down.bytes_written == 0;
+            if accepts_frames && !is_unopened {
                 self.queue_close(&[]);
             }
             return;
