@@ -32,6 +32,11 @@ const MAX_STANZA_BYTES: usize = 64 * 1024;
 const USER_AGENT: &str = "roompin-probe";
 /// The ID of every ping of Jicofo.
 const JICOFO_PING_ID: &str = "jicofo";
+/// Number of times that Prosody is pinged while the check waits for Jicofo.
+const JICOFO_ROUNDS: u32 = 3;
+/// Time within which Prosody must respond, so that a missing response of Jicofo counts against Jicofo.
+const PROMPT_RESPONSE: Duration = Duration::from_millis(500);
+const PING: &str = "<ping xmlns='urn:xmpp:ping'/>";
 const FRAMING: &str = "urn:ietf:params:xml:ns:xmpp-framing";
 
 /// The shard to connect to.
@@ -168,7 +173,7 @@ impl Stanza {
 /// any that contain special characters.
 pub(super) struct Xmpp {
     socket: WebSocketStream<ShardStream>,
-    pub(super) domain: String,
+    domain: String,
     pub(super) offers_anonymous: bool,
     pub(super) is_logged_in: bool,
     requests: u64,
@@ -243,22 +248,44 @@ impl Xmpp {
 
     /// Sends an XMPP ping to `to`. Returns the response, which may be an error stanza, or `None` after the timeout.
     pub(super) async fn ping(&mut self, to: &str) -> Result<Option<Stanza>, Failure> {
-        self.request(&format!("type='get' to='{to}'"), "<ping xmlns='urn:xmpp:ping'/>").await
+        self.request(&format!("type='get' to='{to}'"), PING).await
     }
 
-    /// Like [`Self::ping`], but also accepts the response to an earlier ping, because a slow Jicofo is not dead.
+    /// Pings Jicofo, and also accepts the response to an earlier ping, because a slow Jicofo is not dead. Returns `None`
+    /// only if Prosody responded promptly throughout the wait, which it would not if it were the cause of the delay.
     pub(super) async fn ping_jicofo(&mut self, focus: &str) -> Result<Option<Stanza>, Failure> {
-        let attributes = format!("id='{JICOFO_PING_ID}' type='get' to='{focus}'");
-        let iq = format!("<iq xmlns='jabber:client' {attributes}><ping xmlns='urn:xmpp:ping'/></iq>");
+        let is_from_jicofo = |stanza: &Stanza| stanza.id.as_deref() == Some(JICOFO_PING_ID);
+        let ping = |id: &str, to: &str| format!("<iq xmlns='jabber:client' id='{id}' type='get' to='{to}'>{PING}</iq>");
 
-        self.exchange(iq, |stanza| stanza.id.as_deref() == Some(JICOFO_PING_ID)).await
+        let mut request = Some(ping(JICOFO_PING_ID, focus));
+        let mut is_prosody_prompt = true;
+        for _ in 0..JICOFO_ROUNDS {
+            if let Some(response) = timed(TIMEOUT / JICOFO_ROUNDS, self.receive(request.take(), is_from_jicofo)).await?
+            {
+                return Ok(Some(response));
+            }
+
+            let id = self.next_id();
+            let sent = Instant::now();
+            let is_response = |stanza: &Stanza| is_from_jicofo(stanza) || stanza.id.as_ref() == Some(&id);
+            let response = self.exchange(ping(&id, &self.domain), is_response).await?.ok_or_else(silence)?;
+            if is_from_jicofo(&response) {
+                return Ok(Some(response));
+            }
+            is_prosody_prompt &= sent.elapsed() <= PROMPT_RESPONSE;
+        }
+
+        if is_prosody_prompt { Ok(None) } else { Err(silence()) }
+    }
+
+    fn next_id(&mut self) -> String {
+        self.requests += 1;
+        self.requests.to_string()
     }
 
     /// Sends an IQ stanza. Returns the response, which may be an error stanza, or `None` after the timeout.
     pub(super) async fn request(&mut self, attributes: &str, payload: &str) -> Result<Option<Stanza>, Failure> {
-        self.requests += 1;
-        let id = self.requests.to_string();
-
+        let id = self.next_id();
         let iq = format!("<iq xmlns='jabber:client' id='{id}' {attributes}>{payload}</iq>");
         self.exchange(iq, |stanza| stanza.id.as_ref() == Some(&id)).await
     }
@@ -268,18 +295,26 @@ impl Xmpp {
         text: String,
         is_response: impl Fn(&Stanza) -> bool,
     ) -> Result<Option<Stanza>, Failure> {
-        timed(self.timeout, async {
+        timed(self.timeout, self.receive(Some(text), is_response)).await
+    }
+
+    /// Sends `request`, if there is one, and waits without a timeout for the response.
+    async fn receive(
+        &mut self,
+        request: Option<String>,
+        is_response: impl Fn(&Stanza) -> bool,
+    ) -> Result<Stanza, Failure> {
+        if let Some(text) = request {
             self.socket.send(Message::text(text)).await.map_err(stream_failure)?;
+        }
 
-            while let Some(Ok(message)) = self.socket.next().await {
-                if let Some(stanza) = message.to_text().ok().and_then(Stanza::parse).filter(|it| is_response(it)) {
-                    return Ok(stanza);
-                }
+        while let Some(Ok(message)) = self.socket.next().await {
+            if let Some(stanza) = message.to_text().ok().and_then(Stanza::parse).filter(|it| is_response(it)) {
+                return Ok(stanza);
             }
+        }
 
-            Err(stream_failure("the shard closes it"))
-        })
-        .await
+        Err(stream_failure("the shard closes it"))
     }
 
     /// Waits until the shard ends the stream.
@@ -304,6 +339,6 @@ impl Drop for Xmpp {
     }
 }
 
-pub(super) fn silence() -> Failure {
+fn silence() -> Failure {
     Fault::Timeout("a request to Prosody").into()
 }

@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 
 use super::{
     assessment::{Access, Observation},
-    client::{Failure, TIMEOUT, Target, Web, Xmpp, silence},
+    client::{Failure, TIMEOUT, Target, Web, Xmpp},
     fault::Fault,
     site_config::SiteConfig,
 };
@@ -35,8 +35,6 @@ const FAULT_INTERVAL: Duration = Duration::from_secs(8);
 /// minimum interval between inspections that an operator requests.
 const MIN_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// Time within which Prosody must respond, so that a missing response of Jicofo counts against Jicofo.
-const PROMPT_RESPONSE: Duration = Duration::from_millis(500);
 /// Interval between tests of the login. It is long because Prosody logs each refused login. That is safe because the
 /// login method only changes when Prosody restarts, which ends the XMPP session and triggers a new test.
 const LOGIN_INTERVAL: Duration = Duration::from_secs(300);
@@ -289,13 +287,6 @@ impl Inspector {
 
         let focus = self.seen.site.focus(target.jitsi);
         let Some(response) = session.ping_jicofo(&focus).await? else {
-            // The ping of Jicofo timed out. Ping Prosody itself, and blame Jicofo only if Prosody responds promptly.
-            let asked = Instant::now();
-            session.ping(&session.domain.clone()).await?.ok_or_else(silence)?;
-            if asked.elapsed() > PROMPT_RESPONSE {
-                return Err(silence());
-            }
-
             self.login_denials = Some(0);
             return Ok(Some(false));
         };
