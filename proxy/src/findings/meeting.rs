@@ -17,6 +17,8 @@ use crate::{
 const VERIFICATION_DELAY: Duration = Duration::from_secs(5);
 /// Grace period for a suspected login, because a Jicofo that is starting seems to require none.
 const SUSPICION_DELAY: Duration = Duration::from_secs(10);
+/// Grace period for the faults of a slow shard, whose Jicofo may only be catching up.
+const OVERLOAD_DELAY: Duration = Duration::from_secs(15);
 const ADMIT_PROXIES: &str = "Let the proxies open /xmpp-websocket: add them to nginx's allow list, or set \
                              jitsi.credentials_file if the site has a password. The shard module can also verify the login.";
 const INSTALL_MODULE: &str = "Install the shard module: docs/moving-rooms.md#the-shard-module.";
@@ -28,14 +30,18 @@ pub(super) fn check(
     shard: &Assessment,
     found: &mut Vec<Finding>,
 ) {
-    check_login(jitsi, facts, shard, found);
+    let is_slow = facts.shard.slowness().is_some();
+    for fault in &shard.faults {
+        // An overloaded web server rejects the check's requests, which the finding about its slowness covers.
+        if is_slow && fault.is_server_error() {
+            continue;
+        }
 
-    // The other results of a slow shard are out of date, or are symptoms of its load.
-    if facts.shard.slowness().is_some() {
-        return;
+        let finding = Critical.finding(fault.kind(), fault.to_string(), fault.cure());
+        found.push(if is_slow { finding.after(OVERLOAD_DELAY) } else { finding });
     }
 
-    found.extend(shard.faults.iter().map(|fault| Critical.finding(fault.kind(), fault.to_string(), fault.cure())));
+    check_login(jitsi, facts, shard, found);
     check_urls(jitsi, &shard.seen.site, found);
     check_rejoin(settings, &shard.seen.site, facts.health(), found);
     check_obstacle(jitsi, shard, found);
@@ -70,9 +76,9 @@ fn check_login(jitsi: &Jitsi, facts: &ShardFacts<'_>, shard: &Assessment, found:
     }
 
     if let Some(suspicion) = &shard.suspicion {
-        let cure = "Try it in a browser. If so, enable authentication in jicofo.conf, or muc_wait_for_host with a guest \
-                    domain. If another plugin holds guests back, remove jitsi.login. Meanwhile, the shard keeps its \
-                    rooms, and gets new ones only if no other shard passes.";
+        let cure = "Try it in a browser. If they can, enable authentication in jicofo.conf, or use muc_wait_for_host \
+                    with a guest domain and without allow_empty_token. If another plugin holds guests back, remove \
+                    jitsi.login. Meanwhile, the shard keeps its rooms, and gets new ones only if no other shard passes.";
         found.push(Warning.finding("login", suspicion, cure).after(SUSPICION_DELAY));
     } else if shard.guests_can_start == Some(true) {
         // With JWT, this is only informational: some sites use tokens only to identify moderators.

@@ -197,6 +197,11 @@ impl Assessment {
 
         let relies_on_jicofo = has_guests && health.is_some_and(|health| !health.has("waits_for_host"));
         let guests_may_start = guests_can_start == Some(true) || relies_on_jicofo && seen.jicofo_denies_login;
+
+        // The module only guesses that there are guests. If clients use the WebSocket, the check will soon know.
+        let has_untested_guests = seen.is_access_stale && health.is_some_and(|health| health.has("guests"));
+        let can_be_tested = !seen.site.is_unset("websocket") && seen.obstacle().is_none();
+        let awaits_test = current.is_none() || jitsi.guests == Some(false) && has_untested_guests && can_be_tested;
         let has_admitted_guest = access == seen.access && access.is_some_and(|access| access.guests);
 
         Self {
@@ -205,8 +210,8 @@ impl Assessment {
             has_passed: faults.is_empty() || previous.is_some_and(|previous| previous.has_passed),
             websocket: seen.is_websocket_checked().then_some(seen.connection_fault.is_none()),
             exposure: access.and_then(|access| exposure(jitsi, access.login, has_admitted_guest)),
-            suspicion: suspicion(jitsi, has_guests, guests_may_start),
-            is_unverified: jitsi.requires_login() && current.is_none(),
+            suspicion: suspicion(jitsi, has_guests || has_untested_guests, guests_may_start),
+            is_unverified: jitsi.requires_login() && awaits_test,
             seen,
             faults,
             jicofo,
@@ -241,7 +246,9 @@ fn exposure(jitsi: &Jitsi, login: Login, has_admitted_guest: bool) -> Option<Str
     if login == Login::Open {
         Some(format!("Prosody requires no login, although jitsi.login is {stated}"))
     } else if has_admitted_guest && jitsi.guests == Some(false) {
-        Some("Prosody admits guests, although jitsi.guests is false".into())
+        Some(
+            "Prosody admits guests, through a guest domain or allow_empty_token, although jitsi.guests is false".into(),
+        )
     } else {
         None
     }
@@ -376,6 +383,27 @@ mod tests {
             let access = Some(Access { login: actual, guests });
             let seen = Observation { access, jicofo_has_login: Some(false), ..Observation::default() };
             let shard = assess(stated, allows_guests, seen, health);
+            let fitness = Outage::default().fitness(&shard, true, false, || true, Instant::now());
+            assert!(format!("{fitness:?}").starts_with(expected), "{shard:?}");
+        }
+    }
+
+    #[test]
+    fn guests_that_appear_in_a_restart_are_tested_before_clients_are_sent() {
+        let restarted = |source: &str| Observation {
+            site: Arc::new(SiteConfig::parse(source)),
+            connection_fault: Some(Fault::Handshake(502)),
+            access: Some(Access { login: Login::Jwt, guests: false }),
+            is_access_stale: true,
+            ..Observation::default()
+        };
+        let health = json!({"authentication": "token", "flags": {"guests": true}});
+
+        for (source, expected) in [
+            ("var config = { websocket: 'wss://meet.test/ws' };", "Unverified"),
+            ("var config = { bosh: '/http-bind' };", "Suspect"),
+        ] {
+            let shard = assess(Some(Login::Jwt), Some(false), restarted(source), health.clone());
             let fitness = Outage::default().fitness(&shard, true, false, || true, Instant::now());
             assert!(format!("{fitness:?}").starts_with(expected), "{shard:?}");
         }

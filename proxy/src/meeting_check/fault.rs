@@ -44,6 +44,11 @@ impl Fault {
         }
     }
 
+    /// Returns whether the web server has closed the connection, or has responded with status 500 or above.
+    pub(crate) fn is_server_error(&self) -> bool {
+        matches!(self, Self::WebServer(_) | Self::Stream(_) | Self::Handshake(500..) | Self::MissingFile(_, 500..))
+    }
+
     pub(crate) fn cure(&self) -> &'static str {
         match self {
             Self::WebServer(_) => "Check nginx, the shard's address and the firewall.",

@@ -171,7 +171,7 @@ impl Inspector {
     }
 
     async fn read_site(&mut self, target: Target<'_>) -> Result<(), Failure> {
-        let mut web = Web::default();
+        let web = &mut self.web;
         let (config_status, config) = web.send(target, Request::get(target.jitsi.path_of("/config.js"))).await?;
         let (page_status, page) = web.send(target, Request::get(target.jitsi.path_of("/index.html"))).await?;
         self.seen.file_statuses = [config_status, page_status];
@@ -218,6 +218,7 @@ impl Inspector {
 
         let mut member = Xmpp::open(target, path, domain).await?;
         let is_open = member.log_in().await?;
+        let login = if member.offers_anonymous { Login::Jwt } else { Login::Password };
 
         let guest_domain = site.get("hosts.anonymousdomain").map_or_else(|| format!("guest.{domain}"), String::from);
         let is_required = site.get("hosts.anonymousdomain").is_some();
@@ -230,6 +231,10 @@ impl Inspector {
                 self.seen.access = Some(Self::test_token(target, path, domain).await?);
                 return Err(failure);
             }
+            Err(failure @ Failure::Fault(Fault::UnknownDomain(_))) => {
+                self.seen.access = Some(Access { login, guests: false });
+                return Err(failure);
+            }
             Err(failure) => return Err(failure),
         };
 
@@ -239,7 +244,7 @@ impl Inspector {
         }
 
         self.open_domain = has_guests.then_some(guest_domain);
-        Ok(Access { login: if member.offers_anonymous { Login::Jwt } else { Login::Password }, guests: has_guests })
+        Ok(Access { login, guests: has_guests })
     }
 
     /// Distinguishes an open site from one on which tokens are optional, by logging in with an invalid token. Only an

@@ -98,7 +98,8 @@ impl Prober {
         (failure_reports, activity): (FailureReports, Activity),
         connector: Connector,
     ) -> ProberHandle {
-        let context = Context { ports, shards, inputs, events, failure_reports, activity, connector };
+        let context =
+            Context { ports, shards, inputs, events, failure_reports, activity, connector, epoch: Instant::now() };
         let task = start(config.clone(), context.clone(), true);
         ProberHandle { config: config.clone(), context, task }
     }
@@ -153,6 +154,8 @@ struct Context {
     failure_reports: FailureReports,
     activity: Activity,
     connector: Connector,
+    /// The origin of the times at which regular checks run.
+    epoch: Instant,
 }
 
 fn start(config: Probes, context: Context, new: bool) -> JoinHandle<()> {
@@ -320,7 +323,11 @@ async fn check_periodically(
         }
 
         let jitter = 1.0 + JITTER * (2.0 * rand::random::<f64>() - 1.0);
-        let next = started + timing.interval.mul_f64(fraction * jitter);
+        let mut next = started + timing.interval.mul_f64(fraction * jitter);
+        if fraction >= 1.0 {
+            next = align(next, timing.interval.mul_f64(JITTER), context.epoch);
+        }
+
         if let Some(reports) = &mut failure_reports
             && timing.fast
             && timeout_at(next, reports.wait()).await.is_ok()
@@ -335,6 +342,12 @@ async fn check_periodically(
             tokio::time::sleep_until(next).await;
         }
     }
+}
+
+/// Rounds the time of a regular check, so that the checks of many shards run together. Waking an idle thread costs more
+/// than a check does.
+fn align(time: Instant, step: Duration, epoch: Instant) -> Instant {
+    epoch + step.mul_f64((time - epoch).div_duration_f64(step).round())
 }
 
 /// Decides what a failure says about the shard. Some failures of a busy shard look like those of a dead one, but a dead
