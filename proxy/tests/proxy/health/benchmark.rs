@@ -5,19 +5,17 @@ use std::{env, fs, time::Duration};
 use loadtest::load::cpu_time;
 use tokio::time::sleep;
 
-use super::{
-    run,
-    shard::{OPEN, Shards},
-};
+use super::shard::{OPEN, Shards};
 use crate::support::{Port, TestProxy, nginx};
 
 const SHARDS: usize = 100;
-const WARM_UP: Duration = Duration::from_secs(10);
+/// At the start, the first checks of all names reach the same two shards at once.
+const WARM_UP: Duration = Duration::from_secs(40);
 /// A multiple of the time after which the health checks make new connections.
 const DURATION: Duration = Duration::from_secs(120);
 
 #[tokio::test]
-#[ignore = "a benchmark that takes 2 minutes"]
+#[ignore = "a benchmark that takes 3 minutes"]
 async fn checking_many_shards() {
     let shards = Shards::start(OPEN, OPEN).await;
     let certificate = rcgen::generate_simple_self_signed(["meet.example".to_owned()]).unwrap();
@@ -49,6 +47,8 @@ async fn checking_many_shards() {
     let used = cpu_time(proxy.process.id()).unwrap() - before;
     println!("{SHARDS} shards: {:.1} % of a core", 100.0 * used.div_duration_f64(DURATION));
 
-    let ready = format!("({SHARDS} of {SHARDS} shards ready");
-    assert!(run(&proxy, "ctl status").await.1.contains(&ready));
+    for n in 0..SHARDS {
+        let shard = proxy.shard(&format!("s{n}")).await;
+        assert!(shard["state"] == "ready" && shard["module"] == "connected", "{shard}");
+    }
 }
