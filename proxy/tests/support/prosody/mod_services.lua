@@ -25,12 +25,12 @@ module:add_timer(0, function()
     return 0.5;
 end);
 
--- Prosody is stalled for four seconds at a time, and catches up in between.
+-- Prosody is stalled for seven seconds at a time, which is well above the timeouts, and catches up in between.
 module:add_timer(0, function()
     if not has("prosody-slow") then return 0.2; end
 
-    sleep(4);
-    return 4.05;
+    sleep(7);
+    return 7.05;
 end);
 
 module:hook_global("websocket-session", function()
