@@ -137,7 +137,10 @@ impl Site {
     }
 
     pub(super) async fn pin(&self, room: &str, shard: &str) {
-        assert_eq!(self.cluster.proxy(0).put(room, shard).await.status, 200);
+        // A crowd can make a shard slow, and it then accepts no room for a while.
+        let put = async || self.cluster.proxy(0).put(room, shard).await;
+        poll_until("the shard accepts the room", put, |response| response.status == 200).await;
+
         until("the other replica has the pin", async || {
             self.cluster
                 .proxy(1)
