@@ -80,7 +80,9 @@ fn apply_reports(input: &Input<'_>, state: &mut GroupState, observed: &Observed,
         // sidecars never send any.
         let has_started = sidecar.report.is_some() || elapsed(record.created, input.now) >= input.timeouts.startup;
         let works = has_started && sidecar.is_stable(input.timeouts);
-        state.failed_starts.take_if(|failed| works && record.origin != Origin::Listed && record.created >= failed.last);
+        state
+            .failed_starts
+            .take_if(|failed| works && record.origin != Origin::Listed && failed.is_ended_by(record.created));
 
         if sidecar.stopping_since.is_some() {
             if let Some(shutdown) = &mut record.shutdown {

@@ -254,8 +254,18 @@ pub struct FailedStarts {
     pub count: u32,
     /// Time at which the latest failure was detected.
     pub last: Timestamp,
+    /// Time at which the newest of the failed machines was launched. Earlier releases did not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub launched: Option<Timestamp>,
     /// The instance configuration with which the failed machines were launched.
     pub image: String,
+}
+
+impl FailedStarts {
+    /// Returns whether a working machine that was launched at this time ends the series of failures.
+    pub(super) fn is_ended_by(&self, launched: Timestamp) -> bool {
+        launched >= self.last || self.launched.is_some_and(|failed| launched > failed)
+    }
 }
 
 impl GroupState {
@@ -359,11 +369,13 @@ impl GroupState {
     /// Counts a failed start. Once the count has reached `MAX_FAILED_STARTS`, only machines that were launched after
     /// the previous failure increase it, so that one large batch of failures does not cause the longest backoff.
     pub(super) fn count_failed_start(&mut self, launched: Timestamp, image: &str, now: Timestamp) {
-        let failed =
-            self.failed_starts.get_or_insert_with(|| FailedStarts { count: 0, last: now, image: image.to_owned() });
+        let first = || FailedStarts { count: 0, last: now, launched: None, image: image.to_owned() };
+        let failed = self.failed_starts.get_or_insert_with(first);
+
         if failed.count < MAX_FAILED_STARTS || launched > failed.last {
             failed.count = failed.count.saturating_add(1);
         }
         failed.last = now;
+        failed.launched = failed.launched.max(Some(launched));
     }
 }

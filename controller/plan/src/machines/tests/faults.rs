@@ -113,3 +113,19 @@ fn lists_from_before_the_end_of_a_slow_launch_do_not_remove_its_machine() {
     group.run(4);
     assert!(group.state.machines.contains_key("a") && group.launches.is_empty());
 }
+
+#[test]
+fn working_replacements_end_the_backoff() {
+    let mut group = Group::new(CLOUD, 3).with(true, &[("a", bridge(0)), ("b", bridge(0)), ("c", bridge(0))]);
+    group.run(30);
+    for id in ["a", "b", "c"] {
+        group.report(id, Report { healthy: Some(false), ..bridge(0) });
+    }
+
+    for _ in 0..20 {
+        group.run(1);
+        (0..group.launches.len()).for_each(|number| group.report(&format!("id-{number}"), bridge(0)));
+    }
+    assert_eq!((group.launches.len(), group.stopping().len() + group.deleted.len()), (3, 3));
+    assert_eq!(group.state.failed_starts, None);
+}
