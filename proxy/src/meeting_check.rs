@@ -99,13 +99,29 @@ impl MeetingCheck {
     /// Applies the `jitsi` section and `tunnels.rejoin`. Call this before discovery reports the configuration's shards,
     /// because it determines whether new shards start as unverified.
     pub(crate) fn configure(&self, config: &Config, extensions: &Extensions, routing: &Routing) {
-        let jitsi = extensions.jitsi.clone();
-        let requires_login = jitsi.as_ref().is_some_and(Jitsi::requires_login);
-        routing.router.set_initial_fitness(if requires_login { Fitness::Unverified } else { Fitness::Fit });
+        self.settings.store(extensions.jitsi.clone().map(Arc::new));
+        routing.router.set_initial_fitness(self.initial_fitness());
 
-        self.settings.store(jitsi.map(Arc::new));
         *self.requested.lock() = Some(Instant::now());
         self.update_rejoin(Some(&RejoinPolicy::new(config, extensions)));
+    }
+
+    /// Returns the fitness of a shard that is discovered now. At start-up, when no shard has a result yet, the shards
+    /// count as fit. Otherwise the order of their first results would decide where rooms are placed.
+    fn initial_fitness(&self) -> Fitness {
+        let Some(jitsi) = self.settings.load_full() else { return Fitness::Fit };
+
+        if jitsi.requires_login() {
+            Fitness::Unverified
+        } else if self.shards.lock().values().any(|shard| shard.assessment.is_some()) {
+            Fitness::Unchecked
+        } else {
+            Fitness::Fit
+        }
+    }
+
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.settings.load().is_some()
     }
 
     pub(crate) fn rejoin(&self) -> Arc<RejoinPolicy> {
@@ -146,7 +162,7 @@ impl MeetingCheck {
             |shard: &CheckedShard| shard.assessment.as_ref().is_some_and(|it| it.seen.inspected >= requested);
 
         let all_current = async {
-            while self.settings.load().is_some() {
+            while self.is_enabled() {
                 self.assessed.notified().await;
                 if self.shards.lock().values().all(is_current) {
                     break;
@@ -181,7 +197,7 @@ impl Checker {
     /// Keeps one inspector running for each shard.
     fn update_inspectors(&self, tasks: &mut JoinSet<()>) {
         let set = self.routing.router.shards();
-        let is_enabled = self.state.settings.load().is_some();
+        let is_enabled = self.state.is_enabled();
         let is_checked = |shard: &Shard| is_enabled && !shard.addresses.is_empty();
 
         let mut shards = self.state.shards.lock();
@@ -290,6 +306,7 @@ impl Checker {
         if !changes.is_empty() {
             self.updates.publish(&router.set_fitness(changes, clock.now()));
         }
+        router.set_initial_fitness(self.state.initial_fitness());
     }
 
     fn assess(&self, shard: &Shard, has_alternative: bool, is_site_served: bool) -> Option<Fitness> {

@@ -76,7 +76,9 @@ pub(super) fn watch_shards(
     let (inputs, inbox) = mpsc::channel(INPUT_QUEUE_CAPACITY);
     tokio::spawn(TASKS.essential("shard updates", updates.clone().run(inbox, base.clock)));
 
-    let discovery = Discovery::spawn(&config.shards, inputs.clone(), updates::awaiting_discovery(events, updates));
+    let events = updates::awaiting_discovery(events, updates);
+    let creations = updates::clear_earlier_overrides(updates, base.clock);
+    let discovery = Discovery::spawn_with(&config.shards, inputs.clone(), events, creations);
     let health_events = updates::probe_events(&base.router, &base.metrics);
 
     let connector = Connector::default();

@@ -91,7 +91,7 @@ impl Observation {
     }
 
     /// Returns whether the last inspection has timed out.
-    pub(super) fn is_slow(&self) -> bool {
+    pub(crate) fn is_slow(&self) -> bool {
         matches!(self.connection_fault, Some(Fault::Timeout(_)))
     }
 
@@ -226,6 +226,10 @@ impl Assessment {
         }
     }
 
+    pub(crate) fn describe_faults(&self) -> String {
+        self.faults.iter().map(Fault::to_string).collect::<Vec<_>>().join("; ")
+    }
+
     /// Returns whether a fault also stops the meetings that are in progress.
     fn stops_meetings(&self) -> bool {
         self.faults.contains(&Fault::NoBridge) || self.faults.contains(&Fault::Jicofo) && !self.is_jicofo_alive
@@ -297,7 +301,7 @@ impl Outage {
         self.since = is_useless.then(|| self.since.unwrap_or(now));
         self.is_broken = self.since.is_some_and(|since| now - since >= MOVE_DELAY);
 
-        let why = shard.faults.iter().map(Fault::to_string).collect::<Vec<_>>().join("; ");
+        let why = shard.describe_faults();
         match &shard.exposure {
             Some(exposure) => Fitness::Exposed(exposure.clone()),
             None if self.is_broken => Fitness::Broken(why),

@@ -21,7 +21,11 @@ use std::{
     time::Duration,
 };
 
-use router_core::{registry::ShardInput, shard::ShardSpec};
+use router_core::{
+    registry::ShardInput,
+    shard::{ShardName, ShardSpec},
+    time::Timestamp,
+};
 use tokio::{
     sync::{mpsc, watch},
     task::JoinHandle,
@@ -66,6 +70,9 @@ pub enum DiscoveryEvent {
 /// Callback for every [`DiscoveryEvent`]. It runs on the source's task and must not block.
 pub type DiscoveryEvents = Arc<dyn Fn(DiscoveryEvent) + Send + Sync>;
 
+/// Callback for the creation times of the shards whose source knows them. It runs before the shards are listed.
+pub(crate) type Creations = Arc<dyn Fn(Vec<(ShardName, Timestamp)>) + Send + Sync>;
+
 /// Entry point for starting discovery.
 #[derive(Debug)]
 pub struct Discovery;
@@ -76,7 +83,18 @@ impl Discovery {
     /// Must be called within a tokio runtime. The tasks stop when the handle is dropped.
     #[must_use = "dropping the handle stops discovery"]
     pub fn spawn(config: &Shards, inputs: mpsc::Sender<ShardInput>, events: DiscoveryEvents) -> DiscoveryHandle {
-        let mut handle = DiscoveryHandle { inputs, events, running: BTreeMap::new(), unsettled: watch::Sender::new(0) };
+        Self::spawn_with(config, inputs, events, Arc::new(drop))
+    }
+
+    /// Like [`Self::spawn`], but also reports when the shards were created.
+    pub(crate) fn spawn_with(
+        config: &Shards,
+        inputs: mpsc::Sender<ShardInput>,
+        events: DiscoveryEvents,
+        creations: Creations,
+    ) -> DiscoveryHandle {
+        let unsettled = watch::Sender::new(0);
+        let mut handle = DiscoveryHandle { inputs, events, creations, running: BTreeMap::new(), unsettled };
         for (name, source) in sources(config) {
             handle.start(name, source, dns::KnownAddresses::default());
         }
@@ -88,6 +106,7 @@ impl Discovery {
 pub struct DiscoveryHandle {
     inputs: mpsc::Sender<ShardInput>,
     events: DiscoveryEvents,
+    creations: Creations,
     running: BTreeMap<Arc<str>, RunningSource>,
     /// Number of sources that have not yet responded or failed.
     unsettled: watch::Sender<usize>,
@@ -184,6 +203,7 @@ impl DiscoveryHandle {
             source: name.clone(),
             inputs: self.inputs.clone(),
             events: self.events.clone(),
+            creations: self.creations.clone(),
             first: first.clone(),
         };
 
@@ -239,6 +259,7 @@ struct Reporter {
     source: Arc<str>,
     inputs: mpsc::Sender<ShardInput>,
     events: DiscoveryEvents,
+    creations: Creations,
     first: Arc<FirstReport>,
 }
 

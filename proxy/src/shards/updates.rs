@@ -8,7 +8,8 @@ use std::{
 
 use parking_lot::Mutex;
 use router_core::{
-    registry::{ProbeKind, RegistrySettings, ShardEvent, ShardInput},
+    registry::{ProbeKind, RegistrySettings, ShardEvent, ShardInput, ShardOverride},
+    replica::ReplicaId,
     router::Router,
     shard::ShardState,
     shard_set::ShardSet,
@@ -26,7 +27,7 @@ use crate::{
     readiness::Readiness,
     shards::{
         activity::SlowShards,
-        discovery::{DiscoveryError, DiscoveryEvent, DiscoveryEvents},
+        discovery::{Creations, DiscoveryError, DiscoveryEvent, DiscoveryEvents},
         probe::ProbeEvents,
     },
     tunnel_registry::{HealthChange, Tunnels},
@@ -237,6 +238,24 @@ pub(crate) fn awaiting_discovery(events: DiscoveryEvents, updates: &ShardUpdates
             }
         }
         events(event);
+    })
+}
+
+/// Returns a callback that clears the overrides that are older than their shard, because those were meant for an earlier
+/// shard of the same name. The creation counts as an override that sets nothing, so it also supersedes an older
+/// override that arrives later from another replica or from disk.
+pub(crate) fn clear_earlier_overrides(updates: &ShardUpdates, clock: Clock) -> Creations {
+    let updates = updates.clone();
+
+    Arc::new(move |shards| {
+        let cleared = shards.into_iter().map(|(shard, at)| ShardOverride {
+            shard,
+            state: None,
+            weight: None,
+            at,
+            by: ReplicaId(0),
+        });
+        updates.publish(&updates.router.order_all(cleared, clock.now()));
     })
 }
 

@@ -96,6 +96,8 @@ mod tests {
             (&broken, &unfit, [Ready, Ready], Ready),
             (&exposed, &broken, [Down, Ready], Down),
             (&Fitness::Unverified, &unfit, [Draining, Ready], Draining),
+            (&Fitness::Unchecked, &slow, [Draining, Ready], Ready),
+            (&unfit, &Fitness::Unchecked, [Draining, Ready], Ready),
             (&slow, &Fitness::Fit, [Draining, Ready], Ready),
             (&slow, &slow, [Ready, Ready], Ready),
             (&suspect, &slow, [Draining, Ready], Ready),

@@ -21,13 +21,16 @@ pub enum Fitness {
     Suspect(String),
     /// The check timed out. This has the same effect as a health check that times out.
     Slow(String),
+    /// The shard is new, and the check has no result yet. It gets no new rooms as long as a shard that has passed the
+    /// check accepts them.
+    Unchecked,
 }
 
 impl Fitness {
     /// Returns whether meetings can start, as far as the check knows.
     #[must_use]
     pub fn allows_meetings(&self) -> bool {
-        matches!(self, Self::Fit | Self::Slow(_) | Self::Suspect(_))
+        matches!(self, Self::Fit | Self::Slow(_) | Self::Suspect(_) | Self::Unchecked)
     }
 }
 

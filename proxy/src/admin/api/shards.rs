@@ -22,6 +22,7 @@ use super::ApiError;
 use crate::{
     admin::{AdminState, evacuation},
     events::{Category, Severity},
+    meeting_check::MeetingCheck,
     metrics::{Direction, RecentStatus},
     shard_module::Status,
 };
@@ -53,6 +54,9 @@ pub(in crate::admin) struct ShardView {
     /// The state of the connection to the shard module, if it is configured.
     #[serde(skip_serializing_if = "Option::is_none")]
     module: Option<Status>,
+    /// The result of this replica's meeting check, if that is enabled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    meeting_check: Option<CheckView>,
     /// Whether this replica is evacuating the shard.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     evacuating: bool,
@@ -71,6 +75,32 @@ pub(in crate::admin) struct ShardView {
     bytes_to_client: u64,
     #[serde(flatten)]
     lately: RecentStatus,
+}
+
+/// API representation of the meeting check's result for a shard.
+#[derive(Serialize)]
+#[serde(tag = "result", rename_all = "lowercase")]
+enum CheckView {
+    /// The check has not finished yet, or has timed out.
+    Pending,
+    Passed,
+    Failed {
+        fault: String,
+    },
+}
+
+impl CheckView {
+    fn new(check: &MeetingCheck, shard: &ShardName) -> Self {
+        let Some(assessment) = check.assessment(shard) else { return Self::Pending };
+
+        if !assessment.faults.is_empty() {
+            Self::Failed { fault: assessment.describe_faults() }
+        } else if assessment.seen.is_slow() {
+            Self::Pending
+        } else {
+            Self::Passed
+        }
+    }
 }
 
 /// API representation of an agent's report.
@@ -130,6 +160,7 @@ impl ShardView {
             source: shard.source.as_ref().into(),
             present: shard.present,
             module: state.modules.status(&shard.name),
+            meeting_check: state.meeting_check.is_enabled().then(|| CheckView::new(&state.meeting_check, &shard.name)),
             evacuating: evacuation == Some(Ok(())),
             evacuation_error: evacuation.and_then(Result::err),
             rooms: state.routing.router.rooms_on(shard.id),

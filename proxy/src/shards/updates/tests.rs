@@ -1,4 +1,4 @@
-use router_core::shard::ShardSpec;
+use router_core::{shard::ShardSpec, time::Timestamp};
 
 use super::*;
 use crate::{config::ProbeTiming, fixtures};
@@ -66,4 +66,27 @@ fn recovery_time_follows_the_check_interval() {
     };
     assert_eq!(with(Duration::from_secs(2)), RegistrySettings::default().recovery);
     assert_eq!(with(Duration::from_secs(3600)), MAX_RECOVERY_DELAY);
+}
+
+#[tokio::test]
+async fn shard_has_only_the_overrides_that_were_set_after_its_creation() {
+    let routing = fixtures::routing(&["a"]);
+    let report = clear_earlier_overrides(&fixtures::updates(&routing), routing.clock);
+    let drain = |at| {
+        let state = Some(ShardState::Draining);
+        let drain = ShardOverride { shard: fixtures::name("a"), state, weight: Some(0), at, by: ReplicaId(7) };
+        routing.router.order(drain, routing.clock.now());
+    };
+    let takes_rooms = || routing.router.shards().by_name("a").unwrap().takes_rooms();
+
+    drain(Timestamp(1000));
+    report(vec![(fixtures::name("a"), Timestamp(2000))]);
+    assert!(takes_rooms());
+
+    drain(Timestamp(1500));
+    assert!(takes_rooms(), "another replica may still have the old override");
+
+    drain(Timestamp(3000));
+    report(vec![(fixtures::name("a"), Timestamp(2000))]);
+    assert!(!takes_rooms());
 }

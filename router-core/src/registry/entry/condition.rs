@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | refuses connections, is unreachable, or reports that Prosody is gone | never | move |
 //! | has lost Jicofo or all bridges, or Prosody was silent for [`MAX_SILENCE`] | last resort | move to a working shard |
-//! | is slow, cannot start meetings, or may be too open | only if no other shard is in a better condition | stay |
+//! | is slow or unchecked, cannot start meetings, or may be too open | only if no other shard is in a better condition | stay |
 
 use std::time::Duration;
 
@@ -32,6 +32,7 @@ const SLOWNESS_TTL: Duration = Duration::from_secs(20);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::registry) struct Condition {
     pub(in crate::registry) cannot_start_meetings: bool,
+    is_unchecked: bool,
     may_be_open: bool,
     responsiveness: Responsiveness,
 }
@@ -42,6 +43,7 @@ impl ShardRecord {
 
         Condition {
             cannot_start_meetings: is_unfit || self.responsiveness == Responsiveness::Lost,
+            is_unchecked: self.fitness == Some(Fitness::Unchecked),
             may_be_open: matches!(self.fitness, Some(Fitness::Suspect(_))),
             responsiveness: self.responsiveness,
         }
@@ -51,6 +53,7 @@ impl ShardRecord {
     pub(super) fn suspicion(&self) -> Option<String> {
         let fault = match &self.fitness {
             Some(Fitness::Unfit(why) | Fitness::Broken(why) | Fitness::Suspect(why)) => Some(why.clone()),
+            Some(Fitness::Unchecked) => Some("it is new, and the meeting check has no result yet".into()),
             _ => None,
         };
 

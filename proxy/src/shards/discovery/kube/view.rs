@@ -10,7 +10,11 @@ use k8s_openapi::api::{
     core::v1::Service,
     discovery::v1::{Endpoint, EndpointPort, EndpointSlice},
 };
-use router_core::shard::{Label, Labels, ShardName, ShardSpec, ShardState};
+use kube::ResourceExt;
+use router_core::{
+    shard::{Label, Labels, ShardName, ShardSpec, ShardState},
+    time::Timestamp,
+};
 
 use super::SERVICE_LABEL;
 use crate::{
@@ -24,6 +28,8 @@ const MAX_SHARDS: usize = 4096;
 const MAX_ADDRESSES: usize = crate::config::MAX_SHARD_ADDRESSES;
 /// State label value of a shard that is still being created and must not be used yet.
 const STARTING: &str = "starting";
+/// Annotation on a Service with the Unix time, in seconds, at which its shard was created. The controller sets it.
+const CREATED: &str = "apps.jit.si/shard-created";
 
 /// The shards derived from the objects, and any problems with them.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -74,6 +80,21 @@ pub(super) fn shards(
         view.shards = std::mem::take(&mut view.shards).into_iter().take(MAX_SHARDS).collect();
     }
     view
+}
+
+/// Returns the creation time of each shard whose Service states it.
+pub(super) fn creation_times(services: &[Arc<Service>], source: &KubernetesSource) -> Vec<(ShardName, Timestamp)> {
+    let mut times = Vec::new();
+
+    for service in services {
+        let name = service.labels().get(&source.shard_label).cloned().unwrap_or_else(|| service.name_any());
+        let seconds = service.annotations().get(CREATED).and_then(|text| text.parse::<u32>().ok());
+
+        if let (Ok(name), Some(seconds)) = (ShardName::new(&name), seconds) {
+            times.push((name, Timestamp(u64::from(seconds) * 1000)));
+        }
+    }
+    times
 }
 
 struct Found {

@@ -176,3 +176,15 @@ fn release_and_region_come_from_labels() {
     let of = |release| Labels { release: label(release), region: label("eu") };
     assert_eq!(labels, [of("r1"), of("r2")], "a Service's label overrides the source's default");
 }
+
+#[test]
+fn creation_time_comes_from_a_valid_annotation() {
+    let annotated = |shard, time: &str| {
+        let mut service = Arc::unwrap_or_clone(service("web", &labelled(shard, "ready")));
+        service.annotations_mut().insert(CREATED.to_owned(), time.to_owned());
+        Arc::new(service)
+    };
+    let services = [annotated("a", "1800000000"), annotated("b", "yesterday"), service("c", &json!({}))];
+
+    assert_eq!(creation_times(&services, &source()), [(ShardName::new("a").unwrap(), Timestamp(1_800_000_000_000))]);
+}
