@@ -148,6 +148,12 @@ impl MeetingCheck {
         observations.any(|seen| seen.access.is_some() && !seen.is_refused())
     }
 
+    /// Returns whether new results were requested at least `limit` ago, and the shard still has only earlier ones.
+    pub(crate) fn is_overdue(&self, assessment: &Assessment, limit: Duration) -> bool {
+        let requested = *self.requested.lock();
+        assessment.seen.inspected < requested && requested.is_some_and(|requested| requested.elapsed() >= limit)
+    }
+
     /// Inspects all shards ahead of schedule, and waits up to `limit` for the results.
     pub(crate) async fn refresh(&self, limit: Duration) {
         *self.requested.lock() = Some(Instant::now());

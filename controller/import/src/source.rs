@@ -141,7 +141,7 @@ fn values(files: &[(String, String)], report: &mut Report) -> Result<Settings, S
 /// skipped, because it may hold settings.
 fn stray_fence(file: &str, text: &str) -> Option<String> {
     let line = text.lines().position(is_markdown_fence)? + 1;
-    Some(format!("{file}:{line}: this is a Markdown code fence; remove the fences and all text that is not YAML"))
+    Some(format!("{file}:{line}: this is a Markdown code fence; remove the fences and all text around them"))
 }
 
 fn is_jitsi_variable(name: &str) -> bool {

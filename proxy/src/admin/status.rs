@@ -125,12 +125,15 @@ impl Monitor {
         let mut joins =
             |outcome| self.joins.increase((shard.name.clone(), outcome), counters.joins.get(outcome).get(), now);
 
+        let assessment = state.meeting_check.assessment(&shard.name);
+
         ShardFacts {
             shard,
             tunnels: in_cluster.map_or(counters.tunnels_open.get().unsigned_abs(), u64::from),
             module: state.modules.status(&shard.name),
             report: state.modules.report(&shard.name),
-            assessment: state.meeting_check.assessment(&shard.name),
+            is_check_overdue: assessment.as_ref().is_some_and(|it| state.meeting_check.is_overdue(it, REFRESH_TIMEOUT)),
+            assessment,
             accepted_joins: joins(JoinOutcome::Accepted),
             failed_handshakes: joins(JoinOutcome::NoWebSocket),
             refused_by_bridges: joins(JoinOutcome::BridgeRefused),

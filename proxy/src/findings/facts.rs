@@ -129,6 +129,8 @@ pub(crate) struct ShardFacts<'a> {
     pub(crate) module: Option<Status>,
     pub(crate) report: Option<Arc<ShardReport>>,
     pub(crate) assessment: Option<Arc<Assessment>>,
+    /// Whether `assessment` is older than an operator's request for new results, although those should have arrived.
+    pub(crate) is_check_overdue: bool,
     pub(crate) accepted_joins: u64,
     pub(crate) failed_handshakes: u64,
     pub(crate) refused_tokens: u64,

@@ -106,7 +106,11 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
 
 fn check_speed(facts: &ShardFacts<'_>) -> Option<Finding> {
     let shard = facts.shard;
-    let slowness = shard.slowness()?;
+    let Some(slowness) = shard.slowness() else {
+        let cause = "the meeting check has not finished in time, so its results are from an earlier run";
+        let finding = Warning.finding("slow", cause, "If this lasts, check Prosody's load and the network.");
+        return facts.is_check_overdue.then(|| finding.after(2 * SETTLING_DELAY));
+    };
 
     Some(if shard.is_lost() {
         Critical.finding("shard_down", slowness, cure_for(slowness))

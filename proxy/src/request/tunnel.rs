@@ -196,7 +196,7 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
     let is_join = upgrade.routed.room.is_some() && upgrade.request.url.path.ends_with(b"/xmpp-websocket");
     if is_join && outcome.is_failure() {
         shared.counters(&upgrade.routed).joins.inc(JoinOutcome::NoWebSocket);
-    } else if is_refused && upgrade.request.url.path.starts_with(b"/colibri-ws/") {
+    } else if is_refused && upgrade.routed.may_have_bridge(upgrade.request.url.path) {
         shared.counters(&upgrade.routed).joins.inc(JoinOutcome::BridgeRefused);
     }
 

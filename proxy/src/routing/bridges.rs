@@ -15,6 +15,17 @@ const DEFAULT_SERVER_ID: &str = "default-id";
 /// Maximum number of shards that are tried for one WebSocket.
 const MAX_SEARCHED_SHARDS: usize = 32;
 
+impl Routed {
+    /// Returns whether `path` leads to a bridge that may be on the routed shard. The bridge of a shard that is down is
+    /// tried on another one, whose refusal is no fault.
+    pub(crate) fn may_have_bridge(&self, path: &[u8]) -> bool {
+        let Some(rest) = path.strip_prefix(b"/colibri-ws/") else { return false };
+        let id = rest.split(|byte| *byte == b'/').next().unwrap_or_default();
+
+        self.shards.of_bridge(&String::from_utf8_lossy(id)).is_none_or(|own| own.id == self.shard)
+    }
+}
+
 impl Routing {
     /// Returns the shard that a bridge belongs to if that shard still serves its rooms, or else any shard.
     pub(super) fn bridge_shard(&self, id: &str, releases: &Releases) -> Option<(ShardId, PinOutcome)> {
@@ -48,5 +59,30 @@ impl Routing {
 
     fn serves_rooms(&self, shard: &Shard) -> bool {
         (shard.can_carry_calls() || shard.keeps_rooms(self.clock.now())) && !shard.addresses.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures;
+
+    #[test]
+    fn shard_does_not_answer_for_the_bridge_of_another() {
+        let shards = fixtures::routing(&["a", "b"]).router.shards();
+        let shard = shards.by_name("a").unwrap().id;
+        let routed = Routed {
+            room: None,
+            shard,
+            pin: PinOutcome::Roomless,
+            shards,
+            releases: Releases::default(),
+            service: None,
+            target: None,
+            is_bound: false,
+        };
+
+        let paths = ["/colibri-ws/a/1/2", "/colibri-ws/unknown/1/2", "/colibri-ws/b/1/2", "/xmpp-websocket"];
+        assert_eq!(paths.map(|path| routed.may_have_bridge(path.as_bytes())), [true, true, false, false]);
     }
 }

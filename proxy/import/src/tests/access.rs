@@ -38,6 +38,9 @@ const CLOSED: &str = r#"
 #frontend reqideny ^Host:\ internal
 #frontend block if { method DELETE }
 #frontend disabled
+#frontend http-request set-path /forbidden.html unless { src 10.0.0.0/8 }
+#frontend http-request del-header X-User unless { src 10.0.0.0/8 }
+#shards use-server b unless { src 10.0.0.0/8 }
 #frontend use_backend blocked if { path_reg ^/admin }
 #frontend use_backend blocked if { src 192.0.2.1 }
 #frontend use_backend pad unless { req.cook(session) -m found }
@@ -58,6 +61,8 @@ const OPEN: &str = r#"
 #frontend http-request allow if { method OPTIONS }
 #frontend http-request use-service prometheus-exporter if { path /metrics }
 #frontend http-request set-header A %[src]
+#frontend http-request set-header X-Proxy-Region eu if { src 10.0.0.0/8 }
+#shards use-server b if { req.cook(shard) b }
 #frontend http-request redirect location /new set-cookie a=b if { path /old }
 #frontend redirect scheme https if { hdr(x-forwarded-proto) http }
 #frontend redirect prefix https://example.org if { hdr_beg(host) www. }

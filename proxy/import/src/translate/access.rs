@@ -5,6 +5,7 @@
 
 use super::{
     condition::Acls,
+    headers::is_forwarding_header,
     input::Input,
     roles::{Role, Roles},
 };
@@ -29,6 +30,9 @@ const SITE_HEADERS: [&str; 4] = ["(host)", "(x-forwarded-proto)", "(upgrade)", "
 const RESOURCE_SAMPLES: [&str; 6] = ["path", "base", "method", "url_beg", "url_end", "url_dir"];
 /// Samples that identify the client in the expression of a `use_backend` line.
 const CLIENT_SAMPLES: [&str; 5] = ["[src", "http_auth", "cook(", "ssl_c_", "(authorization)"];
+
+/// Actions that can send a request to another resource.
+const REWRITES: [&str; 6] = ["set-path", "set-pathq", "set-uri", "replace-path", "replace-pathq", "replace-uri"];
 
 /// Marks the lines of imported sections that may restrict access, and whose translation is missing or weaker.
 pub(super) fn mark_lost_restrictions(input: &Input<'_>, roles: &Roles, report: &mut Report) {
@@ -92,9 +96,30 @@ fn may_restrict(input: &Input<'_>, roles: &Roles, at: usize, line: &Line, acls: 
         return !(samples.iter().any(|sample| is_size(sample)) && samples.iter().all(is_about_request));
     }
 
+    if diverts_some_clients(line, &samples) {
+        return true;
+    }
+
     // A redirect or a fixed response can lead to a login page, unless it applies to a whole site.
     let leads_to_https = line.after("scheme") == Some("https");
     line.responds() && !leads_to_https && !samples.iter().all(|sample| identifies_site(sample))
+}
+
+/// Whether a line sends only some clients to another server or resource, or lets only some of them send a header.
+fn diverts_some_clients(line: &Line, samples: &[String]) -> bool {
+    let is_request_rule = line.word(0) == "http-request";
+    let rewrites = is_request_rule && REWRITES.contains(&line.word(1));
+    let removes_header = is_request_rule && line.word(1) == "del-header" && !is_forwarding_header(line.word(2));
+
+    // A cookie in a `use-server` line usually selects a shard.
+    let has_credentials = |sample: &String| {
+        let is_cookie = sample.contains("cook(") && line.word(0) != "use-server";
+        is_cookie
+            || sample.contains("(authorization)")
+            || ["src", "http_auth", "ssl_c_"].iter().any(|it| sample.starts_with(it))
+    };
+
+    (rewrites || removes_header || line.word(0) == "use-server") && samples.iter().any(has_credentials)
 }
 
 /// Whether a `use_backend` line may keep a client out, by sending it to a backend that refuses it, or by sending only

@@ -317,7 +317,9 @@ fn parse<'a>(tokens: &mut Tokens<'a>, acls: &mut Acls<'a>, input: &Input<'_>) ->
             };
             let is_empty = value.trim().is_empty() && action != "del-header";
             if value.contains('%') || is_empty || tokens.peek() == "-m" {
-                return Err("request_headers supports only constant names and values".into());
+                let advice = "request_headers supports only constant names and values. The header that a client sends \
+                              now reaches the server, unless you remove it there with an empty value";
+                return Err(advice.into());
             }
 
             if matches!(action, "add-header" | "reqadd") {

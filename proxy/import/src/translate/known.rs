@@ -32,7 +32,7 @@ const WITHOUT_EFFECT: [&str; 16] = [
 ];
 
 /// Keywords, and the reason why lines that start with them are not carried over.
-const REASONS: [(&[&str], &str); 6] = [
+const REASONS: [(&[&str], &str); 7] = [
     (
         &["http-request", "http-response", "http-after-response", "tcp-request", "tcp-response", "reqrep", "rspadd"],
         "Roompin has no equivalent of this rule: move it to the server's own configuration",
@@ -40,6 +40,7 @@ const REASONS: [(&[&str], &str); 6] = [
     (&["errorloc", "errorloc302", "errorloc303", "http-error", "errorfiles"], "set front.error_page to an HTML file"),
     (&["compression", "filter"], "enable compression in the shard's nginx"),
     (&["cookie", "appsession", "force-persist", "ignore-persist"], "Roompin pins rooms, not individual clients"),
+    (&["use-server"], "Roompin selects the shard by the room, and by the name in a path that starts with /colibri-ws/"),
     (&["unique-id-header"], "Roompin sends a request ID in X-Request-Id"),
     (&["disabled"], "this section was imported as if it were enabled: remove it and repeat the import"),
 ];

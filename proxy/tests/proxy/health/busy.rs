@@ -154,3 +154,17 @@ async fn bridges_are_recovering_after_a_stall_that_makes_jicofo_give_them_up() {
     let proxy = shards.proxy("", true).await;
     until_status(&proxy, 2, "  a: no bridge accepts conferences (1 recovering)").await;
 }
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn status_is_not_healthy_if_its_own_check_does_not_finish() {
+    let shards = Shards::start(OPEN, OPEN).await;
+    let proxy = shards.proxy("", true).await;
+    until_status(&proxy, 0, "Healthy").await;
+
+    shards.0.prosody.process.signal("STOP");
+    let (_, status) = run(&proxy, "ctl status").await;
+    shards.0.prosody.process.signal("CONT");
+
+    assert!(!status.contains("Healthy"), "{status}");
+}
