@@ -45,6 +45,14 @@ spec:
       name: Proxies
       priority: 1
       type: integer
+    - description: Conferences on all shards
+      jsonPath: .status.conferences
+      name: Conferences
+      type: integer
+    - description: Releases of Jitsi Meet that the shards run
+      jsonPath: .status.version
+      name: Version
+      type: string
     - description: Lifecycle phase
       jsonPath: .status.phase
       name: Phase
@@ -7966,6 +7974,10 @@ spec:
                 description: Number of shards that match the current spec.
                 format: int32
                 type: integer
+              version:
+                description: Tags of the web images that the shards run, separated
+                  by commas.
+                type: string
               visitorCapacity:
                 description: |-
                   Number of visitors that one conference can have: `visitors.nodes` times `visitors.perNode`. More shards do not

@@ -6,6 +6,7 @@
 
 mod groups;
 mod jitsi;
+pub(crate) mod login;
 mod mounts;
 mod objects;
 mod overlay;

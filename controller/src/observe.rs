@@ -1,6 +1,8 @@
 //! Reads the current state of the cluster. A reconcile first reads from the watch cache. If it needs to change
 //! anything, it starts again and reads from the API server (see `kube_client::pass`).
 
+pub(crate) mod admission;
+pub(crate) mod images;
 mod outside;
 mod pod_view;
 pub mod recorder;
@@ -34,6 +36,7 @@ use crate::{
     plan::{
         drain::ProxyReport,
         shard::{ComponentHealth, JicofoStats},
+        verdict::ProxyViews,
     },
     validate::{Dependency, DependencyKind, Existing},
 };
@@ -204,12 +207,11 @@ pub fn counts(live: &LiveObjects, shard: &str, component: Component) -> Option<C
     Some(Counts { desired: status.desired_number_scheduled, ready: status.number_ready })
 }
 
-/// Returns the message of a Deployment's `ReplicaFailure` condition, which is set when, for example, Pod Security or a
-/// quota rejects its pods.
+/// Returns why the workload of a component cannot create its pods, for example because Pod Security or a quota rejects
+/// them.
 pub(crate) fn replica_failure(live: &LiveObjects, owner: &str, component: &str) -> Option<String> {
-    let deployment: Deployment = live.typed("Deployment", &format!("{owner}-{component}"))?;
-    let mut conditions = deployment.status?.conditions?.into_iter();
-    conditions.find(|one| one.type_ == "ReplicaFailure" && one.status == "True")?.message
+    let name = format!("{owner}-{component}");
+    admission::refusal(live, live.get("Deployment", &name).or(live.get("StatefulSet", &name))?)
 }
 
 /// Returns a problem description if the bridge DaemonSet has eligible nodes but no pods. Kubernetes reports the cause
@@ -250,14 +252,36 @@ pub async fn proxies(
     shard: &str,
     jitsi: &Owner,
 ) -> Result<Vec<ProxyReport>, Error> {
-    let selector = format!("{JITSI_LABEL}={},app.kubernetes.io/component=proxy", jitsi.name);
-    let pods = pods(client, namespace, &selector).await?;
+    let pods = proxy_pods(client, namespace, &jitsi.name).await?;
 
     let with_address = pods.iter().filter_map(|pod| Some((pod, PodView(pod).assigned_address()?.to_owned())));
     let proxies = join_all(with_address.map(|(pod, ip)| async move {
         ProxyReport { pod: pod.name_any(), ready: PodView(pod).is_ready(), answer: pod_client.shard(&ip, shard).await }
     }));
     Ok(proxies.await)
+}
+
+/// Queries the ready proxies of a Jitsi resource for their shards and findings. Returns `None` if `pod_client` does not
+/// support that.
+pub(crate) async fn proxy_views(
+    client: &Client,
+    pod_client: &dyn PodClient,
+    namespace: &str,
+    jitsi: &str,
+) -> Result<Option<ProxyViews>, Error> {
+    let pods = proxy_pods(client, namespace, jitsi).await?;
+    let ready = pods.iter().map(PodView).filter(|pod| pod.is_ready() && !pod.is_deleting());
+
+    let requests: Option<Vec<_>> =
+        ready.filter_map(PodView::assigned_address).map(|ip| pod_client.proxy_view(ip)).collect();
+    let Some(requests) = requests else { return Ok(None) };
+
+    Ok(Some(join_all(requests).await.into_iter().collect()))
+}
+
+/// Lists the proxy pods of a Jitsi resource, sorted by name.
+pub(crate) async fn proxy_pods(client: &Client, namespace: &str, jitsi: &str) -> Result<Vec<Pod>, Error> {
+    pods(client, namespace, &format!("{JITSI_LABEL}={jitsi},app.kubernetes.io/component=proxy")).await
 }
 
 /// Lists the pods that match a label selector.

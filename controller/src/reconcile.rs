@@ -11,6 +11,7 @@ mod jitsi;
 mod malformed;
 mod nodes;
 mod refusal;
+mod refused_shards;
 mod requeue;
 mod retained;
 mod shard;

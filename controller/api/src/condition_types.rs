@@ -16,6 +16,12 @@ pub const BRIDGES: &str = "BridgesAvailable";
 pub const RECORDERS: &str = "RecordersAvailable";
 /// All visitor nodes are ready. This condition is present only with `spec.visitors`.
 pub const VISITORS: &str = "VisitorsAvailable";
+/// No proxy reports a critical finding. This condition is present only if the Jitsi has proxies.
+pub const PROXY_CHECKS: &str = "ProxyChecksPassed";
+/// A shard still has the login of an earlier spec. This condition is present only while it is true.
+pub const OUTDATED_LOGIN: &str = "OutdatedLogin";
+/// The shard's drain deadline has passed, and its rooms are moved. This condition is present only while it is true.
+pub const EVACUATING: &str = "Evacuating";
 /// A group is below its desired size and cannot grow.
 pub const LIMITED: &str = "ScalingLimited";
 /// Prosody or Jicofo of the shard runs on a cordoned node.

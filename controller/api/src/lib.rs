@@ -71,6 +71,13 @@ pub const REGION_LABEL: &str = "apps.jit.si/region";
 /// Label on a JitsiShard, and annotation on the Prosody and Jicofo workloads: a hash of the settings that cannot change
 /// without interrupting conferences.
 pub const SIGNALLING_REVISION: &str = "apps.jit.si/signalling-revision";
+/// Annotation on a shard's web Service: the Unix time, in seconds, at which the shard was created. The proxies discard
+/// older overrides, which were meant for an earlier shard of the same name.
+pub const SHARD_CREATED: &str = "apps.jit.si/shard-created";
+/// Annotation on a JitsiShard: the sizes with which its scaling groups start, as JSON such as `{"jvb":5}`.
+pub const INITIAL_SIZES: &str = "apps.jit.si/initial-sizes";
+/// Annotation on a JitsiShard that was created while an upgrade was stuck: the shard whose spec it has copied.
+pub const COPY_OF: &str = "apps.jit.si/copy-of";
 
 /// Label with the state of a managed pod. Bridges: `active`, `draining`, `stopping`. Recorders: `idle`, `busy`,
 /// `expired`.
@@ -181,6 +188,18 @@ pub const RECONFIGURE_REQUESTED: &str = "apps.jit.si/reconfigure-requested";
         priority = 1
     ),
     printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "Lifecycle phase"),
+    printcolumn(
+        name = "Conferences",
+        type_ = "integer",
+        json_path = ".status.conferences",
+        description = "Conferences on all shards"
+    ),
+    printcolumn(
+        name = "Version",
+        type_ = "string",
+        json_path = ".status.version",
+        description = "Releases of Jitsi Meet that the shards run"
+    ),
     printcolumn(
         name = "Waiting for",
         type_ = "string",

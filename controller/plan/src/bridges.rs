@@ -28,6 +28,7 @@ mod input;
 mod lifecycle;
 mod messages;
 mod ports;
+mod release;
 #[cfg(test)]
 mod simulation;
 mod state;
@@ -37,6 +38,7 @@ pub use action::Action;
 pub use choose::NODE_DRAIN_BLOCKED;
 pub use input::{Bridge, BridgeDrainState, Obstacle, PodPhase, Rules, reason};
 pub use ports::{Port, Ports};
+pub use release::needed_while_draining;
 pub use state::{BridgeStatus, Counts, MAX_REPORT_AGE, STUCK_TIMEOUT, State};
 
 /// Result of planning one reconcile of a group of bridges.

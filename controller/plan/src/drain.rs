@@ -29,7 +29,7 @@ pub const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// reappear in Jicofo when Jitsi Meet reloads the page, which takes up to 30 s.
 pub const STABILITY_PERIOD: Duration = Duration::from_secs(45);
 
-/// Time after the deadline that the proxies have to move the remaining rooms.
+/// Time that the proxies have to move the remaining rooms, from the first request.
 const EVACUATION_TIMEOUT: Duration = Duration::from_secs(180);
 /// Minimum number of participants that are moved to other shards per second after the drain deadline.
 const MIN_EVACUATION_RATE: u64 = 20;
@@ -209,7 +209,7 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
                 }
             }
             Some(obstacle) if input.now >= deadline_at => Progress::Overdue(obstacle.interrupted),
-            Some(obstacle) => Progress::Waiting(obstacle.waiting),
+            Some(obstacle) => Progress::Waiting(format!("{}, until {deadline_at:.0} at the latest", obstacle.waiting)),
         }
     };
 
@@ -240,20 +240,35 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
     }
 }
 
-/// Plans the move of the remaining rooms to other shards after the drain deadline. Returns the number of participants
-/// to move per second, and the outcome to use instead of `overdue` during the move. Returns `None` if the drain is not
-/// overdue, no tunnel is left, or `EVACUATION_TIMEOUT` has passed since the deadline.
+/// Like [`evacuation_since`], assuming that the move was first requested at the deadline.
 #[must_use]
 pub fn evacuation(overdue: &Outcome, input: &DrainInput<'_>) -> Option<(u64, Outcome)> {
-    let tunnels = proxy_views(input).map(|shard| shard.tunnels).max().filter(|tunnels| *tunnels > 0)?;
+    evacuation_since(overdue.deadline_at, overdue, input)
+}
+
+/// Plans the move of the remaining rooms to other shards after the drain deadline. Returns the number of participants
+/// to move per second, and the outcome to use instead of `overdue` during the move. Returns `None` if the drain is not
+/// overdue, nobody is left to move, or `EVACUATION_TIMEOUT` has passed since the move was first `requested`.
+///
+/// The timeout does not run from the deadline, because an edit, a pause or an outage of the controller can put the
+/// deadline far into the past.
+#[must_use]
+pub fn evacuation_since(
+    requested: Option<Timestamp>,
+    overdue: &Outcome,
+    input: &DrainInput<'_>,
+) -> Option<(u64, Outcome)> {
     let is_overdue = matches!(overdue.progress, Progress::Overdue(_));
-    if !is_overdue || elapsed(overdue.deadline_at?, input.now) >= EVACUATION_TIMEOUT {
+    let has_timed_out = requested.is_some_and(|requested| elapsed(requested, input.now) >= EVACUATION_TIMEOUT);
+    if !is_overdue || has_timed_out || !may_have_rooms_to_move(input) {
         return None;
     }
 
+    let tunnels = proxy_views(input).map(|shard| shard.tunnels).max().unwrap_or(0);
+    let remaining = if tunnels > 0 { count(tunnels, "participant") } else { "its rooms".to_owned() };
     let outcome = Outcome {
         memory: DrainState { over: false, ..overdue.memory },
-        progress: Progress::Waiting(format!("{} to move to other shards", count(tunnels, "participant"))),
+        progress: Progress::Waiting(format!("{remaining} to move to other shards")),
         notes: vec![Note::warning(
             "Evacuating",
             "The drain deadline has passed, so the remaining rooms move to other shards. Their recordings end. \
@@ -264,6 +279,17 @@ pub fn evacuation(overdue: &Outcome, input: &DrainInput<'_>) -> Option<(u64, Out
 
     let rate = (2 * tunnels / EVACUATION_TIMEOUT.as_secs()).max(MIN_EVACUATION_RATE);
     Some((rate, outcome))
+}
+
+/// Returns whether the shard may have participants that a proxy can move. Those who use BOSH have no tunnel.
+fn may_have_rooms_to_move(input: &DrainInput<'_>) -> bool {
+    let Some(reports) = input.reports else { return false };
+    let has_conferences = matches!(reports.conferences, Ok(1..));
+
+    if reports.proxies.iter().all(|proxy| proxy.answer.is_err()) {
+        return reports.proxies_expected && reports.conferences != Ok(0);
+    }
+    proxy_views(input).any(|shard| shard.tunnels > 0 || (has_conferences && shard.rooms > 0))
 }
 
 /// Returns the outcome for a paused shard, whose drain is suspended. The deadline is kept, but the quiet period
@@ -352,7 +378,6 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
 
     let mut unresponsive = Vec::new();
     let mut unaware = Vec::new();
-    let mut rooms = 0;
     let mut tunnels = 0;
     for proxy in &reports.proxies {
         match &proxy.answer {
@@ -363,7 +388,6 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
                     unaware.push(proxy.pod.as_str());
                 }
                 // Each proxy reports the total over all replicas, so use the largest value.
-                rooms = rooms.max(shard.rooms);
                 tunnels = tunnels.max(shard.tunnels);
             }
         }
@@ -384,8 +408,8 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
         waiting.push(format!("proxies to acknowledge the drain: {}", unaware.join(", ")));
     }
     if tunnels > 0 {
-        waiting.push(format!("{} and {} at the proxies to end", count(rooms, "room"), count(tunnels, "tunnel")));
-        interrupted.push(format!("{} and {} at the proxies", count(rooms, "room"), count(tunnels, "tunnel")));
+        waiting.push(format!("{} at the proxies to close", count(tunnels, "tunnel")));
+        interrupted.push(format!("{} at the proxies", count(tunnels, "tunnel")));
     }
 
     if waiting.is_empty() {
@@ -397,6 +421,8 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
     Some(Obstacle { waiting: waiting.join(", "), interrupted: interrupted.join(", ") })
 }
 
+#[cfg(test)]
+mod exhaustive;
 #[cfg(test)]
 mod tests;
 

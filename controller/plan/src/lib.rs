@@ -2,6 +2,7 @@
 //!
 //! - [`demand`]: the number of shards that the load requires.
 //! - [`shards`]: which shards of a Jitsi to create, drain and delete.
+//! - [`verdict`]: whether the proxies send rooms to a shard.
 //! - [`drain`]: when a draining shard is empty and can be deleted.
 //! - [`shard`]: a shard's phase, the state it publishes to the proxies, and the changes that must be deferred.
 //! - [`cordon`]: eviction rules for a shard on a node that is being drained.
@@ -28,6 +29,7 @@ pub mod report;
 pub mod scaling;
 pub mod shard;
 pub mod shards;
+pub mod verdict;
 
 use std::time::Duration;
 

@@ -6,11 +6,13 @@
 //! 1. **Targets.** The desired number of shards that need no replacement are active. Drains are cancelled before shards
 //!    are created.
 //! 2. **Availability.** Other active shards stay until the desired number of shards is serving without them. Only the
-//!    deadline of a shard's node overrides this.
+//!    deadline of a shard's node overrides this, and a changed login: one serving shard with the new login is enough.
 //! 3. **Fallback.** If no active shard works, a working shard returns to service, even if it needs replacement.
 //! 4. **Surge.** Replacements normally run one at a time, using one shard more than desired. Urgent replacements all
 //!    start at once, as long as the number of shards stays within twice the desired number plus one.
-//! 5. **Removal.** All other shards drain and are then deleted. With autoscaling, surplus shards go on [standby].
+//! 5. **Succession.** A new shard starts with the size of a shard that it replaces. While an upgrade is stuck, a missing
+//!    shard is [copied](successor) from an earlier one.
+//! 6. **Removal.** All other shards drain and are then deleted. With autoscaling, surplus shards go on [standby].
 //!
 //! Each action writes one object, conditional on the resource version that was read. No action relies on another action
 //! of its plan, so a plan can be abandoned at any point.
@@ -20,18 +22,20 @@ pub(super) mod input;
 mod observed;
 mod select;
 mod standby;
+mod successor;
 mod waiting;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use controller_api::Phase;
 
+use self::select::Selection;
 pub use self::{
     action::{Action, Plan},
     input::{Shard, Wanted},
     observed::{Health, NODE_INTERRUPTED, NODE_UNREACHABLE, Observed},
+    successor::NewShard,
 };
-use self::{input::updatable, select::Selection};
 
 /// Like [`plan_beside`], assuming that no other owner has a shard whose name this Jitsi would use.
 #[must_use]
@@ -46,13 +50,20 @@ pub fn plan_beside(wanted: Wanted, shards: &[Shard], foreign_ordinals: &BTreeSet
     plan_observed(wanted, &shards, foreign_ordinals)
 }
 
-/// Plans the shards. New shards get the lowest ordinals that are neither in use nor `reserved`.
+/// Like [`plan_shards`], for a caller that creates all shards alike.
 #[must_use]
 pub fn plan_observed(wanted: Wanted, shards: &[Observed], reserved: &BTreeSet<u32>) -> Plan {
+    plan_shards(wanted, shards, reserved).0
+}
+
+/// Plans the shards, and describes each new one by its ordinal. New shards get the lowest ordinals that are neither in
+/// use nor `reserved`.
+#[must_use]
+pub fn plan_shards(wanted: Wanted, shards: &[Observed], reserved: &BTreeSet<u32>) -> (Plan, BTreeMap<u32, NewShard>) {
     let selection = Selection::new(wanted, shards);
     let mut plan = Plan::default();
 
-    for shard in shards.iter().filter(|shard| !shard.is_leaving() && shard.differs && updatable(shard, wanted)) {
+    for shard in shards.iter().filter(|shard| !shard.is_leaving() && shard.differs && shard.is_updatable(wanted)) {
         plan.actions.push(Action::Update(shard.name.clone()));
     }
     for shard in selection.kept().filter(|shard| !shard.active()) {
@@ -60,22 +71,41 @@ pub fn plan_observed(wanted: Wanted, shards: &[Observed], reserved: &BTreeSet<u3
         plan.add_event("ShardTakenBack", format!("Shard {} is needed again.", shard.name));
     }
 
-    create(&mut plan, wanted, shards, &selection, reserved);
+    let new_shards = create(&mut plan, wanted, shards, &selection, reserved);
+    announce_replacement(&mut plan, wanted, shards, &selection);
     remove(&mut plan, wanted, &selection.surplus);
     standby::release(&mut plan, wanted, shards.iter().filter(|shard| !selection.keeps(shard)));
     delete(&mut plan, shards, &selection);
 
     plan.waiting_for = waiting::describe(wanted, shards, &selection);
-    plan
+    (plan, new_shards)
 }
 
-fn create(plan: &mut Plan, wanted: Wanted, shards: &[Observed], selection: &Selection<'_>, reserved: &BTreeSet<u32>) {
+fn create(
+    plan: &mut Plan,
+    wanted: Wanted,
+    shards: &[Observed],
+    selection: &Selection<'_>,
+    reserved: &BTreeSet<u32>,
+) -> BTreeMap<u32, NewShard> {
     let is_free = |ordinal: &u32| !reserved.contains(ordinal) && shards.iter().all(|one| one.ordinal != Some(*ordinal));
-    for ordinal in (0..).filter(is_free).take(selection.to_create) {
-        plan.actions.push(Action::Create(ordinal));
-        plan.add_event("ShardCreated", format!("Created shard {ordinal}."));
-    }
+    let new_shards = successor::new_shards(wanted, shards, &selection.to_copy, selection.to_create);
+    let new_shards: BTreeMap<_, _> = (0..).filter(is_free).zip(new_shards).collect();
 
+    for (ordinal, new) in &new_shards {
+        let text = match &new.copy_of {
+            Some(original) => {
+                format!("Created shard {ordinal} with the spec of {original}, because the upgrade is stuck.")
+            }
+            None => format!("Created shard {ordinal}."),
+        };
+        plan.actions.push(Action::Create(*ordinal));
+        plan.add_event("ShardCreated", text);
+    }
+    new_shards
+}
+
+fn announce_replacement(plan: &mut Plan, wanted: Wanted, shards: &[Observed], selection: &Selection<'_>) {
     let replaced: Vec<_> = shards.iter().filter(|shard| shard.active() && shard.needs_replacement(wanted)).collect();
     if selection.to_create == 0 || replaced.is_empty() {
         return;
@@ -83,12 +113,15 @@ fn create(plan: &mut Plan, wanted: Wanted, shards: &[Observed], selection: &Sele
 
     let cause = if replaced.iter().any(|shard| shard.health == Health::Lost) {
         "A shard is lost"
+    } else if replaced.iter().any(|shard| shard.has_changed_login) {
+        "The login has changed"
     } else if replaced.iter().any(|shard| shard.cordoned) {
         "A node is cordoned"
     } else {
-        "Prosody or jicofo must restart"
+        "Prosody, Jicofo or the web image has changed"
     };
-    let pace = if replaced.iter().any(|shard| shard.is_urgent()) { "" } else { ", one at a time" };
+    let is_urgent = replaced.iter().any(|shard| shard.is_urgent() || shard.has_changed_login);
+    let pace = if is_urgent { "" } else { ", one at a time" };
     plan.add_event("Replacing", format!("{cause}, so {} will be replaced{pace}.", waiting::names(replaced)));
 }
 

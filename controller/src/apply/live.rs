@@ -21,6 +21,8 @@ pub struct LiveObjects {
     pub(super) objects: BTreeMap<(String, String), DynamicObject>,
     /// Whether the workloads may carry calls. If so, reverting another program's change must not restart them.
     pub(crate) has_calls: bool,
+    /// The message with which the API server refuses the pods of a StatefulSet, by the StatefulSet's name.
+    pub(crate) refused_pods: BTreeMap<String, String>,
 }
 
 impl LiveObjects {
@@ -52,7 +54,7 @@ impl LiveObjects {
         let objects = lists
             .into_iter()
             .flat_map(|(kind, list)| list.into_iter().map(move |object| ((kind.clone(), object.name_any()), object)));
-        Ok(Self { objects: objects.collect(), has_calls: false })
+        Ok(Self { objects: objects.collect(), ..Self::default() })
     }
 
     /// Removes the controller's own entries from each object's `managedFields`. No reconcile reads these entries, and

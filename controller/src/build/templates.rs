@@ -21,6 +21,17 @@ use crate::{
 /// objects begin with it and can be told apart from the objects that the spec names.
 const PLACEHOLDER: &str = "_";
 
+pub(super) fn with_placeholder_name(model: &ShardModel) -> ShardModel {
+    ShardModel { name: PLACEHOLDER.to_owned(), ..model.clone() }
+}
+
+/// Returns whether the controller generates the object that a template from [`with_placeholder_name`] refers to.
+pub(super) fn is_generated(shard: &ShardModel, name: &str) -> bool {
+    let has_passwords =
+        name == shard.secret || shard.turn_server.as_ref().is_some_and(|turn| turn.credentials.name == name);
+    name.starts_with(PLACEHOLDER) || (shard.secret_is_ours && has_passwords)
+}
+
 /// Calls `visit` with each pod template of a shard, before the overlays are merged in.
 pub(super) fn visit_shard(model: &ShardModel, mut visit: impl FnMut(&Descriptor, &PodTemplateSpec)) {
     let shard = components::wire(model);
@@ -48,8 +59,7 @@ pub(super) fn visit_jitsi(model: &JitsiModel, mut visit: impl FnMut(&Descriptor,
 /// Returns the Secrets and ConfigMaps that a shard's spec names, and that its pods read when they start.
 pub(crate) fn shard_references(model: &ShardModel) -> BTreeSet<Reference> {
     let mut found = BTreeSet::new();
-    let renamed = ShardModel { name: PLACEHOLDER.to_owned(), ..model.clone() };
-    visit_shard(&renamed, |descriptor, template| {
+    visit_shard(&with_placeholder_name(model), |descriptor, template| {
         found.extend(named_in_spec(model, &model.overlays, descriptor, template));
     });
     found
@@ -71,13 +81,8 @@ fn named_in_spec(
     descriptor: &Descriptor,
     template: &PodTemplateSpec,
 ) -> BTreeSet<Reference> {
-    let has_passwords = |name: &str| {
-        name == shard.secret || shard.turn_server.as_ref().is_some_and(|turn| turn.credentials.name == name)
-    };
-    let is_generated = |name: &str| name.starts_with(PLACEHOLDER) || (shard.secret_is_ours && has_passwords(name));
-
     let mut found =
         references::of(descriptor.component, &overlay::apply(overlays, descriptor.component, template.clone()));
-    found.retain(|reference| !is_generated(&reference.name));
+    found.retain(|reference| !is_generated(shard, &reference.name));
     found
 }

@@ -9,7 +9,7 @@ use super::{
     jigasi::JigasiClient,
     proxy, recorder,
 };
-use crate::plan::{drain::ProxyShard, report::Report, shard::JicofoStats};
+use crate::plan::{drain::ProxyShard, report::Report, shard::JicofoStats, verdict::ProxyView};
 
 /// Client for the HTTP APIs of Jitsi's pods and the proxies. Tests use a fake implementation.
 pub trait PodClient: BridgeClient + JigasiClient + JicofoClient + Send + Sync {
@@ -18,6 +18,12 @@ pub trait PodClient: BridgeClient + JigasiClient + JicofoClient + Send + Sync {
 
     /// Fetches a shard's state from the proxy at `ip`. Returns `None` if the proxy does not know the shard.
     fn shard<'a>(&'a self, ip: &'a str, shard: &'a str) -> BoxFuture<'a, Result<Option<ProxyShard>, String>>;
+
+    /// Fetches the shards and the findings of the proxy at `ip`. Returns `None` if this client does not support that, in
+    /// which case a shard serves as soon as its components are ready.
+    fn proxy_view<'a>(&'a self, _ip: &'a str) -> Option<BoxFuture<'a, Result<ProxyView, String>>> {
+        None
+    }
 
     /// Asks the proxy at `ip` to move a shard's rooms at `rate` participants per second. Returns `false` if the proxy
     /// cannot do that.
@@ -42,6 +48,10 @@ impl PodClient for HttpPodClient {
 
     fn shard<'a>(&'a self, ip: &'a str, shard: &'a str) -> BoxFuture<'a, Result<Option<ProxyShard>, String>> {
         Box::pin(proxy::fetch_shard(self, ip, shard))
+    }
+
+    fn proxy_view<'a>(&'a self, ip: &'a str) -> Option<BoxFuture<'a, Result<ProxyView, String>>> {
+        Some(Box::pin(proxy::fetch_view(self, ip)))
     }
 
     fn evacuate<'a>(

@@ -4,7 +4,13 @@ use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 
 use super::http::{HttpPodClient, require_success};
-use crate::{api::ShardState, plan::drain::ProxyShard};
+use crate::{
+    api::ShardState,
+    plan::{
+        drain::ProxyShard,
+        verdict::{Finding, ProxyView},
+    },
+};
 
 #[derive(Deserialize)]
 struct ShardList {
@@ -18,6 +24,11 @@ struct ShardView {
     rooms: u64,
     tunnels: u64,
     tunnels_in_cluster: u64,
+}
+
+#[derive(Deserialize)]
+struct Status {
+    findings: Vec<Finding>,
 }
 
 /// Asks the proxy at `ip` to move a shard's rooms to other shards, at `rate` participants per second. Returns `false`
@@ -44,4 +55,17 @@ pub(super) async fn fetch_shard(http: &HttpPodClient, ip: &str, shard: &str) -> 
         rooms: view.rooms,
         tunnels: view.tunnels.max(view.tunnels_in_cluster),
     }))
+}
+
+/// Fetches the shards and the findings of the proxy at `ip`.
+pub(super) async fn fetch_view(http: &HttpPodClient, ip: &str) -> Result<ProxyView, String> {
+    let mut view: ProxyView = http.get(ip, http.ports.admin, "/v1/shards", &[]).await?;
+
+    let (status, body) = http.send(Method::GET, (ip, http.ports.admin), "/v1/status", &[], None).await?;
+    // Early releases of the proxy have no findings.
+    if status != StatusCode::NOT_FOUND {
+        require_success(status)?;
+        view.findings = serde_json::from_slice::<Status>(&body).map_err(|_| "invalid response")?.findings;
+    }
+    Ok(view)
 }

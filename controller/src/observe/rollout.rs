@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{ResourceExt, api::DynamicObject};
 
-use super::{PodView, recorder::holds_recording, shard_pods::trouble};
+use super::{PodView, admission, recorder::holds_recording, shard_pods::trouble};
 use crate::{
     api::{DRAIN_REQUESTED, GroupKind, TEMPLATE_REVISION},
     apply::LiveObjects,
@@ -56,7 +56,7 @@ impl Rollout {
                 let own = pods.iter().filter(|pod| {
                     selector.into_iter().flatten().all(|(key, value)| PodView(pod).label(key) == value.as_str())
                 });
-                self.add_pods(format!("{kind} {name} to roll out"), own, failure(existing), now);
+                self.add_pods(format!("{kind} {name} to roll out"), own, admission::refusal(live, existing), now);
             }
         }
     }
@@ -143,13 +143,6 @@ pub(crate) fn is_rolled_out(kind: &str, workload: &DynamicObject) -> bool {
     Some(status("observedGeneration")) >= workload.metadata.generation
         && updated >= desired.max(all)
         && ready >= desired
-}
-
-/// Returns the reason why a Deployment cannot create its pods.
-fn failure(workload: &DynamicObject) -> Option<String> {
-    let mut conditions = workload.data["status"]["conditions"].as_array()?.iter();
-    let failure = conditions.find(|one| one["type"] == "ReplicaFailure" && one["status"] == "True")?;
-    failure["message"].as_str().map(str::to_owned)
 }
 
 /// Returns the StatefulSet pods that are outdated and cannot start. The caller must delete them: a StatefulSet waits

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, time::Duration};
 use jiff::Timestamp;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::{jicofo_poller::JicofoPoller, nodes::Nodes, refusal::Refusals};
+use super::{jicofo_poller::JicofoPoller, nodes::Nodes, refusal::Refusals, refused_shards::RefusedShards};
 use crate::{
     api::GroupKind,
     build::Kinds,
@@ -30,6 +30,7 @@ pub struct LeaderCache {
     pub(super) kinds: Mutex<Option<(tokio::time::Instant, Kinds)>>,
     pub(super) nodes: Nodes,
     pub(super) refusals: Refusals,
+    pub(super) refused_shards: RefusedShards,
     /// Lock that serialises the allocation of load balancer ports.
     ports: tokio::sync::Mutex<()>,
     /// Latest poll results of every Jicofo.
@@ -70,6 +71,7 @@ impl LeaderCache {
         self.all().clear();
         self.demand.lock().clear();
         self.focus_watch.clear();
+        self.refused_shards.clear();
     }
 
     /// Calls `work` with a Jitsi resource's recent samples of the demand for shards.
@@ -82,9 +84,10 @@ impl LeaderCache {
         work(samples)
     }
 
-    /// Removes the cached state of all groups of the shard with this UID.
+    /// Removes the cached state of the shard with this UID.
     pub(super) fn forget(&self, shard: &str) {
         self.all().retain(|(uid, _), _| uid != shard);
+        self.refused_shards.set(shard, None);
     }
 
     /// Adds load samples to a group, and returns the group's samples that are at most `keep` old. Only the samples of

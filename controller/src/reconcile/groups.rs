@@ -17,9 +17,9 @@ mod pod_state;
 mod recorders;
 mod status;
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use kube::{Api, Resource, ResourceExt, core::DeserializeGuard, runtime::controller::Action};
 
 use self::context::GroupContext;
@@ -30,7 +30,7 @@ use super::{
     retained,
 };
 use crate::{
-    api::{DRAIN_FINALIZER, GroupKind, JitsiShard, SHARD_LABEL},
+    api::{DRAIN_FINALIZER, GroupKind, INITIAL_SIZES, JitsiShard, SHARD_LABEL},
     apply::{ownership, read},
     build,
     kube_client::pass,
@@ -59,7 +59,7 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
     };
 
     let is_retained = retained::is_retained(&shard);
-    let model = match model {
+    let mut model = match model {
         // A deleted shard that remains only for its recordings gets a default model. Recording is disabled in that
         // model, so the recorders finish and are not replaced.
         _ if is_retained => {
@@ -70,6 +70,8 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
     };
 
     let pods = observe::pods(&context.client, &namespace, &format!("{SHARD_LABEL}={name}")).await?;
+    apply_initial_sizes(&shard, &pods, &mut model);
+
     let owner = Owner::of(&*shard);
     if !is_retained && ownership::adopt_pods(&context.client, &context.leadership, &owner, &pods).await? {
         return Ok(Action::requeue(Duration::from_secs(1)));
@@ -175,7 +177,32 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
     }
     first_error = first_error.or(daemon_set::follow_nodes(&ctx, &nodes).await.err());
 
-    first_error.map_or(Ok(Action::requeue(GROUP_POLL_INTERVAL)), Err)
+    match first_error {
+        // Pods and their Services disappear at any time, for example when a bridge has finished terminating.
+        Some(Error::Apply(error)) if error.is_not_found() => tracing::debug!(%error, "an object no longer exists"),
+        Some(error) => return Err(error),
+        None => {}
+    }
+    Ok(Action::requeue(GROUP_POLL_INTERVAL))
+}
+
+/// Overrides the desired count of each new group with the size that the shard has taken over from another one.
+fn apply_initial_sizes(shard: &JitsiShard, pods: &[Pod], model: &mut ShardModel) {
+    let sizes = shard.annotations().get(INITIAL_SIZES).and_then(|text| serde_json::from_str(text).ok());
+    let sizes: BTreeMap<GroupKind, i32> = sizes.unwrap_or_default();
+
+    let recorders = model.recorders.iter_mut().chain(&mut model.sip_recorders).map(|recorders| &mut recorders.group);
+    let jigasi = model.gateways.iter_mut().map(|jigasi| &mut jigasi.group);
+
+    for group in recorders.chain(jigasi).chain([&mut model.bridges.group]) {
+        let has_status = shard.status.iter().flat_map(|status| &status.groups).any(|status| status.kind == group.kind);
+        let has_pods = pods.iter().any(|pod| PodView(pod).component() == Some(group.kind.as_str()));
+        let size = sizes.get(&group.kind).copied().unwrap_or(0).min(group.options.max);
+
+        if !has_status && !has_pods && size > group.options.min {
+            group.word.get_or_insert((size, "initial".to_owned()));
+        }
+    }
 }
 
 /// Returns whether the shard's groups are reconciled. A draining shard keeps its groups, because it has participants

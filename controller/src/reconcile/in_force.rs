@@ -30,9 +30,6 @@ use crate::{
 /// Spec fields whose current values apply even while the rest of the spec is invalid. This is safe because the API
 /// server validates these fields completely.
 const CONTROLS: [&str; 6] = ["paused", "suspend", "shards", "drain", "standby", "retire"];
-/// Spec paths of the login settings. A validation problem at one of these paths means that the login could admit users
-/// who should be refused.
-const LOGIN_PATHS: [&str; 5] = ["spec.jwt", "spec.jwt.secret", "spec.ldap", "spec.accounts", "spec.variables"];
 
 /// A resource with the spec that is in force.
 pub(super) struct InForce<K: Specified> {
@@ -136,6 +133,10 @@ pub(super) async fn read<K: Specified>(
         if is_of_jitsi { StoredState::default() } else { StoredState::load(context, namespace, &owner).await? };
 
     let mut spec = object.data["spec"].clone();
+    if is_of_jitsi {
+        observe::images::complete(&context.client, namespace, name, &mut spec).await?;
+    }
+
     let mut resource = with_spec::<K>(&object, &spec);
     let validated = match &resource {
         Ok(resource) => {
@@ -157,18 +158,16 @@ pub(super) async fn read<K: Specified>(
     let mut model = validated.ok();
     let mut has_usable_references = true;
     if let Some(rejection) = &mut rejection {
-        // A Jitsi's shard has no stored spec. Once it is in service, its own spec serves as the last valid one, so that
-        // the shard keeps running if one of its Secrets is deleted.
-        let in_service = (is_of_jitsi && object.data["status"]["state"].is_string()).then(|| spec.clone());
-        if let Some(earlier) = state.spec.clone().or(in_service).map(|earlier| with_controls_of(earlier, &object.data))
+        // A Jitsi's shard has no stored spec. Its own spec serves as the last valid one, so that the shard can run with
+        // its copies if one of its Secrets is emptied or deleted.
+        let own = is_of_jitsi.then(|| spec.clone());
+        if let Some(earlier) = state.spec.clone().or(own).map(|earlier| with_controls_of(earlier, &object.data))
             && let Ok(parsed) = with_spec::<K>(&object, &earlier)
             && let Ok(valid) = parsed.validate(&context.defaults, None)
         {
             let existing =
                 observe::existing(&context.client, namespace, &validate::dependencies(parsed.template())).await?;
-            let problems = parsed.validate(&context.defaults, Some(&existing)).err().map_or_else(Vec::new, |all| all.0);
-            has_usable_references = problems.is_empty();
-            rejection.breaks_login = problems.iter().any(|problem| LOGIN_PATHS.contains(&problem.path.as_str()));
+            has_usable_references = parsed.validate(&context.defaults, Some(&existing)).is_ok();
 
             spec = earlier;
             resource = Ok(parsed);

@@ -1,21 +1,24 @@
 //! Reconciler for a Jitsi resource: manages its shards and the objects that they share.
 
 mod act;
+mod login;
 mod outside;
 mod planning;
+mod proxies;
 mod reconciler;
 mod report;
 mod rollout;
 mod services;
 mod settings;
 mod shared_objects;
+mod version;
 
 use std::{sync::Arc, time::Duration};
 
 use kube::{Resource, core::DeserializeGuard, runtime::controller::Action};
 use serde_json::json;
 
-use self::reconciler::JitsiReconciler;
+use self::{act::Creations, reconciler::JitsiReconciler};
 use super::{
     Context, Error, in_force,
     in_force::{Access, InForce},
@@ -85,7 +88,7 @@ impl JitsiReconciler<'_> {
         &mut self,
         objects: &JitsiObjects,
         plan: &Plan,
-        regions: Vec<Option<String>>,
+        creations: Creations,
         execute: bool,
         refusals: &mut Refusals,
     ) -> Result<(), apply::Error> {
@@ -96,7 +99,7 @@ impl JitsiReconciler<'_> {
                 self.defer_missing_services();
             }
             if execute {
-                refusals.keep(self.execute(plan, regions).await)?;
+                refusals.keep(self.execute(plan, creations).await)?;
             }
         }
         Ok(())
@@ -130,7 +133,8 @@ impl JitsiReconciler<'_> {
         let wanted = Wanted { shards: self.model.shards, spares, at_once: !self.model.graceful_upgrade };
         let staying = observed.iter().filter(|one| !one.drains() && !one.standby && !one.needs_replacement(wanted));
         let regions = staying.map(|shard| shard.region.clone()).collect();
-        let mut plan = self.plan(wanted, &observed).await?;
+        let (mut plan, new_shards) = self.plan(wanted, &observed).await?;
+        let creations = Creations { new_shards, regions };
 
         self.defer_shards_with_turn(&mut plan, &view);
         let objects = self.shared_objects();
@@ -138,7 +142,7 @@ impl JitsiReconciler<'_> {
         // If the autoscaler has just changed the desired number of shards, the plan is not executed yet. The number
         // must first be stored in the status, or the next leader would revert the change. The status write triggers
         // another reconcile, which executes the plan.
-        let written = self.write_objects(&objects, &plan, regions, change.is_none(), &mut refusals).await;
+        let written = self.write_objects(&objects, &plan, creations, change.is_none(), &mut refusals).await;
         // A conflict is retried immediately. After any other error the status is still written, because it must reflect
         // the current state of the shards.
         let failure = match written {
@@ -152,12 +156,12 @@ impl JitsiReconciler<'_> {
         let optional: Vec<_> = turn.into_iter().chain(self.missing_services(&deferred).await?).collect();
         let optional = (!optional.is_empty()).then(|| optional.join(", "));
 
-        let rollout = self.follow_rollout(&objects, &view, refusals.first(), optional.as_deref()).await?;
+        let rollout = self.follow_rollout(&objects, &observed, refusals.first(), optional.as_deref()).await?;
         let waits_for_pods = optional.is_some() || rollout.pending().is_some() || !self.obsolete_services().is_empty();
 
-        let mut status = self.status(&view, &plan, refusals.first(), proxy.as_deref(), optional, &rollout);
+        let mut status = self.status(&observed, &plan, refusals.first(), proxy.as_deref(), optional, &rollout);
         status.autoscaling = scaled.map(|scaled| scaled.status);
-        status::write(context, jitsi, jitsi.status.as_ref(), &status).await?;
+        self.write_status(&status).await?;
 
         let old_conditions = jitsi.status.as_ref().map_or(&[][..], |old| &old.conditions);
         let notes: Vec<_> = change
@@ -170,10 +174,13 @@ impl JitsiReconciler<'_> {
         failure.map_or_else(|| refusals.end(), Err)?;
         let has_routers = self.release_routers().await?;
 
+        if login::is_about_to_switch(&observed) {
+            return Ok(Action::requeue(Duration::from_secs(1)));
+        }
         if observed.iter().any(Observed::has_timer) {
             return Ok(Action::requeue(TIMER_INTERVAL));
         }
-        if status.autoscaling.is_some() || has_routers {
+        if status.autoscaling.is_some() || has_routers || self.proxies.is_some() {
             return Ok(Action::requeue(GROUP_POLL_INTERVAL));
         }
         if jitsi.status.as_ref() != Some(&status) {

@@ -3,17 +3,18 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
+use kube::Client;
 use parking_lot::Mutex;
 
 use super::Error;
-use crate::{api::GroupKind, plan::elapsed};
+use crate::{api::GroupKind, apply::LiveObjects, observe::admission, plan::elapsed};
 
 /// Time for which the first rejection message is kept instead of being replaced by later ones. An admission webhook's
 /// message may differ for every request, and each status change would trigger another reconcile.
 const MESSAGE_TTL: Duration = Duration::from_secs(300);
 
 /// The message of the rejected write of each group, by shard UID and group kind. The kind `None` stands for the shard's
-/// objects that belong to no group.
+/// objects that belong to no group. With the UID of a StatefulSet, it stands for that workload's pods.
 #[derive(Debug, Default)]
 pub(super) struct Refusals(Mutex<BTreeMap<Key, (Timestamp, String)>>);
 
@@ -46,6 +47,17 @@ impl Refusals {
             Ok(()) => _ = all.remove(&key),
             Err(Error::Apply(error)) => all.extend(error.obstacle().map(|obstacle| (key, (now, obstacle)))),
             Err(_) => {}
+        }
+    }
+
+    /// Records in `live` why the API server refuses the pods of its StatefulSets.
+    pub(super) async fn find_refused_pods(&self, client: &Client, live: &mut LiveObjects, now: Timestamp) {
+        for (set, message) in admission::test_missing_pods(client, live, now).await {
+            let mut all = self.0.lock();
+            all.retain(|_, (at, _)| elapsed(*at, now) < MESSAGE_TTL);
+
+            let (_, message) = all.entry((set.uid.unwrap_or_default(), None)).or_insert((now, message));
+            live.refused_pods.insert(set.name.unwrap_or_default(), message.clone());
         }
     }
 

@@ -12,7 +12,7 @@
 mod cordon;
 mod evacuation;
 mod finalizer;
-mod login_guard;
+mod login;
 mod objects;
 mod observation;
 mod reconciler;
@@ -44,11 +44,11 @@ use crate::{
         cordon::{node_deadline, time_to_drain},
         drain,
         drain::{DrainState, Progress},
-        elapsed, shard,
+        shard,
         shard::{Change, Signalling, View},
         shards::Health,
     },
-    status::{kinds, true_since},
+    status::{conditions, kinds, true_since},
 };
 
 /// Drain deadline for a shard that has no valid spec to take the deadline from.
@@ -138,11 +138,7 @@ impl ShardReconciler<'_> {
         } else {
             drain::evaluate(drain_state, &drain_input)
         };
-        if let Some((rate, meanwhile)) = drain::evacuation(&drain, &drain_input)
-            && self.request_evacuation(rate).await?
-        {
-            drain = meanwhile;
-        }
+        let evacuation = self.evacuate(&mut drain, &drain_input).await?;
 
         let signalling = self.signalling(announced);
         let visitor_nodes = self.visitor_nodes(signalling == Signalling::Apply && !paused);
@@ -198,7 +194,10 @@ impl ShardReconciler<'_> {
 
         let objects = self.desired_objects(state);
         let rollout = self.rollout(objects.as_deref(), &signalling);
-        let status = self.status(&view, &drain, state, &signalling, visitor_nodes.as_ref(), &rollout);
+        let mut status = self.status(&view, &drain, state, &signalling, visitor_nodes.as_ref(), &rollout);
+        let evacuation = Vec::from_iter(evacuation);
+        status.conditions.extend(conditions(&self.status.conditions, evacuation, shard.metadata.generation, now));
+
         let mut notes = std::mem::take(&mut drain.notes);
         notes.extend(self.notes(&status));
 
@@ -249,11 +248,8 @@ impl ShardReconciler<'_> {
 
         let announced = true_since(&self.status.conditions, kinds::CORDONED).unwrap_or(now);
         let started = self.status.drain_started_at.as_ref().map_or(now, |time| time.0);
-        // The node's deadline can shorten the drain, but must not move the drain deadline into the past. Rooms are
-        // moved only for a limited time after the deadline, and that time could then be over already.
-        let earliest = self.status.drain_deadline_at.as_ref().map_or(now, |time| time.0.min(now));
 
-        time_to_drain(of_node, announced, started).max(elapsed(started, earliest)).min(model.drain_deadline)
+        time_to_drain(of_node, announced, started).min(model.drain_deadline)
     }
 
     fn namespace(&self) -> String {
@@ -271,12 +267,16 @@ impl ShardReconciler<'_> {
         // standalone shard.
         let has_same_spec = running.as_deref().map(without_module) == Some(without_module(&wanted));
 
+        // A standalone shard without any ready workload has nothing to interrupt. A Jitsi's shard still keeps what has
+        // worked, because it may only be restarting, and is replaced otherwise.
+        let owned = model.graceful_upgrade && matches!(self.owner, OwnerState::Alive(_));
+        let is_stopped = !owned && self.observation.health.none();
+
         shard::signalling(&Change {
-            // If no workload is ready, no revision is running, whatever was applied earlier.
-            running: running.as_deref().filter(|_| !self.observation.health.none()),
+            running: if is_stopped { None } else { running.as_deref() },
             wanted: &wanted,
             at_once: !model.graceful_upgrade && !has_same_spec,
-            owned: model.graceful_upgrade && matches!(self.owner, OwnerState::Alive(_)),
+            owned,
             announced,
             conferences: self.observation.reports.as_ref().map(|reports| &reports.conferences),
         })

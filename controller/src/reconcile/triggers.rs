@@ -18,7 +18,8 @@ pub fn reconcile_triggers(context: Arc<Context>) -> impl Stream<Item = ()> + Sen
 }
 
 /// Polls every Jicofo periodically, and yields the UIDs of the shards to reconcile: those whose Jicofo has changed its
-/// health or got its first conference, and those whose cordoned nodes have changed.
+/// health or got its first conference, and those whose cordoned nodes or refusal by the proxies have
+/// changed.
 pub(crate) fn changed_shards(context: Arc<Context>) -> impl Stream<Item = BTreeSet<String>> + Send {
     stream::repeat(()).filter_map(move |()| {
         let context = context.clone();
@@ -35,6 +36,7 @@ pub(crate) fn changed_shards(context: Arc<Context>) -> impl Stream<Item = BTreeS
 
             let mut changed: BTreeSet<_> = join_all(polls).await.into_iter().flatten().collect();
             changed.extend(context.fleet.nodes.take_changed_shards());
+            changed.extend(context.fleet.refused_shards.take_changed());
             (!changed.is_empty()).then_some(changed)
         }
     })

@@ -55,6 +55,13 @@ pub(crate) fn of(component: Component, template: &PodTemplateSpec) -> BTreeSet<R
     found
 }
 
+/// Returns the Secrets and ConfigMaps that parts of a pod template refer to.
+pub(crate) fn within(parts: &Value) -> BTreeSet<Reference> {
+    let mut found = BTreeSet::new();
+    collect(parts, &mut found);
+    found
+}
+
 fn collect(value: &Value, found: &mut BTreeSet<Reference>) {
     value.as_array().into_iter().flatten().for_each(|item| collect(item, found));
 

@@ -20,18 +20,15 @@ const STALL_DELAY: Duration = Duration::from_secs(60);
 pub(crate) struct Rejection {
     reason: &'static str,
     pub(crate) text: String,
-    /// Whether the last valid spec, which stays in force, refers to a Secret or ConfigMap whose current values would
-    /// break Prosody's login, such as an empty JWT key.
-    pub(crate) breaks_login: bool,
 }
 
 impl Rejection {
     pub(crate) fn invalid(invalid: &Invalid) -> Self {
-        Self { reason: "Invalid", text: invalid.to_string(), breaks_login: false }
+        Self { reason: "Invalid", text: invalid.to_string() }
     }
 
     pub(crate) fn malformed(error: &str) -> Self {
-        Self { reason: "Malformed", text: format!("failed to parse the resource: {error}"), breaks_login: false }
+        Self { reason: "Malformed", text: format!("failed to parse the resource: {error}") }
     }
 
     pub(crate) fn waiting_for(&self) -> String {
@@ -58,7 +55,7 @@ pub(crate) struct Readiness<'a> {
 
 impl Readiness<'_> {
     /// Returns those of `Ready`, `Reconciling` and `Stalled` that apply, followed by `others`. `others` must contain
-    /// `Available`, from which `Ready` is derived.
+    /// `Available`. `Ready` is derived from it, unless the proxies report a critical problem.
     pub(crate) fn conditions(
         &self,
         old: &[Condition],
@@ -66,10 +63,10 @@ impl Readiness<'_> {
         generation: Option<i64>,
         now: Timestamp,
     ) -> Vec<Condition> {
-        let ready = others
-            .iter()
-            .filter(|fact| fact.kind == kinds::AVAILABLE)
-            .map(|fact| Fact { kind: kinds::READY, ..fact.clone() });
+        let available = others.iter().filter(|fact| fact.kind == kinds::AVAILABLE);
+        let findings = others.iter().filter(|fact| fact.kind == kinds::PROXY_CHECKS && fact.holds == Some(false));
+        let worst = available.chain(findings).min_by_key(|fact| fact.holds);
+        let ready = worst.into_iter().map(|fact| Fact { kind: kinds::READY, ..fact.clone() });
 
         let mut facts: Vec<_> = match (self.rejection, &self.pending) {
             (Some(rejection), _) => rejection.facts(),

@@ -175,7 +175,7 @@ async fn normalized_objects(kit: &TestController) -> State {
 
 /// Removes the fields that differ between runs.
 fn strip(value: &mut Value) {
-    const VOLATILE_FIELDS: [&str; 12] = [
+    const VOLATILE_FIELDS: [&str; 13] = [
         "uid",
         "resourceVersion",
         "creationTimestamp",
@@ -187,6 +187,7 @@ fn strip(value: &mut Value) {
         "nodePort",
         "healthCheckNodePort",
         "apps.jit.si/applied",
+        "apps.jit.si/shard-created",
         "deployment.kubernetes.io/revision",
     ];
     match value {

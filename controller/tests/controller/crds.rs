@@ -56,7 +56,10 @@ fn scale_subresource_is_fully_defined() {
     assert_eq!(crd["spec"]["names"]["shortNames"], json!(["jit"]));
     let columns: Vec<&str> =
         version["additionalPrinterColumns"].as_array().unwrap().iter().map(|c| c["name"].as_str().unwrap()).collect();
-    assert_eq!(columns, ["Domain", "Shards", "Ready", "Draining", "Proxies", "Phase", "Waiting for", "Age"]);
+    assert_eq!(
+        columns,
+        ["Domain", "Shards", "Ready", "Draining", "Proxies", "Phase", "Conferences", "Version", "Waiting for", "Age"]
+    );
 }
 
 /// Creates a resource as a dry run, and returns what the API server would store.

@@ -165,8 +165,7 @@ async fn two_replicas_scale_shards_up_and_down_across_failover() {
         let status =
             kit.shards().get("jitsi-sample-1").await.map_err(|error| error.to_string())?.status.unwrap_or_default();
         let waiting = status.waiting_for.unwrap_or_default();
-        let all =
-            ["1 conference to end", "1 room and 3 tunnels at the proxies"].iter().all(|part| waiting.contains(part));
+        let all = ["1 conference to end", "3 tunnels at the proxies"].iter().all(|part| waiting.contains(part));
         if all { Ok(()) } else { Err(waiting) }
     })
     .await;

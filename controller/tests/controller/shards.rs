@@ -3,10 +3,13 @@
 mod access;
 mod api_faults;
 mod availability;
+mod capacity;
 mod cordon;
 mod dial_in;
 pub(crate) mod drift;
+mod images;
 mod load;
+mod login;
 mod module;
 mod ownership;
 mod platform;
@@ -14,6 +17,7 @@ mod repair;
 mod rollout;
 mod shard;
 mod status;
+mod verdict;
 mod web_scaling;
 
 use std::time::Duration;

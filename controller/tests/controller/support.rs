@@ -300,6 +300,18 @@ impl TestController {
         .await;
     }
 
+    /// Waits until the sample has a condition with this status, and with `text` in its message.
+    pub(crate) async fn wait_for_condition(&self, kind: &str, status: &str, text: &str) -> JitsiStatus {
+        self.eventually(&format!("{kind} is {status}: {text}"), async || {
+            let found = self.jitsis().get("jitsi-sample").await.unwrap().status.unwrap_or_default();
+            let mut conditions = found.conditions.iter();
+
+            let matches = conditions.any(|one| one.type_ == kind && one.status == status && one.message.contains(text));
+            if matches { Ok(found) } else { Err(format!("{found:#?}")) }
+        })
+        .await
+    }
+
     pub(crate) fn set_conferences(&self, shard: &str, number: u64) {
         self.conferences.set(self.cluster.now(), shard, Ok(number));
     }

@@ -140,6 +140,29 @@ async fn change_image_tag() {
     new.end().await;
 }
 
+#[tokio::test]
+async fn upgrade_to_broken_web_image() {
+    let site = Site::install("broken", exposure("hostPort", 17_000)).await;
+    let call = Call::start(&site).await;
+
+    with_new_rooms(&site, async {
+        site.kubectl(r#"patch jitsi meet --type=merge -p '{"spec":{"image":{"tag":"broken"}}}'"#).await;
+        site.wait_until("the status to name the fault", async || {
+            let jitsi = site.list("apis/apps.jit.si/v1alpha1", "jitsis").await.remove(0);
+            jitsi["status"]["waitingFor"].as_str().is_some_and(|text| text.contains("status 502"))
+        })
+        .await;
+        site.observe().await;
+
+        site.kubectl(r#"patch jitsi meet --type=merge -p '{"spec":{"image":{"tag":"1"}}}'"#).await;
+        site.wait_until_ready(1).await;
+    })
+    .await;
+
+    call.verify().await;
+    call.end().await;
+}
+
 /// Deletes the only bridge during a call, with the default settings for its shutdown.
 async fn delete_bridge(scenario: &str, spec: Value) {
     let direct = spec["jvb"]["exposure"] == "podIP";

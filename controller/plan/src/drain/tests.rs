@@ -133,9 +133,9 @@ fn deadline_ends_the_drain_and_reports_what_is_interrupted() {
     assert_eq!(first.deadline_at, Some(at(3600)));
     assert_waiting(&evaluate_at(first.memory, &busy, 3599), "3 conferences to end");
     let last = evaluate_at(first.memory, &busy, 3600);
-    assert_eq!(last.progress, Progress::Overdue("3 conferences, 5 rooms and 9 tunnels at the proxies".into()));
+    assert_eq!(last.progress, Progress::Overdue("3 conferences, 9 tunnels at the proxies".into()));
     let text = "The drain deadline of 1h has passed. The shard is removed with 3 conferences, \
-                5 rooms and 9 tunnels at the proxies.";
+                9 tunnels at the proxies.";
     assert_eq!(last.notes, [Note::warning("DrainDeadlineExceeded", text)]);
     let unknown = evaluate_at(first.memory, &reports(Err("refused".into()), Vec::new()), 3600);
     assert!(matches!(unknown.progress, Progress::Overdue(interrupted) if interrupted.contains("unknown number")));

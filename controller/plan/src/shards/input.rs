@@ -92,9 +92,3 @@ pub struct Wanted {
     /// Whether to update Prosody and Jicofo in place, even if that interrupts conferences.
     pub at_once: bool,
 }
-
-/// Returns whether the shard can be updated in place, because the update interrupts no conference or because graceful
-/// upgrades are disabled.
-pub(super) fn updatable(shard: &Shard, wanted: Wanted) -> bool {
-    shard.current || wanted.at_once || !shard.announced
-}

@@ -1,12 +1,14 @@
 //! Turns a JitsiShard into the planner's input.
 
-use std::{ops::Deref, time::Duration};
+use std::{collections::BTreeMap, ops::Deref, time::Duration};
 
-use controller_api::{DRAIN_FINALIZER, JitsiShard, Phase, SIGNALLING_REVISION, condition_types as types};
+use controller_api::{
+    COPY_OF, DRAIN_FINALIZER, GroupKind, JitsiShard, Phase, SIGNALLING_REVISION, condition_types as types,
+};
 use jiff::Timestamp;
 
-use super::{Shard, Wanted, input::updatable};
-use crate::elapsed;
+use super::{Shard, Wanted};
+use crate::{elapsed, verdict::Verdict};
 
 /// The `reason` of the condition `SignallingAvailable` when Prosody or Jicofo has failed on an unreachable node.
 pub const NODE_UNREACHABLE: &str = "NodeUnreachable";
@@ -18,8 +20,8 @@ pub const NODE_INTERRUPTED: &str = "Interrupted";
 const LOST_TIMEOUT: Duration = Duration::from_secs(300);
 /// Time after which a failing shard without participants is removed, even if its replacement has not started.
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(600);
-/// Time for which a shard must have been available before the shard that it replaces may drain. The proxies need this
-/// time to discover the new shard and check its health.
+/// Time for which a shard must have been available before the shard that it replaces may drain, in a Jitsi without
+/// proxies of its own. Other proxies need this time to discover the new shard and check its health.
 const MIN_READY_TIME: Duration = Duration::from_secs(5);
 
 /// The ability of a shard to host meetings, from best to worst.
@@ -32,7 +34,7 @@ pub enum Health {
     Working,
     /// The shard has been in service, but has no status, as after a restore.
     Unknown,
-    /// A component has failed, and may recover soon.
+    /// A component has failed or the proxies refuse the shard, and it may recover soon.
     Failing,
     /// The shard has never been in service.
     Starting,
@@ -85,6 +87,22 @@ pub struct Observed {
     /// Whether the shard runs with outdated login settings, and so may admit participants whom the current spec
     /// refuses. Once such a shard drains, it is never returned to service.
     pub has_outdated_login: bool,
+    /// Whether the login settings themselves have changed, whereas `has_outdated_login` covers every change that might
+    /// affect them. Such a shard drains as soon as any shard with the new login serves.
+    pub has_changed_login: bool,
+    /// Whether the shard is outdated, and a copy of its spec would also differ from the Jitsi's current template.
+    pub can_be_copied: bool,
+    /// Whether the proxies refuse to send rooms to the shard, although its components are ready.
+    pub is_refused: bool,
+    /// Whether the shard was created as a copy of an outdated one.
+    pub(super) is_copy: bool,
+    /// Whether the shard's pods are unlikely to start unless an operator intervenes.
+    pub(super) is_stalled: bool,
+    /// The desired size of each of the shard's scaling groups.
+    pub(super) sizes: BTreeMap<GroupKind, i32>,
+    /// The signalling revision that the shard runs.
+    pub(super) revision: Option<String>,
+    pub(super) created: Option<Timestamp>,
     /// Whether the shard is unused and has been failing for `ABANDON_TIMEOUT`. It is then removed without waiting for
     /// its replacement, because it may hold resources that the replacement needs.
     pub(super) is_abandoned: bool,
@@ -93,7 +111,7 @@ pub struct Observed {
 impl Observed {
     /// Creates the planner's input from a JitsiShard. `revision` is the desired signalling revision, and
     /// `node_deadline` is `nodeDrainDeadline`. The caller sets the remaining fields: `ordinal`, `region`, `load`,
-    /// `differs` and `has_outdated_login`.
+    /// `differs`, `can_be_copied` and those about the login.
     #[must_use]
     pub fn new(resource: &JitsiShard, revision: &str, node_deadline: Option<Duration>, now: Timestamp) -> Self {
         let status = resource.status.as_ref();
@@ -128,7 +146,55 @@ impl Observed {
         let is_abandoned =
             !is_used && !is_last_resort && failures(resource, now).any(|failure| failure.age >= ABANDON_TIMEOUT);
 
-        Self { shard, health: Health::of(resource, now), has_outdated_login: false, is_abandoned }
+        let groups = status.into_iter().flat_map(|status| &status.groups);
+        Self {
+            health: Health::of(resource, now),
+            has_outdated_login: false,
+            is_copy: resource.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(COPY_OF)),
+            is_stalled: condition(resource, types::STALLED, now)
+                .is_some_and(|stalled| stalled.reason == "RolloutStuck"),
+            sizes: groups.map(|group| (group.kind, group.desired)).collect(),
+            revision: running_revision.cloned(),
+            created: resource.metadata.creation_timestamp.as_ref().map(|time| time.0),
+            is_abandoned,
+            ..shard.into()
+        }
+    }
+
+    /// Corrects the health of a shard whose components work, by what the proxies do with it.
+    pub fn apply_verdict(&mut self, verdict: &Verdict) {
+        if !self.health.works() {
+            return;
+        }
+
+        match verdict {
+            Verdict::Accepted if self.ready() => self.health = Health::Serving,
+            Verdict::Accepted => {}
+            Verdict::Unconfirmed(why) => {
+                self.health = Health::Working;
+                if self.ready() {
+                    self.shard.waiting_for = Some(format!("the proxies to send it rooms ({why})"));
+                }
+            }
+            Verdict::Refused(why) => {
+                self.health = Health::Failing;
+                self.is_refused = true;
+                self.shard.waiting_for = Some(format!("the proxies to accept it ({why})"));
+                if matches!(self.phase, Some(Phase::Ready | Phase::Spare)) {
+                    self.shard.phase = Some(Phase::Degraded);
+                }
+            }
+        }
+    }
+
+    /// Returns whether the shard can be updated in place, because the update interrupts no conference or because graceful
+    /// upgrades are disabled. A copy keeps the spec that is known to work.
+    pub(super) fn is_updatable(&self, wanted: Wanted) -> bool {
+        self.current || wanted.at_once || (!self.announced && !self.is_copy)
+    }
+
+    pub(super) fn bridges(&self) -> i32 {
+        self.sizes.get(&GroupKind::Jvb).copied().unwrap_or_default()
     }
 
     /// Returns whether a new shard must replace this one. A shard that was never announced to the proxies can simply be
@@ -138,7 +204,10 @@ impl Observed {
         // A draining shard is not updated, so it would return to service with its old login settings.
         let must_not_return = self.has_outdated_login && self.is_leaving();
 
-        !updatable(self, wanted) || must_not_return || (self.cordoned && self.announced) || self.health == Health::Lost
+        !self.is_updatable(wanted)
+            || must_not_return
+            || (self.cordoned && self.announced)
+            || self.health == Health::Lost
     }
 
     /// Returns whether the plan can change merely because time passes.
@@ -153,7 +222,7 @@ impl Observed {
 
     /// Returns whether this shard must be replaced at once, without waiting for other replacements to finish.
     pub(super) fn is_urgent(&self) -> bool {
-        self.health == Health::Lost || (self.urgent && self.announced)
+        self.health == Health::Lost || (self.urgent && self.announced) || (self.is_refused && !self.current)
     }
 }
 
@@ -174,7 +243,21 @@ impl From<Shard> for Observed {
             Some(Phase::Degraded) => Health::Failing,
             _ => Health::Unknown,
         };
-        Self { has_outdated_login: !shard.current, shard, health, is_abandoned: false }
+
+        Self {
+            has_outdated_login: !shard.current,
+            has_changed_login: false,
+            can_be_copied: false,
+            is_refused: false,
+            is_copy: false,
+            is_stalled: false,
+            sizes: BTreeMap::new(),
+            revision: None,
+            created: None,
+            is_abandoned: false,
+            shard,
+            health,
+        }
     }
 }
 

@@ -1,6 +1,8 @@
 //! Selects the shards that are to be active, by the [planner's rules](super).
 
-use super::{Health, Observed, Wanted, input::updatable, standby};
+use std::cmp::Reverse;
+
+use super::{Health, Observed, Wanted, standby, successor};
 
 /// The role of each shard in one plan. Shards without a role continue to drain or to stand by.
 #[derive(Default)]
@@ -14,7 +16,10 @@ pub(super) struct Selection<'a> {
     fallback: Option<&'a Observed>,
     /// Active shards that are not needed, with the least useful last.
     pub(super) surplus: Vec<&'a Observed>,
+    /// Number of shards to create from the current template.
     pub(super) to_create: usize,
+    /// The outdated shard to copy while an upgrade is stuck, once for each copy.
+    pub(super) to_copy: Vec<&'a Observed>,
 }
 
 impl<'a> Selection<'a> {
@@ -26,7 +31,7 @@ impl<'a> Selection<'a> {
         let mut selection = Self { targets: targets.copied().collect(), ..Self::default() };
 
         ranked.retain(|shard| !selection.keeps(shard));
-        ranked.sort_by_key(|shard| interim_rank(shard, wanted));
+        ranked.sort_by_cached_key(|shard| interim_rank(shard, wanted, shards));
         for shard in ranked.iter().filter(|shard| shard.active()) {
             if selection.still_needs(shard, wanted) {
                 selection.interim.push(shard);
@@ -40,7 +45,11 @@ impl<'a> Selection<'a> {
             selection.fallback = ranked.into_iter().find(|shard| shard.health.works() && !shard.has_outdated_login);
         }
 
-        selection.to_create = selection.missing(wanted, shards).min(selection.surge_left(wanted, shards));
+        let surge_left = selection.surge_left(wanted, shards);
+        match successor::original(wanted, shards) {
+            Some(original) => selection.to_copy = vec![original; selection.missing_copies(wanted).min(surge_left)],
+            None => selection.to_create = selection.missing(wanted, shards).min(surge_left),
+        }
         selection
     }
 
@@ -57,15 +66,18 @@ impl<'a> Selection<'a> {
     fn still_needs(&self, shard: &Observed, wanted: Wanted) -> bool {
         let serving = || self.kept().filter(|kept| kept.health == Health::Serving);
         let must_leave_node = shard.interrupted && serving().any(|kept| !kept.urgent);
-        if !shard.announced || shard.is_abandoned || must_leave_node {
+        let has_superseded_login = shard.has_changed_login && serving().any(|kept| !kept.has_changed_login);
+        let was_never_needed = !shard.announced && !shard.is_copy;
+        if was_never_needed || shard.is_abandoned || must_leave_node || has_superseded_login {
             return false;
         }
 
         // A lost shard is kept for now, because it may recover before its replacement works. But it must not take up
         // the extra shard that replacements may use, so every announced shard, serving or not, counts as an
-        // alternative to it.
+        // alternative to it. A copy may have been created for a shard on a cordoned node, and must outlast that.
         let alternatives = match shard.health {
-            Health::Lost => self.kept().filter(|kept| kept.announced).count(),
+            Health::Lost => self.kept().filter(|kept| kept.announced && !kept.is_refused).count(),
+            _ if shard.is_copy => serving().filter(|kept| !kept.cordoned).count(),
             _ => serving().count(),
         };
         alternatives < wanted.shards
@@ -84,6 +96,13 @@ impl<'a> Selection<'a> {
         }
 
         let staying = self.kept().filter(|shard| !shard.is_urgent()).count();
+        let shortage = wanted.shards.saturating_sub(staying);
+
+        // A changed login waits for no other replacement. Its first shard is still created alone, because several could
+        // share the cluster's free capacity so that none of them starts.
+        if self.targets.is_empty() && self.kept().any(|shard| shard.has_changed_login) {
+            return shortage.max(1);
+        }
 
         // Replacing a shard on a cordoned node must not wait for calls on other nodes to end. So while such a shard is
         // kept, shards that drain on other nodes do not count towards the limit of one extra shard.
@@ -91,9 +110,17 @@ impl<'a> Selection<'a> {
         let occupies_surge = |shard: &Observed| self.keeps(shard) || !shard.standby && (shard.cordoned || !has_cordon);
         let existing = shards.iter().filter(|shard| !shard.is_urgent() && occupies_surge(shard)).count();
 
-        let shortage = wanted.shards.saturating_sub(staying);
         let surge = (wanted.shards + 1).saturating_sub(existing);
         missing_targets.min(shortage.max(surge))
+    }
+
+    /// Returns the number of shards that are missing if those with the current template do not count.
+    fn missing_copies(&self, wanted: Wanted) -> usize {
+        let is_staying = |shard: &&Observed| {
+            let must_go = shard.health == Health::Lost || shard.cordoned || shard.is_refused;
+            !shard.current && !must_go
+        };
+        wanted.shards.saturating_sub(self.kept().filter(is_staying).count())
     }
 
     /// Returns how many more shards may be created before the total reaches twice the desired number (including spares)
@@ -121,10 +148,15 @@ fn target_rank(shard: &Observed, wanted: Wanted, all: &[Observed]) -> impl Ord +
     };
     let by_load = wanted.spares.map(|_| standby::rank(shard, all));
 
-    (shard.retire, tier, shard.drain, by_load, shard.ordinal.is_none(), shard.ordinal)
+    (shard.retire, tier, shard.is_refused, shard.drain, by_load, shard.ordinal.is_none(), shard.ordinal)
 }
 
-/// Returns a sort key for interim shards. Those best able to serve until the targets are ready come first.
-fn interim_rank(shard: &Observed, wanted: Wanted) -> impl Ord + use<> {
-    (shard.health, shard.interrupted, shard.urgent, shard.retire, shard.cordoned, !updatable(shard, wanted))
+/// Returns a sort key for interim shards. Those best able to serve until the targets are ready come first. Among equal
+/// ones, the oldest template is replaced first, so that repeated edits do not leave one shard outdated for ever.
+fn interim_rank(shard: &Observed, wanted: Wanted, all: &[Observed]) -> impl Ord + use<> {
+    let ability = (shard.health, shard.interrupted, shard.urgent, shard.retire, shard.cordoned);
+    let first_used =
+        all.iter().filter(|other| other.revision == shard.revision).filter_map(|other| other.created).min();
+
+    (shard.has_changed_login, ability, !shard.is_updatable(wanted), Reverse(first_used), shard.bridges())
 }

@@ -265,3 +265,15 @@ fn unused_lost_shard_eventually_makes_room_for_a_replacement_that_cannot_start()
         assert_eq!(plan.actions.contains(&Action::Drain("x-0".into())), drains, "{minutes} min, {tunnels} tunnels");
     }
 }
+
+#[test]
+fn shard_with_the_oldest_template_is_replaced_first() {
+    let shards =
+        [("0,old", "first", 0), ("1", "third", 200), ("2,old", "second", 100)].map(|(text, revision, second)| {
+            let created = jiff::Timestamp::from_second(second).ok();
+            Observed { revision: Some(revision.to_owned()), created, ..shard(text).into() }
+        });
+
+    let plan = plan_observed(Wanted { shards: 2, ..Wanted::default() }, &shards, &BTreeSet::new());
+    assert_eq!(plan.actions, [Action::Drain("x-0".to_owned())]);
+}

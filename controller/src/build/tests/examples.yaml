@@ -123,9 +123,12 @@
   web:
     pod:
       affinity:
-        podAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: zone}]}
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution: [{podAffinityTerm: {topologyKey: kubernetes.io/hostname}}]
+        podAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: zone}]
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              topologyKey: kubernetes.io/hostname
+              labelSelector: {matchLabels: {app.kubernetes.io/component: prosody}}
   jvb:
     env: {JVB_ADVERTISE_IPS: 198.51.100.1}
     pod: {affinity: null}
@@ -497,3 +500,12 @@
     container:
       env: [{name: LDAP_BINDPW, valueFrom: {secretKeyRef: {name: s, key: k}}}]
       volumeMounts: [{name: ldap-ca, mountPath: /ldap/ca.crt}]
+
+- why: several web servers prefer different nodes
+  spec: {web: {replicas: 2}}
+  web:
+    pod:
+      affinity:
+        podAffinity: null
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution: [{podAffinityTerm: {topologyKey: kubernetes.io/hostname}}]

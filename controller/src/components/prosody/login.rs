@@ -280,6 +280,10 @@ impl Check<'_> {
         if method == "jwt" && has_no_key && self.field.is_none() {
             self.errors.push("JWT_APP_SECRET is empty; set its value".to_owned());
         }
+        let lacks_key = !["JWT_APP_SECRET", "JWT_ASAP_KEYSERVER"].into_iter().any(|name| prosody.is_set(name));
+        if method == "jwt" && lacks_key && !has_no_key && !prosody.has_unknown_sources {
+            self.warnings.push("no token can be verified; set JWT_APP_SECRET or JWT_ASAP_KEYSERVER".to_owned());
+        }
         if method == "jwt" && prosody.get("JWT_AUTH_TYPE").ends_with("anonymous") {
             self.errors.push("JWT_AUTH_TYPE turns the check of tokens off; remove it".to_owned());
         }

@@ -61,11 +61,9 @@ pub(super) fn config(model: &JitsiModel, proxy: &ProxyModel) -> Value {
             json!({ "trusted_proxies": trusted.iter().filter_map(|text| network(text)).collect::<Vec<_>>() });
     }
 
-    if let Some(domain) = rejoin_domain(model).filter(|_| !proxy.has_custom_image) {
-        generated["tunnels"] = json!({ "rejoin": { "muc_domains": [domain] } });
-    }
     if !proxy.has_custom_image {
         generated["jitsi"] = json!({ "domain": public_host(model) });
+        generated["tunnels"] = json!({ "rejoin": rejoin(model, proxy) });
         generated["shard_module"] = json!({ "key_file": format!("/etc/roompin/shard/{SHARD_KEY_KEY}") });
     }
 
@@ -85,6 +83,15 @@ fn public_host(model: &JitsiModel) -> &str {
         syntax::host_name(name) && port.parse::<u16>().is_ok()
     };
     host.filter(is_valid).unwrap_or(&model.sample.domain)
+}
+
+/// Returns the value of `tunnels.rejoin`. With a custom web image, the proxies find out whether its application can
+/// rejoin, which they can do only with the meeting check.
+fn rejoin(model: &JitsiModel, proxy: &ProxyModel) -> Value {
+    match rejoin_domain(model) {
+        Some(domain) => json!({ "muc_domains": [domain] }),
+        None => json!(proxy.config.get("jitsi").is_none_or(Value::is_object)),
+    }
 }
 
 /// Returns the MUC domain for `tunnels.rejoin`, or `None` unless the web image has the tag of an official release.

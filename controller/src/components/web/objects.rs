@@ -53,6 +53,14 @@ pub(super) fn deployment(shard: &WiredShard<'_>) -> Object {
     let mut annotations = pod::safe_to_evict("run,tmp,config,storage");
     annotations.insert(FILES_CHECKSUM.to_owned(), checksum(&nginx::data(model)));
 
+    // A single web server on another node than Prosody would be a second node whose loss ends the shard's calls. The
+    // scheduler honours this preference whichever of the two pods it places first.
+    let affinity = if model.web.replicas == 1 && !model.web.external_scaling {
+        pod::prefer_near(shard_pods(model, Component::Prosody))
+    } else {
+        pod::prefer_away_from(shard_pods(model, WEB))
+    };
+
     let template = pod::template(
         &model.web.pod,
         Parts {
@@ -62,7 +70,7 @@ pub(super) fn deployment(shard: &WiredShard<'_>) -> Object {
             // without Prosody.
             readiness: Some(pod::http_get("http", "/http-bind", pod::READINESS)),
             liveness: Some(pod::tcp("http", pod::LIVENESS)),
-            affinity: pod::prefer_away_from(shard_pods(model, WEB)),
+            affinity,
             ..shard.pod_parts(WEB, env, annotations)
         },
     );

@@ -85,17 +85,20 @@ fn config_js_has_the_rejoin_script_and_names_no_shard() {
 }
 
 #[test]
-fn silent_rejoin_is_enabled_only_for_known_images() {
-    for (spec, is_enabled) in [
-        (json!({"domain": "m.org"}), true),
-        (json!({"domain": "m.org", "web": {"image": "example.org/web:2"}}), false),
-        (json!({"domain": "m.org", "proxy": {"image": "example.org/roompin:old"}}), false),
+fn silent_rejoin_trusts_only_official_images_and_checks_others() {
+    let custom = json!({"image": "example.org/web:2"});
+
+    for (spec, expected) in [
+        (json!({"domain": "m.org"}), json!({"muc_domains": ["muc.m.org"]})),
+        (json!({"domain": "m.org", "web": custom}), json!(true)),
+        (json!({"domain": "m.org", "web": custom, "proxy": {"config": {"jitsi": "off"}}}), json!(false)),
+        (json!({"domain": "m.org", "proxy": {"image": "example.org/roompin:old"}}), json!(null)),
     ] {
         let objects = build_jitsi(&jitsi_model(&from_spec(&spec)));
-        assert_eq!(
-            objects.all().iter().any(|object| object.document().to_string().contains("muc_domains")),
-            is_enabled,
-            "{spec}"
-        );
+        let config = objects.config.unwrap().document();
+
+        let config: Value =
+            serde_saphyr::from_str(config["data"]["roompin.yaml"].as_str().unwrap()).unwrap();
+        assert_eq!(config["tunnels"]["rejoin"], expected, "{spec}");
     }
 }

@@ -116,11 +116,16 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>) ->
     // In a group of fixed size, the maximum is only the desired size and not a capacity limit. Allow one extra pod, so
     // that a replacement can start before the old pod stops.
     let surge = i32::from(!group.scaling.autoscale && options.min == options.max);
-    let rules = Rules {
-        desired: decision.desired,
-        max: options.max.max(decision.desired).saturating_add(surge),
-        ..group.rules.clone()
-    };
+
+    // The stored count of a draining shard stays as it is, so that a cancelled drain gets its bridges back.
+    let mut desired = decision.desired;
+    let mut why = decision.why.clone();
+    if group.kind == GroupKind::Jvb && (ctx.shard.spec.drain || ctx.shard.metadata.deletion_timestamp.is_some()) {
+        desired = desired.min(bridges::needed_while_draining(&bridges, &options, ctx.now));
+        why = format!("the shard is draining, and its calls need {desired}");
+    }
+
+    let rules = Rules { desired, max: options.max.max(decision.desired).saturating_add(surge), ..group.rules.clone() };
     let mut plan = bridges::plan(&rules, &bridges, ctx.now);
 
     let new_names = plan.actions.iter_mut().filter_map(|action| match action {
@@ -137,9 +142,7 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>) ->
         draining: plan.counts.draining + plan.counts.stopping,
         stress: stress(&bridges, &plan.stands, ctx.now),
         waiting_for: plan.waiting.first().cloned(),
-        why: Some(
-            plan.waiting.first().map_or_else(|| decision.why.clone(), |what| format!("{}; {what}", decision.why)),
-        ),
+        why: Some(plan.waiting.first().map_or_else(|| why.clone(), |what| format!("{why}; {what}"))),
         limited: limiting_reason(&rules, &plan, &bridges, options.max),
         ..GroupStatus::default()
     };

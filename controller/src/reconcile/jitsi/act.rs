@@ -1,5 +1,7 @@
 //! Creates, updates, drains and deletes the shards of a Jitsi resource.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::core::v1::Service;
 use kube::{
     Api, Resource, ResourceExt,
@@ -9,15 +11,32 @@ use serde_json::{Value, json};
 
 use super::reconciler::JitsiReconciler;
 use crate::{
-    api::{JITSI_LABEL, JitsiShard, JitsiShardSpec, REGION_LABEL, SHARD_LABEL, SHARD_STATE_LABEL, SIGNALLING_REVISION},
+    api::{
+        COPY_OF, INITIAL_SIZES, JITSI_LABEL, JitsiShard, JitsiShardSpec, REGION_LABEL, SHARD_LABEL, SHARD_STATE_LABEL,
+        SIGNALLING_REVISION,
+    },
     apply::{self, MANAGER, Refusals, drift, ownership, patching, write},
     build,
     kube_client::pass,
     plan::{
         Note,
-        shards::{Action, Plan},
+        shards::{Action, NewShard, Plan},
     },
 };
+
+type Annotations = Vec<(&'static str, String)>;
+
+/// What the creation of shards needs besides the plan.
+pub(super) struct Creations {
+    pub(super) new_shards: BTreeMap<u32, NewShard>,
+    /// The regions of the shards that stay in service, and of those created so far.
+    pub(super) regions: Vec<Option<String>>,
+}
+
+/// Returns the annotations from a shard's creation that an update keeps.
+pub(super) fn kept_annotations(shard: &JitsiShard) -> Annotations {
+    shard.annotations().get(INITIAL_SIZES).map(|sizes| (INITIAL_SIZES, sizes.clone())).into_iter().collect()
+}
 
 impl JitsiReconciler<'_> {
     /// Adopts the shards that have lost their owner reference, as happens in a restore from a backup. If a JitsiShard
@@ -50,7 +69,8 @@ impl JitsiReconciler<'_> {
             if is_left_over {
                 let mut regions = model.regions.iter().flatten();
                 let region = regions.find(|region| service.labels().get(REGION_LABEL) == Some(region));
-                self.apply_shard(name, None, region.map(String::as_str).or(model.region(0))).await?;
+                let desired = self.desired_spec(region.map(String::as_str).or(model.region(0)));
+                self.apply_shard(name, None, self.document(name, desired, &Vec::new())).await?;
                 written = true;
             }
         }
@@ -59,10 +79,10 @@ impl JitsiReconciler<'_> {
     }
 
     /// Executes the plan. Events for successful actions are published even if another action fails, because the
-    /// successful actions are not planned again. `regions` holds the region of each shard that stays in service.
-    pub(super) async fn execute(&self, plan: &Plan, regions: Vec<Option<String>>) -> Result<(), apply::Error> {
+    /// successful actions are not planned again.
+    pub(super) async fn execute(&self, plan: &Plan, creations: Creations) -> Result<(), apply::Error> {
         let mut notes_to_publish = Vec::new();
-        let done = self.act_all(plan, regions, &mut notes_to_publish).await;
+        let done = self.act_all(plan, creations, &mut notes_to_publish).await;
         self.context.events.publish(&self.jitsi.object_ref(&()), &notes_to_publish).await;
         done
     }
@@ -70,12 +90,12 @@ impl JitsiReconciler<'_> {
     async fn act_all(
         &self,
         plan: &Plan,
-        mut present: Vec<Option<String>>,
+        mut creations: Creations,
         notes_to_publish: &mut Vec<Note>,
     ) -> Result<(), apply::Error> {
         let mut refusals = Refusals::default();
         for (number, action) in (1..).zip(&plan.actions) {
-            if refusals.keep(self.act(action, &mut present).await)?.is_some() {
+            if refusals.keep(self.act(action, &mut creations).await)?.is_some() {
                 let notes = plan.notes.iter().filter(|(after, _)| *after == number).map(|(_, note)| note.clone());
                 notes_to_publish.extend(notes);
             }
@@ -83,19 +103,14 @@ impl JitsiReconciler<'_> {
         refusals.end()
     }
 
-    /// Executes one action. `present` holds the regions of the remaining shards and of those created so far.
-    async fn act(&self, action: &Action, present: &mut Vec<Option<String>>) -> Result<(), apply::Error> {
-        let named = |name: &String| self.shards_in_namespace.iter().find(|shard| shard.name_any() == *name);
+    async fn act(&self, action: &Action, creations: &mut Creations) -> Result<(), apply::Error> {
+        let named = |name: &String| self.shard_named(name);
         match action {
-            Action::Create(ordinal) => {
-                let region = self.region_of_new(present);
-                let name = self.model.shard_name(*ordinal as usize);
-                self.apply_shard(&name, None, region.as_deref()).await?;
-                present.push(region);
-            }
+            Action::Create(ordinal) => self.create(*ordinal, creations).await?,
             Action::Update(name) => {
                 let Some(shard) = named(name) else { return Ok(()) };
-                self.apply_shard(name, Some(shard), self.region(shard)).await?;
+                let document = self.document(name, self.desired_spec(self.region(shard)), &kept_annotations(shard));
+                self.apply_shard(name, Some(shard), document).await?;
             }
             Action::Drain(name) | Action::StandBy(name) | Action::Undrain(name) => {
                 let Some(shard) = named(name) else { return Ok(()) };
@@ -125,12 +140,46 @@ impl JitsiReconciler<'_> {
         Ok(())
     }
 
+    async fn create(&self, ordinal: u32, creations: &mut Creations) -> Result<(), apply::Error> {
+        let new = creations.new_shards.remove(&ordinal).unwrap_or_default();
+        let name = self.model.shard_name(ordinal as usize);
+
+        let mut annotations = Vec::new();
+        if !new.sizes.is_empty() {
+            annotations.push((INITIAL_SIZES, json!(new.sizes).to_string()));
+        }
+
+        let (spec, revision) = match new.copy_of.as_ref().and_then(|original| self.shard_named(original)) {
+            Some(original) => {
+                annotations.push((COPY_OF, original.name_any()));
+                let spec = original.spec.clone();
+                let spec = JitsiShardSpec { drain: false, standby: false, retire: false, groups: Vec::new(), ..spec };
+                (spec, original.labels().get(SIGNALLING_REVISION).cloned().unwrap_or_default())
+            }
+            None => self.desired_spec(self.region_of_new(&creations.regions).as_deref()),
+        };
+
+        let region = spec.template.region.as_ref().map(ToString::to_string);
+        self.apply_shard(&name, None, self.document(&name, (spec, revision), &annotations)).await?;
+        creations.regions.push(region);
+        Ok(())
+    }
+
+    pub(super) fn shard_named(&self, name: &str) -> Option<&JitsiShard> {
+        self.shards_in_namespace.iter().find(|shard| shard.name_any() == name)
+    }
+
     pub(super) fn shards(&self) -> Api<JitsiShard> {
         Api::namespaced(self.context.client.clone(), &self.model.namespace)
     }
 
     /// Builds the document to apply for a shard. `drain` is patched separately, so that it survives a template change.
-    pub(super) fn document(&self, name: &str, (spec, revision): (JitsiShardSpec, String)) -> Value {
+    pub(super) fn document(
+        &self,
+        name: &str,
+        (spec, revision): (JitsiShardSpec, String),
+        annotations: &Annotations,
+    ) -> Value {
         let owner = self.jitsi.controller_owner_ref(&());
         let mut spec = serde_json::to_value(spec).unwrap_or_default();
         // `paused` is patched separately, like `drain`.
@@ -161,19 +210,17 @@ impl JitsiReconciler<'_> {
             entries.iter().for_each(|(key, value)| document["metadata"][field][key] = json!(value));
         }
 
+        for (key, value) in annotations {
+            document["metadata"]["annotations"][key] = json!(value);
+        }
+
         document["metadata"]["annotations"][apply::CHECKSUM] = json!(build::checksum(&document));
         document
     }
 
     /// Creates or updates a shard with server-side apply. An update fails if the shard has changed since `old` was
     /// read.
-    async fn apply_shard(
-        &self,
-        name: &str,
-        old: Option<&JitsiShard>,
-        region: Option<&str>,
-    ) -> Result<(), apply::Error> {
-        let desired = self.document(name, self.desired_spec(region));
+    async fn apply_shard(&self, name: &str, old: Option<&JitsiShard>, desired: Value) -> Result<(), apply::Error> {
         let mut document = desired.clone();
         if let Some(old) = old {
             document["metadata"]["resourceVersion"] = json!(old.resource_version());

@@ -5,14 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::reconciler::JitsiReconciler;
+use super::{act::kept_annotations, reconciler::JitsiReconciler};
 use crate::{
-    api::{JITSI_LABEL, JitsiShard, SHARD_LABEL},
+    api::{JITSI_LABEL, JitsiShard, JitsiShardSpec, SHARD_LABEL},
     apply::{self, drift},
+    build,
     components::prosody::login,
     model::Strategy,
     observe::{self, PodView},
-    plan::shards::{Action, Observed, Plan, Wanted, plan_observed},
+    plan::shards::{NewShard, Observed, Plan, Wanted, plan_shards},
 };
 
 impl JitsiReconciler<'_> {
@@ -26,26 +27,59 @@ impl JitsiReconciler<'_> {
 
             let mut observed =
                 Observed::new(resource, &revision, self.model.sample.node_drain_deadline, self.context.now());
-            observed.has_outdated_login = !observed.current && login::inputs(&resource.spec) != login::inputs(&spec);
 
             let shard = &mut observed.shard;
             shard.ordinal = self.ordinal(resource);
             shard.region = region.map(str::to_owned);
             shard.load = self.context.fleet.focus_watch.load(&resource.uid().unwrap_or_default());
-            shard.differs = !drift::is_in_effect(&json!(resource), &self.document(&shard.name, (spec, revision)));
+
+            let document = self.document(&shard.name, (spec.clone(), revision), &kept_annotations(resource));
+            shard.differs = !drift::is_in_effect(&json!(resource), &document);
+            if shard.differs {
+                self.compare_specs(&mut observed, &resource.spec, &spec);
+            }
+
+            if let Some(proxies) = &self.proxies {
+                let verdict = proxies.verdict(&observed.name);
+                observed.apply_verdict(&verdict);
+            }
+
+            let refusal = if observed.is_refused { observed.waiting_for.as_deref() } else { None };
+            self.context.fleet.refused_shards.set(&resource.uid().unwrap_or_default(), refusal);
             observed
         };
         self.own_shards().map(observe).collect()
     }
 
-    pub(super) async fn plan(&self, wanted: Wanted, shards: &[Observed]) -> Result<Plan, apply::Error> {
-        if self.model.paused {
-            return Ok(Plan::default());
+    /// Records how the `actual` spec of a shard differs from the `desired` one.
+    fn compare_specs(&self, observed: &mut Observed, actual: &JitsiShardSpec, desired: &JitsiShardSpec) {
+        if let Some((old, new)) = self.model_of(actual).zip(self.model_of(desired)) {
+            // A web image can be ready and still break every meeting, so it is tried on a new shard first.
+            let has_other_web_image = old.web.pod.image != new.web.pod.image;
+            observed.shard.current &= !has_other_web_image;
+
+            let has_other_signalling = build::signalling_revision(&old) != build::signalling_revision(&new);
+            observed.can_be_copied = !observed.current && (has_other_signalling || has_other_web_image);
+            observed.has_changed_login =
+                !observed.current && build::login::settings(&old) != build::login::settings(&new);
         }
 
-        let plan = plan_observed(wanted, shards, &BTreeSet::new());
-        if !plan.actions.iter().any(|action| matches!(action, Action::Create(_))) {
-            return Ok(plan);
+        let may_have_changed_login = !observed.current && login::inputs(actual) != login::inputs(desired);
+        observed.has_outdated_login = observed.has_changed_login || may_have_changed_login;
+    }
+
+    pub(super) async fn plan(
+        &self,
+        wanted: Wanted,
+        shards: &[Observed],
+    ) -> Result<(Plan, BTreeMap<u32, NewShard>), apply::Error> {
+        if self.model.paused {
+            return Ok(Default::default());
+        }
+
+        let (plan, new_shards) = plan_shards(wanted, shards, &BTreeSet::new());
+        if new_shards.is_empty() {
+            return Ok((plan, new_shards));
         }
 
         let mut reserved = self.reserved_ordinals().await?;
@@ -53,7 +87,7 @@ impl JitsiReconciler<'_> {
         if let Some(ports) = bridges.per_node.filter(|_| bridges.strategy == Strategy::Daemonset) {
             reserve_colliding(&mut reserved, shards.iter().filter_map(|shard| shard.ordinal), ports.unsigned_abs());
         }
-        Ok(plan_observed(wanted, shards, &reserved))
+        Ok(plan_shards(wanted, shards, &reserved))
     }
 
     /// Returns the ordinals that a new shard must not get: those of all shards in the namespace, and those of deleted

@@ -4,6 +4,7 @@ use kube::{
     Api, ResourceExt,
     core::{DeserializeGuard, GroupVersionKind},
 };
+use serde_json::json;
 
 use crate::{
     api::{JITSI_LABEL, Jitsi, JitsiShard, JitsiShardSpec, SHARD_LABEL},
@@ -12,11 +13,13 @@ use crate::{
     build,
     build::signalling_revision,
     kube_client::pass,
+    observe,
+    plan::verdict::ProxyViews,
     reconcile::{Context, Error, retained::is_retained},
     resources::secrets::{jigasi_secret_name, shard_key_name},
     status::Rejection,
     validate,
-    validate::JitsiModel,
+    validate::{JitsiModel, ShardModel},
 };
 
 /// State of one reconcile of a Jitsi resource.
@@ -34,6 +37,8 @@ pub(super) struct JitsiReconciler<'a> {
     /// Names of the shards that cannot be parsed, or that are deleted and remain only for their recordings. The plan
     /// ignores these shards, so that they do not block the others, but a new shard cannot use their names.
     pub(super) reserved_names: Vec<String>,
+    /// What the proxies report, or `None` if the Jitsi has no proxies or no shards.
+    pub(super) proxies: Option<ProxyViews>,
 }
 
 impl<'a> JitsiReconciler<'a> {
@@ -57,6 +62,7 @@ impl<'a> JitsiReconciler<'a> {
         let secrets: Vec<_> = names.map(|name| (GroupVersionKind::gvk("", "v1", "Secret"), name)).collect();
         live.look_for(&context.client, &model.namespace, &secrets).await?;
         live.retain_own(&model.owner);
+        context.fleet.refusals.find_refused_pods(&context.client, &mut live, context.now()).await;
 
         let api: Api<DeserializeGuard<JitsiShard>> = Api::namespaced(context.client.clone(), &model.namespace);
         let mut all = Vec::new();
@@ -64,13 +70,29 @@ impl<'a> JitsiReconciler<'a> {
         for shard in read("list the JitsiShards", pass::list(&api, "")).await? {
             match shard.0 {
                 Ok(shard) if is_retained(&shard) => reserved_names.push(shard.name_any()),
-                Ok(shard) => all.push(shard),
+                Ok(shard) => all.push(with_images(context, &model, shard).await?),
                 Err(invalid) => reserved_names.extend(invalid.metadata.name),
             }
         }
 
-        let mut reconciler =
-            Self { context, jitsi, model, rejection, revision, kinds, live, shards_in_namespace: all, reserved_names };
+        let has_proxies = model.edge.as_ref().is_some_and(|edge| edge.proxy.replicas > 0);
+        let mut proxies = None;
+        if has_proxies && (model.shards > 0 || model.autoscaling.is_some()) {
+            proxies = observe::proxy_views(&context.client, &*context.media, &model.namespace, &model.name).await?;
+        }
+
+        let mut reconciler = Self {
+            context,
+            jitsi,
+            model,
+            rejection,
+            revision,
+            kinds,
+            live,
+            shards_in_namespace: all,
+            reserved_names,
+            proxies,
+        };
         reconciler.live.has_calls = reconciler.may_have_calls();
         reconciler.model.warnings.extend(apply::drift::warnings(&reconciler.live));
         Ok(reconciler)
@@ -102,16 +124,26 @@ impl<'a> JitsiReconciler<'a> {
     /// Returns the desired spec of a shard in this region, and its signalling revision: the checksum of the settings
     /// whose change restarts Prosody or Jicofo.
     pub(super) fn desired_spec(&self, region: Option<&str>) -> (JitsiShardSpec, String) {
-        let spec = self.model.shard_spec(region);
+        let mut spec = self.model.shard_spec(region);
+
+        // With these in its spec, a shard keeps its images when a controller with other defaults takes over.
+        let image = spec.template.image.get_or_insert_default();
+        image.registry.get_or_insert_with(|| self.context.defaults.registry.clone());
+        image.tag.get_or_insert_with(|| self.context.defaults.tag.clone());
+
+        // Validation should succeed, because the template was already validated as part of the Jitsi.
+        let revision = signalling_revision(self.model_of(&spec).as_ref().unwrap_or(&self.model.sample));
+        (spec, revision)
+    }
+
+    /// Returns the desired state of a shard with this spec, if the spec is valid.
+    pub(super) fn model_of(&self, spec: &JitsiShardSpec) -> Option<ShardModel> {
         let mut sample = JitsiShard::new(&self.model.shard_name(0), spec.clone());
         sample.metadata.namespace = Some(self.model.namespace.clone());
         // Without this label, the shard would be standalone and could not use media routers.
         sample.labels_mut().insert(JITSI_LABEL.to_owned(), self.model.name.clone());
 
-        // Validation should succeed, because the template was already validated as part of the Jitsi.
-        let model = validate::shard(&sample, &self.context.defaults, None);
-        let revision = model.as_ref().map_or_else(|_| signalling_revision(&self.model.sample), signalling_revision);
-        (spec, revision)
+        validate::shard(&sample, &self.context.defaults, None).ok()
     }
 
     /// Returns the region of a shard. A shard keeps its current region as long as the spec lists it.
@@ -139,4 +171,17 @@ impl<'a> JitsiReconciler<'a> {
         }
         self.model.region(self.model.shards).map(str::to_owned)
     }
+}
+
+/// Completes the spec of one of the Jitsi's shards with the images that it runs.
+async fn with_images(context: &Context, jitsi: &JitsiModel, mut shard: JitsiShard) -> Result<JitsiShard, Error> {
+    if shard.labels().get(JITSI_LABEL) != Some(&jitsi.name) {
+        return Ok(shard);
+    }
+
+    let mut spec = json!(shard.spec);
+    observe::images::complete(&context.client, &jitsi.namespace, &shard.name_any(), &mut spec).await?;
+
+    shard.spec.template.image = serde_json::from_value(spec["image"].take()).unwrap_or_default();
+    Ok(shard)
 }

@@ -10,7 +10,10 @@ use crate::{
     model::VisitorsModel,
     observe,
     observe::rollout::Rollout,
-    plan::shards::{Plan, Shard},
+    plan::{
+        shards::{Observed, Plan, Shard},
+        verdict::ProxyViews,
+    },
     status::{ADDITIONAL_PORTS, Fact, Readiness, false_since, find, holds, kinds, warnings},
 };
 
@@ -20,7 +23,7 @@ impl JitsiReconciler<'_> {
     /// counts as available without the TURN server and the shared services, because most participants do not need them.
     pub(super) fn status(
         &self,
-        view: &[Shard],
+        view: &[Observed],
         plan: &Plan,
         refused: Option<&apply::Error>,
         proxy: Option<&str>,
@@ -29,7 +32,7 @@ impl JitsiReconciler<'_> {
     ) -> JitsiStatus {
         let old = self.jitsi.status.clone().unwrap_or_default();
         let owned: Vec<_> = self.own_shards().collect();
-        let number = |pick: &dyn Fn(&Shard) -> bool| {
+        let number = |pick: &dyn Fn(&Observed) -> bool| {
             i32::try_from(view.iter().filter(|shard| pick(shard)).count()).unwrap_or(i32::MAX)
         };
 
@@ -42,7 +45,7 @@ impl JitsiReconciler<'_> {
         let ready = number(&|shard| {
             let is_phase_unknown = self.model.paused || (shard.phase.is_none() && !shard.standby);
             let up = shard.phase == Some(Phase::Ready) || (is_phase_unknown && accepts_conferences(shard));
-            up && !shard.drains()
+            up && !shard.drains() && !shard.is_refused
         });
 
         let settled = plan.actions.is_empty()
@@ -59,9 +62,11 @@ impl JitsiReconciler<'_> {
         };
         let enough = usize::try_from(ready).unwrap_or_default() >= self.model.shards;
         let is_unavailable = (ready == 0 || proxy.is_some()) && self.model.shards > 0;
+        let findings = self.critical_findings();
         let phase = match (self.model.paused, settled, enough) {
             (true, _, _) => Phase::Paused,
-            (_, true, true) => Phase::Ready,
+            _ if findings.is_some() && !is_starting => Phase::Degraded,
+            (_, true, true) if findings.is_none() => Phase::Ready,
             (_, _, _) if is_unavailable => {
                 if is_starting {
                     Phase::Starting
@@ -87,7 +92,12 @@ impl JitsiReconciler<'_> {
             .collect();
         let waiting_for = (!all.is_empty()).then(|| all.join(", ")).or(rollout.pending());
 
-        let facts = self.facts(&owned, phase, ready, proxy.is_some(), waiting_for.as_deref());
+        let mut facts = self.facts(&owned, phase, ready, proxy.is_some(), waiting_for.as_deref());
+        facts.extend(self.proxy_condition());
+        facts.extend(self.login_condition(view));
+
+        let waiting_for =
+            waiting_for.or(findings.map(|findings| format!("the repair of what the proxies report ({findings})")));
         let readiness = Readiness {
             rejection: self.rejection.as_ref(),
             pending: rollout.pending(),
@@ -124,7 +134,7 @@ impl JitsiReconciler<'_> {
             desired_shards: self.model.shards.try_into().ok(),
             autoscaling: None,
             ready_shards: ready,
-            draining_shards: number(&Shard::drains),
+            draining_shards: number(&|shard| shard.drains()),
             updated_shards: number(&|shard| shard.current && !shard.differs),
             conferences,
             selector: Some(jitsi_selector(&self.model.name)),
@@ -190,11 +200,18 @@ impl JitsiReconciler<'_> {
             match (all_ready, proxy_missing) {
                 (false, _) => Fact::new(kinds::AVAILABLE, false, "ShardsMissing", message),
                 (true, true) => Fact::new(kinds::AVAILABLE, false, "NoProxy", message),
+                (true, false) if self.proxies.as_ref().is_some_and(ProxyViews::has_outage) => {
+                    Fact::new(kinds::AVAILABLE, false, "NoMeeting", "The proxies report that no meeting can start.")
+                }
                 (true, false) => Fact::new(kinds::AVAILABLE, true, "ShardsReady", message),
             },
             of_shards(kinds::SIGNALLING),
             of_shards(kinds::BRIDGES),
-            of_shards(kinds::RECORDERS),
+            if self.model.sample.recorders.is_some() {
+                of_shards(kinds::RECORDERS)
+            } else {
+                Fact::new(kinds::RECORDERS, true, "NotWanted", "Recording is disabled.")
+            },
             match (phase, waiting) {
                 (Phase::Paused, _) | (_, None) => {
                     Fact::new(kinds::PROGRESSING, false, "Settled", "No change is in progress.")

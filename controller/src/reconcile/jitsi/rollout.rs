@@ -1,7 +1,5 @@
 //! Determines which steps remain until a Jitsi's spec has been rolled out to all of its shards and shared objects.
 
-use kube::ResourceExt;
-
 use super::reconciler::JitsiReconciler;
 use crate::{
     api::{JITSI_LABEL, Phase, SHARD_LABEL},
@@ -11,7 +9,7 @@ use crate::{
         self,
         rollout::{Rollout, blocking_pods, is_rolled_out},
     },
-    plan::shards::{Action, Plan, Shard},
+    plan::shards::{Action, Observed, Plan, Shard},
     status::{find, kinds},
 };
 
@@ -24,7 +22,7 @@ impl JitsiReconciler<'_> {
     pub(super) async fn follow_rollout(
         &self,
         objects: &JitsiObjects,
-        view: &[Shard],
+        view: &[Observed],
         refused: Option<&apply::Error>,
         missing: Option<&str>,
     ) -> Result<Rollout, apply::Error> {
@@ -65,7 +63,7 @@ impl JitsiReconciler<'_> {
     }
 
     /// Returns what remains to be done in a shard, and whether that is blocked.
-    fn remaining_step(&self, shard: &Shard) -> Option<(String, bool)> {
+    fn remaining_step(&self, shard: &Observed) -> Option<(String, bool)> {
         let name = &shard.name;
         if !shard.current {
             return Some((format!("{name} to be replaced"), false));
@@ -74,7 +72,11 @@ impl JitsiReconciler<'_> {
             return None;
         }
 
-        let resource = self.shards_in_namespace.iter().find(|resource| resource.name_any() == *name)?;
+        if shard.is_refused {
+            return Some((format!("{name} to be ready: {}", shard.waiting_for.as_deref().unwrap_or_default()), true));
+        }
+
+        let resource = self.shard_named(name)?;
         let status = resource.status.as_ref().filter(|_| !shard.differs && shard.phase.is_some());
         for kind in [kinds::STALLED, kinds::RECONCILING] {
             if let Some(condition) = status.and_then(|status| find(&status.conditions, kind)) {

@@ -5,19 +5,39 @@ use kube::{Api, Resource, ResourceExt};
 
 use super::reconciler::ShardReconciler;
 use crate::{
-    api::JITSI_LABEL,
     apply::{Error, command_pod, read},
     kube_client::pass,
     observe::{self, OwnerState, PodView},
-    plan::Note,
+    plan::{
+        Note,
+        drain::{self, DrainInput, Outcome},
+    },
     resources::secrets::{ADMIN_TOKEN_KEY, admin_secret_name},
+    status::{Fact, kinds, true_since},
 };
 
 impl ShardReconciler<'_> {
+    /// Extends an overdue `drain` while the proxies move the shard's rooms. Returns the `Evacuating` condition, which
+    /// records when the move was first requested.
+    pub(super) async fn evacuate(&self, drain: &mut Outcome, input: &DrainInput<'_>) -> Result<Option<Fact>, Error> {
+        let requested = true_since(&self.status.conditions, kinds::EVACUATING);
+
+        if let Some((rate, meanwhile)) = drain::evacuation_since(requested, drain, input)
+            && self.request_evacuation(rate).await?
+        {
+            *drain = meanwhile;
+        } else if requested.is_none() || !drain.progress.is_over() {
+            return Ok(None);
+        }
+
+        let text = "The proxies were asked to move the remaining rooms to other shards.";
+        Ok(Some(Fact::new(kinds::EVACUATING, true, "DrainDeadlineExceeded", text)))
+    }
+
     /// Requests that a proxy move the shard's rooms to other shards. Each reconcile repeats the request, so the
     /// evacuation restarts on another proxy if the first one has terminated. Returns `false` if the rooms cannot be
     /// moved, because the shard has no Jitsi or the proxy refused the request.
-    pub(super) async fn request_evacuation(&self, rate: u64) -> Result<bool, Error> {
+    async fn request_evacuation(&self, rate: u64) -> Result<bool, Error> {
         let OwnerState::Alive(jitsi) = &self.owner else { return Ok(false) };
         pass::restart_if_cached().await;
 
@@ -30,9 +50,8 @@ impl ShardReconciler<'_> {
         let token = secret.and_then(|secret| secret.data?.remove(ADMIN_TOKEN_KEY)).unwrap_or_default();
         let token = String::from_utf8_lossy(&token.0);
 
-        let selector = format!("{JITSI_LABEL}={},app.kubernetes.io/component=proxy", jitsi.name);
         // The list is sorted by name, so each reconcile asks the same proxy.
-        let proxies = observe::pods(client, &namespace, &selector).await?;
+        let proxies = observe::proxy_pods(client, &namespace, &jitsi.name).await?;
         for ip in proxies.iter().filter(|pod| PodView(pod).is_ready()).filter_map(|pod| PodView(pod).assigned_address())
         {
             let request = self.context.media.evacuate(ip, token.trim(), &shard, rate);

@@ -6,9 +6,9 @@ use serde_json::json;
 
 use super::{cordon::SIGNALLING, reconciler::ShardReconciler, web_scaling};
 use crate::{
-    api::{GroupKind, SHARD_LABEL, SHARD_STATE_LABEL, ShardState},
+    api::{GroupKind, SHARD_CREATED, SHARD_LABEL, SHARD_STATE_LABEL, ShardState},
     apply::{self, MANAGER, apply, ownership, patching, prune, write},
-    build::{self, Component, Secrets, ShardInput, ShardObjects, name},
+    build::{self, Component, Secrets, ShardInput, ShardObjects, login, name},
     model::ShardModel,
     observe::{PodView, rollout::blocking_pods},
     plan::shard::Signalling,
@@ -31,6 +31,9 @@ impl ShardReconciler<'_> {
         let mut objects =
             build::shard(ShardInput { model, secrets: &secrets, state, in_use, running, kinds: self.kinds });
 
+        if let Some(values) = &self.login_values {
+            self.read_login_from_copies(&mut objects, model, values);
+        }
         if !model.secret_is_ours {
             objects.secret = build::passwords::copy(model, copy.as_ref(), self.passwords.as_ref());
             self.read_passwords_from_copy(&mut objects, model);
@@ -40,8 +43,19 @@ impl ShardReconciler<'_> {
             build::add_web_replicas(&mut objects.web, cordoned);
         }
 
+        self.state_creation_time(&mut objects, model);
         objects.bridges = objects.bridges.map(|desired| self.without_needless_restart(desired, model));
         Some(Box::new(objects))
+    }
+
+    fn state_creation_time(&self, objects: &mut ShardObjects, model: &ShardModel) {
+        let Some(created) = self.shard.creation_timestamp() else { return };
+
+        for service in objects.services.iter_mut().filter(|service| service.name() == name(&model.name, Component::Web))
+        {
+            let annotations = service.meta_mut().annotations.get_or_insert_default();
+            annotations.insert(SHARD_CREATED.to_owned(), created.0.as_second().to_string());
+        }
     }
 
     fn read_passwords_from_copy(&self, objects: &mut ShardObjects, model: &ShardModel) {
@@ -49,9 +63,7 @@ impl ShardReconciler<'_> {
 
         let workloads = [&mut objects.prosody, &mut objects.jicofo].into_iter().chain(&mut objects.bridges);
         for workload in workloads.chain(&mut objects.others) {
-            let live = self.live.get(&workload.kind(), workload.name());
-            let running =
-                live.and_then(|live| serde_json::from_value(live.data["spec"]["template"]["spec"].clone()).ok());
+            let running = self.running_pod(workload);
             build::passwords::redirect_workload(workload, running, model, copy);
         }
     }
@@ -74,6 +86,7 @@ impl ShardReconciler<'_> {
         let is_held = matches!(signalling, Signalling::Hold(_));
         let mut together = objects.held_together();
         together.extend(objects.secret.iter().filter(|_| !model.secret_is_ours));
+        together.extend(objects.modules.iter().filter(|object| login::is_copy(object)));
         let waits = |object: &build::Object| {
             (together.contains(&object) && self.live.get(&object.kind(), object.name()).is_some())
                 || self.depends_on_prosody_restart(object)
@@ -89,8 +102,9 @@ impl ShardReconciler<'_> {
         kept.extend(&backup);
 
         let mut due: Vec<_> = kept.iter().copied().filter(|object| !(is_held && waits(object))).collect();
-        if self.guard_login().await? {
-            due.retain(|object| **object != objects.prosody);
+        let lacks_login = self.login_values.is_none();
+        if lacks_login {
+            due.retain(|object| !login::is_login_workload(object));
         }
 
         let client = &context.client;
@@ -99,7 +113,7 @@ impl ShardReconciler<'_> {
         let written = apply(client, leadership, &self.live, &due).await?;
 
         let mut deleted = 0;
-        if !is_held {
+        if !is_held && !lacks_login {
             let mut in_use = self.old_bridges(model);
             if self.observation.shard_pods.recordings > 0 {
                 in_use.extend(retained::objects(&self.live));

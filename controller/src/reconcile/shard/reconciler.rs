@@ -9,7 +9,7 @@ use crate::{
     apply,
     apply::LiveObjects,
     build,
-    build::Component,
+    build::{Component, login::LoginValues},
     model::Owner,
     observe,
     observe::OwnerState,
@@ -33,6 +33,8 @@ pub(super) struct ShardReconciler<'a> {
     pub(super) revision: String,
     /// The Secret with the XMPP passwords.
     pub(super) passwords: Option<Secret>,
+    /// `None` if the shard has no valid login values. Prosody and Jicofo are then neither created nor changed.
+    pub(super) login_values: Option<LoginValues>,
     pub(super) status: ShardStatus,
     pub(super) published_state: Option<ShardState>,
     pub(super) observation: ShardObservation,
@@ -66,6 +68,7 @@ impl<'a> ShardReconciler<'a> {
         live.look_for(&context.client, &namespace, &essential_objects).await?;
         let passwords = model.as_ref().and_then(|model| live.typed("Secret", &model.secret));
         live.retain_own(&Owner::of(&*shard));
+        context.fleet.refusals.find_refused_pods(&context.client, &mut live, context.now()).await;
 
         let status = shard.status.clone().unwrap_or_default();
         let published_state = observe::published_state(&live, &name);
@@ -78,7 +81,7 @@ impl<'a> ShardReconciler<'a> {
             observation.reports.as_ref().is_some_and(|reports| matches!(reports.conferences, Ok(1..)));
         live.has_calls = has_conferences || observation.occupied && ready.jicofo && ready.prosody;
 
-        Ok(Self {
+        let mut reconciler = Self {
             context,
             shard,
             owner,
@@ -88,10 +91,13 @@ impl<'a> ShardReconciler<'a> {
             rejection,
             revision,
             passwords,
+            login_values: None,
             status,
             published_state,
             observation,
-        })
+        };
+        reconciler.login_values = reconciler.read_login_values().await?;
+        Ok(reconciler)
     }
 
     /// Returns the signalling revision (the checksum of their settings) with which Prosody and Jicofo are running.

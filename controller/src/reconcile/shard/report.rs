@@ -55,6 +55,13 @@ impl ShardReconciler<'_> {
             Progress::Idle => None,
         };
 
+        let refusal = self.context.fleet.refused_shards.get(&self.shard.uid().unwrap_or_default());
+        let refusal = if matches!(phase, Phase::Ready | Phase::Spare) { refusal } else { None };
+        if refusal.is_some() {
+            phase = Phase::Degraded;
+            waiting_for.clone_from(&refusal);
+        }
+
         if let (Signalling::Hold(why), true) = (held, waiting_for.is_none()) {
             waiting_for = Some(why.clone());
         }
@@ -65,6 +72,10 @@ impl ShardReconciler<'_> {
         waiting_for = self.with_cordon(waiting_for, &drain.progress);
 
         let mut facts = self.facts(view, drain, held, pending.as_deref(), bridges.as_ref(), recorders.as_ref());
+        if let Some(refusal) = refusal {
+            facts.retain(|fact| fact.kind != kinds::AVAILABLE);
+            facts.insert(0, Fact::new(kinds::AVAILABLE, false, "RefusedByProxies", format!("Waiting for {refusal}.")));
+        }
         facts.extend(visitor_nodes.map(|nodes| self.visitors_condition(nodes)));
         let readiness = Readiness {
             rejection: self.rejection.as_ref().filter(|_| !view.draining),
@@ -357,7 +368,8 @@ impl ShardReconciler<'_> {
         notes.extend(match status.phase {
             Some(Phase::Ready) => vec![Note::normal("Ready", "Accepting conferences.")],
             Some(Phase::Degraded) => {
-                vec![Note::warning("NoAnswer", format!("Waiting for {}.", self.missing()))]
+                let available = find(&status.conditions, kinds::AVAILABLE);
+                Vec::from_iter(available.map(|available| Note::warning("NoAnswer", &available.message)))
             }
             _ => Vec::new(),
         });

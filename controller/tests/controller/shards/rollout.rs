@@ -226,3 +226,13 @@ async fn daemon_set_reads_the_copy_of_its_passwords_and_its_next_port_is_reporte
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn refusal_of_prosodys_pod_is_quoted() {
+    let kit = TestController::start().await.with_leader().await;
+    kit.create_jitsi(json!({"prosody": {"podTemplate": {"spec": {"priorityClassName": "absent"}}}})).await;
+
+    let started = tokio::time::Instant::now();
+    wait_stalled(&kit, "no PriorityClass with name absent").await;
+    assert!(started.elapsed() < 4 * MINUTE, "the timeout for unready pods must not apply");
+}

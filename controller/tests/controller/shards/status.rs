@@ -1,10 +1,11 @@
 //! The status is accurate and complete from creation on, even when the API server rejects requests.
 
 use controller::api::Phase;
+use kube::api::DeleteParams;
 use serde_json::json;
 use testkit::{Fault, MERGE};
 
-use crate::support::TestController;
+use crate::support::{MINUTE, TestController};
 
 #[tokio::test(start_paused = true)]
 async fn new_jitsi_is_pending_before_any_controller_runs() {
@@ -57,4 +58,24 @@ async fn failing_watch_is_counted() {
     let controller = kit.run("one").await;
     let series = r#"roompin_controller_errors_total{kind="Jitsi",reason="watch"}"#;
     kit.eventually("the error is counted", async || controller.metrics.text().contains(series)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn status_reports_no_problem_for_disabled_recording_or_a_pod_that_has_vanished() {
+    let kit = TestController::start().await.with_leader().await;
+    kit.create_jitsi(json!({})).await;
+    kit.wait_ready(1).await;
+    kit.wait_for_condition("RecordersAvailable", "True", "Recording is disabled").await;
+
+    kit.faults().add(Fault::status(404).on("pods").by("one").verbs(&["patch"]));
+    kit.clear_requests();
+    kit.instances.set("jitsi-sample-0-jvb-0", |bridge| bridge.participants = 2);
+    kit.pods().delete("jitsi-sample-0-jvb-0", &DeleteParams::default()).await.unwrap();
+    kit.eventually("a pod is patched", async || {
+        kit.writes_by("one").iter().any(|write| write.starts_with("patch") && write.contains("/pods/"))
+    })
+    .await;
+
+    tokio::time::sleep(MINUTE).await;
+    assert!(!kit.event_reasons().await.contains(&"Refused".to_owned()));
 }

@@ -9,7 +9,7 @@ use std::{
 use controller::{
     api::{JitsiShard, SHARD_LABEL, SHARD_STATE_LABEL, ShardState},
     clients::PodClient,
-    plan::{drain::ProxyShard, report::Report, shard::JicofoStats},
+    plan::{drain::ProxyShard, report::Report, shard::JicofoStats, verdict::ProxyView},
 };
 use futures_util::{StreamExt, future::BoxFuture};
 use jiff::Timestamp;
@@ -22,6 +22,7 @@ use kube::{
         watcher,
     },
 };
+use serde_json::json;
 
 use super::FakePodClient;
 
@@ -41,6 +42,9 @@ struct State {
     idle_pins: u64,
     /// Response of the proxies to a request for an evacuation. By default they refuse it.
     evacuation: Option<Result<bool, String>>,
+    /// The faults that the proxies' meeting check finds, by shard.
+    faults: BTreeMap<String, String>,
+    are_proxies_silent: bool,
     /// Every value set in `conferences`, with its time.
     history: Vec<(Timestamp, String, Result<u64, String>)>,
     /// Shards that were deleted while they had, or may have had, participants.
@@ -78,6 +82,27 @@ impl PodClient for FakePodClient {
         Box::pin(async move { Ok(response) })
     }
 
+    fn proxy_view<'a>(&'a self, _: &'a str) -> Option<BoxFuture<'a, Result<ProxyView, String>>> {
+        let state = self.conferences.state();
+        let mut shards = Vec::new();
+        let mut findings = Vec::new();
+
+        for (name, discovery) in &state.discovery {
+            let mut check = json!({"result": "passed"});
+            if let Some(fault) = state.faults.get(name) {
+                check = json!({"result": "failed", "fault": fault});
+                findings.push(json!({"severity": "critical", "kind": "websocket", "subjects": [name], "cause": fault}));
+            }
+            shards.push(json!({
+                "name": name, "state": discovery, "why": "", "discovery": discovery, "weight": 100, "meeting_check": check,
+            }));
+        }
+
+        let view = serde_json::from_value(json!({"shards": shards, "findings": findings})).unwrap();
+        let response = if state.are_proxies_silent { Err("no connection".to_owned()) } else { Ok(view) };
+        Some(Box::pin(async move { response }))
+    }
+
     fn evacuate<'a>(&'a self, _: &'a str, token: &'a str, _: &'a str, _: u64) -> BoxFuture<'a, Result<bool, String>> {
         let response = self.conferences.state().evacuation.clone().filter(|_| !token.is_empty());
         Box::pin(async move { response.unwrap_or(Ok(false)) })
@@ -96,6 +121,17 @@ impl Conferences {
 
     pub(crate) fn set_evacuation_response(&self, response: Result<bool, String>) {
         self.state().evacuation = Some(response);
+    }
+
+    pub(crate) fn set_fault(&self, shard: &str, fault: Option<&str>) {
+        let faults = &mut self.state().faults;
+        faults.remove(shard);
+        faults.extend(fault.map(|fault| (shard.to_owned(), fault.to_owned())));
+    }
+
+    /// Makes the requests for the proxies' verdicts fail.
+    pub(crate) fn silence_proxies(&self, is_silent: bool) {
+        self.state().are_proxies_silent = is_silent;
     }
 
     pub(crate) fn set_idle_pins(&self, number: u64) {

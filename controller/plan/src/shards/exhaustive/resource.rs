@@ -2,11 +2,14 @@
 
 use std::collections::HashMap;
 
-use controller_api::{DRAIN_FINALIZER, JitsiShard, Phase, SIGNALLING_REVISION, condition_types as types};
+use controller_api::{COPY_OF, DRAIN_FINALIZER, JitsiShard, Phase, SIGNALLING_REVISION, condition_types as types};
 use serde_json::{Value, json};
 
 use super::world::{Node, Pods, Shard, Status, Template, World};
-use crate::shards::{NODE_INTERRUPTED, NODE_UNREACHABLE, Observed};
+use crate::{
+    shards::{NODE_INTERRUPTED, NODE_UNREACHABLE, Observed},
+    verdict::Verdict,
+};
 
 const NOW: &str = "2026-01-01T12:00:10Z";
 const RECENTLY: &str = "2026-01-01T12:00:00Z";
@@ -14,21 +17,22 @@ const LONG_AGO: &str = "2026-01-01T11:54:00Z";
 
 /// Caches the planner's input for each distinct shard.
 #[derive(Default)]
-pub(super) struct Observer(HashMap<(u8, Shard, Template), Observed>);
+pub(super) struct Observer(HashMap<(u8, Shard, Template, bool), Observed>);
 
 impl Observer {
     pub(super) fn observe(&mut self, world: &World) -> Vec<Observed> {
-        let keys = world.shards().map(|(ordinal, shard)| (ordinal, shard, world.template));
+        let keys = world.shards().map(|(ordinal, shard)| (ordinal, shard, world.template, world.are_proxies_silent));
         keys.map(|key| self.0.entry(key).or_insert_with(|| read(key)).clone()).collect()
     }
 }
 
-fn read((ordinal, shard, desired): (u8, Shard, Template)) -> Observed {
+fn read((ordinal, shard, desired, are_proxies_silent): (u8, Shard, Template, bool)) -> Observed {
     let resource: JitsiShard = serde_json::from_value(json!({
         "metadata": {
             "name": ordinal.to_string(),
             "generation": 2,
             "labels": {SIGNALLING_REVISION: format!("{:?}", shard.template)},
+            "annotations": shard.is_copy.then(|| json!({COPY_OF: "any"})),
             "finalizers": shard.announced.then_some([DRAIN_FINALIZER]),
             "deletionTimestamp": shard.deleting.then_some(RECENTLY),
         },
@@ -40,6 +44,15 @@ fn read((ordinal, shard, desired): (u8, Shard, Template)) -> Observed {
     let mut observed = Observed::new(&resource, &format!("{desired:?}"), None, NOW.parse().unwrap());
     observed.shard.ordinal = Some(ordinal.into());
     observed.shard.differs = shard.template != desired;
+    observed.can_be_copied = shard.template != desired;
+    observed.has_changed_login = !shard.template.has_login_of(desired);
+    observed.has_outdated_login = observed.has_changed_login;
+
+    observed.apply_verdict(&match shard.template {
+        _ if are_proxies_silent => Verdict::Unconfirmed(String::new()),
+        Template::Refused => Verdict::Refused(String::new()),
+        _ => Verdict::Accepted,
+    });
     observed
 }
 
@@ -69,7 +82,9 @@ fn render_status(shard: Shard, status: Status) -> Value {
         "observedGeneration": if status.is_stale { 1 } else { 2 },
         "phase": phase,
         "state": shard.announced.then_some(if status.was_active { "ready" } else { "draining" }),
+        "groups": [{"kind": "jvb", "desired": 1 + shard.added_bridges}],
         "conditions": [
+            condition(types::STALLED, status.is_stalled, if status.is_stalled { "RolloutStuck" } else { "" }, RECENTLY),
             condition(types::AVAILABLE, phase == Phase::Ready, "", RECENTLY),
             condition(types::SIGNALLING, is_up, failure, since),
             condition(types::BRIDGES, true, "", LONG_AGO),

@@ -1,9 +1,23 @@
 //! A finite model of a Jitsi, its shards and their reconciler.
 
-use crate::shards::{Action, Wanted};
+use std::collections::BTreeMap;
+
+use controller_api::GroupKind;
+
+use crate::shards::{Action, NewShard, Wanted};
 
 const MAX_DESIRED: u8 = 3;
-const MAX_SHARDS: usize = 9;
+pub(super) const MAX_SHARDS: usize = 10;
+
+/// The disturbances of a search. All of them together lead to too many states for a deep search.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Disturbances {
+    /// Scaling, ordinary upgrades, and every change of a shard or its node.
+    Operations,
+    /// Every kind of upgrade, failing pods and silent proxies, with a first shard that has added bridges.
+    Upgrades,
+    All,
+}
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) enum Template {
@@ -12,6 +26,20 @@ pub(super) enum Template {
     Second,
     /// Shards with this template never start.
     Broken,
+    /// Shards with this template become ready, but the proxies refuse them.
+    Refused,
+    /// The only template with another login.
+    NewLogin,
+}
+
+impl Template {
+    pub(super) fn works(self) -> bool {
+        !matches!(self, Self::Broken | Self::Refused)
+    }
+
+    pub(super) fn has_login_of(self, other: Self) -> bool {
+        (self == Self::NewLogin) == (other == Self::NewLogin)
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -37,6 +65,7 @@ pub(super) struct Status {
     pub(super) pods: Pods,
     pub(super) node: Node,
     pub(super) was_active: bool,
+    pub(super) is_stalled: bool,
     /// Whether the spec has changed since.
     pub(super) is_stale: bool,
 }
@@ -44,6 +73,9 @@ pub(super) struct Status {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Shard {
     pub(super) template: Template,
+    pub(super) is_copy: bool,
+    /// The number of bridges above the minimum.
+    pub(super) added_bridges: u8,
     pub(super) pods: Pods,
     pub(super) node: Node,
     pub(super) drain: bool,
@@ -64,7 +96,7 @@ impl Shard {
     }
 
     pub(super) fn is_reported_serving(self) -> bool {
-        self.reported().was_active && self.reported().pods == Pods::Up
+        self.reported().was_active && self.reported().pods == Pods::Up && self.template.works()
     }
 
     pub(super) fn has_current_status(self) -> bool {
@@ -72,10 +104,14 @@ impl Shard {
     }
 
     fn reconciled(self) -> Self {
+        let is_stalled = self.template == Template::Broken;
+        let status =
+            Status { pods: self.pods, node: self.node, was_active: self.is_active(), is_stalled, is_stale: false };
+
         Self {
             announced: self.announced || (self.pods == Pods::Up && !self.drain && !self.deleting),
             drained: self.drained && self.drain,
-            status: Some(Status { pods: self.pods, node: self.node, was_active: self.is_active(), is_stale: false }),
+            status: Some(status),
             ..self
         }
     }
@@ -88,7 +124,7 @@ impl Shard {
 /// A transition. The numbers are ordinals, except in `Scale`.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Step {
-    Create(u8),
+    Create { ordinal: u8, copy_of: Option<u8>, added_bridges: u8 },
     Update(u8),
     Drain(u8),
     StandBy(u8),
@@ -104,12 +140,20 @@ pub(super) enum Step {
     LoseStatus(u8),
     Scale(u8),
     SetTemplate(Template),
+    ToggleProxies,
 }
 
-impl From<&Action> for Step {
-    fn from(action: &Action) -> Self {
+impl Step {
+    pub(super) fn of(action: &Action, new_shards: &BTreeMap<u32, NewShard>) -> Self {
         match action {
-            Action::Create(ordinal) => Self::Create((*ordinal).try_into().unwrap()),
+            Action::Create(ordinal) => {
+                let NewShard { copy_of, sizes } = &new_shards[ordinal];
+                Self::Create {
+                    ordinal: (*ordinal).try_into().unwrap(),
+                    copy_of: copy_of.as_ref().map(|name| name.parse().unwrap()),
+                    added_bridges: sizes.get(&GroupKind::Jvb).map_or(0, |bridges| (bridges - 1).try_into().unwrap()),
+                }
+            }
             Action::Update(name) => Self::Update(name.parse().unwrap()),
             Action::Drain(name) => Self::Drain(name.parse().unwrap()),
             Action::StandBy(name) => Self::StandBy(name.parse().unwrap()),
@@ -124,14 +168,19 @@ pub(super) struct World {
     pub(super) desired: u8,
     pub(super) spares: Option<u8>,
     pub(super) template: Template,
+    /// Whether the controller gets no response from any proxy.
+    pub(super) are_proxies_silent: bool,
     shards: [Option<Shard>; MAX_SHARDS],
 }
 
 impl World {
-    pub(super) fn settled(desired: u8, spares: Option<u8>) -> Self {
-        (0..desired + spares.unwrap_or(0)).fold(Self { desired, spares, ..Self::default() }, |world, ordinal| {
-            world.with(ordinal, |new| Shard { pods: Pods::Up, standby: ordinal >= desired, ..new }.reconciled())
-        })
+    pub(super) fn settled(desired: u8, spares: Option<u8>, disturbances: Disturbances) -> Self {
+        let added_bridges = if disturbances == Disturbances::Operations { 0 } else { 4 };
+        let world =
+            (0..desired + spares.unwrap_or(0)).fold(Self { desired, spares, ..Self::default() }, |world, ordinal| {
+                world.with(ordinal, |new| Shard { pods: Pods::Up, standby: ordinal >= desired, ..new }.reconciled())
+            });
+        world.with(0, |first| Shard { added_bridges, ..first })
     }
 
     pub(super) fn wanted(self) -> Wanted {
@@ -151,13 +200,13 @@ impl World {
     }
 
     pub(super) fn serving(&self) -> usize {
-        self.count(|shard| shard.is_active() && shard.pods == Pods::Up)
+        self.count(|shard| shard.is_active() && shard.pods == Pods::Up && shard.template.works())
     }
 
     /// Returns the ordinary steps. A leader can stop or be refused at any write, so each action is a step of its own.
-    pub(super) fn steps(self, actions: &[Action]) -> Vec<Step> {
-        let mut steps: Vec<_> = actions.iter().map(Step::from).collect();
-        steps.dedup_by(|next, first| matches!((first, next), (Step::Create(_), Step::Create(_))));
+    pub(super) fn steps(self, actions: &[Step]) -> Vec<Step> {
+        let mut steps = actions.to_vec();
+        steps.dedup_by(|next, first| matches!((first, next), (Step::Create { .. }, Step::Create { .. })));
 
         for (ordinal, shard) in self.shards() {
             if !shard.has_current_status() {
@@ -175,9 +224,18 @@ impl World {
         steps
     }
 
-    pub(super) fn disturbances(self) -> Vec<Step> {
-        let mut steps: Vec<_> = (1..=MAX_DESIRED).map(Step::Scale).collect();
-        steps.extend([Template::First, Template::Second, Template::Broken].map(Step::SetTemplate));
+    pub(super) fn disturbances(self, kind: Disturbances) -> Vec<Step> {
+        let mut steps = Vec::from([Template::First, Template::Second, Template::Broken].map(Step::SetTemplate));
+        if kind != Disturbances::Upgrades {
+            steps.extend((1..=MAX_DESIRED).map(Step::Scale));
+        }
+        if kind != Disturbances::Operations {
+            steps.extend([
+                Step::SetTemplate(Template::Refused),
+                Step::SetTemplate(Template::NewLogin),
+                Step::ToggleProxies,
+            ]);
+        }
 
         for (ordinal, shard) in self.shards() {
             let pods = match shard.pods {
@@ -187,6 +245,10 @@ impl World {
             };
 
             steps.push(Step::SetPods(ordinal, pods));
+            if kind == Disturbances::Upgrades {
+                continue;
+            }
+
             steps.extend([Node::Ready, Node::Cordoned, Node::Interrupted].map(|node| Step::SetNode(ordinal, node)));
             steps.extend([Step::DeleteByHand(ordinal), Step::EditInPlace(ordinal), Step::LoseStatus(ordinal)]);
         }
@@ -197,7 +259,12 @@ impl World {
         let template = self.template;
 
         match step {
-            Step::Create(n) => self.with(n, |new| Shard { template, ..new }.reconciled()),
+            Step::Create { ordinal, copy_of, added_bridges } => {
+                let template = copy_of.map_or(template, |original| self.shard(original).template);
+                self.with(ordinal, |new| {
+                    Shard { template, is_copy: copy_of.is_some(), added_bridges, ..new }.reconciled()
+                })
+            }
             Step::Update(n) if self.shard(n).pods == Pods::Lost => {
                 self.with(n, |old| Shard { template, ..old }.edited())
             }
@@ -218,6 +285,7 @@ impl World {
             Step::LoseStatus(n) => self.with(n, |old| Shard { status: None, drained: false, ..old }),
             Step::Scale(desired) => Self { desired, ..self },
             Step::SetTemplate(template) => Self { template, ..self },
+            Step::ToggleProxies => Self { are_proxies_silent: !self.are_proxies_silent, ..self },
         }
     }
 

@@ -1,0 +1,241 @@
+//! Combines the proxies' reports into a verdict on each shard, and into a list of critical findings.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use controller_api::ShardState;
+use serde::Deserialize;
+
+/// Kinds of finding that mean that no meeting can start on any shard.
+const OUTAGES: [&str; 2] = ["no_shard", "no_meeting"];
+
+/// One proxy's view of the installation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct ProxyView {
+    /// The shards, from `GET /v1/shards`.
+    #[serde(default)]
+    pub shards: Vec<RoutedShard>,
+    /// The findings, from `GET /v1/status`.
+    #[serde(default)]
+    pub findings: Vec<Finding>,
+}
+
+/// A shard as one proxy routes to it. The admin API describes the fields.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct RoutedShard {
+    name: String,
+    state: ShardState,
+    why: String,
+    discovery: ShardState,
+    operator: Option<ShardState>,
+    weight: u32,
+    /// `None` if the check is off, or if the proxy is of an earlier release.
+    meeting_check: Option<MeetingCheck>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(tag = "result", rename_all = "lowercase")]
+enum MeetingCheck {
+    Passed,
+    Failed {
+        fault: String,
+    },
+    #[serde(other)]
+    Pending,
+}
+
+/// A problem that a proxy has detected.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct Finding {
+    severity: String,
+    kind: String,
+    subjects: Vec<String>,
+    cause: String,
+}
+
+/// Whether the proxies send new rooms to a shard.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Verdict {
+    /// Every proxy that has responded does.
+    Accepted,
+    /// That is not known, or the shard is only slow, new or not in service. The text gives the reason.
+    Unconfirmed(String),
+    /// No proxy would, even if the shard were in service. The text gives the reason.
+    Refused(String),
+}
+
+/// The responses of all ready proxies of a Jitsi.
+#[derive(Clone, Debug, Default)]
+pub struct ProxyViews {
+    views: Vec<ProxyView>,
+    first_error: Option<String>,
+}
+
+impl FromIterator<Result<ProxyView, String>> for ProxyViews {
+    fn from_iter<T: IntoIterator<Item = Result<ProxyView, String>>>(responses: T) -> Self {
+        let mut all = Self::default();
+        for response in responses {
+            match response {
+                Ok(view) => all.views.push(view),
+                Err(error) => _ = all.first_error.get_or_insert(error),
+            }
+        }
+        all
+    }
+}
+
+impl ProxyViews {
+    /// Returns why nothing is known, if no proxy has responded.
+    #[must_use]
+    pub fn silence(&self) -> Option<String> {
+        if !self.views.is_empty() {
+            return None;
+        }
+        Some(match &self.first_error {
+            Some(error) => format!("no proxy responds: {error}"),
+            None => "no proxy is ready".to_owned(),
+        })
+    }
+
+    /// Returns the verdict on a shard. The proxies must agree to accept it, and also to refuse it.
+    #[must_use]
+    pub fn verdict(&self, shard: &str) -> Verdict {
+        if let Some(why) = self.silence() {
+            return Verdict::Unconfirmed(why);
+        }
+
+        let verdicts: Vec<_> = self.views.iter().map(|view| view.verdict(shard)).collect();
+        let is_refused_by_all = verdicts.iter().all(|verdict| matches!(verdict, Verdict::Refused(_)));
+
+        match verdicts.into_iter().find(|verdict| *verdict != Verdict::Accepted) {
+            None => Verdict::Accepted,
+            Some(Verdict::Refused(why)) if !is_refused_by_all => Verdict::Unconfirmed(why),
+            Some(verdict) => verdict,
+        }
+    }
+
+    /// Describes each critical finding once, however many proxies report it.
+    #[must_use]
+    pub fn critical_findings(&self) -> BTreeSet<String> {
+        let by_subject: BTreeMap<_, _> = self.critical().map(|one| ((&one.kind, &one.subjects), one)).collect();
+        by_subject.into_values().map(Finding::describe).collect()
+    }
+
+    /// Returns whether a proxy reports that no meeting can start.
+    #[must_use]
+    pub fn has_outage(&self) -> bool {
+        self.critical().any(|finding| OUTAGES.contains(&finding.kind.as_str()))
+    }
+
+    fn critical(&self) -> impl Iterator<Item = &Finding> {
+        self.views.iter().flat_map(|view| &view.findings).filter(|finding| finding.severity == "critical")
+    }
+}
+
+impl Finding {
+    fn describe(&self) -> String {
+        if self.subjects.is_empty() {
+            self.cause.clone()
+        } else {
+            format!("{}: {}", self.subjects.join(", "), self.cause)
+        }
+    }
+}
+
+impl ProxyView {
+    fn verdict(&self, name: &str) -> Verdict {
+        let Some(shard) = self.shards.iter().find(|shard| shard.name == name) else {
+            return Verdict::Unconfirmed("a proxy has not discovered it".to_owned());
+        };
+
+        if shard.operator.is_some() || shard.weight == 0 {
+            return Verdict::Refused(format!("an operator has withdrawn it; see 'ctl ready {name}' and 'ctl weight'"));
+        }
+
+        // A fault that all shards share may be a fault of the check, and the proxies then route as usual.
+        if let Some(MeetingCheck::Failed { fault }) = &shard.meeting_check {
+            let results = self.shards.iter().map(|other| &other.meeting_check);
+            let (pending, different): (Vec<_>, Vec<_>) = results
+                .filter(|result| **result != shard.meeting_check)
+                .partition(|result| **result == Some(MeetingCheck::Pending));
+
+            if !different.is_empty() {
+                return Verdict::Refused(fault.clone());
+            }
+            if !pending.is_empty() {
+                return Verdict::Unconfirmed(fault.clone());
+            }
+        }
+
+        match shard.state {
+            ShardState::Down if shard.discovery != ShardState::Down => Verdict::Refused(shard.why.clone()),
+            ShardState::Down | ShardState::Draining => Verdict::Unconfirmed(shard.why.clone()),
+            ShardState::Ready if shard.meeting_check == Some(MeetingCheck::Pending) => {
+                Verdict::Unconfirmed("the meeting check has no result yet".to_owned())
+            }
+            ShardState::Ready => Verdict::Accepted,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// Returns a proxy's view of the shards `a` and `b`, which work except for the given fields.
+    fn view(a: &Value, b: &Value) -> Result<ProxyView, String> {
+        let shards = [("a", a), ("b", b)].map(|(name, changes)| {
+            let mut shard = json!({
+                "name": name, "state": "ready", "why": "", "discovery": "ready", "weight": 100,
+                "meeting_check": {"result": "passed"},
+            });
+            shard.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+            shard
+        });
+        Ok(serde_json::from_value(json!({"shards": shards})).unwrap())
+    }
+
+    fn kind(responses: impl IntoIterator<Item = Result<ProxyView, String>>) -> &'static str {
+        match ProxyViews::from_iter(responses).verdict("a") {
+            Verdict::Accepted => "accepted",
+            Verdict::Unconfirmed(_) => "unconfirmed",
+            Verdict::Refused(_) => "refused",
+        }
+    }
+
+    #[test]
+    fn shard_is_refused_only_for_a_fault_of_its_own() {
+        let working = json!({});
+        let failed = json!({"meeting_check": {"result": "failed", "fault": "status 502"}});
+
+        for (a, b, expected) in [
+            (&working, &failed, "accepted"),
+            (&failed, &failed, "accepted"),
+            (&json!({"meeting_check": null}), &working, "accepted"),
+            (&json!({"meeting_check": {"result": "pending"}}), &working, "unconfirmed"),
+            (&json!({"state": "draining", "why": "it is slow"}), &working, "unconfirmed"),
+            (&json!({"state": "down", "discovery": "down"}), &working, "unconfirmed"),
+            (&failed, &json!({"meeting_check": {"result": "pending"}}), "unconfirmed"),
+            (&json!({"name": "c"}), &working, "unconfirmed"),
+            (&failed, &json!({"state": "draining", "discovery": "draining"}), "refused"),
+            (&json!({"state": "down"}), &working, "refused"),
+            (&json!({"state": "draining", "operator": "draining"}), &working, "refused"),
+            (&json!({"state": "draining", "weight": 0}), &working, "refused"),
+        ] {
+            assert_eq!(kind([view(a, b)]), expected, "{a} beside {b}");
+        }
+    }
+
+    #[test]
+    fn silence_and_disagreement_decide_nothing() {
+        let working = || view(&json!({}), &json!({}));
+        let down = || view(&json!({"state": "down"}), &json!({}));
+        let silent = || Err("no connection".to_owned());
+
+        assert_eq!([kind([]), kind([silent()]), kind([working(), down()])], ["unconfirmed"; 3]);
+        assert_eq!([kind([silent(), working()]), kind([silent(), down()])], ["accepted", "refused"]);
+    }
+}

@@ -1,0 +1,52 @@
+//! Reports the shards that still have the login of an earlier spec.
+
+use super::reconciler::JitsiReconciler;
+use crate::{
+    api::Phase,
+    plan::{count, shards::Observed},
+    status::{Fact, kinds},
+};
+
+fn takes_rooms_with_old_login(shard: &Observed) -> bool {
+    shard.has_changed_login && shard.announced && !shard.drains() && !shard.standby
+}
+
+/// Returns whether a shard with the new login is ready, so that the others drain as soon as the proxies accept it.
+pub(super) fn is_about_to_switch(shards: &[Observed]) -> bool {
+    let has_successor = shards.iter().any(|shard| !shard.has_changed_login && shard.phase == Some(Phase::Ready));
+    has_successor && shards.iter().any(takes_rooms_with_old_login)
+}
+
+impl JitsiReconciler<'_> {
+    /// Returns the `OutdatedLogin` condition, if it is true.
+    pub(super) fn login_condition(&self, shards: &[Observed]) -> Option<Fact> {
+        let outdated: Vec<_> = shards.iter().filter(|shard| shard.has_changed_login && shard.announced).collect();
+        if outdated.is_empty() {
+            return None;
+        }
+
+        let conferences = |shard: &&Observed| self.shard_named(&shard.name)?.status.as_ref()?.conferences;
+        let conferences = match outdated.iter().map(conferences).sum::<Option<i64>>() {
+            Some(number) => count(number.unsigned_abs(), "conference"),
+            None => "an unknown number of conferences".to_owned(),
+        };
+        let names = outdated.iter().map(|shard| shard.name.as_str()).collect::<Vec<_>>().join(", ");
+
+        let (reason, advice) = if shards.iter().any(takes_rooms_with_old_login) {
+            (
+                "NewRooms",
+                "New rooms get it too, until a shard with the new login serves. To end that now, set \
+                 spec.disableGracefulUpgrade to true, which interrupts all conferences.",
+            )
+        } else {
+            (
+                "RunningConferences",
+                "New rooms get the new login. To move any running conferences to it now, set spec.drainDeadline to 1s \
+                 until this condition is gone.",
+            )
+        };
+
+        let text = format!("The earlier login still applies to {conferences} on {names}. {advice}");
+        Some(Fact::new(kinds::OUTDATED_LOGIN, true, reason, text))
+    }
+}

@@ -1,0 +1,36 @@
+//! Reports the proxies' critical findings, so that the Jitsi's status agrees with `roompin-proxy ctl status`.
+
+use super::reconciler::JitsiReconciler;
+use crate::status::{Fact, kinds};
+
+/// Maximum number of findings that a message quotes.
+const MAX_QUOTED_FINDINGS: usize = 3;
+
+impl JitsiReconciler<'_> {
+    /// Describes the critical findings, if there are any.
+    pub(super) fn critical_findings(&self) -> Option<String> {
+        let findings = self.proxies.as_ref()?.critical_findings();
+        let quoted: Vec<_> = findings.iter().take(MAX_QUOTED_FINDINGS).map(String::as_str).collect();
+
+        match findings.len() - quoted.len() {
+            _ if quoted.is_empty() => None,
+            0 => Some(quoted.join("; ")),
+            more => Some(format!("{}; and {more} more", quoted.join("; "))),
+        }
+    }
+
+    /// Returns the `ProxyChecksPassed` condition, if the Jitsi has proxies.
+    pub(super) fn proxy_condition(&self) -> Option<Fact> {
+        if let Some(why) = self.proxies.as_ref()?.silence() {
+            return Some(Fact::new(kinds::PROXY_CHECKS, None, "NoAnswer", format!("Nothing is known, because {why}.")));
+        }
+
+        Some(match self.critical_findings() {
+            Some(findings) => {
+                let text = format!("The proxies report: {findings}. 'roompin-proxy ctl status' shows what to do.");
+                Fact::new(kinds::PROXY_CHECKS, false, "CriticalFindings", text)
+            }
+            None => Fact::new(kinds::PROXY_CHECKS, true, "Passed", "No proxy reports a critical problem."),
+        })
+    }
+}
