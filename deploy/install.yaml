@@ -45,6 +45,10 @@ spec:
       name: Proxies
       priority: 1
       type: integer
+    - description: Lifecycle phase
+      jsonPath: .status.phase
+      name: Phase
+      type: string
     - description: Conferences on all shards
       jsonPath: .status.conferences
       name: Conferences
@@ -52,10 +56,6 @@ spec:
     - description: Releases of Jitsi Meet that the shards run
       jsonPath: .status.version
       name: Version
-      type: string
-    - description: Lifecycle phase
-      jsonPath: .status.phase
-      name: Phase
       type: string
     - description: Next step that the controller is waiting for
       jsonPath: .status.waitingFor

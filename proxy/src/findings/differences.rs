@@ -71,9 +71,7 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         }
     }
 
-    let servers = group(&|it| {
-        it.report.as_ref().map(|it| it.boot.clone()).or_else(|| Some(it.shard.addresses.first()?.to_string()))
-    });
+    let servers = group(&|it| it.server());
     for names in servers.values().filter(|names| names.len() > 1) {
         let cure = "Correct the addresses under shards, or the shard's nginx if it forwards to another's Prosody.";
         found.push(Warning.finding("configuration", format!("{} lead to the same server", list(names)), cure));

@@ -142,6 +142,12 @@ impl ShardFacts<'_> {
         self.report.as_ref()?.health.as_ref()
     }
 
+    /// Identifies the shard's server: by its running Prosody if the module reports, and otherwise by its address.
+    pub(super) fn server(&self) -> Option<String> {
+        let boot = self.report.as_ref().map(|report| report.boot.clone());
+        boot.or_else(|| Some(self.shard.addresses.first()?.to_string()))
+    }
+
     /// Returns the name that `roompin-shard setup` has given to the bridge, if it is not the shard's.
     pub(super) fn foreign_bridge_id(&self) -> Option<&str> {
         let id = self.assessment.as_ref()?.seen.bridge_id.as_deref()?;

@@ -134,7 +134,7 @@ fn cure_for(problem: &str) -> &'static str {
         "Check jitsi.domain, jitsi.path and probes.http, nginx's access rules, and that Prosody has this VirtualHost \
          with the bosh module."
     } else {
-        "Start nginx on the shard, and check the shard's address and the firewall."
+        "Check that the shard's machine and its nginx are running, and check its address and the firewall."
     }
 }
 

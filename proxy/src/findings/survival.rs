@@ -1,6 +1,9 @@
 //! Whether a meeting would survive the loss of its shard: on another shard, without a reload, and with its rules.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use router_core::shard::ShardState;
 use serde::Serialize;
@@ -146,11 +149,13 @@ pub(super) fn assess(facts: &Facts<'_>, findings: &[Finding]) -> Option<Survival
     }
 
     let destinations = facts.shards.iter().filter(|it| it.shard.can_start_meetings());
+    let servers: BTreeSet<_> = destinations.map(ShardFacts::server).collect();
+
     let has_problem = |kinds: &[&str]| findings.iter().any(|it| it.severity != Info && kinds.contains(&it.kind));
     let has_critical = |kinds: &[&str]| findings.iter().any(|it| it.severity == Critical && kinds.contains(&it.kind));
 
     let general = [
-        ("two shards on which meetings can start", destinations.count() < 2),
+        ("two shards on which meetings can start", servers.len() < 2),
         ("'tunnels: { rejoin: true }' in the configuration", !settings.rejoin.is_enabled()),
         ("shard_module in the configuration", !settings.has_module),
         ("the same login and settings on all shards", has_problem(&["shards_differ"]) || has_critical(&["login"])),

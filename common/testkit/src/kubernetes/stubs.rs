@@ -94,7 +94,10 @@ async fn shards(State(stub_state): State<Shared>) -> Json<Value> {
     let stub_state = stub_state.lock();
     let view = |(name, state): (&String, &String)| {
         let rooms = stub_state.conferences.get(name).copied().unwrap_or(0);
-        json!({"name": name, "discovery": state, "rooms": rooms, "tunnels": 3 * rooms, "tunnels_in_cluster": 3 * rooms})
+        json!({
+            "name": name, "state": state, "why": "", "discovery": state, "weight": 100,
+            "rooms": rooms, "tunnels": 3 * rooms, "tunnels_in_cluster": 3 * rooms,
+        })
     };
     Json(json!({"shards": stub_state.states.iter().map(view).collect::<Vec<_>>()}))
 }

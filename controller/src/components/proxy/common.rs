@@ -16,6 +16,7 @@ use crate::{
     },
 };
 
+pub(super) const CONFIG_FILE: &str = "/etc/roompin/config/roompin.yaml";
 pub(crate) const ADMIN_PORT: i32 = 9090;
 /// User ID of the roompin-proxy image.
 const USER: i64 = 65_532;
@@ -109,7 +110,7 @@ pub(crate) fn parts(
         readiness: Some(pod::http_get("admin", "/readyz", pod::READINESS)),
         liveness: Some(pod::http_get("admin", "/healthz", pod::LIVENESS)),
         affinity: pod::prefer_away_from(jitsi_pods(model, component)),
-        args: Some(["run", "--config", "/etc/roompin/config/roompin.yaml"].map(str::to_owned).to_vec()),
+        args: Some(["run", "--config", CONFIG_FILE].map(str::to_owned).to_vec()),
         token: true,
         service_account: Some(name(&model.name, component)),
         user: USER,

@@ -6,7 +6,7 @@ use k8s_openapi::api::{
 };
 
 use super::{
-    common::{ADMIN_PORT, parts, secret_volume},
+    common::{ADMIN_PORT, CONFIG_FILE, parts, secret_volume},
     config::{DRAIN_DELAY_SECONDS, HTTP_PORT, MESH_PORT, config, mesh_name},
 };
 use crate::{
@@ -82,7 +82,8 @@ pub(super) fn stateful_set(model: &JitsiModel, proxy: &ProxyModel) -> Object {
 
     let mut parts = parts(model, PROXY, &config(model, proxy), secrets);
     parts.annotations.extend(pod::safe_to_evict("data"));
-    parts.env = vec![env::field("ROOMPIN_ADVERTISE", "status.podIP")];
+    // `ctl` finds the admin token through `ROOMPIN_CONFIG`.
+    parts.env = vec![env::field("ROOMPIN_ADVERTISE", "status.podIP"), env::value("ROOMPIN_CONFIG", CONFIG_FILE)];
     parts.ports = vec![pod::port("http", HTTP_PORT), pod::port("admin", ADMIN_PORT), pod::port("mesh", MESH_PORT)];
     parts.grace = i64::try_from(DRAIN_DELAY_SECONDS + proxy.drain_window.as_secs() + EXIT_MARGIN_SECONDS).ok();
 

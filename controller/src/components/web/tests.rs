@@ -97,8 +97,7 @@ fn silent_rejoin_trusts_only_official_images_and_checks_others() {
         let objects = build_jitsi(&jitsi_model(&from_spec(&spec)));
         let config = objects.config.unwrap().document();
 
-        let config: Value =
-            serde_saphyr::from_str(config["data"]["roompin.yaml"].as_str().unwrap()).unwrap();
+        let config: Value = serde_saphyr::from_str(config["data"]["roompin.yaml"].as_str().unwrap()).unwrap();
         assert_eq!(config["tunnels"]["rejoin"], expected, "{spec}");
     }
 }

@@ -36,7 +36,8 @@ impl JitsiReconciler<'_> {
             (
                 "NewRooms",
                 "New rooms get it too, until a shard with the new login serves. To end that now, set \
-                 spec.disableGracefulUpgrade to true, which interrupts all conferences.",
+                 spec.disableGracefulUpgrade to true. That interrupts all conferences and applies the whole spec to \
+                 the working shards, so first undo any other change that keeps a shard from starting.",
             )
         } else {
             (

@@ -36,7 +36,9 @@ impl JitsiReconciler<'_> {
             let document = self.document(&shard.name, (spec.clone(), revision), &kept_annotations(resource));
             shard.differs = !drift::is_in_effect(&json!(resource), &document);
             if shard.differs {
-                self.compare_specs(&mut observed, &resource.spec, &spec);
+                let checksum = document["metadata"]["annotations"][apply::CHECKSUM].as_str();
+                let is_manual_edit = resource.annotations().get(apply::CHECKSUM).map(String::as_str) == checksum;
+                self.compare_specs(&mut observed, &resource.spec, &spec, is_manual_edit);
             }
 
             if let Some(proxies) = &self.proxies {
@@ -51,11 +53,18 @@ impl JitsiReconciler<'_> {
         self.own_shards().map(observe).collect()
     }
 
-    /// Records how the `actual` spec of a shard differs from the `desired` one.
-    fn compare_specs(&self, observed: &mut Observed, actual: &JitsiShardSpec, desired: &JitsiShardSpec) {
+    /// Records how the `actual` spec of a shard differs from the `desired` one. If the difference `is_manual_edit`, the
+    /// desired web image has already been tried, and is restored in place.
+    fn compare_specs(
+        &self,
+        observed: &mut Observed,
+        actual: &JitsiShardSpec,
+        desired: &JitsiShardSpec,
+        is_manual_edit: bool,
+    ) {
         if let Some((old, new)) = self.model_of(actual).zip(self.model_of(desired)) {
             // A web image can be ready and still break every meeting, so it is tried on a new shard first.
-            let has_other_web_image = old.web.pod.image != new.web.pod.image;
+            let has_other_web_image = !is_manual_edit && old.web.pod.image != new.web.pod.image;
             observed.shard.current &= !has_other_web_image;
 
             let has_other_signalling = build::signalling_revision(&old) != build::signalling_revision(&new);

@@ -20,7 +20,7 @@ impl JitsiReconciler<'_> {
     }
 
     /// Returns the `ProxyChecksPassed` condition, if the Jitsi has proxies.
-    pub(super) fn proxy_condition(&self) -> Option<Fact> {
+    pub(super) fn proxy_condition(&self, has_ready_shard: bool) -> Option<Fact> {
         if let Some(why) = self.proxies.as_ref()?.silence() {
             return Some(Fact::new(kinds::PROXY_CHECKS, None, "NoAnswer", format!("Nothing is known, because {why}.")));
         }
@@ -30,6 +30,8 @@ impl JitsiReconciler<'_> {
                 let text = format!("The proxies report: {findings}. 'roompin-proxy ctl status' shows what to do.");
                 Fact::new(kinds::PROXY_CHECKS, false, "CriticalFindings", text)
             }
+            // The proxies report an outage only after a delay.
+            None if !has_ready_shard => Fact::new(kinds::PROXY_CHECKS, None, "NoShard", "No shard is ready."),
             None => Fact::new(kinds::PROXY_CHECKS, true, "Passed", "No proxy reports a critical problem."),
         })
     }

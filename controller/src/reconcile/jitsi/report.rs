@@ -93,7 +93,7 @@ impl JitsiReconciler<'_> {
         let waiting_for = (!all.is_empty()).then(|| all.join(", ")).or(rollout.pending());
 
         let mut facts = self.facts(&owned, phase, ready, proxy.is_some(), waiting_for.as_deref());
-        facts.extend(self.proxy_condition());
+        facts.extend(self.proxy_condition(ready > 0));
         facts.extend(self.login_condition(view));
 
         let waiting_for =

@@ -120,7 +120,7 @@ async fn result_of_admission_stays_in_effect_without_the_webhook_and_with_a_new_
     install_webhook(&kit).await;
 
     let first = kit.run("first").await;
-    kit.create_jitsi(json!({})).await;
+    kit.create_jitsi(json!({"web": {"replicas": 2}})).await;
     kit.wait_ready(1).await;
     first.end().await;
 

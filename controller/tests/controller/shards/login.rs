@@ -105,6 +105,7 @@ async fn lost_shard_is_replaced_by_a_copy_while_an_upgrade_is_stuck() {
     kit.wait_for_condition("OutdatedLogin", "True", "New rooms get it too").await;
 
     kit.nodes().set_ready(&format!("{}-prosody-0", shard(0)), false);
+    kit.wait_for_condition("ProxyChecksPassed", "Unknown", "No shard is ready").await;
     kit.wait_for_phase(&shard(2), Phase::Ready).await;
     assert_eq!(at_start(&kit, 2, "JWT_APP_SECRET").await, "first");
 

@@ -166,6 +166,10 @@ async fn changed_fields_and_deleted_objects_are_restored() {
             if (one.kind == "Secret" && at.starts_with("/data")) || at.starts_with("/metadata/ownerReferences") {
                 continue;
             }
+            // A shard with another checksum and another image is outdated, so it is replaced instead of restored.
+            if one.kind == "JitsiShard" && *at == child_pointer("/metadata/annotations", apply::CHECKSUM) {
+                continue;
+            }
             let edit =
                 json!([{"op": "replace", "path": at, "value": different_value(one.object.pointer(at).unwrap())}]);
             let mut code = api.patch(&one.path, JSON_PATCH, &edit).await.code;

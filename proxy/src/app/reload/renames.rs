@@ -35,8 +35,8 @@ pub(super) fn check(old: &Shards, new: &Shards, router: &Router) -> Result<(), R
         return Ok(());
     }
 
-    let advice =
-        "Keep the name until 'ctl drain SHARD' has emptied the shard, or move its rooms with 'ctl down SHARD'.";
+    let advice = "Keep the name until 'ctl drain SHARD' has emptied the shard, or move its rooms with 'ctl down SHARD'. \
+         A restart would move them too.";
     Err(RefusedReload { error: errors.join("\n"), advice: advice.into(), restart_required: Vec::new() })
 }
 

@@ -145,7 +145,10 @@ impl Drop for NewFiles {
 
 fn cannot_write(path: &Path, error: &io::Error) -> InitError {
     let advice = match error.kind() {
-        io::ErrorKind::PermissionDenied => "\nRun the command with sudo, or name another file with --config.",
+        io::ErrorKind::PermissionDenied => {
+            "\nRun the command with sudo, or name another file with --config. \
+             In a container, give the directory to user 65532."
+        }
         io::ErrorKind::NotFound => "\nCreate the directory, or name another file with --config.",
         _ => "",
     };

@@ -44,7 +44,7 @@ pub(super) const RECENT_APPLICATION: &str = "'features/base/conference', 'Dispat
 pub(super) struct Shard {
     pub(super) prosody: Prosody,
     pub(super) nginx: Process,
-    port: Port,
+    pub(super) port: Port,
     root: PathBuf,
 }
 

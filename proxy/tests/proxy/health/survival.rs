@@ -68,6 +68,11 @@ async fn status_names_what_a_meeting_lacks_to_survive() {
     until_status(&proxy, 0, "Missing: two shards on which meetings can start.\n").await;
     run(&proxy, "ctl ready a").await;
 
+    let [a, b] = [&shards.0, &shards.1].map(|shard| shard.port.address().to_string());
+    let one_server = TestProxy::start(&(shards.configuration("", true).replace(&b, &a) + AUTOMATIC)).await;
+    until_status(&one_server, 1, "Missing: two shards on which meetings can start").await;
+    drop(one_server);
+
     shards.1.append_to_config_js("config.deploymentInfo = { shard: 'b' };");
     let missing = "Missing: a configuration without the shard's name on b; Roompin's script in config.js on b.\n";
     until_status(&proxy, 1, missing).await;
