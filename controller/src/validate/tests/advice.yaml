@@ -159,6 +159,7 @@
       ETHERPAD_PUBLIC_URL: $(PUBLIC_URL)/pad
       GLOBAL_CONFIG: a = "b"
       JWT_APP_ID: a"b
+      JWT_ASAP_KEYSERVER: https://a.org
       ENABLE_AUTH: "1"
       AUTH_TYPE: jwt
       TOKEN_AUTH_URL: https://a.org/it's
