@@ -66,6 +66,8 @@ pub(super) struct Inspector {
     session: Option<Xmpp>,
     due: Option<Instant>,
     failed_joins: u64,
+    /// Whether the first attempt of the last inspection with the usual timeout has timed out.
+    has_timed_out: bool,
     login_tested: Option<Instant>,
     /// The domain that admits a client without credentials.
     open_domain: Option<String>,
@@ -109,7 +111,16 @@ impl Inspector {
 
         let _permit = INSPECTIONS.acquire().await;
         let mut result = Box::pin(self.inspect(target)).await;
-        if result.is_err() {
+
+        // A failed attempt is repeated, unless the previous inspection also began with a timeout. A shard that stalls
+        // regularly could otherwise pass each repetition, and would never count as slow.
+        let has_timed_out = matches!(result, Err(Failure::Fault(Fault::Timeout(_))));
+        let stalls_regularly = has_timed_out && self.has_timed_out && !is_patient;
+        if !is_patient {
+            self.has_timed_out = has_timed_out;
+        }
+
+        if result.is_err() && !stalls_regularly {
             tokio::time::sleep(RETRY_DELAY).await;
             result = Box::pin(self.inspect(target)).await;
         }
