@@ -10,11 +10,14 @@
 //! shard must be quiet for longer and is then marked `down`, which makes the proxies pin those rooms to other shards.
 //! The shard is drained when every proxy reports it as down and it is still quiet.
 
+mod deadline;
+
 use std::time::Duration;
 
 use controller_api::ShardState;
 use jiff::{SignedDuration, Timestamp};
 
+pub use self::deadline::{evacuation, evacuation_since};
 use super::{Note, count, elapsed, format_duration};
 
 /// Time for which a shard must be observed quiet, with no conference and no tunnel, before it counts as drained.
@@ -28,11 +31,6 @@ pub const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// all conferences when it restarts, and 15 s after losing Prosody. Calls continue over the bridges meanwhile, and
 /// reappear in Jicofo when Jitsi Meet reloads the page, which takes up to 30 s.
 pub const STABILITY_PERIOD: Duration = Duration::from_secs(45);
-
-/// Time that the proxies have to move the remaining rooms, from the first request.
-const EVACUATION_TIMEOUT: Duration = Duration::from_secs(180);
-/// Minimum number of participants that are moved to other shards per second after the drain deadline.
-const MIN_EVACUATION_RATE: u64 = 20;
 
 /// Validates Jicofo's conference count. Zero is accepted only if `stable` is true: see [`STABILITY_PERIOD`].
 ///
@@ -238,58 +236,6 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
         notes,
         closed,
     }
-}
-
-/// Like [`evacuation_since`], assuming that the move was first requested at the deadline.
-#[must_use]
-pub fn evacuation(overdue: &Outcome, input: &DrainInput<'_>) -> Option<(u64, Outcome)> {
-    evacuation_since(overdue.deadline_at, overdue, input)
-}
-
-/// Plans the move of the remaining rooms to other shards after the drain deadline. Returns the number of participants
-/// to move per second, and the outcome to use instead of `overdue` during the move. Returns `None` if the drain is not
-/// overdue, nobody is left to move, or `EVACUATION_TIMEOUT` has passed since the move was first `requested`.
-///
-/// The timeout does not run from the deadline, because an edit, a pause or an outage of the controller can put the
-/// deadline far into the past.
-#[must_use]
-pub fn evacuation_since(
-    requested: Option<Timestamp>,
-    overdue: &Outcome,
-    input: &DrainInput<'_>,
-) -> Option<(u64, Outcome)> {
-    let is_overdue = matches!(overdue.progress, Progress::Overdue(_));
-    let has_timed_out = requested.is_some_and(|requested| elapsed(requested, input.now) >= EVACUATION_TIMEOUT);
-    if !is_overdue || has_timed_out || !may_have_rooms_to_move(input) {
-        return None;
-    }
-
-    let tunnels = proxy_views(input).map(|shard| shard.tunnels).max().unwrap_or(0);
-    let remaining = if tunnels > 0 { count(tunnels, "participant") } else { "its rooms".to_owned() };
-    let outcome = Outcome {
-        memory: DrainState { over: false, ..overdue.memory },
-        progress: Progress::Waiting(format!("{remaining} to move to other shards")),
-        notes: vec![Note::warning(
-            "Evacuating",
-            "The drain deadline has passed, so the remaining rooms move to other shards. Their recordings end. \
-             Without the shard module, they also lose their passwords, lobbies and moderator roles.",
-        )],
-        ..*overdue
-    };
-
-    let rate = (2 * tunnels / EVACUATION_TIMEOUT.as_secs()).max(MIN_EVACUATION_RATE);
-    Some((rate, outcome))
-}
-
-/// Returns whether the shard may have participants that a proxy can move. Those who use BOSH have no tunnel.
-fn may_have_rooms_to_move(input: &DrainInput<'_>) -> bool {
-    let Some(reports) = input.reports else { return false };
-    let has_conferences = matches!(reports.conferences, Ok(1..));
-
-    if reports.proxies.iter().all(|proxy| proxy.answer.is_err()) {
-        return reports.proxies_expected && reports.conferences != Ok(0);
-    }
-    proxy_views(input).any(|shard| shard.tunnels > 0 || (has_conferences && shard.rooms > 0))
 }
 
 /// Returns the outcome for a paused shard, whose drain is suspended. The deadline is kept, but the quiet period

@@ -1,6 +1,6 @@
 //! Combines the proxies' reports into a verdict on each shard, and into a list of critical findings.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{cmp::Reverse, collections::BTreeSet};
 
 use controller_api::ShardState;
 use serde::Deserialize;
@@ -118,8 +118,18 @@ impl ProxyViews {
     /// Describes each critical finding once, however many proxies report it.
     #[must_use]
     pub fn critical_findings(&self) -> BTreeSet<String> {
-        let by_subject: BTreeMap<_, _> = self.critical().map(|one| ((&one.kind, &one.subjects), one)).collect();
-        by_subject.into_values().map(Finding::describe).collect()
+        let mut findings: Vec<&Finding> = Vec::new();
+
+        // A proxy that has noticed the same problem on more shards covers the reports of the others.
+        let mut reports: Vec<_> = self.critical().collect();
+        reports.sort_by_key(|report| Reverse(report.subjects.len()));
+        for report in reports {
+            if !findings.iter().any(|finding| finding.covers(report)) {
+                findings.push(report);
+            }
+        }
+
+        findings.into_iter().map(Finding::describe).collect()
     }
 
     /// Returns whether a proxy reports that no meeting can start.
@@ -134,6 +144,10 @@ impl ProxyViews {
 }
 
 impl Finding {
+    fn covers(&self, other: &Self) -> bool {
+        self.kind == other.kind && other.subjects.iter().all(|subject| self.subjects.contains(subject))
+    }
+
     fn describe(&self) -> String {
         if self.subjects.is_empty() {
             self.cause.clone()
@@ -227,6 +241,17 @@ mod tests {
         ] {
             assert_eq!(kind([view(a, b)]), expected, "{a} beside {b}");
         }
+    }
+
+    #[test]
+    fn finding_is_listed_once_although_the_proxies_notice_it_at_different_times() {
+        let report = |subjects: &[&str]| {
+            let finding = json!({"severity": "critical", "kind": "websocket", "subjects": subjects, "cause": "502"});
+            Ok(serde_json::from_value(json!({"findings": [finding]})).unwrap())
+        };
+
+        let views = ProxyViews::from_iter([report(&["a"]), report(&["a", "b"]), report(&["c"])]);
+        assert_eq!(Vec::from_iter(views.critical_findings()), ["a, b: 502", "c: 502"]);
     }
 
     #[test]

@@ -13,7 +13,7 @@ pub struct ShardObjects {
     pub env: Object,
     /// The ConfigMap with the web servers' nginx configuration.
     pub nginx: Object,
-    /// What Prosody's pod needs before it starts: the ConfigMaps with Roompin's modules, and copies of login values.
+    /// The ConfigMaps with Roompin's Prosody modules, and the Secrets with copies of login values.
     pub modules: Vec<Object>,
     /// Prosody's StatefulSet.
     pub prosody: Object,

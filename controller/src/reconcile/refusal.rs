@@ -13,8 +13,8 @@ use crate::{api::GroupKind, apply::LiveObjects, observe::admission, plan::elapse
 /// message may differ for every request, and each status change would trigger another reconcile.
 const MESSAGE_TTL: Duration = Duration::from_secs(300);
 
-/// The message of the rejected write of each group, by shard UID and group kind. The kind `None` stands for the shard's
-/// objects that belong to no group. With the UID of a StatefulSet, it stands for that workload's pods.
+/// The messages of rejected writes. The key is a shard's UID with the kind of a group, or with `None` for the shard's
+/// other objects. The pods of a StatefulSet have the StatefulSet's UID with `None`.
 #[derive(Debug, Default)]
 pub(super) struct Refusals(Mutex<BTreeMap<Key, (Timestamp, String)>>);
 

@@ -36,6 +36,9 @@ const FAULT_INTERVAL: Duration = Duration::from_secs(8);
 /// minimum interval between inspections that an operator requests.
 const MIN_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// Time for which a timeout is remembered. A shard that stalls regularly passes each inspection that begins shortly
+/// before a stall ends, so one such inspection does not show that it is fast.
+const TIMEOUT_TTL: Duration = FAULT_INTERVAL;
 /// Interval between tests of the login. It is long because Prosody logs each refused login. That is safe because the
 /// login method only changes when Prosody restarts, which ends the XMPP session and triggers a new test.
 const LOGIN_INTERVAL: Duration = Duration::from_secs(300);
@@ -66,8 +69,8 @@ pub(super) struct Inspector {
     session: Option<Xmpp>,
     due: Option<Instant>,
     failed_joins: u64,
-    /// Whether the first attempt of the last inspection with the usual timeout has timed out.
-    has_timed_out: bool,
+    /// The time at which a step of an inspection, or a ping, last timed out.
+    timed_out: Option<Instant>,
     login_tested: Option<Instant>,
     /// The domain that admits a client without credentials.
     open_domain: Option<String>,
@@ -111,27 +114,22 @@ impl Inspector {
 
         let _permit = INSPECTIONS.acquire().await;
         let mut result = Box::pin(self.inspect(target)).await;
-
-        // A failed attempt is repeated, unless the previous inspection also began with a timeout. A shard that stalls
-        // regularly could otherwise pass each repetition, and would never count as slow.
-        let has_timed_out = matches!(result, Err(Failure::Fault(Fault::Timeout(_))));
-        let stalls_regularly = has_timed_out && self.has_timed_out && !is_patient;
-        if !is_patient {
-            self.has_timed_out = has_timed_out;
-        }
-
-        if result.is_err() && !stalls_regularly {
+        let has_stalled_again = self.record_timeout(&result);
+        if result.is_err() && !has_stalled_again {
             tokio::time::sleep(RETRY_DELAY).await;
             result = Box::pin(self.inspect(target)).await;
+            self.record_timeout(&result);
         }
         if let Some(session) = &mut self.session {
             session.timeout = TIMEOUT;
         }
 
+        // A shard is no longer slow once it passes with the usual timeout, and has not timed out lately.
+        let may_still_be_slow = self.seen.is_slow() && (is_patient || self.has_timed_out_lately());
+
         self.due = Some(started + SHORT_INTERVAL);
         self.seen.connection_fault = match result {
-            // Only an inspection with the usual timeout shows that the shard is no longer slow.
-            Ok(()) if is_patient => self.seen.connection_fault.take(),
+            Ok(()) if may_still_be_slow => self.seen.connection_fault.take(),
             Ok(()) => None,
             Err(Failure::Fault(fault)) => Some(fault),
             Err(Failure::Inconclusive) => return,
@@ -145,6 +143,21 @@ impl Inspector {
             _ => FAULT_INTERVAL,
         };
         self.due = Some(started + interval);
+    }
+
+    /// Records the time if `result` is a timeout. Returns whether it is one that closely follows another.
+    fn record_timeout<T>(&mut self, result: &Result<T, Failure>) -> bool {
+        if !matches!(result, Err(Failure::Fault(Fault::Timeout(_)))) {
+            return false;
+        }
+
+        let is_repeated = self.has_timed_out_lately();
+        self.timed_out = Some(Instant::now());
+        is_repeated
+    }
+
+    fn has_timed_out_lately(&self) -> bool {
+        self.timed_out.is_some_and(|time| time.elapsed() < TIMEOUT_TTL)
     }
 
     /// Updates the observation with what the shard's web application can do.
@@ -291,7 +304,10 @@ impl Inspector {
     }
 
     pub(super) async fn ping_jicofo(&mut self, target: Target<'_>) {
-        self.seen.jicofo = match self.ping_over_xmpp(target).await.map(|responds| self.unless_guessed(responds)) {
+        let result = self.ping_over_xmpp(target).await;
+        self.record_timeout(&result);
+
+        self.seen.jicofo = match result.map(|responds| self.unless_guessed(responds)) {
             Ok(None) if !target.has_module => self.ping_over_http(target).await,
             Ok(responds) => {
                 self.seen.jicofo_http = None;

@@ -1,6 +1,6 @@
 //! Checks that no sequence of edits ends the drain of a shard with calls before their move was tried.
 
-use super::*;
+use super::{deadline::EVACUATION_TIMEOUT, *};
 
 const MAX_STEPS: u32 = 6;
 const HOUR: Duration = Duration::from_secs(3600);

@@ -7,7 +7,7 @@ use controller_api::GroupKind;
 
 use super::{Health, Observed, Wanted};
 
-/// How to create a shard.
+/// The origin of a new shard's spec, and its initial size.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NewShard {

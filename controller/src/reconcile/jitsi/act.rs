@@ -26,7 +26,7 @@ use crate::{
 
 type Annotations = Vec<(&'static str, String)>;
 
-/// What the creation of shards needs besides the plan.
+/// Input for the `Create` actions of a plan.
 pub(super) struct Creations {
     pub(super) new_shards: BTreeMap<u32, NewShard>,
     /// The regions of the shards that stay in service, and of those created so far.

@@ -27,6 +27,7 @@ impl JitsiReconciler<'_> {
 
         let conferences = |shard: &&Observed| self.shard_named(&shard.name)?.status.as_ref()?.conferences;
         let conferences = match outdated.iter().map(conferences).sum::<Option<i64>>() {
+            Some(0) => "no conference".to_owned(),
             Some(number) => count(number.unsigned_abs(), "conference"),
             None => "an unknown number of conferences".to_owned(),
         };
@@ -47,7 +48,7 @@ impl JitsiReconciler<'_> {
             )
         };
 
-        let text = format!("The earlier login still applies to {conferences} on {names}. {advice}");
+        let text = format!("The earlier login is still in use on {names}, with {conferences}. {advice}");
         Some(Fact::new(kinds::OUTDATED_LOGIN, true, reason, text))
     }
 }

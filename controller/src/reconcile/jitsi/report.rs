@@ -163,11 +163,15 @@ impl JitsiReconciler<'_> {
         waiting: Option<&str>,
     ) -> Vec<Fact> {
         let wanted = self.model.shards;
+        let ready = usize::try_from(ready).unwrap_or_default();
+        let all_ready = ready >= wanted;
+
+        // During a replacement, more shards than desired can be ready.
+        let total = wanted.max(ready);
         let message = match waiting {
-            Some(waiting) => format!("{ready} of {wanted} shards are ready; waiting for {waiting}."),
-            None => format!("{ready} of {wanted} shards are ready."),
+            Some(waiting) => format!("{ready} of {total} shards are ready; waiting for {waiting}."),
+            None => format!("{ready} of {total} shards are ready."),
         };
-        let all_ready = usize::try_from(ready).unwrap_or_default() >= wanted;
 
         let of_shards = |kind: &'static str| {
             let holding = owned.iter().filter(|shard| {

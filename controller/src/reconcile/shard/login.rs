@@ -22,7 +22,7 @@ use crate::{
 /// should be refused.
 const LOGIN_PATHS: [&str; 5] = ["spec.jwt", "spec.jwt.secret", "spec.ldap", "spec.accounts", "spec.variables"];
 
-/// Where to look for values that the shard has not copied yet.
+/// The preferred origin of login values that the shard has not copied yet.
 #[derive(Clone, Copy)]
 enum Origin {
     /// The Secret or ConfigMap that the spec names.

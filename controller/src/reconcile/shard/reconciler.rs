@@ -3,7 +3,10 @@
 use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, core::GroupVersionKind};
 
-use super::observation::{self, ShardObservation};
+use super::{
+    finalizer::has_finalizer,
+    observation::{self, ShardObservation},
+};
 use crate::{
     api::{GroupStatus, JitsiShard, SHARD_LABEL, ShardState, ShardStatus},
     apply,
@@ -12,7 +15,7 @@ use crate::{
     build::{Component, login::LoginValues},
     model::Owner,
     observe,
-    observe::OwnerState,
+    observe::{OwnerState, rollout::is_rolled_out},
     plan::{cordon::Eviction, elapsed},
     reconcile::{Context, Error, in_force::InForce},
     status::{Rejection, kinds, true_since},
@@ -71,8 +74,16 @@ impl<'a> ShardReconciler<'a> {
         context.fleet.refusals.find_refused_pods(&context.client, &mut live, context.now()).await;
 
         let status = shard.status.clone().unwrap_or_default();
-        let published_state = observe::published_state(&live, &name);
-        let observation = observation::observe_shard(context, &shard, &owner, &live, published_state).await?;
+        let published_state = own_published_state(&shard, &live);
+        let mut observation = observation::observe_shard(context, &shard, &owner, &live, published_state).await?;
+
+        // A ready Prosody may still have an earlier login, so a shard is first announced when it runs its own spec.
+        if let Some(model) = &model
+            && published_state.is_none()
+            && status.state.is_none()
+        {
+            observation.health.prosody &= runs_spec(&live, model);
+        }
 
         // If polling Jicofo fails, assume that an occupied shard still has calls as long as the Jicofo and Prosody pods
         // are ready. A failed poll does not show that the calls have ended, but a failed pod does.
@@ -129,4 +140,27 @@ impl<'a> ShardReconciler<'a> {
     pub(super) fn status_groups(&self) -> impl Iterator<Item = &GroupStatus> {
         self.status.groups.iter()
     }
+}
+
+/// Returns the state that this shard has published. A new shard can find the web Service of an earlier shard with its
+/// name, which the garbage collector has not deleted yet.
+fn own_published_state(shard: &JitsiShard, live: &LiveObjects) -> Option<ShardState> {
+    let name = shard.name_any();
+    let service = live.get("Service", &build::name(&name, Component::Web))?;
+
+    let controller = service.owner_references().iter().find(|owner| owner.controller == Some(true));
+    let is_inherited = controller.is_some_and(|owner| Some(&owner.uid) != shard.metadata.uid.as_ref());
+    if is_inherited && !has_finalizer(shard.finalizers()) {
+        return None;
+    }
+
+    observe::published_state(live, &name)
+}
+
+/// Returns whether Prosody and Jicofo have the desired settings, and Prosody has restarted with them.
+fn runs_spec(live: &LiveObjects, model: &ShardModel) -> bool {
+    let is_applied = observe::signalling_revision(live, &model.name, None) == Some(build::signalling_revision(model));
+    let prosody = live.get("StatefulSet", &build::name(&model.name, Component::Prosody));
+
+    is_applied && prosody.is_some_and(|prosody| is_rolled_out("StatefulSet", prosody))
 }

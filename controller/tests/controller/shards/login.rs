@@ -113,3 +113,30 @@ async fn lost_shard_is_replaced_by_a_copy_while_an_upgrade_is_stuck() {
     kit.wait_ready(1).await;
     assert_eq!(at_start(&kit, 1, "JWT_APP_SECRET").await, "second");
 }
+
+#[tokio::test(start_paused = true)]
+async fn new_shard_does_not_serve_with_the_prosody_of_its_predecessor() {
+    let kit = with_tokens(json!({})).await;
+    kit.wait_ready(1).await;
+
+    // These finalizers act like a slow garbage collector.
+    let objects = ["v1/services/{}-web", "apps/v1/statefulsets/{}-prosody"];
+    let objects = objects.into_iter().chain(["apps/v1/deployments/{}-web", "apps/v1/deployments/{}-jicofo"]);
+    let set_finalizers = async |finalizers: Value| {
+        for path in objects.clone().map(|path| path.replace("{}", &shard(0))) {
+            kit.api().patch(&path, MERGE, &json!({"metadata": {"finalizers": finalizers}})).await.ok();
+        }
+    };
+    set_finalizers(json!(["example.org/hold"])).await;
+
+    set_key(&kit, "second").await;
+    kit.wait_deleted(&shard(0)).await;
+    set_key(&kit, "third").await;
+    kit.wait_for_phase(&shard(0), Phase::Starting).await;
+    tokio::time::sleep(crate::support::MINUTE).await;
+    assert_eq!(kit.shards().get(&shard(0)).await.unwrap().status.unwrap().state, None);
+
+    set_finalizers(Value::Null).await;
+    kit.wait_for_phase(&shard(0), Phase::Ready).await;
+    assert_eq!(at_start(&kit, 0, "JWT_APP_SECRET").await, "third");
+}
