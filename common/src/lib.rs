@@ -1,6 +1,7 @@
 //! Code that the proxy and the controller share.
 
 pub mod atomic_file;
+pub mod backoff;
 pub mod build;
 pub mod http_server;
 pub mod log_filter;

@@ -79,12 +79,12 @@ pub(crate) struct Response {
 impl Response {
     /// Returns the shard if the status is 2xx.
     pub(crate) fn shard_if_ok(&self) -> Option<ShardId> {
-        self.shard.filter(|_| (200..300).contains(&self.status))
+        if (200..300).contains(&self.status) { self.shard } else { None }
     }
 
     /// Returns the shard if it accepted the WebSocket handshake.
     pub(crate) fn shard_if_tunnel(&self) -> Option<ShardId> {
-        self.shard.filter(|_| self.status == 101 && self.accept_key_matches)
+        if self.status == 101 && self.accept_key_matches { self.shard } else { None }
     }
 }
 

@@ -4,6 +4,7 @@
 
 mod api;
 mod auth;
+mod carried;
 mod evacuation;
 mod health;
 mod page;
@@ -72,7 +73,7 @@ const MAX_SCANS: usize = 2;
 pub(crate) struct AdminState {
     routing: Arc<Routing>,
     modules: Arc<Modules>,
-    updates: ShardUpdates,
+    pub(crate) updates: ShardUpdates,
     readiness: Readiness,
     /// Bearer token for write requests. Replaced on reload.
     token: Arc<ArcSwapOption<Token>>,

@@ -137,7 +137,15 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
         media: parts.media_router,
     };
 
-    let hand_over = HandOver { shared: shared.clone(), room_key, ports, membership, snapshots, generation };
+    let hand_over = HandOver {
+        shared: shared.clone(),
+        admin: admin.state.clone(),
+        room_key,
+        ports,
+        membership,
+        snapshots,
+        generation,
+    };
     let mut main_loop = MainLoop::new(hand_over, socket);
     let stop_reason = main_loop.run(&mut signals, &mut reloader, reloads).await;
 

@@ -225,7 +225,7 @@ fn execute(
 
     // `upgrade` skips the check that the snapshot is readable. It only sends a command to the running process, and may
     // run as another user.
-    let stored = config.snapshot.as_ref().filter(|_| !matches!(task, Task::Upgrade { .. }));
+    let stored = if matches!(task, Task::Upgrade { .. }) { None } else { config.snapshot.as_ref() };
     if let Some(Err(error)) = stored.map(|stored| snapshot::check_readable(&stored.path)) {
         let _ = writeln!(err, "{}: {error}", file.display());
         return ExitCode::from(EXIT_USAGE);

@@ -104,6 +104,13 @@ impl Clock {
         move |time| Timestamp(time.0.saturating_add(wall.0).saturating_sub(ours.0))
     }
 
+    /// Returns the inverse of [`Self::to_wall`], for the timestamps of another process.
+    pub(crate) fn to_own(self) -> impl Fn(Timestamp) -> Timestamp {
+        let ours = self.now();
+        let wall = self.to_wall()(ours);
+        move |time| Timestamp(time.0.saturating_add(ours.0).saturating_sub(wall.0))
+    }
+
     /// Compares this clock with the wall clock, and runs it 25% faster or slower until they agree. Call this about once
     /// a second.
     pub fn follow(&self) {

@@ -90,8 +90,8 @@ struct Ring {
 /// Counts accumulated since the last flush.
 #[derive(Default)]
 struct PendingCounts {
-    /// Number of moved rooms by source and destination shard.
-    moves: BTreeMap<(String, String), u64>,
+    /// Number of moved rooms by the description of their source, destination and cause.
+    moves: BTreeMap<String, u64>,
     contested: u64,
     settled: u64,
     healed_tunnels: u64,
@@ -124,14 +124,16 @@ impl Events {
         }
     }
 
-    /// Counts a room that moved because its shard was down or removed.
-    pub(crate) fn moved(&self, from: &str, to: &str) {
+    /// Counts a room that moved.
+    pub(crate) fn moved(&self, from: &str, to: &str, cause: &str) {
         let mut ring = self.ring();
         let moves = &mut ring.pending.moves;
-        let pair = (from.to_owned(), to.to_owned());
-        let several = || ("several shards".to_owned(), "others".to_owned());
-        let pair = if moves.len() < MAX_PAIRS || moves.contains_key(&pair) { pair } else { several() };
-        *moves.entry(pair).or_default() += 1;
+
+        let mut route = format!("from {from} to {to} ({cause})");
+        if moves.len() >= MAX_PAIRS && !moves.contains_key(&route) {
+            route = "from several shards to others".into();
+        }
+        *moves.entry(route).or_default() += 1;
     }
 
     /// Counts a room that was found on two shards.
@@ -155,8 +157,8 @@ impl Events {
         let mut ring = self.ring();
         let pending = std::mem::take(&mut ring.pending);
 
-        for ((from, to), n) in pending.moves {
-            ring.push(at_ms, Category::Move, Severity::Warn, None, format!("{} moved from {from} to {to}", rooms(n)));
+        for (route, n) in pending.moves {
+            ring.push(at_ms, Category::Move, Severity::Warn, None, format!("{} moved {route}", rooms(n)));
         }
 
         if pending.contested > 0 {
@@ -264,19 +266,19 @@ mod tests {
     #[test]
     fn moves_are_summarised_per_shard_pair() {
         let events = events();
-        (0..1_000).for_each(|_| events.moved("a", "b"));
-        events.moved("a", "c");
+        (0..1_000).for_each(|_| events.moved("a", "b", "down"));
+        events.moved("a", "c", "down");
         assert_eq!(texts(&events), [""; 0]);
         events.flush();
         events.flush();
-        assert_eq!(texts(&events), ["1000 rooms moved from a to b", "1 room moved from a to c"]);
+        assert_eq!(texts(&events), ["1000 rooms moved from a to b (down)", "1 room moved from a to c (down)"]);
         let last = events.after(0)[1].id;
         for n in 0..1_000 {
-            events.moved("x", &n.to_string());
+            events.moved("x", &n.to_string(), "down");
         }
         events.flush();
         assert_eq!(events.after(last).len(), MAX_PAIRS + 1);
-        assert_eq!(texts(&events).last().map(String::as_str), Some("1 room moved from x to 9"));
+        assert_eq!(texts(&events).last().map(String::as_str), Some("1 room moved from x to 9 (down)"));
         assert!(texts(&events).iter().any(|text| text == "936 rooms moved from several shards to others"));
     }
 

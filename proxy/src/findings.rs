@@ -99,10 +99,25 @@ pub(crate) struct Verdict {
 /// Computes the findings, and records when each one first appeared so that its delay can be applied.
 #[derive(Default)]
 pub(crate) struct Evaluator {
-    first_seen: HashMap<(&'static str, Vec<String>, String), Instant>,
+    first_seen: HashMap<FindingKey, Instant>,
 }
 
+/// A finding's kind, subjects and cure. It omits the cause, whose text may contain a number that changes.
+pub(crate) type FindingKey = (String, Vec<String>, String);
+
 impl Evaluator {
+    /// Returns for how long each finding has existed.
+    pub(crate) fn ages(&self) -> impl Iterator<Item = (FindingKey, Duration)> {
+        let Self { first_seen } = self;
+        first_seen.iter().map(|(key, since)| (key.clone(), since.elapsed()))
+    }
+
+    pub(crate) fn set_age(&mut self, key: FindingKey, age: Duration) {
+        if let Some(since) = Instant::now().checked_sub(age) {
+            self.first_seen.insert(key, since);
+        }
+    }
+
     pub(crate) fn evaluate(&mut self, facts: &Facts<'_>, now: Instant) -> Verdict {
         let mut found = Vec::new();
         process::check(facts, &mut found);
@@ -120,8 +135,7 @@ impl Evaluator {
         let mut groups = BTreeMap::<Finding, Vec<String>>::new();
 
         for mut finding in found {
-            // The key omits the cause, because its text may contain a number that changes between evaluations.
-            let key = (finding.kind, finding.subjects.clone(), finding.cure.clone());
+            let key = (finding.kind.to_owned(), finding.subjects.clone(), finding.cure.clone());
             let since = earlier.get(&key).copied().unwrap_or(now);
             self.first_seen.insert(key, since);
 

@@ -17,6 +17,7 @@ use crate::{
     config::{DnsRecord, DnsSource},
     events::Events,
     metrics::Metrics,
+    moves::Moves,
     routing::Routing,
     shards::updates::ShardUpdates,
 };
@@ -76,13 +77,17 @@ pub(crate) fn router(settings: RouterSettings, shards: &[&str], now: Timestamp) 
 /// Returns the routing state of a standalone process.
 pub(crate) fn routing(shards: &[&str]) -> Routing {
     let clock = Clock::starting_at(NOW);
+    let router = router(settings(), shards, clock.now());
+    let (metrics, events, tunnels) = (Arc::new(Metrics::new()), Events::new(clock), Arc::default());
+
     Routing {
-        router: router(settings(), shards, clock.now()),
+        moves: Moves::new(&router, &metrics, &events, &tunnels),
+        router,
         hasher: KeyHasher::default(),
         clock,
-        metrics: Arc::new(Metrics::new()),
-        events: Events::new(clock),
-        tunnels: Arc::default(),
+        metrics,
+        events,
+        tunnels,
         cluster: None,
         haproxy: Arc::default(),
         decider: Arc::default(),

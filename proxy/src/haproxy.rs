@@ -25,7 +25,7 @@ use router_core::{
     pin::DeciderId,
     room::{KeyHasher, RoomKey, RoomName},
     router::Router,
-    shard::{ShardId, ShardName},
+    shard::ShardName,
     time::Timestamp,
 };
 use serde::Serialize;
@@ -39,10 +39,8 @@ pub(crate) use crate::haproxy::table::UpdateOutcome;
 use crate::{
     clock::Clock,
     config::{Haproxy, HaproxyKey},
-    events::Events,
-    metrics::Metrics,
+    moves::Moves,
     replicas::ClusterHandle,
-    tunnel_registry::Tunnels,
 };
 
 /// Capacity of the queue that notifies the peering task of routed requests, which may have to be reported to HAProxy.
@@ -56,11 +54,9 @@ pub(crate) struct HaproxyParts {
     pub(crate) hasher: KeyHasher,
     pub(crate) decider: DeciderId,
     pub(crate) clock: Clock,
-    pub(crate) metrics: Arc<Metrics>,
     pub(crate) peering_metrics: Arc<PeeringMetrics>,
-    pub(crate) tunnels: Arc<Tunnels>,
+    pub(crate) moves: Moves,
     pub(crate) cluster: Option<ClusterHandle>,
-    pub(crate) events: Events,
 }
 
 /// Notification that a request for a room was routed to a shard.
@@ -177,8 +173,3 @@ fn unix_millis(at: Timestamp) -> u64 {
 
 /// Maximum time that startup waits for HAProxy's stick table.
 pub(crate) const INITIAL_RESYNC_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Returns the shard's name for logging, or `?` if the shard is unknown.
-fn shard_name(router: &Router, id: ShardId) -> String {
-    router.shards().name(id).map_or_else(|| "?".into(), ToString::to_string)
-}

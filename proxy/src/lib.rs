@@ -6,6 +6,7 @@ mod acme;
 #[doc(hidden)]
 pub mod admin;
 mod app;
+mod carry;
 pub mod cli;
 pub mod clock;
 mod compat;
@@ -25,6 +26,7 @@ mod log;
 mod media;
 mod meeting_check;
 pub mod metrics;
+mod moves;
 mod readiness;
 mod replicas;
 mod request;

@@ -6,6 +6,7 @@
 
 mod application;
 mod assessment;
+mod carried;
 mod client;
 mod fault;
 mod inspector;
@@ -16,7 +17,11 @@ mod survey;
 
 use std::{
     collections::HashMap,
-    sync::Arc,
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::{Duration, Instant},
 };
 
@@ -42,6 +47,7 @@ pub(crate) use self::{
 };
 use self::{
     assessment::{Observation, Outage},
+    carried::CarriedCheck,
     inspector::Inspector,
 };
 use crate::{
@@ -67,6 +73,9 @@ pub(crate) struct MeetingCheck {
     /// The `jitsi` section of the configuration. `None` disables the check.
     settings: ArcSwapOption<Jitsi>,
     shards: Mutex<HashMap<ShardName, CheckedShard>>,
+    /// The previous process's results for the shards that are not checked yet.
+    carried: Mutex<HashMap<ShardName, CarriedCheck>>,
+    is_taking_over: AtomicBool,
     /// It is replaced only while `shards` is locked.
     rejoin: ArcSwap<RejoinPolicy>,
     /// The time at which an operator last requested new results.
@@ -80,8 +89,11 @@ pub(crate) struct MeetingCheck {
 
 struct CheckedShard {
     task: AbortHandle,
+    addresses: Arc<[SocketAddr]>,
     observation: Option<Arc<Observation>>,
     assessment: Option<Arc<Assessment>>,
+    /// Whether the first attempt to connect to the shard's module is still running.
+    awaits_module: bool,
     outage: Outage,
 }
 
@@ -164,8 +176,9 @@ impl MeetingCheck {
     /// Waits up to `limit` until each shard has been inspected since the last call of `refresh` or `configure`.
     pub(crate) async fn settle(&self, limit: Duration) {
         let requested = *self.requested.lock();
-        let is_current =
-            |shard: &CheckedShard| shard.assessment.as_ref().is_some_and(|it| it.seen.inspected >= requested);
+        let is_current = |shard: &CheckedShard| {
+            !shard.awaits_module && shard.assessment.as_ref().is_some_and(|it| it.seen.inspected >= requested)
+        };
 
         let all_current = async {
             while self.is_enabled() {
@@ -213,19 +226,30 @@ impl Checker {
         while tasks.try_join_next().is_some() {}
 
         for shard in set.iter().filter(|shard| is_checked(shard)) {
-            shards.entry(shard.name.clone()).or_insert_with(|| {
-                let checker = self.clone();
-                let name = shard.name.clone();
-                let start = move || checker.clone().inspect(name.clone());
+            let checked = shards.entry(shard.name.clone()).or_insert_with(|| self.start_inspector(shard, tasks));
+            checked.addresses = Arc::clone(&shard.addresses);
+        }
+    }
 
-                let task = tasks.spawn(TASKS.restarting(&format!("meeting check {}", shard.name), start));
-                CheckedShard { task, observation: None, assessment: None, outage: Outage::default() }
-            });
+    fn start_inspector(&self, shard: &Shard, tasks: &mut JoinSet<()>) -> CheckedShard {
+        let checker = self.clone();
+        let name = shard.name.clone();
+        let start = move || checker.clone().inspect(name.clone());
+
+        let carried = self.state.take_carried(shard, self.routing.clock.now());
+        CheckedShard {
+            task: tasks.spawn(TASKS.restarting(&format!("meeting check {}", shard.name), start)),
+            addresses: Arc::clone(&shard.addresses),
+            observation: carried.as_ref().map(|carried| Arc::new(carried.observation())),
+            assessment: carried.as_ref().map(CarriedCheck::assessment),
+            awaits_module: false,
+            outage: carried.as_ref().map(CarriedCheck::outage).unwrap_or_default(),
         }
     }
 
     async fn inspect(self, name: ShardName) {
-        let mut inspector = Inspector::default();
+        let earlier = self.state.shards.lock().get(&name).and_then(|shard| shard.observation.clone());
+        let mut inspector = Inspector::new(earlier.as_deref().cloned().unwrap_or_default());
 
         loop {
             let started = Instant::now();
@@ -291,7 +315,7 @@ impl Checker {
     fn assess_all(&self) {
         let Routing { router, clock, .. } = &*self.routing;
         let set = router.shards();
-        let has_alternative = set.iter().any(Shard::can_start_meetings);
+        let has_alternative = set.destinations(None).any(Shard::can_start_meetings);
         let is_site_served = self.state.is_site_served();
         self.state.update_rejoin(None);
 
@@ -303,7 +327,7 @@ impl Checker {
                     tracing::warn!(shard = %shard.name, why, "the meeting check fails");
                 }
                 Fitness::Fit => tracing::info!(shard = %shard.name, "the meeting check passes"),
-                _ => {}
+                _ => tracing::debug!(shard = %shard.name, ?fitness, "the meeting check has a new result"),
             }
             Some((shard.name.clone(), fitness))
         };
@@ -321,16 +345,26 @@ impl Checker {
         let report = self.modules.report(&shard.name);
 
         let mut shards = self.state.shards.lock();
-        let checked = shards.get_mut(&shard.name).filter(|checked| checked.assessment.is_some() || !awaits_module)?;
+        let checked = shards.get_mut(&shard.name)?;
+        checked.awaits_module = awaits_module;
+        if awaits_module && checked.assessment.is_none() {
+            return None;
+        }
+
         let mut assessment =
             Assessment::new(&jitsi, checked.observation.clone()?, report.as_deref(), checked.assessment.as_deref());
         if is_site_served {
             assessment.expect_site();
         }
 
-        let has_calls = || self.has_calls(shard, &assessment);
+        // A process that is taking over knows neither the other shards nor the calls yet, so a carried outage continues.
+        let is_outage_carried = checked.outage.since.is_some() && self.state.is_taking_over.load(Relaxed);
+        let has_alternative = has_alternative || is_outage_carried;
+        let has_calls = || !is_outage_carried && self.has_calls(shard, &assessment);
+
         let is_slow = shard.slowness().is_some() || assessment.seen.is_slow();
-        let fitness = checked.outage.fitness(&assessment, has_alternative, is_slow, has_calls, Instant::now());
+        let fitness =
+            checked.outage.fitness(&assessment, has_alternative, is_slow, has_calls, self.routing.clock.now());
 
         checked.assessment = Some(Arc::new(assessment));
         Some(fitness)

@@ -32,6 +32,7 @@ use router_core::{
     time::Timestamp,
 };
 
+pub(crate) use self::shard::CheckFailure;
 pub(crate) use self::{
     budgets::Budget,
     guard::GaugeGuard,
@@ -328,7 +329,9 @@ impl Metrics {
 
         let ids = 0_u16..;
         for (id, slot) in ids.map(ShardId).zip(&mut known) {
-            if let Some(entry) = slot.as_ref().filter(|_| set.get(id).is_none()) {
+            if let Some(entry) = slot.as_ref()
+                && set.get(id).is_none()
+            {
                 entry.metrics.set_state(ShardState::Down, 0, false);
                 if entry.metrics.tunnels_open.get() <= 0 {
                     self.families.unregister(&entry.name);

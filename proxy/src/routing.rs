@@ -27,8 +27,8 @@ use self::{
     service::Service,
 };
 use crate::{
-    clock::Clock, config::Front, events::Events, haproxy::HaproxyHandle, metrics::Metrics, replicas::ClusterHandle,
-    tunnel_registry::Tunnels,
+    clock::Clock, config::Front, events::Events, haproxy::HaproxyHandle, metrics::Metrics, moves::Moves,
+    replicas::ClusterHandle, tunnel_registry::Tunnels,
 };
 
 /// The value of [`Routed::shard`] for a request to a service. No shard has this ID, because the router assigns IDs
@@ -42,6 +42,7 @@ pub(crate) struct Routing {
     pub(crate) clock: Clock,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) events: Events,
+    pub(crate) moves: Moves,
     pub(crate) tunnels: Arc<Tunnels>,
     /// Handle to the other replicas, if clustering is configured.
     pub(crate) cluster: Option<ClusterHandle>,
@@ -250,8 +251,12 @@ impl Routing {
     /// Records the shard that serves a room's page, so that the conference starts there. Returns a future that
     /// announces it to the other replicas, if that is needed.
     fn record_page(&self, key: RoomKey, shard: ShardId) -> Option<impl Future<Output = ()> + use<>> {
-        let announce = self.router.page_loaded(key, shard, self.clock.now());
-        let cluster = self.cluster.as_ref().filter(|_| announce)?.clone();
+        let must_announce = self.router.page_loaded(key, shard, self.clock.now());
+        if !must_announce {
+            return None;
+        }
+
+        let cluster = self.cluster.clone()?;
         let shard = self.router.shards().name(shard)?.clone();
         Some(async move { cluster.page_loaded(key, shard).await })
     }
@@ -363,24 +368,23 @@ impl Routing {
 
         if let Some(cluster) = &self.cluster {
             // The replica that makes the decision updates the placement metrics.
-            let decision = match Box::pin(cluster.place_room(key, preference())).await {
+            let preference = preference();
+            let decision = match Box::pin(cluster.place_room(key, preference.clone())).await {
                 Ok(decision) => decision,
                 // This process left the cluster during a hand-over, before the claim got a response.
                 Err(_) if !self.decider.is_local() => return None,
                 Err(refusal) => {
-                    self.count_refusal(refusal);
+                    self.report_refusal(key, refusal);
                     return Some(Err(refusal));
                 }
             };
 
-            if decision.outcome == Outcome::Found {
-                // The room's owner may not know yet that the shard is down.
-                if self.router.shards().get(decision.shard).is_some_and(|shard| !shard.can_carry_calls()) {
-                    return Some(Err(Refusal::Awaited));
-                }
-                self.metrics.pins_found.inc();
+            // The room's owner may not know yet that the shard is down.
+            let is_down = self.router.shards().get(decision.shard).is_some_and(|shard| !shard.can_carry_calls());
+            if decision.outcome == Outcome::Found && is_down {
+                return Some(Err(Refusal::Awaited));
             }
-            return Some(Ok((decision.shard, PinOutcome::from_outcome(decision.outcome))));
+            return Some(Ok((decision.shard, self.report_decision(key, decision, preference.as_ref()))));
         }
 
         let _deciding = self.decider.decide()?;
@@ -394,36 +398,44 @@ impl Routing {
         now: Timestamp,
     ) -> Result<(ShardId, PinOutcome), Refusal> {
         let decision =
-            self.router.decide(key, now, &[], preference).inspect_err(|refusal| self.count_refusal(*refusal))?;
-        Ok((decision.shard, self.record_decision(key, decision, preference)))
+            self.router.decide(key, now, &[], preference).inspect_err(|refusal| self.report_refusal(key, *refusal))?;
+        Ok((decision.shard, self.record_decision(key, decision, preference, &[])))
     }
 
-    fn count_refusal(&self, refusal: Refusal) {
+    fn report_refusal(&self, key: RoomKey, refusal: Refusal) {
+        tracing::debug!(room = %key, reason = %refusal, "room not placed");
+
         if refusal == Refusal::TableFull {
             self.metrics.table_refusals.inc();
         }
     }
 
-    /// Counts a decision and, if the room moved, closes its tunnels to other shards.
-    fn record_decision(&self, key: RoomKey, decision: Decision, preference: Option<&Preference>) -> PinOutcome {
-        let Decision { shard, outcome } = decision;
-        self.metrics.decided(decision);
-        if let Some(missed) = self.router.missed(decision, preference) {
-            self.metrics.missed.record(&missed, self.router.shards().name(shard));
+    fn record_decision(
+        &self,
+        key: RoomKey,
+        decision: Decision,
+        preference: Option<&Preference>,
+        tried: &[ShardId],
+    ) -> PinOutcome {
+        let missed = self.router.missed(decision, preference);
+        self.moves.record_decision(Some(key), decision, missed.as_ref(), tried);
+        self.report_decision(key, decision, preference)
+    }
+
+    /// Reports the result of a placement to the replica's own request, whichever replica has decided it.
+    fn report_decision(&self, key: RoomKey, decision: Decision, preference: Option<&Preference>) -> PinOutcome {
+        if decision.outcome == Outcome::Found {
+            self.metrics.pins_found.inc();
         }
 
-        match outcome {
-            Outcome::Found => self.metrics.pins_found.inc(),
-            Outcome::Made => {}
-            Outcome::Moved { from } => {
-                let closed = self.tunnels.close_room(key, Some(shard));
-                let shards = self.router.shards();
-                let name = |id| shards.name(id).map_or("?", ShardName::as_str);
-                self.events.moved(name(from), name(shard));
-                tracing::info!(room = %key, from = name(from), to = name(shard), tunnels_closed = closed, "room moved");
-            }
-        }
-        PinOutcome::from_outcome(outcome)
+        let pin = PinOutcome::from_outcome(decision.outcome);
+        tracing::debug!(room = %key, shard = self.shard_name(decision.shard), pin = pin.as_str(), ?preference, "room placed");
+        pin
+    }
+
+    /// Returns a shard's name for the log.
+    pub(crate) fn shard_name(&self, shard: ShardId) -> Option<String> {
+        self.router.shards().name(shard).map(ShardName::to_string)
     }
 
     /// Returns whether the room is currently pinned to this shard.
@@ -440,7 +452,7 @@ impl Routing {
             Route::Lost(_) => self.router.any(0, None).is_some_and(|other| other != shard),
             Route::Unknown => {
                 let shards = self.router.shards();
-                !shards.get(shard).is_some_and(Shard::takes_rooms) && shards.iter().any(Shard::takes_rooms)
+                !shards.get(shard).is_some_and(Shard::takes_rooms) && shards.destinations(Some(shard)).next().is_some()
             }
         }
     }
@@ -470,7 +482,7 @@ impl Routing {
             (PinOutcome::Created | PinOutcome::Moved, Some(key)) => {
                 let _deciding = self.decider.decide()?;
                 let decision = self.router.decide_again(key, self.clock.now(), tried, preference.as_ref()).ok()?;
-                (decision.shard, self.record_decision(key, decision, preference.as_ref()))
+                (decision.shard, self.record_decision(key, decision, preference.as_ref(), tried))
             }
             (_, key) => {
                 let key = key.unwrap_or_else(|| RoomKey(rand::random()));

@@ -6,11 +6,13 @@
 //! the module requests that record from all replicas (a lookup). Client requests and the mesh are not involved.
 //! `docs/reference/shard-module.md` specifies the protocol.
 
-mod calls;
+mod carried;
 mod connection;
 mod follow;
+mod gaps;
 mod metrics;
 mod protocol;
+mod rules;
 mod store;
 
 use std::{collections::HashMap, sync::Arc, time::Instant};
@@ -20,10 +22,11 @@ use parking_lot::Mutex;
 use router_core::{room::RoomKey, router::Route, shard::ShardName};
 
 use self::{
-    calls::Gaps,
     connection::Settings,
+    gaps::Gaps,
     metrics::ModuleMetrics,
     protocol::{Answer, MeetingId, Page},
+    rules::{Evidence, Rules},
     store::Store,
 };
 pub(crate) use self::{
@@ -123,35 +126,47 @@ impl Modules {
             Route::Pinned(shard) if self.routing.decider.is_local() => {
                 shards.name(shard).cloned().into_iter().collect()
             }
-            _ => shards.iter().filter(|shard| shard.takes_rooms()).map(|shard| shard.name.clone()).collect(),
+            _ => shards.destinations(None).map(|shard| shard.name.clone()).collect(),
         };
 
         let outlook = self.store.lock().outlook(room, Some(rules), &destinations);
-        !destinations.is_empty() && outlook.is_some_and(|outlook| outlook.loss.is_none())
+        !destinations.is_empty() && self.rules(room, outlook.as_ref(), true) == Rules::Kept
+    }
+
+    /// Returns whether the proxy must refuse a new telephone call to a room on `shard`, and logs the reason. Jigasi
+    /// rejoins by itself after a lost connection, and that looks like a new call. A connected module decides this itself.
+    pub(crate) fn refuses_call(&self, room: RoomKey, shard: &ShardName) -> bool {
+        let is_guarded = self.status(shard) == Some(Status::Connected);
+        let is_refused = !is_guarded && self.rules(room, None, false).since_loss().is_some();
+
+        if is_refused && let Some(times) = self.refused_calls.due(Instant::now()) {
+            tracing::warn!(
+                %room, %shard, times,
+                "telephone call refused, because its room may have just lost its rules and the shard module is not \
+                 connected"
+            );
+        }
+        is_refused
+    }
+
+    /// Returns the state of a room's rules. See [`Evidence`] for the arguments.
+    fn rules(&self, room: RoomKey, record: Option<&Outlook>, has_module: bool) -> Rules {
+        let gaps = self.update_gaps();
+        let now = self.routing.clock.now();
+
+        let moved = self.routing.router.lookup(room, now).and_then(|view| view.pin.moved_at());
+        let evidence =
+            Evidence { moved, pins_incomplete_since: gaps.pins, record_missed: gaps.records, record, has_module };
+        let rules = evidence.rules(now);
+
+        tracing::debug!(%room, ?rules, ?evidence, "judged the room's rules");
+        rules
     }
 
     /// Preserves a room's record before the proxy ends a session on `shard`. The shard will report that the participant
     /// has left, which must not remove the participant's rights from the record.
     pub(crate) fn freeze(&self, room: RoomKey, shard: &ShardName) {
         self.store.lock().freeze(room, shard, Instant::now());
-    }
-
-    /// Returns the record that follows `previous`, for the new process of an in-place upgrade.
-    pub(crate) fn export_record(&self, previous: Option<&TransferredRecord>) -> Option<TransferredRecord> {
-        self.store.lock().export(previous, Instant::now())
-    }
-
-    /// Stores the records of the old process of an in-place upgrade. The pins must have been received before.
-    pub(crate) fn import_records(&self, records: Vec<TransferredRecord>) {
-        if !self.is_enabled() {
-            return;
-        }
-
-        for record in records {
-            if !self.store.lock().import(record, Instant::now(), |room, shard| self.is_home(room, shard)) {
-                self.metrics.refused.inc();
-            }
-        }
     }
 
     /// Returns whether the room is on `shard`, so that this shard's records of it are authoritative. After a hand-over,
@@ -190,7 +205,10 @@ impl Modules {
             let meeting = MeetingId::new(&jid, &self.routing);
             let pinned = router.lookup(meeting.room, clock.now()).is_some_and(|view| view.pin.shard == *shard);
 
-            let moved = pinned.then(|| self.since_unrecorded_move(meeting.room)).flatten().map(|time| time.as_secs());
+            // The module judges the record itself, and needs the time of the move if it cannot use the record.
+            let since_loss = if pinned { self.rules(meeting.room, None, true).since_loss() } else { None };
+            let moved = since_loss.map(|time| time.as_secs());
+
             let record = self.store.lock().record(meeting, pinned.then_some(shard));
             (id, Answer { pinned, moved, record })
         };
@@ -244,5 +262,29 @@ impl Modules {
 
         self.metrics.records.set(store.count().try_into().unwrap_or(i64::MAX));
         self.metrics.bytes.set(store.bytes().try_into().unwrap_or(i64::MAX));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures;
+
+    #[tokio::test]
+    async fn call_is_refused_in_a_room_that_is_placed_again_after_an_unpin() {
+        let routing = Arc::new(fixtures::routing(&["a"]));
+        routing.router.set_complete();
+        let modules = Modules::new(&routing);
+
+        let (room, shard) = (RoomKey(1), ShardName::new("a").unwrap());
+        let place = || routing.router.decide(room, routing.clock.now(), &[], None).unwrap();
+
+        place();
+        assert!(!modules.refuses_call(room, &shard));
+
+        routing.unpin(room).await.unwrap();
+        routing.router.expire(routing.clock.now());
+        place();
+        assert!(modules.refuses_call(room, &shard));
     }
 }

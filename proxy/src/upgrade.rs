@@ -5,8 +5,9 @@
 //! old                                      new
 //!  │ ◄──────────── Hello ─────────────────  │  same configuration, same user
 //!  │ ─ Welcome, Sockets, Orders, pins ────► │
-//!  │ ─ Table ─────────────────────────────► │  discovers its shards
-//!  │ ◄──────────── Ready ─────────────────  │  up to here, the old process serves normally
+//!  │ ─ early sections, Table ─────────────► │  discovers and checks its shards
+//!  │ ◄──────────── Ready ─────────────────  │
+//!  │ ─ sections ──────────────────────────► │  up to here, the old process serves normally
 //!  │   stops placing, leaves the cluster    │
 //!  │ ─ changed pins, Yours ───────────────► │  joins the cluster
 //!  │ ◄──────────── Serving ───────────────  │  up to here, the old process can roll back
@@ -27,7 +28,9 @@ pub(crate) mod new_process;
 pub(crate) mod operator;
 mod pins;
 mod predecessor;
+pub(crate) mod released;
 pub(crate) mod socket;
 pub(crate) mod sockets;
+pub(crate) mod state;
 pub(crate) mod takeover;
 pub(crate) mod wire;

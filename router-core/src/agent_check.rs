@@ -6,6 +6,8 @@
 #[cfg(test)]
 mod tests;
 
+use serde::{Deserialize, Serialize};
+
 /// Maximum length of a reply line, in bytes. HAProxy's buffer is larger, but no agent sends that much.
 pub const MAX_LINE: usize = 1024;
 
@@ -31,7 +33,7 @@ pub struct AgentReply {
 }
 
 /// A weight reported by an agent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AgentWeight {
     /// Percentage of the configured weight, from 0 to HAProxy's cap of 25600.
     Percent(u16),
@@ -40,7 +42,7 @@ pub enum AgentWeight {
 }
 
 /// An administrative state reported by an agent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AgentAdmin {
     /// Cancels the agent's earlier `drain` or `maint`.
     Ready,

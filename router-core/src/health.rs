@@ -1,11 +1,13 @@
 //! Health state with hysteresis: it changes only after several consecutive successes or failures.
 
+use serde::{Deserialize, Serialize};
+
 /// Counts consecutive health check results, like `rise` and `fall` in HAProxy's configuration manual.
 ///
 /// The initial state is up, but it is only assumed: there is no verdict until the first success or `fall` consecutive
 /// failures. HAProxy instead starts in a state where one failure marks a server as down. With that rule, a single lost
 /// packet after a restart would move all rooms of a healthy shard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RiseFall {
     rise: u32,
     fall: u32,

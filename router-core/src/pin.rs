@@ -66,6 +66,12 @@ pub struct Pin {
 }
 
 impl Pin {
+    /// Returns the time at which this pin replaced an earlier one, and so the room may have moved.
+    #[must_use]
+    pub fn moved_at(&self) -> Option<Timestamp> {
+        (self.epoch > 1).then_some(self.created)
+    }
+
     /// Compares two pins of the same room. The greater one wins.
     ///
     /// A later epoch wins. Within an epoch, an ended pin beats a live one, and then the first writer wins. The

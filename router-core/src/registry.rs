@@ -4,6 +4,7 @@
 //! resulting events, and [`Registry::view`] returns the snapshot used for routing.
 
 mod batch;
+mod carried;
 mod entry;
 mod fitness;
 mod input;
@@ -35,6 +36,7 @@ use crate::{
     time::Timestamp,
 };
 
+pub(crate) use self::{carried::CarriedEntry, names::References};
 pub use self::{
     entry::MAX_SILENCE,
     input::{ByKind, Diagnosis, ProbeFailure, ProbeKind, RegistrySettings, ShardEvent, ShardInput, Sign},
@@ -42,7 +44,6 @@ pub use self::{
     overrides::ShardOverride,
 };
 pub use crate::shard_set::Votes;
-pub(crate) use names::References;
 
 /// The state of all known shards.
 #[derive(Debug)]

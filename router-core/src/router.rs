@@ -17,6 +17,7 @@
 //! 5. Memory is bounded: a full table rejects new rooms, and never evicts a room that is in use.
 
 mod calls;
+mod carried;
 mod choose;
 mod compat;
 mod decide;
@@ -43,6 +44,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use self::{calls::Calls, pages::Pages};
 pub use self::{
+    carried::Carried,
     outcome::{Decision, Inserted, Merged, Outcome, PinError, PinView, Refusal, Restored, Route},
     replication::Cursor,
 };
@@ -249,8 +251,11 @@ impl Router {
     /// Returns the preference that a new decision did not satisfy. Returns `None` if the room was already pinned.
     #[must_use]
     pub fn missed(&self, decision: Decision, preference: Option<&Preference>) -> Option<Missed> {
-        let preference = preference.filter(|_| decision.outcome != Outcome::Found)?;
-        preference.missed(self.set.load().get(decision.shard)?)
+        if decision.outcome == Outcome::Found {
+            return None;
+        }
+
+        preference?.missed(self.set.load().get(decision.shard)?)
     }
 
     /// Returns whether the table has the pins of all recently used rooms. Until it does, a room without a pin may not

@@ -9,6 +9,8 @@ use std::{
     time::Duration,
 };
 
+use serde::{Deserialize, Serialize};
+
 pub(crate) use self::fitness::Responsiveness;
 pub use self::{fitness::Fitness, votes::Votes};
 
@@ -22,7 +24,7 @@ use crate::{
 const PER_SHARD_CHANGE_INTERVAL: Duration = Duration::from_micros(50);
 
 /// The latest value of each property that a shard's agent has reported.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportedAgentState {
     /// The last reported weight, if any.
     pub weight: Option<AgentWeight>,
@@ -30,6 +32,18 @@ pub struct ReportedAgentState {
     pub admin: Option<AgentAdmin>,
     /// The reason, if the agent reports the shard as down.
     pub down: Option<String>,
+}
+
+/// The origin of [`Shard::check_problem`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CheckProblem {
+    /// A diagnosis has found a setting that does not suit the shard.
+    Diagnosed,
+    /// A health check fails or times out.
+    Failed,
+    /// An optional health check fails, which has no effect because it has never passed.
+    Ignored,
 }
 
 /// The effective state of one shard, combined from all sources.
@@ -81,6 +95,7 @@ pub struct Shard {
     /// Whether the shard works from this replica's own point of view, regardless of the other replicas' votes: it
     /// passes the local checks, and has been neither set down nor removed on purpose.
     pub(crate) is_working: bool,
+    pub(crate) check_problem_kind: Option<CheckProblem>,
     pub(crate) responsiveness: Responsiveness,
     pub(crate) slowness: Option<String>,
     /// Hash of the name, used for rendezvous hashing.
@@ -98,6 +113,12 @@ impl Shard {
     #[must_use]
     pub fn can_start_meetings(&self) -> bool {
         self.takes_rooms() && self.fitness.allows_meetings() && !self.is_lost()
+    }
+
+    /// Returns the origin of `check_problem`.
+    #[must_use]
+    pub fn check_problem_kind(&self) -> Option<CheckProblem> {
+        self.check_problem_kind
     }
 
     /// Returns a description if the shard accepts this replica's connections, but fails to respond in time.
@@ -177,6 +198,12 @@ impl ShardSet {
     #[must_use]
     pub fn change_interval(&self) -> Duration {
         PER_SHARD_CHANGE_INTERVAL.saturating_mul(u32::try_from(self.len()).unwrap_or(u32::MAX))
+    }
+
+    /// Iterates over the shards to which a room can go, sorted by name. `from` is the shard that it leaves.
+    pub fn destinations(&self, from: Option<ShardId>) -> impl Iterator<Item = &Shard> {
+        let others = self.accepting.iter().filter(move |(id, _)| Some(*id) != from);
+        others.filter_map(|(id, _)| self.get(*id))
     }
 
     /// Returns the number of shards that accept rooms.

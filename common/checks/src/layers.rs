@@ -21,14 +21,14 @@ const PROXY: &[&[&str]] = &[
     &["haproxy", "media"],
     &["replicas"],
     &["shards"],
-    &["snapshot"],
+    &["moves", "snapshot"],
     &["tunnel_registry"],
     &["metrics"],
     &["events"],
     &["local_error", "readiness"],
     &["log"],
     &["liveness"],
-    &["config"],
+    &["carry", "config"],
     &["clock", "framing", "socket_options", "stream"],
 ];
 

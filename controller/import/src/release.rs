@@ -113,7 +113,7 @@ fn best_match(name: &str, candidates: &[(usize, Release)]) -> Option<usize> {
 
     let longest = lengths.iter().max().filter(|longest| **longest > 0)?;
     let first = lengths.iter().position(|length| length == longest);
-    first.filter(|_| first == lengths.iter().rposition(|length| length == longest))
+    if first == lengths.iter().rposition(|length| length == longest) { first } else { None }
 }
 
 /// Chooses, among the releases of one file, the one that is most likely the Jitsi. The others are added to `report`.

@@ -151,7 +151,11 @@ impl Reader<'_> {
         for field in ["data", "stringData"] {
             for (key, node) in object.get(field).into_iter().flat_map(Node::entries) {
                 let is_yaml = key.ends_with(".yaml") || key.ends_with(".yml") || key == "values";
-                let Some(text) = node.text().filter(|_| is_yaml) else { continue };
+                if !is_yaml {
+                    continue;
+                }
+
+                let Some(text) = node.text() else { continue };
 
                 let (text, position) = if kind == "Secret" && field == "data" {
                     let bytes = base64::engine::general_purpose::STANDARD.decode(text).unwrap_or_default();
@@ -280,7 +284,7 @@ impl Reader<'_> {
         }
 
         // An entry of Flux's `valuesFrom` names a ConfigMap or Secret, and the key in it that holds the values.
-        let object = item.get("name").and_then(Node::text).filter(|_| key == "valuesFrom");
+        let object = if key == "valuesFrom" { item.get("name").and_then(Node::text) } else { None };
         let object_key = item.get("valuesKey").and_then(Node::text).unwrap_or("values.yaml");
         let name = object.map(|object| format!("{object}/{object_key}")).or(item.text().map(str::to_owned));
 

@@ -60,7 +60,11 @@ pub(crate) fn warnings(live: &LiveObjects) -> impl Iterator<Item = Problem> {
 pub(super) async fn would_admission_restart(api: &Api<DynamicObject>, live: &Value, body: &Value) -> bool {
     let component = &body["metadata"]["labels"][COMPONENT];
     let is_signalling = [Component::Prosody, Component::Jicofo].iter().any(|one| component == one.as_str());
-    let Some(template) = live.pointer(TEMPLATE).filter(|_| is_signalling) else { return false };
+    if !is_signalling {
+        return false;
+    }
+
+    let Some(template) = live.pointer(TEMPLATE) else { return false };
     if !contains(template, &body["spec"]["template"]) {
         return false;
     }

@@ -113,7 +113,11 @@ pub(crate) async fn adopt_all(
 ) -> Result<(), Error> {
     for ((kind, name), object) in &live.objects {
         let meta = &object.metadata;
-        let Some(resource) = resource_of(object).filter(|_| is_orphan(meta) && !is_released(meta)) else { continue };
+        if !is_orphan(meta) || is_released(meta) {
+            continue;
+        }
+
+        let Some(resource) = resource_of(object) else { continue };
 
         let component = label(meta, COMPONENT).unwrap_or_default();
         let has_generated_name = desired.iter().any(|one| one.kind() == *kind && one.name() == name)

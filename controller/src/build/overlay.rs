@@ -276,7 +276,9 @@ fn check_hidden_files(path: &str, original: &Container, merged: &Container, pod:
                 && mounts().any(|kept| kept == *file)
         });
 
-        if let Some(file) = inside.filter(|_| is_read_only) {
+        if let Some(file) = inside
+            && is_read_only
+        {
             let advice = format!(
                 "is read-only, so the controller cannot mount {} into it; mount your files individually with 'subPath'",
                 file.mount_path

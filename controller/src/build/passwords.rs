@@ -74,7 +74,9 @@ pub(crate) fn read_from_copy(mut pod: Pod, model: &ShardModel, copy: Option<&Sec
 pub(crate) fn redirect_workload(workload: &mut Object, running: Option<PodSpec>, model: &ShardModel, copy: &Secret) {
     let uses_copy = running.is_none_or(|mut running| selectors(&mut running).any(|one| one.name == name(model)));
 
-    if let Some(spec) = workload.pod_template_mut().and_then(|template| template.spec.as_mut()).filter(|_| uses_copy) {
+    if let Some(spec) = workload.pod_template_mut().and_then(|template| template.spec.as_mut())
+        && uses_copy
+    {
         redirect(spec, model, copy);
     }
 }

@@ -113,7 +113,7 @@ pub(crate) fn group(
         kind: component.kind,
         basis,
         options,
-        spares: component.spares.filter(|_| !by_periods),
+        spares: if by_periods { None } else { component.spares },
         autoscale: component.autoscale && pick!(enable_auto_scale).unwrap_or(true),
         launch: pick!(enable_launch).unwrap_or(true),
         scheduler: pick!(enable_scheduler).unwrap_or(true),

@@ -32,7 +32,11 @@ impl PublicKey {
             let body: String = body.chars().filter(|c| !c.is_ascii_whitespace()).collect();
             let der = STANDARD.decode(body).map_err(|_| Error::Key)?;
             let is_public_key = matches!(label, "PUBLIC KEY" | "RSA PUBLIC KEY");
-            let key = rsa_key(&der).filter(|_| is_public_key).ok_or(Error::Key)?;
+            if !is_public_key {
+                return Err(Error::Key);
+            }
+
+            let key = rsa_key(&der).ok_or(Error::Key)?;
 
             if keys.len() == MAX_KEYS {
                 return Err(Error::Key);

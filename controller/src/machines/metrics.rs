@@ -228,7 +228,9 @@ impl MachineMetrics {
 
     /// Adds to a group's counters under jitsi-autoscaler's names.
     pub(crate) fn count_scaling(&self, group: &str, kind: GroupKind, counts: ScalingCounts) {
-        if let Some(scaling) = self.scaling.as_ref().filter(|_| counts != ScalingCounts::default()) {
+        if let Some(scaling) = self.scaling.as_ref()
+            && counts != ScalingCounts::default()
+        {
             scaling.add("", group, kind, counts);
         }
     }

@@ -122,13 +122,13 @@ impl<'a> PodView<'a> {
 
     /// Returns the primary IP address while it belongs to the pod, that is, until the pod has terminated.
     pub(crate) fn assigned_address(self) -> Option<&'a str> {
-        self.last_known_address().filter(|_| !self.has_terminated())
+        if self.has_terminated() { None } else { self.last_known_address() }
     }
 
     /// Returns the primary IP address if the phase is `Running`, for requests that are pointless before the containers
     /// have started.
     pub(crate) fn running_address(self) -> Option<&'a str> {
-        self.last_known_address().filter(|_| self.phase() == "Running")
+        if self.phase() == "Running" { self.last_known_address() } else { None }
     }
 
     /// Returns all IP addresses in the status, in any phase, starting with the primary one. The addresses are in

@@ -91,7 +91,11 @@ fn group(before: Option<&GroupRow>, after: Option<&GroupRow>) -> Option<Descript
         return Some(("info", format!("{} desired count is {}, was {}{why}", new.key, new.desired, old.desired)));
     }
 
-    let limited = new.limited.as_ref().filter(|_| old.limited != new.limited)?;
+    if old.limited == new.limited {
+        return None;
+    }
+
+    let limited = new.limited.as_ref()?;
     Some(("warn", format!("{} is limited: {limited}", new.key)))
 }
 

@@ -185,7 +185,9 @@ pub(super) async fn read<K: Specified>(
     let is_active = spec["paused"] != true && spec["suspend"] != true && object.metadata.deletion_timestamp.is_none();
     let mut settings = with_controls(spec, &Value::Null);
     let mut revisions = BTreeMap::new();
-    if let Some(model) = model.as_mut().filter(|_| !is_of_jitsi) {
+    if let Some(model) = model.as_mut()
+        && !is_of_jitsi
+    {
         let references: Vec<_> = K::references(model).into_iter().collect();
         let mut warning = None;
         let may_store = access == Access::ReadWrite && is_active && has_usable_references;

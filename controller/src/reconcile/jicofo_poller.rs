@@ -115,7 +115,7 @@ impl JicofoPoller {
             record.busy = Some(false);
         }
 
-        let degraded_since = record.since.filter(|_| record.health != JicofoHealth::Healthy);
+        let degraded_since = if record.health == JicofoHealth::Healthy { None } else { record.since };
         let outdated = pods.prosody_started.is_some_and(|started| {
             record.since.unwrap_or(record.first_reconciled_at) < started
                 && (started..started + LOGIN_TIMEOUT).contains(&at)

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use common::backoff::Backoff;
 use kube::runtime::controller::Action;
 
 use super::Error;
@@ -10,6 +11,7 @@ use super::Error;
 pub(super) const RESYNC_INTERVAL: Duration = Duration::from_secs(300);
 /// Requeue interval of the group reconciler, and therefore the interval at which every pod of a group is polled.
 pub(super) const GROUP_POLL_INTERVAL: Duration = Duration::from_secs(10);
+const ERROR_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(64));
 
 /// Returns the requeue action after an error. A change to the resource triggers a reconcile regardless of this delay.
 #[must_use]
@@ -17,7 +19,7 @@ pub fn retry_after(error: &Error, failures: u32) -> Action {
     match error {
         Error::Malformed(_) => Action::await_change(),
         Error::Apply(error) if error.is_conflict() => Action::requeue(Duration::from_millis(200)),
-        Error::Apply(_) | Error::Aborted(_) => Action::requeue(Duration::from_secs(1 << failures.min(6))),
+        Error::Apply(_) | Error::Aborted(_) => Action::requeue(ERROR_BACKOFF.after(failures)),
         // No backoff, because one unresponsive pod must not delay the management of the shard's other pods.
         Error::Untold { .. } => Action::requeue(GROUP_POLL_INTERVAL),
     }

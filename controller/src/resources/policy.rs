@@ -67,7 +67,7 @@ pub(crate) fn for_jitsi(model: &JitsiModel, component: Component, wiring: &Wirin
     });
 
     let policy = peers.map(|peers| network_policy(target(), wiring, &peers));
-    let budget = wiring.budget.filter(|_| !model.sample.disable_disruption_budgets);
+    let budget = if model.sample.disable_disruption_budgets { None } else { wiring.budget };
     policy.into_iter().chain(budget.map(|budget| disruption_budget(target(), budget, true))).collect()
 }
 

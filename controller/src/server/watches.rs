@@ -2,6 +2,7 @@
 
 use std::{fmt::Debug, time::Duration};
 
+use common::backoff::Backoff;
 use futures_util::{FutureExt, Stream, future::join_all, stream};
 use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod, Secret};
 use kube::{
@@ -31,7 +32,7 @@ use crate::{
 
 /// Initial and maximum delay before a failed watch lists its objects again. During the delay, reads of these objects
 /// bypass the cache.
-const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(30));
+const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(30));
 /// Delay before retrying the watch of an optional kind (Node, PodMonitor or HTTPRoute) that the cluster lacks, or that
 /// the controller has no permission to watch.
 const OPTIONAL_RETRY_DELAY: Duration = Duration::from_secs(300);
@@ -111,15 +112,16 @@ impl Watches<'_> {
         K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
     {
         let resource = plural(&api);
-        let (mut delay, longest_delay) = RETRY_BACKOFF;
+        let mut backoff = RETRY_BACKOFF;
         let failures = self.context.metrics.watch_failures(if resource == "pods" { "Fleet" } else { "JitsiShard" });
 
         loop {
             let started = Instant::now();
             let result = self.cache.watch(&api, config.clone(), &content, |meta| self.changed(resource, meta)).await;
-            if started.elapsed() > longest_delay {
-                delay = RETRY_BACKOFF.0;
+            if started.elapsed() > backoff.max {
+                backoff.reset();
             }
+            let mut delay = backoff.next_delay();
 
             match result {
                 Err(watcher::Error::InitialListFailed(kube::Error::Api(status)))
@@ -137,7 +139,6 @@ impl Watches<'_> {
             }
 
             tokio::time::sleep(delay).await;
-            delay = (2 * delay).min(longest_delay);
         }
     }
 
@@ -199,7 +200,9 @@ fn content(mut object: DynamicObject, resource: &ApiResource) -> Option<String> 
     object.types = Some(TypeMeta { api_version: resource.api_version.clone(), kind: resource.kind.clone() });
     // Only Deployments keep their `managedFields`, because `web.externalScaling` depends on which field manager owns
     // `spec.replicas`.
-    object.metadata.managed_fields.take_if(|_| resource.kind != "Deployment");
+    if resource.kind != "Deployment" {
+        object.metadata.managed_fields = None;
+    }
     if resource.kind == "Node" {
         object.data["status"] = json!({"conditions": object.data["status"]["conditions"]});
     }

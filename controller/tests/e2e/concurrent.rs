@@ -246,7 +246,7 @@ async fn update_from_released() {
     site.observe().await;
     call.verify().await;
     let later = Call::start(&site).await;
-    assert_ne!(later.invite.shard, call.invite.shard, "a draining shard got a new room");
+    assert_eq!([&call.invite.shard, &later.invite.shard], ["meet-0", "meet-1"], "one replacement gets the new rooms");
 
     call.end().await;
     site.wait_until_deleted(&bridge).await;

@@ -211,7 +211,11 @@ impl State {
 
     /// Handles a request from Jicofo, and returns the response.
     fn on_stanza(&mut self, stanza: &Element, options: &Options) -> Option<String> {
-        let request = stanza.children.first().filter(|_| stanza.attribute("type") == Some("chat"))?;
+        if stanza.attribute("type") != Some("chat") {
+            return None;
+        }
+
+        let request = stanza.children.first()?;
         let id = request.attribute("endpoint")?;
         let response = match request.name.as_str() {
             "allocate" if self.graceful_shutdown && !self.conferences().contains(split(id).0) => {

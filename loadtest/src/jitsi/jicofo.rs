@@ -110,7 +110,9 @@ impl State {
                     ["drain", "graceful_shutdown", "shutting_down"].map(|name| stats.attribute(name) == Some("true"));
                 self.bridges.insert(from.to_owned(), Bridge { drain, graceful_shutdown, shutting_down });
             }
-        } else if let Some(endpoints) = self.conferences.get_mut(room).filter(|_| nickname != FOCUS) {
+        } else if let Some(endpoints) = self.conferences.get_mut(room)
+            && nickname != FOCUS
+        {
             if !left {
                 endpoints.entry(from.to_owned()).or_default();
             } else if let Some(Some(bridge)) = endpoints.remove(from) {

@@ -125,7 +125,7 @@ pub(super) async fn get(
     let (response, _) = connection.send_request(Request::get(url).body(())?, true)?;
 
     let (mut head, mut body) = response.await?.into_parts();
-    let shard = head.headers.remove(SHARD_HEADER).filter(|_| head.status.is_success());
+    let shard = if head.status.is_success() { head.headers.remove(SHARD_HEADER) } else { None };
     let shard =
         shard.with_context(|| format!("expected a 2xx response from a stub shard, got status {}", head.status))?;
 

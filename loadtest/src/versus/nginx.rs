@@ -179,9 +179,12 @@ async fn start(options: &Options, cores: &Cores, is_roompin: bool) -> anyhow::Re
     fs::write(&file, config)?;
     let mut relay = Child::start(if is_roompin { "roompin-proxy" } else { "nginx" }, command)?;
     relay
-        .ready(READY_TIMEOUT, async |output| {
-            arrived(&[public]).filter(|_| !is_roompin || output.contains("routing media"))
-        })
+        .ready(
+            READY_TIMEOUT,
+            async |output| {
+                if !is_roompin || output.contains("routing media") { arrived(&[public]) } else { None }
+            },
+        )
         .await?;
     let mut clients = Vec::new();
     for _ in 0..options.flows {
@@ -238,7 +241,7 @@ fn arrived(at: &[SocketAddr]) -> Option<u64> {
     let dropped = |line: &str| {
         let mut fields = line.split_whitespace();
         let port = u16::from_str_radix(fields.nth(1)?.split_once(':')?.1, 16).ok()?;
-        fields.last()?.parse::<u64>().ok().filter(|_| at.iter().any(|address| address.port() == port))
+        if at.iter().any(|address| address.port() == port) { fields.last()?.parse::<u64>().ok() } else { None }
     };
     fs::read_to_string("/proc/net/udp").ok()?.lines().filter_map(dropped).reduce(|sum, one| sum + one)
 }

@@ -6,6 +6,8 @@ use std::{cell::Cell, io, path::Path};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use http::{HeaderValue, uri::Authority};
 
+use serde::{Deserialize, Serialize};
+
 use crate::{
     report::clip,
     secret::{self, SecretError},
@@ -36,7 +38,7 @@ pub struct Jitsi {
 }
 
 /// The credentials that are required to start a meeting.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Login {
     /// No credentials.
     Open,

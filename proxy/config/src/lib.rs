@@ -71,7 +71,7 @@ pub use self::{
     shard_module::ShardModule,
     shards::{
         DnsRecord, DnsSource, KubernetesSource, MAX_SHARD_ADDRESSES, ProxyVersion, ServicePort, ShardTls, Shards,
-        Upstream,
+        SourceKind, Upstream,
     },
     tls::{CertificateFiles, Tls, TlsVersion},
 };

@@ -108,7 +108,7 @@ impl Admin {
 
             let (mut errors, _) = report.finish();
             errors.retain(|error| ["", "admin", "admin.address", "admin.token_file"].contains(&error.field.as_str()));
-            admin.filter(|_| errors.is_empty()).ok_or(errors)
+            if errors.is_empty() { admin.ok_or(errors) } else { Err(errors) }
         };
 
         let (source, _) = read_text(path)?;

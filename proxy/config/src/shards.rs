@@ -7,6 +7,36 @@ use router_core::shard::{Labels, ShardName, ShardSpec};
 /// Maximum number of addresses of one shard, from any source.
 pub const MAX_SHARD_ADDRESSES: usize = 64;
 
+/// The kind of a discovery source that is not static.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SourceKind {
+    /// `shards.dns`
+    Dns,
+    /// `shards.kubernetes`
+    Kubernetes,
+}
+
+impl SourceKind {
+    /// Returns the name of the source that finds shards at `target`. Metrics and the admin API show this name.
+    #[must_use]
+    pub fn name(self, target: &str) -> String {
+        format!("{}{target}", self.prefix())
+    }
+
+    /// The inverse of [`Self::name`].
+    #[must_use]
+    pub fn of(name: &str) -> Option<Self> {
+        [Self::Dns, Self::Kubernetes].into_iter().find(|kind| name.starts_with(kind.prefix()))
+    }
+
+    fn prefix(self) -> &'static str {
+        match self {
+            Self::Dns => "dns:",
+            Self::Kubernetes => "kubernetes:",
+        }
+    }
+}
+
 /// The `shards` section: static shards and shard discovery.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Shards {

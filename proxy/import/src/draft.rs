@@ -299,7 +299,7 @@ impl Draft {
         add("rise", rise.map(|rise| rise.to_string()));
         add("fall", fall.map(|fall| fall.to_string()));
 
-        let agent = agent_interval.filter(|_| agents);
+        let agent = if agents { *agent_interval } else { None };
         let port = port.filter(|port| *port != 0).map(|port| format!("    port: {port}\n")).unwrap_or_default();
         let has_defaults = !http && timing.is_empty() && port.is_empty() && agent.is_none();
         if has_defaults {
@@ -365,7 +365,11 @@ impl Draft {
     }
 
     fn haproxy(&self, out: &mut String, join: Option<&str>) -> fmt::Result {
-        let Some(table) = self.table.as_ref().filter(|_| !self.peers.is_empty()) else { return Ok(()) };
+        if self.peers.is_empty() {
+            return Ok(());
+        }
+
+        let Some(table) = self.table.as_ref() else { return Ok(()) };
         let comment_prefix = if join.is_some() { "" } else { "#" };
         writeln!(out, "# Joins the running HAProxy, so that no room moves: docs/migrate-haproxy.md.")?;
 

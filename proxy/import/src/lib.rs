@@ -88,7 +88,9 @@ fn import(
     }
 
     let is_unlisted = draft.table.is_some() && !draft.peers.is_empty() && draft.peer_listen.is_none();
-    if let Some(name) = join.filter(|_| is_unlisted) {
+    if let Some(name) = join
+        && is_unlisted
+    {
         refused.push(format!(
             "--join: HAProxy refuses this replica until its peers section has the line `peer {name} ADDRESS:PORT`; \
              add it, reload HAProxy and import again"

@@ -90,7 +90,9 @@ pub(crate) fn all(
     }
 
     let roles = Roles::of(input, &rules, selection)?;
-    if let Some(&frontend) = input.frontends.first().or(roles.shards.first()).filter(|_| listeners.is_empty()) {
+    if let Some(&frontend) = input.frontends.first().or(roles.shards.first())
+        && listeners.is_empty()
+    {
         listeners.push(Listener { address: ports::choose_listen_address(input, draft), tls: false, frontend });
     }
 

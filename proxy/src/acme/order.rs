@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use common::backoff::Backoff;
 use instant_acme::{
     AuthorizationState, AuthorizationStatus, ChallengeStatus, ChallengeType, Error, Identifier, NewOrder, OrderStatus,
     Problem,
@@ -30,7 +31,7 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(180);
 /// Maximum time to wait for the other replicas to accept a TLS-ALPN-01 challenge.
 const OFFER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Initial and maximum interval between requests for an order's status.
-const POLL_INTERVAL: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(5)];
+const POLL_INTERVAL: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
 /// Maximum length of an error, which can include text from the authority.
 const MAX_ERROR_CHARS: usize = 600;
 /// The error for an order that another replica has finalised. Let's Encrypt returns the same order to replicas that
@@ -181,7 +182,7 @@ impl Order {
 
             last_error = authorization.refresh().await.err();
             let is_idle = authorization.challenges.iter().all(|it| it.status == ChallengeStatus::Pending);
-            if let Some(error) = start_error.take_if(|_| is_idle) {
+            if is_idle && let Some(error) = start_error.take() {
                 return Err(error.into());
             }
         }
@@ -269,13 +270,13 @@ fn signing_request(subject: &Subject) -> Result<(rcgen::KeyPair, rcgen::Certific
 
 /// The pauses between repeated requests.
 struct Poll {
-    interval: Duration,
+    interval: Backoff,
     deadline: Instant,
 }
 
 impl Poll {
     fn new() -> Self {
-        Self { interval: POLL_INTERVAL[0], deadline: Instant::now() + POLL_TIMEOUT }
+        Self { interval: POLL_INTERVAL, deadline: Instant::now() + POLL_TIMEOUT }
     }
 
     /// Waits for the interval, or longer if `Retry-After` requires it. Returns false if that would pass the deadline.
@@ -285,8 +286,8 @@ impl Poll {
 
         // Ignore a suggested delay that passes the deadline: ZeroSSL suggests a whole day for a pending authorisation.
         let suggested = https.poll_after().and_then(delay).filter(|delay| *delay < remaining);
-        let pause = https.retry_after().and_then(delay).or(suggested).unwrap_or_default().max(self.interval);
-        self.interval = (2 * self.interval).min(POLL_INTERVAL[1]);
+        let pause =
+            https.retry_after().and_then(delay).or(suggested).unwrap_or_default().max(self.interval.next_delay());
 
         let in_time = pause < remaining;
         if in_time {

@@ -13,6 +13,7 @@ use router_core::{
     shard::{ShardName, ShardState},
     shard_set::{Fitness, Shard},
 };
+use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until};
 
 use self::backpressure::Backpressure;
@@ -36,9 +37,15 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The evacuations of this process.
 #[derive(Default)]
 pub(super) struct Evacuations {
-    /// The state of each shard's evacuation: `Ok` while it runs, or the reason why it stopped early.
-    states: Mutex<HashMap<ShardName, Result<(), &'static str>>>,
+    states: Mutex<HashMap<ShardName, Evacuation>>,
     connector: Connector,
+}
+
+/// An evacuation that is not complete.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Evacuation {
+    Running { rate: u32 },
+    Stopped { reason: String },
 }
 
 impl Evacuations {
@@ -46,15 +53,30 @@ impl Evacuations {
         Self { connector, ..Self::default() }
     }
 
-    pub(super) fn state(&self, shard: &ShardName) -> Option<Result<(), &'static str>> {
-        self.states.lock().get(shard).copied()
+    pub(super) fn state(&self, shard: &ShardName) -> Option<Evacuation> {
+        self.states.lock().get(shard).cloned()
+    }
+
+    pub(super) fn all(&self) -> HashMap<ShardName, Evacuation> {
+        let Self { states, connector: _ } = self;
+        states.lock().clone()
+    }
+
+    /// Takes over an evacuation from the previous process.
+    pub(super) fn resume(self: &Arc<Self>, routing: &Arc<Routing>, shard: ShardName, state: Evacuation) {
+        match state {
+            Evacuation::Running { rate } => self.start(routing, shard, rate),
+            Evacuation::Stopped { .. } => _ = self.states.lock().insert(shard, state),
+        }
     }
 
     /// Starts an evacuation, unless one is in progress.
     pub(super) fn start(self: &Arc<Self>, routing: &Arc<Routing>, shard: ShardName, rate: u32) {
-        if self.states.lock().insert(shard.clone(), Ok(())) == Some(Ok(())) {
+        let mut states = self.states.lock();
+        if matches!(states.get(&shard), Some(Evacuation::Running { .. })) {
             return;
         }
+        states.insert(shard.clone(), Evacuation::Running { rate });
 
         let this = Arc::clone(self);
         let routing = Arc::clone(routing);
@@ -66,7 +88,7 @@ impl Evacuations {
             report(Severity::Info, format!("evacuating {shard} at up to {rate} participants per second"));
 
             if let Err(why) = evacuate(&routing, &this.connector, &shard, rate).await {
-                this.states.lock().insert(shard.clone(), Err(why));
+                this.states.lock().insert(shard.clone(), Evacuation::Stopped { reason: why.into() });
                 report(Severity::Warn, format!("the evacuation of {shard} has stopped: {why}"));
             } else {
                 this.states.lock().remove(&shard);
@@ -91,21 +113,20 @@ pub(super) fn check_destination(routing: &Routing, shard: &ShardName) -> Result<
     // A working meeting must only move to a shard that can start meetings, and whose login is no more doubtful. If the
     // source shard is failing, or the controller is about to delete it, any shard that accepts rooms will do.
     let is_suspect = |shard: &Shard| matches!(shard.fitness, Fitness::Suspect(_));
-    let working = shards
-        .by_name(shard.as_str())
-        .filter(|source| source.discovery == ShardState::Ready && source.fitness.allows_meetings());
+    let source = shards.by_name(shard.as_str());
+    let working = source.filter(|source| source.discovery == ShardState::Ready && source.fitness.allows_meetings());
 
     let is_suitable = |other: &Shard| match working {
         Some(source) => other.can_start_meetings() && (is_suspect(source) || !is_suspect(other)),
-        None => other.takes_rooms(),
+        None => true,
     };
-    let exists = shards.iter().any(|other| other.name != *shard && is_suitable(other));
+    let exists = shards.destinations(source.map(|source| source.id)).any(is_suitable);
 
     if exists { Ok(()) } else { Err("no other shard accepts new rooms") }
 }
 
 async fn evacuate(routing: &Routing, connector: &Connector, shard: &ShardName, rate: u32) -> Result<(), &'static str> {
-    let replicas_at_start = replicas_and_tunnels(routing, shard).0;
+    let mut max_replicas = replicas_and_tunnels(routing, shard).0;
     let mut backpressure = Backpressure::new(routing, connector);
     let mut next = Instant::now();
     let mut mean_size = None;
@@ -113,6 +134,7 @@ async fn evacuate(routing: &Routing, connector: &Connector, shard: &ShardName, r
     loop {
         tokio::time::sleep(SCAN_DELAY).await;
         let (replicas, participants) = replicas_and_tunnels(routing, shard);
+        max_replicas = max_replicas.max(replicas);
 
         let mut rooms = Vec::new();
         for group in 0..=u8::MAX {
@@ -123,12 +145,16 @@ async fn evacuate(routing: &Routing, connector: &Connector, shard: &ShardName, r
         }
 
         if rooms.is_empty() {
-            match participants {
-                _ if replicas < replicas_at_start => return Err("a replica was lost, and may still hold calls"),
-                0 => return backpressure.wait_for_handshakes().await,
-                _ if next.elapsed() > CLOSE_TIMEOUT => return Err("WebSockets to the shard are still open"),
-                _ => continue,
+            if replicas < max_replicas {
+                return Err("a replica was lost, and may still hold calls");
             }
+            if participants == 0 {
+                return backpressure.wait_for_handshakes().await;
+            }
+            if next.elapsed() > CLOSE_TIMEOUT {
+                return Err("WebSockets to the shard are still open");
+            }
+            continue;
         }
 
         // This replica does not know a room's tunnels on other replicas, so the rate limit assumes that every room has
@@ -151,6 +177,7 @@ async fn evacuate(routing: &Routing, connector: &Connector, shard: &ShardName, r
             let Some(view) = view.filter(|view| view.pin.shard == *shard) else { continue };
             let size = f64::from(view.tunnels).max(mean_size);
 
+            tracing::debug!(%room, %shard, "evacuating room");
             backpressure.record(room, size);
             routing.unpin(room).await.map_err(|_| "another process has taken over")?;
             // A participant of another replica may already have placed the room again.

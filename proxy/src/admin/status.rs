@@ -31,16 +31,16 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 /// The state that is kept between evaluations of the findings.
 #[derive(Default)]
 pub(super) struct Monitor {
-    evaluator: Evaluator,
-    joins: Window<(ShardName, JoinOutcome)>,
-    events: Window<&'static str>,
-    was_linked: bool,
+    pub(super) evaluator: Evaluator,
+    pub(super) joins: Window<(ShardName, JoinOutcome)>,
+    pub(super) events: Window<&'static str>,
+    pub(super) was_linked: bool,
     /// The series of `roompin_findings`.
-    series: BTreeMap<[&'static str; 2], i64>,
+    pub(super) series: BTreeMap<[&'static str; 2], i64>,
 }
 
 /// Converts running totals to recent increases.
-struct Window<K> {
+pub(super) struct Window<K> {
     started: Instant,
     /// The totals at the start of the previous and of the current period.
     totals: [HashMap<K, u64>; 2],
@@ -130,6 +130,7 @@ impl Monitor {
         ShardFacts {
             shard,
             tunnels: in_cluster.map_or(counters.tunnels_open.get().unsigned_abs(), u64::from),
+            check_failure: counters.recent_status().last_failure,
             module: state.modules.status(&shard.name),
             report: state.modules.report(&shard.name),
             is_check_overdue: assessment.as_ref().is_some_and(|it| state.meeting_check.is_overdue(it, REFRESH_TIMEOUT)),
@@ -201,7 +202,8 @@ pub(super) async fn show(
     }
 
     let view = |shard: &Shard| {
-        let assessment = state.meeting_check.assessment(&shard.name).filter(|_| shard.health != ShardState::Down);
+        let assessment =
+            if shard.health == ShardState::Down { None } else { state.meeting_check.assessment(&shard.name) };
         let assessment = assessment.as_deref();
         CheckView {
             name: shard.name.clone(),

@@ -12,6 +12,7 @@ use crate::{
     findings::CertificateRow,
     liveness::TASKS,
     meeting_check::{Checker, MeetingCheck},
+    moves::Moves,
     readiness::Readiness,
     replicas::membership::Membership,
     request::{
@@ -48,7 +49,12 @@ pub(super) fn initial_readiness(config: &Config) -> Readiness {
     Readiness::new(sources.chain(first).chain(table))
 }
 
-pub(super) fn routing(base: &Base, tunnels: &Arc<Tunnels>, membership: Option<&Membership>) -> Arc<Routing> {
+pub(super) fn routing(
+    base: &Base,
+    tunnels: &Arc<Tunnels>,
+    moves: Moves,
+    membership: Option<&Membership>,
+) -> Arc<Routing> {
     let Base { clock, metrics, events, hasher, router, .. } = base;
     Arc::new(Routing {
         router: Arc::clone(router),
@@ -56,6 +62,7 @@ pub(super) fn routing(base: &Base, tunnels: &Arc<Tunnels>, membership: Option<&M
         clock: *clock,
         metrics: Arc::clone(metrics),
         events: events.clone(),
+        moves,
         tunnels: Arc::clone(tunnels),
         cluster: membership.map(|membership| membership.handle().clone()),
         haproxy: Arc::default(),

@@ -30,11 +30,9 @@ pub(super) async fn join(
         hasher: routing.hasher.clone(),
         decider,
         clock: routing.clock,
-        metrics: Arc::clone(&routing.metrics),
         peering_metrics,
-        tunnels: Arc::clone(&routing.tunnels),
+        moves: routing.moves.clone(),
         cluster: routing.cluster.clone(),
-        events: routing.events.clone(),
     };
 
     let handle = haproxy::start(parts, listener);

@@ -2,6 +2,7 @@
 
 use std::{io::ErrorKind, path::PathBuf, sync::Arc, time::Duration};
 
+use common::backoff::Backoff;
 use futures_util::future::join;
 use tokio::{
     net::UnixStream,
@@ -26,7 +27,7 @@ use crate::{
 const RECONNECT_INTERVAL: Duration = Duration::from_millis(200);
 /// Initial and maximum delay before this process starts a replacement for a crashed successor. A supervisor may not
 /// notice the crash, because the service still has a process. The delay doubles with each attempt.
-const REPLACEMENT_DELAY: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(60)];
+const REPLACEMENT_DELAY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 /// Interval between log messages about the remaining connections.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval between checks for whether all connections have closed.
@@ -124,7 +125,8 @@ impl OldProcess {
 
 /// Maintains a link to the active process, and starts a replacement if that process has crashed.
 async fn maintain_link(shared: Arc<ProxyState>, mut next: Option<UnixStream>, socket: PathBuf, room_key: u64) {
-    let mut delay = REPLACEMENT_DELAY[0];
+    let mut backoff = REPLACEMENT_DELAY;
+    let mut delay = backoff.next_delay();
     let mut since = Instant::now();
 
     loop {
@@ -151,7 +153,7 @@ async fn maintain_link(shared: Arc<ProxyState>, mut next: Option<UnixStream>, so
                 if let Err(error) = NewProcess::start() {
                     tracing::error!(%error, "cannot start a replacement process");
                 }
-                delay = (2 * delay).min(REPLACEMENT_DELAY[1]);
+                delay = backoff.next_delay();
                 since = Instant::now();
             }
         }

@@ -29,6 +29,7 @@ use crate::{
     liveness::TASKS,
     media::{MediaParts, MediaPort, MediaRouter},
     meeting_check::MeetingCheck,
+    moves::Moves,
     readiness::Readiness,
     replicas::{ClusterParts, membership::Membership, mesh::Mesh, metrics::ReplicaMetrics},
     request::{
@@ -48,7 +49,7 @@ use crate::{
         updates::ShardUpdates,
     },
     tunnel_registry::Tunnels,
-    upgrade::{hand_over::Snapshots, socket::UpgradeSocket, sockets::Sockets, takeover::Takeover},
+    upgrade::{hand_over::Snapshots, socket::UpgradeSocket, sockets::Sockets, state, takeover::Takeover},
 };
 
 /// Maximum time that startup waits for the first discovery results. Without shards, every request would get a 503.
@@ -94,11 +95,13 @@ impl Components {
         mut snapshots: Option<Snapshots>,
         capacity: Capacity,
     ) -> anyhow::Result<Self> {
-        let Bound { takeover, admin, front, tls, acme, mut mesh, haproxy, media, socket } = bound;
+        let Bound { mut takeover, admin, front, tls, acme, mut mesh, haproxy, media, socket } = bound;
         let Base { clock, metrics, events, router, .. } = base;
         let readiness = initial_readiness(config);
         let tunnels = Arc::new(Tunnels::default());
         let updates = ShardUpdates::new(Arc::clone(router), Arc::clone(metrics), events.clone(), Arc::clone(&tunnels));
+
+        let moves = Moves::new(router, metrics, events, &tunnels);
 
         // Register these metrics even if clustering, HAProxy peering and ACME are disabled.
         let acme_metrics = AcmeMetrics::new(metrics.registry());
@@ -119,6 +122,7 @@ impl Components {
                     failure_reports: failure_reports.clone(),
                     readiness: readiness.clone(),
                     events: events.clone(),
+                    moves: moves.clone(),
                     challenges: tls.as_ref().map(|tls| Arc::clone(&tls.challenges)).unwrap_or_default(),
                     sessions: Arc::clone(&sessions),
                     claim_timeout: cluster.claim_timeout,
@@ -139,13 +143,15 @@ impl Components {
             snapshots.iter_mut().for_each(Snapshots::start);
         }
 
-        let routing = routing(base, &tunnels, membership.as_ref());
+        let routing = routing(base, &tunnels, moves, membership.as_ref());
         let discovery_events = updates::discovery_events(metrics, &readiness, *clock);
         let media =
             media.map(|port| (port, MediaParts::new(metrics.registry(), *clock, &readiness, &discovery_events)));
 
         let meeting_check = Arc::new(MeetingCheck::default());
         meeting_check.configure(config, &extensions, &routing);
+        takeover.import(&state::early_owners(&meeting_check), *clock);
+
         let (discovery, prober, connector) =
             watch_shards(config, &extensions, base, &updates, discovery_events, &failure_reports)?;
         let modules = start_modules(config, &extensions, &meeting_check, &routing, &connector, &updates);
@@ -272,12 +278,7 @@ impl Components {
         self.updates
             .publish(&router.handle_all(self.takeover.inherited_shards(&router.shards(), snapshot), clock.now()));
 
-        self.takeover.take_over(router, &self.shared.modules, *clock).await?;
-
-        // A shard may have gone down while this process was starting, so use the old process's final list.
-        let mut checks = self.takeover.inherited_successes(&config.probes);
-        checks.extend(self.takeover.inherited_failures(&config.probes));
-        self.updates.publish(&router.handle_all(checks, clock.now()));
+        self.takeover.take_over(&self.shared, &self.admin.state, &config.probes).await?;
 
         if let (Some(membership), Some(mesh)) = (&self.membership, self.mesh.take()) {
             membership.join(mesh);
@@ -326,7 +327,8 @@ impl Components {
         let workers = Arc::clone(&self.workers);
         for ((port, &configured), worker) in self.front.drain(..).zip(&config.listen).zip(workers.iter().cycle()) {
             let uses_tls = config.tls.as_ref().is_some_and(|settings| settings.listen.contains(&configured));
-            let handler = ConnectionHandler { tls: self.tls.clone().filter(|_| uses_tls), ..handler.clone() };
+            let tls = if uses_tls { self.tls.clone() } else { None };
+            let handler = ConnectionHandler { tls, ..handler.clone() };
             let connections = connections.clone();
             let closed = closed.clone();
             let workers = Arc::clone(&workers);

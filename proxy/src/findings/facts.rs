@@ -12,7 +12,7 @@ use serde::Serialize;
 use crate::{
     config::{Config, Extensions, Jitsi, Route, RouteAction},
     meeting_check::{Assessment, RejoinPolicy},
-    metrics::{FrontRefusal, RelayStatus},
+    metrics::{CheckFailure, FrontRefusal, RelayStatus},
     replicas::{
         mesh::Outcome,
         reports::{PeerReport, Setup},
@@ -20,6 +20,9 @@ use crate::{
     shard_module::{Health, ShardReport, Status},
     shards::discovery::source_names,
 };
+
+/// The shared settings that determine a request's room. If they differ between replicas, rooms split.
+pub(super) const ROOM_SETTINGS: [&str; 2] = ["rooms.parameter", "rooms.other_parameters"];
 
 pub(crate) struct Facts<'a> {
     pub(crate) settings: &'a Settings,
@@ -53,9 +56,10 @@ impl Settings {
         let rejoin = RejoinPolicy::new(config, extensions);
         let muc_domains = if rejoin.is_automatic { "auto".into() } else { format!("{:?}", rejoin.muc_domains) };
 
+        let [parameter, other_parameters] = ROOM_SETTINGS;
         let shared = [
-            ("rooms.parameter", Some(rooms.parameter.clone())),
-            ("rooms.other_parameters", Some(format!("{:?}", rooms.other_parameters))),
+            (parameter, Some(rooms.parameter.clone())),
+            (other_parameters, Some(format!("{:?}", rooms.other_parameters))),
             ("rooms.ttl", Some(format!("{}s", rooms.ttl.as_secs()))),
             ("rooms.max_pins", Some(rooms.max_pins.to_string())),
             ("tunnels.rejoin.muc_domains", Some(muc_domains)),
@@ -68,7 +72,7 @@ impl Settings {
 
         Self {
             jitsi: jitsi.cloned(),
-            sources: source_names(&config.shards).filter(|_| !config.shards.is_empty()).collect(),
+            sources: if config.shards.is_empty() { Vec::new() } else { source_names(&config.shards).collect() },
             relays_turn: config.tls.as_ref().is_some_and(|tls| tls.relays.turn.is_some()),
             reads_room_parameter: rooms.other_parameters.iter().chain([&rooms.parameter]).any(|name| name == "room"),
             shared: shared.map(|(name, value)| (name.into(), describe(value))).into(),
@@ -126,6 +130,8 @@ pub(crate) struct ShardFacts<'a> {
     pub(crate) shard: &'a Shard,
     /// Open tunnels on all replicas.
     pub(crate) tunnels: u64,
+    /// The latest failure of a health check.
+    pub(crate) check_failure: Option<CheckFailure>,
     pub(crate) module: Option<Status>,
     pub(crate) report: Option<Arc<ShardReport>>,
     pub(crate) assessment: Option<Arc<Assessment>>,

@@ -114,7 +114,9 @@ fn check_site(facts: &Facts<'_>, found: &mut Vec<Finding>) {
 
 /// Reports redirect loops and refused requests. Any client can cause them, so they are only warnings.
 fn check_clients(process: &ProcessFacts, found: &mut Vec<Finding>) {
-    if let Some(peer) = process.redirected_peer.filter(|_| process.redirect_loops >= MIN_EVENTS) {
+    if let Some(peer) = process.redirected_peer
+        && process.redirect_loops >= MIN_EVENTS
+    {
         let cause = format!("{peer} forwards HTTPS requests but is not trusted, so browsers are redirected in a loop");
         let cure = "If that address is your load balancer or ingress, add it to front.trusted_proxies.";
         found.push(Warning.finding("redirect_loop", cause, cure));

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use super::{
     Facts, Finding,
     Severity::{Critical, Info, Warning},
+    facts::ROOM_SETTINGS,
     list,
 };
 use crate::replicas::{
@@ -88,7 +89,7 @@ fn compare(ours: &Setup, theirs: &Setup) -> Vec<Finding> {
     for (name, value) in &ours.settings {
         let Some(other) = theirs.settings.get(name).filter(|other| *other != value) else { continue };
 
-        let severity = if name.contains("parameter") { Critical } else { Warning };
+        let severity = if ROOM_SETTINGS.contains(&name.as_str()) { Critical } else { Warning };
         let cause = format!("{name} is {other} there, and {value} on this replica");
         found.push(severity.finding("replicas_differ", cause, "Use the same value on all replicas, and reload them."));
     }

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use router_core::shard::ShardState;
+use router_core::{shard::ShardState, shard_set::CheckProblem};
 
 use super::{
     Finding, Settings,
     Severity::{Critical, Info, Warning},
     ShardFacts, meeting,
 };
-use crate::shard_module::Status;
+use crate::{metrics::CheckFailure, shard_module::Status};
 
 /// Minimum number of failed joins for a finding. Fewer may be one client's problem.
 const MIN_FAILED_JOINS: u64 = 3;
@@ -74,7 +74,7 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
             Critical.finding("outvoted", cause, cure).after(SETTLING_DELAY)
         }
         (Some(problem), ShardState::Down) => {
-            Critical.finding("shard_down", format!("the shard is down: {problem}"), cure_for(problem))
+            Critical.finding("shard_down", format!("the shard is down: {problem}"), cure_for(facts))
         }
         _ if !shard.present && shard.operator.is_none() => {
             let cause = match shard.addresses.is_empty() {
@@ -97,8 +97,9 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
         (Some(problem), _) => {
             // Without a `jitsi` section, the server may not run Jitsi and so have no `/http-bind` for the health check.
             // The problem is then usually only informational.
-            let severity = if settings.jitsi.is_some() || problem.contains("ignored") { Warning } else { Info };
-            severity.finding("health_check", problem, cure_for(problem))
+            let is_ignored = shard.check_problem_kind() == Some(CheckProblem::Ignored);
+            let severity = if settings.jitsi.is_some() || is_ignored { Warning } else { Info };
+            severity.finding("health_check", problem, cure_for(facts))
         }
         (None, _) => return None,
     })
@@ -113,7 +114,7 @@ fn check_speed(facts: &ShardFacts<'_>) -> Option<Finding> {
     };
 
     Some(if shard.is_lost() {
-        Critical.finding("shard_down", slowness, cure_for(slowness))
+        Critical.finding("shard_down", slowness, cure_for(facts))
     } else {
         let cure = "New rooms prefer other shards, and its own stay unless Prosody is silent for 30 s. This ends 20 s \
                     after its checks pass again, as after a restart. If it lasts, check Prosody's load and the \
@@ -122,19 +123,28 @@ fn check_speed(facts: &ShardFacts<'_>) -> Option<Finding> {
     })
 }
 
-/// Selects the cure by the problem's text, because the registry keeps only the text of a failed health check.
-fn cure_for(problem: &str) -> &'static str {
-    if problem.contains("shards.") {
-        "Change that setting, and reload."
-    } else if problem.contains("status 500") || problem.contains("status 503") {
-        "Check nginx's error log and worker_connections, and exempt the proxies from limit_req and limit_conn."
-    } else if problem.contains("status 50") || problem.contains("no response") || problem.contains("times out") {
-        "Start or restart Prosody, and check its log and that nginx forwards /http-bind to it."
-    } else if problem.contains("status") || problem.contains("/http-bind") {
-        "Check jitsi.domain, jitsi.path and probes.http, nginx's access rules, and that Prosody has this VirtualHost \
-         with the bosh module."
-    } else {
-        "Check that the shard's machine and its nginx are running, and check its address and the firewall."
+/// Returns the cure for a shard that fails its health checks, or is silent.
+fn cure_for(facts: &ShardFacts<'_>) -> &'static str {
+    let is_diagnosed = facts.shard.check_problem_kind() == Some(CheckProblem::Diagnosed);
+    let failure = facts.check_failure.unwrap_or(CheckFailure::Prosody);
+    if is_diagnosed && failure != CheckFailure::Request {
+        return "Change that setting, and reload.";
+    }
+
+    match failure {
+        CheckFailure::Connection => {
+            "Check that the shard's machine and its nginx are running, and check its address and the firewall."
+        }
+        CheckFailure::Overload => {
+            "Check nginx's error log and worker_connections, and exempt the proxies from limit_req and limit_conn."
+        }
+        CheckFailure::Prosody => {
+            "Start or restart Prosody, and check its log and that nginx forwards /http-bind to it."
+        }
+        CheckFailure::Request => {
+            "Check jitsi.domain, jitsi.path and probes.http, nginx's access rules, and that Prosody has this \
+             VirtualHost with the bosh module."
+        }
     }
 }
 

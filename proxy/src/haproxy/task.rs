@@ -23,13 +23,13 @@ use super::{
     link::{Command, Report, Up},
     servers::Servers,
     session::{Event, ResyncResult, Server, SharedDefinition, UpdateIn},
-    shard_name,
     table::{Effect, PeerTable, PeerTableConfig, UpdateOut, UpdateOutcome},
     unix_millis,
 };
 use crate::{
     haproxy::connect::{self, Connector},
     liveness::TASKS,
+    moves::Cause,
 };
 
 /// Interval between sweeps. All entries are checked within ten seconds.
@@ -352,14 +352,7 @@ impl Task {
                 cluster.changed(key).await;
             }
 
-            // Close tunnels only after the pin has changed, so that reconnecting clients find the new pin.
-            let closed = self.parts.tunnels.close_room(key, Some(to));
-            self.parts.metrics.pin_moved(from, to);
-
-            let from = shard_name(&self.parts.router, from);
-            let to = shard_name(&self.parts.router, to);
-            self.parts.events.moved(&from, &to);
-            tracing::info!(room = %key, from, to, tunnels_closed = closed, "moved room to HAProxy's shard");
+            self.parts.moves.record(Some(key), from, to, Cause::Haproxy);
         }
     }
 

@@ -11,6 +11,8 @@ use http::Request;
 use memchr::memmem;
 use tokio::{sync::Semaphore, task::JoinSet};
 
+use serde::{Deserialize, Serialize};
+
 use super::client::{Target, Web};
 
 const SCRIPT_PATH: &str = "/libs/app.bundle.min.js";
@@ -30,7 +32,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(15);
 static DOWNLOADS: Semaphore = Semaphore::const_new(2);
 
 /// What a web application does when it is asked to rejoin. The variants are in the order of their capability.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Application {
     /// It ends the meeting.
     TooOld,
@@ -71,7 +73,6 @@ pub(super) fn version_in(page: &[u8]) -> String {
 }
 
 /// Keeps the result for one shard current. Downloads run in the background, so that they delay no other check.
-#[derive(Default)]
 pub(super) struct Watcher {
     result: Application,
     /// The version that `result` or the running download applies to.
@@ -81,10 +82,14 @@ pub(super) struct Watcher {
 }
 
 impl Watcher {
+    pub(super) fn new(result: Application, version: &str) -> Self {
+        Self { result, version: version.into(), due: None, download: JoinSet::new() }
+    }
+
     /// Starts a download if one is due, and returns the latest result. `version` is the one in the shard's page.
     pub(super) fn poll(&mut self, target: Target<'_>, version: &str) -> Application {
         if self.version != version {
-            *self = Self { version: version.into(), ..Self::default() };
+            *self = Self::new(Application::Unknown, version);
         }
 
         // After a failed download the result stays, because it is needed most when the shard has just failed.

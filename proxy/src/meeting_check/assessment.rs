@@ -6,7 +6,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use router_core::shard_set::Fitness;
+use router_core::{shard_set::Fitness, time::Timestamp};
+
+use serde::{Deserialize, Serialize};
 
 use super::{Application, fault::Fault, obstacle::Obstacle, site_config::SiteConfig};
 use crate::{
@@ -22,7 +24,7 @@ const MOVE_DELAY: Duration = Duration::from_secs(20);
 const MAX_STALE_ASSESSMENTS: u32 = 40;
 
 /// A shard's login method and guest access.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Access {
     pub(crate) login: Login,
     /// Whether a client without credentials can connect.
@@ -51,9 +53,13 @@ impl fmt::Display for Access {
 }
 
 /// The results of inspecting a shard through its web server. A field that is `None` is unknown.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+///
+/// The next process takes over all fields that are not skipped.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Observation {
     /// The start of the latest inspection.
+    #[serde(skip)]
     pub(super) inspected: Option<Instant>,
     pub(crate) site: Arc<SiteConfig>,
     /// The statuses with which the web server responded to the requests for `config.js` and the page.
@@ -61,6 +67,8 @@ pub(crate) struct Observation {
     /// Whether the web server has ever delivered `config.js` or the page, so that browsers may run its application.
     pub(crate) has_served_site: bool,
     pub(crate) application: Application,
+    /// The version of the web application that the page names.
+    pub(super) version: String,
     /// The bridge's `server-id`, if `roompin-shard setup` has set it.
     pub(crate) bridge_id: Option<String>,
     /// The XMPP domain that the check uses, if neither `jitsi.xmpp_domain` nor `config.js` names one.
@@ -74,6 +82,10 @@ pub(crate) struct Observation {
     /// Whether Prosody receives the client's address that the proxy forwards.
     pub(crate) sees_clients: Option<bool>,
     pub(super) jicofo: Option<bool>,
+    /// Whether Jicofo has ever responded over XMPP.
+    pub(super) has_found_jicofo: bool,
+    /// Whether Jicofo has responded over HTTP. Its HTTP API is optional, so a failure only counts after a success.
+    pub(super) has_http_api: bool,
     /// Whether Jicofo responded over HTTP. This is tested only if Jicofo cannot be pinged over XMPP and the shard does
     /// not have the shard module.
     pub(crate) jicofo_http: Option<bool>,
@@ -123,7 +135,8 @@ impl Observation {
 }
 
 /// The result of the meeting check for one shard. A field that is `None` was not checked.
-#[derive(Debug)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Assessment {
     pub(crate) seen: Arc<Observation>,
     pub(crate) faults: Vec<Fault>,
@@ -166,7 +179,9 @@ impl Assessment {
 
         let states = health.and_then(|health| health.bridges.as_ref());
         let bridges = states.map(|states| states.get("working").copied().unwrap_or(0));
-        if let Some(states) = states.filter(|_| bridges == Some(0)) {
+        if let Some(states) = states
+            && bridges == Some(0)
+        {
             let connected = states.iter().filter(|(state, _)| *state != "lost");
             let connected: Vec<_> = connected.map(|(state, count)| format!("{count} {state:.20}")).take(8).collect();
             faults.push(if connected.is_empty() {
@@ -183,13 +198,13 @@ impl Assessment {
         };
         let recent = previous.filter(|previous| previous.stale_assessments < MAX_STALE_ASSESSMENTS);
         let unseen: Vec<_> = recent.iter().flat_map(|it| &it.faults).filter(is_unseen).cloned().collect();
-        let stale_assessments = recent.filter(|_| !unseen.is_empty()).map_or(0, |it| it.stale_assessments + 1);
+        let stale_assessments = if unseen.is_empty() { 0 } else { recent.map_or(0, |it| it.stale_assessments + 1) };
         faults.extend(unseen);
 
         // If a connection fault prevents testing the login, use the login that the shard module reports.
-        let reported = health.and_then(Access::reported).filter(|_| seen.connection_fault.is_some());
+        let reported = if seen.connection_fault.is_some() { health.and_then(Access::reported) } else { None };
         let reported = reported.map(|it| seen.access.filter(|tested| tested.login == it.login).unwrap_or(it));
-        let current = seen.access.filter(|_| !seen.is_access_stale).or(reported);
+        let current = if seen.is_access_stale { reported } else { seen.access.or(reported) };
         let access = current.or(seen.access).or_else(|| previous?.access);
 
         let has_guests = access.is_some_and(|access| access.guests && access.login != Login::Open);
@@ -249,8 +264,13 @@ impl Assessment {
     }
 }
 
+/// Returns the value of `jitsi.login`, unless the site may be open.
+fn required_login(jitsi: &Jitsi) -> Option<&'static str> {
+    if jitsi.requires_login() { jitsi.login.map(Login::as_str) } else { None }
+}
+
 fn exposure(jitsi: &Jitsi, login: Login, has_admitted_guest: bool) -> Option<String> {
-    let stated = jitsi.login.filter(|_| jitsi.requires_login())?.as_str();
+    let stated = required_login(jitsi)?;
 
     if login == Login::Open {
         Some(format!("Prosody requires no login, although jitsi.login is {stated}"))
@@ -264,7 +284,7 @@ fn exposure(jitsi: &Jitsi, login: Login, has_admitted_guest: bool) -> Option<Str
 }
 
 fn suspicion(jitsi: &Jitsi, has_guests: bool, guests_may_start: bool) -> Option<String> {
-    let stated = jitsi.login.filter(|_| jitsi.requires_login())?.as_str();
+    let stated = required_login(jitsi)?;
 
     if has_guests && jitsi.guests == Some(false) {
         Some("Prosody seems to admit guests, although jitsi.guests is false".into())
@@ -279,8 +299,8 @@ fn suspicion(jitsi: &Jitsi, has_guests: bool, guests_may_start: bool) -> Option<
 /// `MOVE_DELAY`, the shard counts as broken, so that its rooms move.
 #[derive(Default)]
 pub(super) struct Outage {
-    since: Option<Instant>,
-    is_broken: bool,
+    pub(super) since: Option<Timestamp>,
+    pub(super) is_broken: bool,
 }
 
 impl Outage {
@@ -292,14 +312,14 @@ impl Outage {
         has_alternative: bool,
         is_slow: bool,
         has_calls: impl FnOnce() -> bool,
-        now: Instant,
+        now: Timestamp,
     ) -> Fitness {
         let is_failing = has_alternative && !shard.faults.is_empty();
         let stops_meetings = !is_slow && shard.stops_meetings();
         let is_useless = is_failing && (self.is_broken || stops_meetings || !has_calls());
 
         self.since = is_useless.then(|| self.since.unwrap_or(now));
-        self.is_broken = self.since.is_some_and(|since| now - since >= MOVE_DELAY);
+        self.is_broken = self.since.is_some_and(|since| now.since(since) >= MOVE_DELAY);
 
         let why = shard.describe_faults();
         match &shard.exposure {
@@ -317,6 +337,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::fixtures::NOW;
 
     fn assess(login: Option<Login>, guests: Option<bool>, seen: Observation, health: Value) -> Assessment {
         let jitsi = Jitsi { domain: "meet.test".into(), login, guests, ..Jitsi::default() };
@@ -341,7 +362,7 @@ mod tests {
             (json!({"bridges": {"lost": 1, "working": 1}}), false, false, false),
         ] {
             let shard = assess(None, None, Observation::default(), health);
-            let start = Instant::now();
+            let start = NOW;
             let mut outage = Outage::default();
             let mut is_broken = |seconds, has_alternative| {
                 let now = start + Duration::from_secs(seconds);
@@ -366,7 +387,7 @@ mod tests {
 
     #[test]
     fn calls_that_reconnect_keep_a_failing_shard_and_a_rate_limit_is_no_fault() {
-        let start = Instant::now();
+        let start = NOW;
 
         for status in [502, 503] {
             let seen = Observation { connection_fault: Some(Fault::Handshake(status)), ..Observation::default() };
@@ -397,7 +418,7 @@ mod tests {
             let access = Some(Access { login: actual, guests });
             let seen = Observation { access, jicofo_has_login: Some(false), ..Observation::default() };
             let shard = assess(stated, allows_guests, seen, health);
-            let fitness = Outage::default().fitness(&shard, true, false, || true, Instant::now());
+            let fitness = Outage::default().fitness(&shard, true, false, || true, NOW);
             assert!(format!("{fitness:?}").starts_with(expected), "{shard:?}");
         }
     }
@@ -418,7 +439,7 @@ mod tests {
             ("var config = { bosh: '/http-bind' };", "Suspect"),
         ] {
             let shard = assess(Some(Login::Jwt), Some(false), restarted(source), health.clone());
-            let fitness = Outage::default().fitness(&shard, true, false, || true, Instant::now());
+            let fitness = Outage::default().fitness(&shard, true, false, || true, NOW);
             assert!(format!("{fitness:?}").starts_with(expected), "{shard:?}");
         }
     }
@@ -432,7 +453,7 @@ mod tests {
             [(Value::Null, Fitness::Unverified), (json!({"authentication": "token"}), Fitness::Fit)]
         {
             let shard = assess(Some(Login::Jwt), None, seen.clone(), health);
-            assert_eq!(Outage::default().fitness(&shard, true, false, || false, Instant::now()), expected);
+            assert_eq!(Outage::default().fitness(&shard, true, false, || false, NOW), expected);
         }
     }
 }

@@ -91,7 +91,7 @@ impl Target<'_> {
         let classify = |error| if local_error::is_local(&error) { Failure::Inconclusive } else { web_failure(error) };
         let connect = async { self.connector.connect_any(self.addresses).await.map_err(classify) };
 
-        timed(self.timeout, connect).await?.ok_or(Fault::Timeout("a connection").into())
+        timed(self.timeout, connect).await?.ok_or_else(|| Fault::Timeout("a connection".into()).into())
     }
 }
 
@@ -129,7 +129,7 @@ impl Web {
             self.0 = Some(sender);
             Ok((head.status.as_u16(), body.to_bytes()))
         };
-        timed(target.timeout, exchange).await?.ok_or(Fault::Timeout("an HTTP request").into())
+        timed(target.timeout, exchange).await?.ok_or_else(|| Fault::Timeout("an HTTP request".into()).into())
     }
 
     async fn sender(&mut self, target: Target<'_>) -> Result<SendRequest<Empty<Bytes>>, Failure> {
@@ -350,5 +350,5 @@ impl Drop for Xmpp {
 }
 
 fn silence() -> Failure {
-    Fault::Timeout("a request to Prosody").into()
+    Fault::Timeout("a request to Prosody".into()).into()
 }

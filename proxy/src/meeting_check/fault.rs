@@ -1,12 +1,14 @@
 //! The faults that prevent meetings from starting on a shard, and advice for operators on fixing each.
 
+use serde::{Deserialize, Serialize};
+
 /// A fault that the meeting check found on a shard. Its `Display` text describes the cause to the operator.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum Fault {
     #[error("the web server cannot be reached: {0}")]
     WebServer(String),
     #[error("the web server responds to {0} with status {1}")]
-    MissingFile(&'static str, u16),
+    MissingFile(String, u16),
     #[error("the web server does not insert config.js into the page")]
     NoIncludes,
     #[error("config.js lacks a comma before line {0}")]
@@ -29,7 +31,7 @@ pub(crate) enum Fault {
     BridgesUnavailable(String),
     /// An operation has timed out. The shard is then slow, which does not keep meetings from starting.
     #[error("{0} times out")]
-    Timeout(&'static str),
+    Timeout(String),
 }
 
 impl Fault {

@@ -58,14 +58,11 @@ const LOGOUT: &str = "<logout xmlns='http://jitsi.org/protocol/focus' session-id
 /// Limits the number of shards that are inspected at the same time, and thus the number of connections being opened.
 static INSPECTIONS: Semaphore = Semaphore::const_new(64);
 
-#[derive(Default)]
 pub(super) struct Inspector {
     pub(super) seen: Observation,
     addresses: Vec<SocketAddr>,
     web: Web,
     application: Watcher,
-    /// The version of the web application that the page names.
-    version: String,
     session: Option<Xmpp>,
     due: Option<Instant>,
     failed_joins: u64,
@@ -77,16 +74,30 @@ pub(super) struct Inspector {
     /// Number of consecutive responses to `LOGOUT` which indicated that Jicofo requires no login. `None` if the request
     /// need not be sent.
     login_denials: Option<u32>,
-    /// Whether Jicofo has responded over XMPP.
-    has_found_jicofo: bool,
-    /// Whether Jicofo has responded over HTTP. Its HTTP API is optional, so a failure only counts after a success.
-    has_http_api: bool,
     /// The value of `seen.inspected` when Jicofo was last queried over HTTP. Without `has_http_api`, it is queried only
     /// once per inspection.
     http_tried: Option<Instant>,
 }
 
 impl Inspector {
+    /// Creates an inspector that continues from `seen`. Anything that must outlast an in-place upgrade belongs there.
+    pub(super) fn new(seen: Observation) -> Self {
+        Self {
+            application: Watcher::new(seen.application, &seen.version),
+            timed_out: seen.is_slow().then(Instant::now),
+            seen,
+            addresses: Vec::new(),
+            web: Web::default(),
+            session: None,
+            due: None,
+            failed_joins: 0,
+            login_tested: None,
+            open_domain: None,
+            login_denials: None,
+            http_tried: None,
+        }
+    }
+
     /// Inspects the shard if the interval has passed, if an operator has requested it, or if a client has failed to
     /// join since the last inspection.
     pub(super) async fn inspect_if_due(&mut self, target: Target<'_>, requested: Option<Instant>, failed_joins: u64) {
@@ -106,7 +117,9 @@ impl Inspector {
         }
 
         self.failed_joins = failed_joins;
-        self.login_tested.take_if(|tested| is_requested || tested.elapsed() > LOGIN_INTERVAL);
+        if is_requested || self.login_tested.is_some_and(|tested| tested.elapsed() > LOGIN_INTERVAL) {
+            self.login_tested = None;
+        }
 
         // Clients may be waiting for the login to be verified, so a slow shard gets as much time as they would give it.
         let is_patient = self.seen.is_slow() && self.session.is_none();
@@ -163,7 +176,7 @@ impl Inspector {
     /// Updates the observation with what the shard's web application can do.
     pub(super) fn watch_application(&mut self, target: Target<'_>) {
         if self.seen.has_served_site {
-            self.seen.application = self.application.poll(target, &self.version);
+            self.seen.application = self.application.poll(target, &self.seen.version);
         }
     }
 
@@ -214,7 +227,7 @@ impl Inspector {
         self.seen.file_statuses = [config_status, page_status];
         self.seen.has_served_site |= self.seen.file_statuses.contains(&200);
         if page_status == 200 && !page.is_empty() {
-            self.version = application::version_in(&page);
+            self.seen.version = application::version_in(&page);
         }
 
         // Test whether Prosody sees the forwarded client address. The shard module answers this request with the
@@ -224,9 +237,13 @@ impl Inspector {
                 .header(FEED_HEADER, 1)
                 .header("x-forwarded-for", CLIENT)
                 .header("x-real-ip", CLIENT);
-            let (_, address) = web.send(target, request).await.unwrap_or_default();
-            self.seen.sees_clients =
-                String::from_utf8_lossy(&address).parse::<IpAddr>().ok().map(|_| address == CLIENT);
+            let (_, address) = match web.send(target, request).await {
+                Err(timeout @ Failure::Fault(Fault::Timeout(_))) => return Err(timeout),
+                result => result.unwrap_or_default(),
+            };
+
+            let is_address = String::from_utf8_lossy(&address).parse::<IpAddr>().is_ok();
+            self.seen.sees_clients = is_address.then(|| address == CLIENT);
         }
 
         if target.has_module
@@ -240,7 +257,9 @@ impl Inspector {
         // If `config.js` could not be fetched, keep the previous settings, because the error may be temporary.
         if config_status == 200 {
             let site = SiteConfig::parse(&String::from_utf8_lossy(&config));
-            self.login_tested.take_if(|_| site != *self.seen.site);
+            if site != *self.seen.site {
+                self.login_tested = None;
+            }
             self.seen.site = Arc::new(site);
         }
         self.seen.guessed_domain = self.seen.site.guessed_domain(target.jitsi).map(String::from);
@@ -249,8 +268,8 @@ impl Inspector {
         // no files, or require a login for them.
         let has_directive = memmem::find(&page, b"<!--#include virtual=\"/config.js").is_some();
         self.seen.page_fault = match (config_status, page_status) {
-            (403 | 404 | 500, 200) => Some(Fault::MissingFile("/config.js", config_status)),
-            (200, 404 | 500) => Some(Fault::MissingFile("/index.html", page_status)),
+            (403 | 404 | 500, 200) => Some(Fault::MissingFile("/config.js".into(), config_status)),
+            (200, 404 | 500) => Some(Fault::MissingFile("/index.html".into(), page_status)),
             (_, 200) if has_directive => Some(Fault::NoIncludes),
             _ => self.seen.site.missing_comma.map(Fault::MissingComma),
         };
@@ -331,8 +350,8 @@ impl Inspector {
 
     /// Discards a failed ping if Jicofo's address is only a guess, which no response has confirmed.
     fn unless_guessed(&mut self, responds: Option<bool>) -> Option<bool> {
-        self.has_found_jicofo |= responds == Some(true);
-        if self.has_found_jicofo || self.seen.site.knows("hosts.focus") { responds } else { None }
+        self.seen.has_found_jicofo |= responds == Some(true);
+        if self.seen.has_found_jicofo || self.seen.site.knows("hosts.focus") { responds } else { None }
     }
 
     async fn ping_over_xmpp(&mut self, target: Target<'_>) -> Result<Option<bool>, Failure> {
@@ -354,7 +373,8 @@ impl Inspector {
         }
 
         let has_login = self.seen.access.is_some_and(|access| access.login != Login::Open);
-        if let Some(denials) = self.login_denials.filter(|_| has_login)
+        if let Some(denials) = self.login_denials
+            && has_login
             && let Some(response) = session.request(&format!("type='set' to='{focus}'"), LOGOUT).await?
         {
             let is_denied = response.has("feature-not-implemented");
@@ -372,7 +392,7 @@ impl Inspector {
     /// Returns whether Jicofo responds over HTTP, or `None` if that is unknown. Debian's nginx configuration forwards
     /// `/conference-request/v1` to Jicofo, which responds even if it has not logged in to Prosody.
     async fn ping_over_http(&mut self, target: Target<'_>) -> Option<bool> {
-        if !self.has_http_api && self.http_tried == self.seen.inspected {
+        if !self.seen.has_http_api && self.http_tried == self.seen.inspected {
             return None;
         }
         self.http_tried = self.seen.inspected;
@@ -386,8 +406,8 @@ impl Inspector {
             Err(Failure::Fault(_)) => self.web.send(target, Request::head(file)).await.ok().map(|_| false),
         };
 
-        self.has_http_api = responds.is_some_and(|responds| responds || self.has_http_api);
+        self.seen.has_http_api = responds.is_some_and(|responds| responds || self.seen.has_http_api);
         self.seen.jicofo_http = responds;
-        responds.filter(|_| self.has_http_api)
+        if self.seen.has_http_api { responds } else { None }
     }
 }

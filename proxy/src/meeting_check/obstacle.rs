@@ -111,7 +111,7 @@ mod tests {
                 file_statuses,
                 guessed_domain: Some("guessed.test".into()),
                 connection_fault: Some(fault),
-                page_fault: (file_statuses == [404, 200]).then_some(Fault::MissingFile("/config.js", 404)),
+                page_fault: (file_statuses == [404, 200]).then_some(Fault::MissingFile("/config.js".into(), 404)),
                 ..Observation::default()
             };
 

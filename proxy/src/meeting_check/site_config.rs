@@ -5,6 +5,8 @@ mod tokens;
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use crate::config::Jitsi;
 
 /// The settings that are read, as paths below `config`.
@@ -21,11 +23,12 @@ const SETTINGS: [&str; 9] = [
 ];
 
 /// The settings that a shard gives to browsers.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct SiteConfig {
     /// The settings whose values are known. Only values that need no escaping in a URL or in XML are stored. An empty
     /// string means that the setting is known to be unset.
-    values: BTreeMap<&'static str, String>,
+    values: BTreeMap<String, String>,
     /// The line of the first property that follows another without a comma.
     pub(super) missing_comma: Option<usize>,
     /// Whether `config.js` contains Roompin's `roompin-e2ee` script.

@@ -36,7 +36,7 @@ impl Survey {
         jitsi: &Jitsi,
     ) -> Result<Self, SurveyError> {
         let target = Target { connector, addresses, jitsi, has_module: false, timeout: TIMEOUT };
-        let mut inspector = Inspector::default();
+        let mut inspector = Inspector::new(Observation::default());
 
         inspector.inspect_if_due(target, None, 0).await;
         if inspector.seen.has_served_site && inspector.seen.is_slow() {
@@ -46,7 +46,10 @@ impl Survey {
 
         let seen = &inspector.seen;
         check_host(seen, jitsi)?;
-        let Some(access) = seen.access.filter(|_| !seen.is_refused()) else { return Err(explain(seen)) };
+        if seen.is_refused() {
+            return Err(explain(seen));
+        }
+        let access = seen.access.ok_or_else(|| explain(seen))?;
 
         Ok(Self {
             access,

@@ -96,7 +96,22 @@ pub(crate) struct RecentStatus {
     /// The latest health check; `null` before the first.
     pub(crate) last_check: Option<LastCheck>,
     #[serde(skip)]
+    pub(crate) last_failure: Option<CheckFailure>,
+    #[serde(skip)]
     state: Option<ShardState>,
+}
+
+/// The likely origin of a failed health check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CheckFailure {
+    /// The web server is not reached, or does not understand the request.
+    Connection,
+    /// The web server is at a limit.
+    Overload,
+    /// The web server gets no response from Prosody.
+    Prosody,
+    /// The shard refuses the request, or lacks its path.
+    Request,
 }
 
 /// A health check result as shown on the status page and in the API.
@@ -124,6 +139,13 @@ impl ShardMetrics {
         let took_ms = (took.as_secs_f64() * 10_000.0).round() / 10.0;
         let check = LastCheck { probe: probe.as_str(), ok, took_ms, at_ms: Clock::wall().0 };
         self.lock().last_check = Some(check);
+    }
+
+    pub(crate) fn record_check_failure(&self, probe: ProbeKind, failure: CheckFailure) {
+        // A failed connection to the agent has no effect on the shard's state.
+        if probe != ProbeKind::Agent {
+            self.lock().last_failure = Some(failure);
+        }
     }
 
     /// Counts the result of a health check.

@@ -16,7 +16,6 @@
 
 mod accept;
 mod advertise;
-mod backoff;
 mod counters;
 mod dial;
 mod frame;

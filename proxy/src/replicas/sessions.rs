@@ -13,8 +13,11 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use router_core::cluster::Lane;
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
 
 use super::{ClusterHandle, mesh::MeshEvent};
+use crate::{carry::Carry, clock::Clock};
 
 /// First version of the mesh protocol that supports sharing session states.
 const VERSION: u16 = 6;
@@ -68,26 +71,82 @@ impl SessionKey {
 
 /// The sessions that were recently interrupted on any replica.
 #[derive(Default)]
-pub(crate) struct SuspendedSessions(Mutex<Table>);
+pub(crate) struct SuspendedSessions {
+    table: Mutex<Table>,
+    /// After a hand-over, the link to the process through which this one's clients will resume.
+    successor: Mutex<Option<mpsc::Sender<CarriedSession>>>,
+}
+
+/// A session's encrypted state, and the time for which it remains valid.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct CarriedSession {
+    index: Index,
+    sealed: Vec<u8>,
+    ttl: Duration,
+}
+
+impl Carry for SuspendedSessions {
+    const SECTION: &'static str = "sessions";
+    type Item = CarriedSession;
+
+    fn export(&self, _: Clock) -> Vec<CarriedSession> {
+        let Self { table, successor: _ } = self;
+        let now = Instant::now();
+
+        let mut sessions = Vec::new();
+        for (index, (sealed, expiry)) in &table.lock().states {
+            let Some(ttl) = expiry.checked_duration_since(now) else { continue };
+            sessions.push(CarriedSession { index: *index, sealed: sealed.to_vec(), ttl });
+        }
+
+        sessions.sort_by_key(|session| session.ttl);
+        sessions
+    }
+
+    fn import(&self, sessions: Vec<CarriedSession>, _: Clock) {
+        let now = Instant::now();
+
+        for CarriedSession { index, sealed, ttl } in sessions {
+            self.table.lock().insert_until(index, &sealed, now + ttl.min(SESSION_TTL), now);
+        }
+    }
+}
 
 impl SuspendedSessions {
     pub(crate) fn get(&self, key: SessionKey) -> Option<Vec<u8>> {
-        let sealed = self.0.lock().get(key.index(), Instant::now())?;
+        let sealed = self.table.lock().get(key.index(), Instant::now())?;
         key.open(&sealed)
     }
 
     /// Stores a session's state on this replica and all others.
     pub(crate) fn publish(&self, key: SessionKey, state: &[u8], cluster: Option<&ClusterHandle>) {
         let Some(sealed) = key.seal(state) else { return };
-        self.0.lock().insert(key.index(), &sealed, Instant::now());
+        self.publish_sealed(CarriedSession { index: key.index(), sealed, ttl: SESSION_TTL }, cluster);
+    }
 
-        let Some(mesh) = cluster.and_then(ClusterHandle::mesh) else { return };
-        let frame = Bytes::from([&[FRAME_TYPE][..], &key.index(), &sealed].concat());
-        for link in mesh.links().iter().filter(|link| link.version >= VERSION) {
-            // Use the urgent lane. When a shard fails, all its sessions are interrupted at once, and their states would
-            // overflow the smaller bulk lane.
-            let _ = mesh.send(link.node.id, Lane::Urgent, frame.clone());
+    /// Like [`Self::publish`], for a state that is already encrypted.
+    pub(crate) fn publish_sealed(&self, session: CarriedSession, cluster: Option<&ClusterHandle>) {
+        self.table.lock().insert(session.index, &session.sealed, Instant::now());
+
+        if let Some(mesh) = cluster.and_then(ClusterHandle::mesh) {
+            let frame = Bytes::from([&[FRAME_TYPE][..], &session.index, &session.sealed].concat());
+            for link in mesh.links().iter().filter(|link| link.version >= VERSION) {
+                // Use the urgent lane. When a shard fails, all its sessions are interrupted at once, and their states
+                // would overflow the smaller bulk lane.
+                let _ = mesh.send(link.node.id, Lane::Urgent, frame.clone());
+            }
         }
+
+        if let Some(successor) = &*self.successor.lock() {
+            let _ = successor.try_send(session);
+        }
+    }
+
+    /// Returns the sessions that are published from now on.
+    pub(crate) fn subscribe(&self) -> mpsc::Receiver<CarriedSession> {
+        let (sender, receiver) = mpsc::channel(MAX_BYTES / ENTRY_BYTES);
+        *self.successor.lock() = Some(sender);
+        receiver
     }
 
     /// Stores the session state in a mesh event. Returns false if the event carries none, so that the caller must
@@ -97,7 +156,7 @@ impl SuspendedSessions {
         let Some(body) = bytes.strip_prefix(&[FRAME_TYPE]) else { return false };
         let Some((index, sealed)) = body.split_first_chunk() else { return false };
 
-        self.0.lock().insert(*index, sealed, Instant::now());
+        self.table.lock().insert(*index, sealed, Instant::now());
         true
     }
 }
@@ -117,7 +176,10 @@ impl Table {
     }
 
     fn insert(&mut self, key: Index, state: &[u8], now: Instant) {
-        let expiry = now + SESSION_TTL;
+        self.insert_until(key, state, now + SESSION_TTL, now);
+    }
+
+    fn insert_until(&mut self, key: Index, state: &[u8], expiry: Instant, now: Instant) {
         let bytes = state.len() + ENTRY_BYTES;
         self.states.insert(key, (Bytes::copy_from_slice(state), expiry));
         self.insertions.push_back((expiry, key, bytes));
@@ -145,7 +207,7 @@ mod tests {
         sessions.publish(key, b"board@muc.test", None);
         assert_eq!(sessions.get(key).unwrap(), b"board@muc.test");
 
-        let sealed = sessions.0.lock().get(key.index(), Instant::now()).unwrap();
+        let sealed = sessions.table.lock().get(key.index(), Instant::now()).unwrap();
         assert!(!String::from_utf8_lossy(&sealed).contains("board"));
         assert_eq!(SessionKey::new(b"other").open(&sealed), None);
     }

@@ -14,7 +14,7 @@ use std::{
 use bytes::Bytes;
 use router_core::{
     cluster::{Cluster, ClusterEvent, ClusterSettings, Input, Node, Output, ReplicaId, ReplicaState, message::Message},
-    router::{Decision, Outcome, Refusal, Router},
+    router::{Decision, Refusal, Router},
     shard::ShardId,
 };
 use tokio::{
@@ -29,6 +29,7 @@ use crate::{
     liveness::TASKS,
     log::throttle::LogThrottle,
     metrics::Metrics,
+    moves::Moves,
     readiness::Readiness,
     replicas::{
         challenges::Challenges,
@@ -60,6 +61,7 @@ pub(crate) struct ClusterParts {
     pub(crate) failure_reports: FailureReports,
     pub(crate) readiness: Readiness,
     pub(crate) events: Events,
+    pub(crate) moves: Moves,
     pub(crate) challenges: Arc<Challenges>,
     pub(crate) sessions: Arc<SuspendedSessions>,
     pub(crate) claim_timeout: Duration,
@@ -266,13 +268,7 @@ impl Task {
 
         match event {
             ClusterEvent::Decided { decision, missed } => {
-                self.parts.metrics.decided(*decision);
-                if let Some(missed) = missed {
-                    self.parts.metrics.missed.record(missed, self.parts.router.shards().name(decision.shard));
-                }
-                if let Outcome::Moved { from } = decision.outcome {
-                    self.parts.events.moved(&self.name(from), &self.name(decision.shard));
-                }
+                self.parts.moves.record_decision(None, *decision, missed.as_ref(), &[]);
             }
             ClusterEvent::MemberUp(node) => {
                 self.record_event(Severity::Info, format!("replica {} is up", node.address));

@@ -5,7 +5,10 @@
 
 use std::time::Duration;
 
-use router_core::{room::Target, router::Refusal};
+use router_core::{
+    room::{RoomKey, Target},
+    router::Refusal,
+};
 use tokio::time::{Instant, sleep};
 
 use super::settings::Settings;
@@ -35,6 +38,8 @@ pub(super) async fn wait_for_shard(
 
     let _waiting = GaugeGuard::new(gauge);
     let deadline = Instant::now() + settings.grace + EXTRA_DELAY;
+    tracing::debug!(room = room_of(routing, target).map(tracing::field::display), "request waits for its room's shard");
+
     loop {
         sleep(POLL_INTERVAL).await;
         match routing.locate(target).await {
@@ -46,6 +51,12 @@ pub(super) async fn wait_for_shard(
 
 /// Returns whether the replicas are still choosing the room's shard, which takes about a second at most.
 fn is_contested(routing: &Routing, request: &RequestTarget) -> bool {
-    let (Target::Room(name) | Target::Page(name) | Target::File(name)) = &request.target else { return false };
-    routing.router.is_contested(routing.room_key(name), routing.clock.now())
+    room_of(routing, request).is_some_and(|room| routing.router.is_contested(room, routing.clock.now()))
+}
+
+fn room_of(routing: &Routing, request: &RequestTarget) -> Option<RoomKey> {
+    match &request.target {
+        Target::Room(name) | Target::Page(name) | Target::File(name) => Some(routing.room_key(name)),
+        _ => None,
+    }
 }

@@ -76,7 +76,9 @@ fn with_tenant_of_query(name: &RoomName, query: &[u8]) -> RoomName {
 
     // Only a literal `[` starts a tenant. A percent-encoded bracket is part of the room's own name.
     let has_bracket = parameter(query, "room").is_some_and(|room| room.starts_with(b"["));
-    if let Some((tenant, room)) = split_tenant(name.room()).filter(|_| has_bracket) {
+    if let Some((tenant, room)) = split_tenant(name.room())
+        && has_bracket
+    {
         return RoomName::new(tenant, room);
     }
 
@@ -88,7 +90,11 @@ fn with_tenant_of_query(name: &RoomName, query: &[u8]) -> RoomName {
 
 /// Returns the room of `ROOM@conference.DOMAIN`, `ROOM@conference.TENANT.DOMAIN` or `[TENANT]ROOM@conference.DOMAIN`.
 fn room_of_jid(jid: &str, domains: &[&str]) -> Option<RoomName> {
-    let (local, muc_domain) = jid.split_once('@').filter(|_| jid.len() <= MAX_RAW_NAME)?;
+    if jid.len() > MAX_RAW_NAME {
+        return None;
+    }
+
+    let (local, muc_domain) = jid.split_once('@')?;
     let (tenant, room) = split_tenant(local).unwrap_or_else(|| (tenant_of_domain(muc_domain, domains), local));
 
     Some(RoomName::new(tenant, room)).filter(|name| !name.room().is_empty())

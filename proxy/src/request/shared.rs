@@ -87,7 +87,11 @@ impl ProxyState {
     /// service.
     pub(crate) fn request_permit(&self, routed: &Routed) -> Option<Admission> {
         let upstream = &self.settings.load().upstream;
-        let limit = upstream.shard_connections.filter(|_| routed.service.is_none())?;
+        if routed.service.is_some() {
+            return None;
+        }
+
+        let limit = upstream.shard_connections?;
         Some(self.limits.shards.enter(routed.shard, limit, upstream.queue, || self.counters(routed)))
     }
 

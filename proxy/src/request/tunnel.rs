@@ -188,7 +188,9 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
     };
 
     let is_shard_fault = outcome.is_retryable() || matches!(outcome, AttemptOutcome::Failed(Refusal::ShardTimeout, _));
-    if let Some(arrival) = arrival.filter(|_| is_shard_fault) {
+    if let Some(arrival) = arrival
+        && is_shard_fault
+    {
         arrival.fail();
     }
 
@@ -374,10 +376,11 @@ async fn start(
     if let Some(xmpp) = &mut xmpp
         && result.is_ok()
         && client_bytes.is_empty()
-        && xmpp.resumes_after_move(shared, &routed, request)
+        && let Some(room) = routed.key()
+        && xmpp.resumes_after_move(shared, room, request)
     {
-        let is_kept = |rules: &str| routed.key().is_some_and(|room| shared.modules.keeps_rules(room, rules));
-        let login = xmpp.observe_resumption(&mut client, &mut shard, &mut response.rest, time_limit, is_kept);
+        let login =
+            xmpp.observe_resumption(&mut client, &mut shard, &mut response.rest, time_limit, &shared.modules, room);
         result = Box::pin(login).await;
     } else if let Some(xmpp) = &mut xmpp {
         xmpp.scan_shard(&response.rest);

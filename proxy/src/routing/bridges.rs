@@ -45,7 +45,11 @@ impl Routing {
 
         let shards = self.router.shards();
         let mut candidates = shards.iter().filter(|shard| self.serves_rooms(shard)).map(|shard| shard.id);
-        let shard = candidates.find(|shard| !tried.contains(shard)).filter(|_| tried.len() < MAX_SEARCHED_SHARDS)?;
+        if tried.len() >= MAX_SEARCHED_SHARDS {
+            return None;
+        }
+
+        let shard = candidates.find(|shard| !tried.contains(shard))?;
 
         WARNING.call_once(|| {
             tracing::warn!(

@@ -80,7 +80,9 @@ async fn reload_keys(modules: &Modules, keys: &Keys, last_problem: &mut Option<S
     let result = TASKS.file_io("shard module keys", read).await.unwrap_or_else(|error| Err(error.to_string()));
 
     let problem = result.map(|new| keys.store(Arc::new(new))).err();
-    if let Some(text) = problem.as_ref().filter(|_| problem != *last_problem) {
+    if let Some(text) = &problem
+        && problem != *last_problem
+    {
         tracing::error!("shard_module.key_file {text}; the previous keys stay in use");
     }
     *last_problem = problem;

@@ -129,7 +129,10 @@ impl Store {
 
         // The last quarter of `max_bytes` is reserved for known meetings, so that they can grow and move.
         let limit = if is_known { self.max_bytes } else { self.max_bytes / 4 * 3 };
-        let replaced = self.meetings.get(&id).filter(|_| is_home(id.room, shard)).map_or(0, |it| it.replaced_by(shard));
+        let replaced = match self.meetings.get(&id) {
+            Some(meeting) if is_home(id.room, shard) => meeting.replaced_by(shard),
+            _ => 0,
+        };
         let is_too_large = || record.bytes() > MAX_RECORD_BYTES || self.bytes - replaced + record.bytes() > limit;
         if !has_ended && is_too_large() {
             // Keep the previous record, because outdated protection is better than none.

@@ -39,11 +39,11 @@ impl Activity {
 
 /// The number of responses that each slow shard had when it was last examined.
 #[derive(Default)]
-pub(super) struct SlowShards(HashMap<ShardId, u64>);
+pub(crate) struct SlowShards(HashMap<ShardId, u64>);
 
 impl SlowShards {
     /// Returns the slow shards whose Prosody has responded since the last call.
-    pub(super) fn responding(&mut self, router: &Router, metrics: &Metrics) -> Vec<ShardName> {
+    pub(crate) fn responding(&mut self, router: &Router, metrics: &Metrics) -> Vec<ShardName> {
         let earlier = std::mem::take(&mut self.0);
         let mut responding = Vec::new();
 

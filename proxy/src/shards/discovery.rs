@@ -32,7 +32,7 @@ use tokio::{
 };
 
 use crate::{
-    config::{DnsRecord, DnsSource, KubernetesSource, Shards},
+    config::{DnsRecord, DnsSource, KubernetesSource, Shards, SourceKind},
     liveness::TASKS,
 };
 
@@ -347,15 +347,15 @@ fn sources(config: &Shards) -> Vec<(Arc<str>, Source)> {
     };
 
     for dns in discovered {
-        let name = match &dns.record {
-            DnsRecord::Srv { service } => format!("dns:{}", canonical(service)),
-            DnsRecord::Host { host, port, .. } => format!("dns:{}:{port}", canonical(host)),
+        let target = match &dns.record {
+            DnsRecord::Srv { service } => canonical(service),
+            DnsRecord::Host { host, port, .. } => format!("{}:{port}", canonical(host)),
         };
-        add(name, Source::Dns(dns.clone()));
+        add(SourceKind::Dns.name(&target), Source::Dns(dns.clone()));
     }
     for kube in &config.kubernetes {
         let namespace = kube.namespace.as_deref().map(|name| format!("{name}/")).unwrap_or_default();
-        add(format!("kubernetes:{namespace}{}", kube.selector), Source::Kubernetes(kube.clone()));
+        add(SourceKind::Kubernetes.name(&format!("{namespace}{}", kube.selector)), Source::Kubernetes(kube.clone()));
     }
 
     found

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use router_core::{
     registry::{ProbeKind, RegistrySettings, ShardEvent, ShardInput, ShardOverride},
     replica::ReplicaId,
-    router::Router,
+    router::{Carried, Router},
     shard::ShardState,
     shard_set::ShardSet,
 };
@@ -20,8 +20,9 @@ use tokio::{
 };
 
 use crate::{
+    carry::Carry,
     clock::Clock,
-    config::Probes,
+    config::{Probes, SourceKind},
     events::Events,
     metrics::Metrics,
     readiness::Readiness,
@@ -163,6 +164,21 @@ impl ShardUpdates {
     }
 }
 
+impl Carry for ShardUpdates {
+    const SECTION: &'static str = "router";
+    type Item = Carried;
+
+    fn export(&self, clock: Clock) -> Vec<Carried> {
+        // The next process has its own discovery, and the other fields are only handles.
+        let Self { router, metrics: _, events: _, tunnels: _, published: _, failing_sources: _ } = self;
+        router.export(clock.to_wall())
+    }
+
+    fn import(&self, items: Vec<Carried>, clock: Clock) {
+        self.publish(&self.router.import(items, clock.to_own(), clock.now()));
+    }
+}
+
 /// Adds inputs to `batch` until `end`, or until one is a shard list. Lists are not delayed, because start-up continues
 /// as soon as every source has sent one.
 async fn collect_until(end: Instant, inbox: &mut mpsc::Receiver<ShardInput>, batch: &mut Vec<ShardInput>) {
@@ -231,7 +247,8 @@ pub(crate) fn awaiting_discovery(events: DiscoveryEvents, updates: &ShardUpdates
             DiscoveryEvent::Failed { source, error } => {
                 // A missing address in DNS may be a lookup problem. The Kubernetes API server knows for certain that
                 // a Service has no pods, so that error does not keep rooms waiting.
-                let is_certain = matches!(error, DiscoveryError::NoAddress { .. }) && source.starts_with("kubernetes:");
+                let is_kubernetes = SourceKind::of(source) == Some(SourceKind::Kubernetes);
+                let is_certain = is_kubernetes && matches!(error, DiscoveryError::NoAddress { .. });
                 if !is_certain {
                     failing.lock().insert(Arc::clone(source));
                 }
@@ -267,6 +284,11 @@ pub(crate) fn probe_events(router: &Arc<Router>, metrics: &Arc<Metrics>) -> Prob
     Arc::new(move |event| {
         if let Some(shard) = router.shards().by_name(event.shard.as_str()) {
             metrics.probed(shard.id, event.kind, event.ok(), event.elapsed);
+
+            if let Err(error) = &event.result {
+                tracing::debug!(shard = %shard.name, probe = event.kind.as_str(), %error, "health check failed");
+                metrics.shard(shard.id).record_check_failure(event.kind, error.category());
+            }
         }
     })
 }

@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, fs, io, net::SocketAddr, path::Path};
 use router_core::{shard::ShardName, shard_set::ShardSet};
 
 use super::file;
+use crate::config::SourceKind;
 
 const SUFFIX: &str = "shards";
 
@@ -17,9 +18,11 @@ pub(super) fn save(snapshot: &Path, shards: &ShardSet) -> io::Result<()> {
 
     let mut current = Addresses::new();
     for shard in shards.iter() {
-        if shard.source.starts_with("dns:") {
+        if SourceKind::of(&shard.source) == Some(SourceKind::Dns) {
             current.insert(shard.name.clone(), shard.addresses.to_vec());
-        } else if let Some(addresses) = stored.get(&shard.name).filter(|_| !shard.present) {
+        } else if let Some(addresses) = stored.get(&shard.name)
+            && !shard.present
+        {
             current.insert(shard.name.clone(), addresses.clone());
         }
     }

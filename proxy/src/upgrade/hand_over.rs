@@ -11,10 +11,14 @@ use tokio::{
 
 use super::{
     pins::PinSender,
+    released::{self, StateFormat},
     socket::UpgradeSocket,
+    state,
     wire::{self, Message, Role},
 };
 use crate::{
+    admin::AdminState,
+    carry::Owner,
     liveness::TASKS,
     replicas::membership::Membership,
     request::ProxyState,
@@ -31,6 +35,7 @@ const SERVING_TIMEOUT: Duration = Duration::from_secs(10);
 /// Resources that are transferred or paused during a handover.
 pub(crate) struct HandOver {
     pub(crate) shared: Arc<ProxyState>,
+    pub(crate) admin: AdminState,
     pub(crate) room_key: u64,
     pub(crate) ports: Sockets,
     pub(crate) membership: Option<Membership>,
@@ -104,18 +109,9 @@ impl HandOver {
         &mut self,
         mut stream: UnixStream,
         socket: &UpgradeSocket,
-        takes_records: bool,
+        format: StateFormat,
     ) -> io::Result<UnixStream> {
-        let version = env!("CARGO_PKG_VERSION").to_owned();
-        let known = self.shared.routing.router.shards();
-        let tunnels = self.shared.tunnels.open_by_shard();
-        let bosh = self.shared.routing.router.shards_with_bosh_calls();
-        let in_use = known.iter().filter(|shard| tunnels.contains_key(&shard.id) || bosh.contains(&shard.id));
-        let shards = in_use.map(|shard| (shard.name.clone(), shard.addresses.to_vec())).collect();
-        let incomplete = !self.shared.routing.router.is_complete();
-        let checked = self.shared.routing.router.shards_with_optional_path();
-        let welcome = Message::Welcome { version, generation: self.generation, shards, incomplete, checked };
-        wire::send(&mut stream, &welcome).await?;
+        wire::send(&mut stream, &self.welcome()).await?;
 
         let mut sockets = self.ports.copies()?;
         sockets.push((Role::Upgrade, socket.path().display().to_string(), socket.socket()?));
@@ -125,7 +121,10 @@ impl HandOver {
         wire::send_sockets(&stream, &passed).await?;
         drop(sockets);
 
-        self.send_shard_states(&mut stream).await?;
+        self.send_overrides(&mut stream).await?;
+        if format == StateFormat::Sections {
+            self.send_sections(&mut stream, &state::early_owners(&self.shared.meeting_check)).await?;
+        }
 
         let mut sent = PinSender::new(self.room_key);
         let router = Arc::clone(&self.shared.routing.router);
@@ -134,10 +133,6 @@ impl HandOver {
         wire::send(&mut stream, &Message::Table).await?;
         expect_message(&mut stream, READY_TIMEOUT, |message| matches!(message, Message::Ready)).await?;
 
-        if takes_records {
-            self.send_records(&mut stream).await?;
-        }
-
         // Send the changed pins once more while requests are still being served, so that few remain to be sent while
         // placement is paused.
         let more = sent.send_changes(&router, clock, &mut stream).await?;
@@ -145,13 +140,18 @@ impl HandOver {
         if let Some(snapshots) = &mut self.snapshots {
             snapshots.stop().await;
         }
+        match format {
+            StateFormat::Sections => self.send_sections(&mut stream, &state::owners(&self.shared, &self.admin)).await?,
+            StateFormat::Messages { takes_records } => released::send(&mut stream, &self.shared, takes_records).await?,
+        }
+
         self.shared.routing.decider.pause();
         let paused_at = Instant::now();
         if let Some(membership) = &mut self.membership {
             membership.leave().await;
         }
 
-        self.send_shard_states(&mut stream).await?;
+        self.send_overrides(&mut stream).await?;
         let last = sent.send_changes(&router, clock, &mut stream).await?;
         wire::send(&mut stream, &Message::Yours).await?;
         expect_message(&mut stream, SERVING_TIMEOUT, |message| matches!(message, Message::Serving)).await?;
@@ -162,22 +162,29 @@ impl HandOver {
         Ok(stream)
     }
 
-    /// Sends the operators' overrides and the shards that are down.
-    async fn send_shard_states(&self, stream: &mut UnixStream) -> io::Result<()> {
-        let routing = &self.shared.routing;
-        wire::send(stream, &Message::Orders(routing.router.orders())).await?;
+    fn welcome(&self) -> Message {
+        let router = &self.shared.routing.router;
+        let known = router.shards();
+        let tunnels = self.shared.tunnels.open_by_shard();
 
-        let opinions = routing.router.opinions(routing.clock.now());
-        let down = opinions.into_iter().filter(|(_, down, _)| *down).map(|(shard, ..)| shard).collect();
-        wire::send(stream, &Message::Down(down)).await
+        let discovered = known.iter().filter(|shard| !shard.addresses.is_empty());
+        let in_use = discovered.filter(|shard| router.rooms_on(shard.id) > 0 || tunnels.contains_key(&shard.id));
+        Message::Welcome {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            generation: self.generation,
+            shards: in_use.map(|shard| (shard.name.clone(), shard.addresses.to_vec())).collect(),
+            incomplete: !router.is_complete(),
+            checked: router.shards_with_optional_path(),
+        }
     }
 
-    async fn send_records(&self, stream: &mut UnixStream) -> io::Result<()> {
-        let mut previous = None;
+    async fn send_overrides(&self, stream: &mut UnixStream) -> io::Result<()> {
+        wire::send(stream, &Message::Orders(self.shared.routing.router.orders())).await
+    }
 
-        while let Some(record) = self.shared.modules.export_record(previous.as_ref()) {
-            wire::send(stream, &Message::Record(Box::new(record.clone()))).await?;
-            previous = Some(record);
+    async fn send_sections(&self, stream: &mut UnixStream, owners: &[&dyn Owner]) -> io::Result<()> {
+        for owner in owners {
+            wire::send_section(stream, owner.section(), &owner.write(self.shared.routing.clock)).await?;
         }
         Ok(())
     }

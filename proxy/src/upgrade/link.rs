@@ -25,6 +25,7 @@ use crate::{
         Routing,
         decider::{PendingQuery, Query, QueryResult, Reply},
     },
+    shards::activity::SlowShards,
     tunnel_registry::older::{HeldRoom, RemoteClose},
 };
 
@@ -39,7 +40,7 @@ const MAX_CONCURRENT_QUERIES: usize = 1_024;
 
 /// Runs the serving process's end of the link: tracks the old process's tunnels, responds to its queries and forwards
 /// close commands. Returns when the old process exits or has to reconnect to this process's successor.
-pub(super) async fn serve_old(stream: UnixStream, shared: Arc<ProxyState>) {
+pub(super) async fn serve_old(stream: UnixStream, shared: Arc<ProxyState>, can_send_updates: bool) {
     let pid = stream.peer_cred().ok().and_then(|peer| peer.pid()).unwrap_or(0);
     let older = &shared.tunnels.old_processes;
     let (closing, to_close) = mpsc::unbounded_channel();
@@ -48,6 +49,9 @@ pub(super) async fn serve_old(stream: UnixStream, shared: Arc<ProxyState>) {
     let (replies, reply_rx) = mpsc::unbounded_channel();
     let (mut from, to) = stream.into_split();
     let writing = tokio::spawn(write(to, reply_rx, to_close));
+    if can_send_updates {
+        let _ = replies.send(Message::TakesUpdates);
+    }
 
     let permits = Arc::new(tokio::sync::Semaphore::new(MAX_CONCURRENT_QUERIES));
     let reading = async {
@@ -65,6 +69,15 @@ pub(super) async fn serve_old(stream: UnixStream, shared: Arc<ProxyState>) {
                         let answer = shared.routing.handle_query(question, wish).await;
                         let _ = replies.send(Message::Answer { ticket, answer });
                     });
+                }
+                Ok(Frame::Message(Message::Session(session))) => {
+                    shared.sessions.publish_sealed(session, shared.routing.cluster.as_ref());
+                }
+                Ok(Frame::Message(Message::Responding(names))) => {
+                    let shards = shared.routing.router.shards();
+                    for shard in names.iter().filter_map(|name| shards.by_name(name.as_str())) {
+                        shared.metrics.shard(shard.id).record_prosody_response();
+                    }
                 }
                 Ok(_) => return Err(io::Error::other("unexpected message, expected a tunnel report or a query")),
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
@@ -123,6 +136,9 @@ pub(crate) async fn follow_new(stream: UnixStream, shared: &ProxyState) -> io::R
     let mut waiting: HashMap<u64, oneshot::Sender<QueryResult>> = HashMap::new();
     let mut tickets = 0;
     let mut reported = BTreeMap::new();
+    let mut sessions = shared.sessions.subscribe();
+    let mut slow_shards = SlowShards::default();
+    let mut sends_updates = false;
     let mut tick = tokio::time::interval(REPORT_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
@@ -139,7 +155,13 @@ pub(crate) async fn follow_new(stream: UnixStream, shared: &ProxyState) -> io::R
                     break Err(error);
                 }
             }
+            Some(session) = sessions.recv(), if sends_updates => {
+                if let Err(error) = wire::send(&mut to, &Message::Session(session)).await {
+                    break Err(error);
+                }
+            }
             frame = frame_rx.recv() => match frame {
+                Some(Ok(Frame::Message(Message::TakesUpdates))) => sends_updates = true,
                 Some(Ok(Frame::Message(Message::Answer { ticket, answer }))) => {
                     if let Some(reply_tx) = waiting.remove(&ticket) {
                         let _ = reply_tx.send(answer);
@@ -157,9 +179,19 @@ pub(crate) async fn follow_new(stream: UnixStream, shared: &ProxyState) -> io::R
                 Some(Err(error)) => break Err(error),
                 None => break Ok(()),
             },
-            _ = tick.tick() => if let Err(error) = report(shared, &mut reported, &mut to).await {
-                break Err(error);
-            },
+            _ = tick.tick() => {
+                let responding = slow_shards.responding(&shared.routing.router, &shared.metrics);
+                if sends_updates
+                    && !responding.is_empty()
+                    && let Err(error) = wire::send(&mut to, &Message::Responding(responding)).await
+                {
+                    break Err(error);
+                }
+
+                if let Err(error) = report(shared, &mut reported, &mut to).await {
+                    break Err(error);
+                }
+            }
         }
     };
 

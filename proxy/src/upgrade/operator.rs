@@ -46,6 +46,7 @@ async fn request_upgrade(socket: &Path, if_needed: bool) -> io::Result<Message> 
         room_key: 0,
         if_needed,
         takes_records: false,
+        takes_sections: false,
     };
 
     wire::send(&mut stream, &request).await?;

@@ -17,11 +17,12 @@ use tokio::{
 
 use super::{
     pins,
+    released::ReleasedState,
     wire::{self, Frame, Intent, Message, Role},
 };
 use crate::{
+    carry::Sections,
     clock::Clock,
-    shard_module::TransferredRecord,
     upgrade::socket::{self, UpgradeSocket},
 };
 
@@ -46,14 +47,11 @@ pub(crate) enum TakeoverError {
 pub(crate) struct Predecessor {
     stream: UnixStream,
     sockets: Vec<(Role, String, OwnedFd)>,
-    /// Shards that the old process considers down.
-    pub(super) down: Vec<ShardName>,
-    /// Shards that have passed the old process's optional HTTP check.
-    pub(super) checked: Vec<ShardName>,
-    /// Addresses of the shards on which the old process has calls.
+    /// Addresses of the shards on which the old process has rooms.
     pub(super) in_use: Vec<(ShardName, Vec<SocketAddr>)>,
-    /// The shard module's records, which arrive during [`Self::take_over`].
-    pub(super) records: Vec<TransferredRecord>,
+    /// The sections that no owner has read yet.
+    pub(super) sections: Sections,
+    pub(super) released: ReleasedState,
     /// Number of processes that preceded this one.
     pub(super) generation: u32,
     /// See [`Router::is_complete`].
@@ -85,10 +83,9 @@ impl Predecessor {
         let mut this = Self {
             stream,
             sockets: Vec::new(),
-            down: Vec::new(),
-            checked: Vec::new(),
             in_use: Vec::new(),
-            records: Vec::new(),
+            sections: Sections::default(),
+            released: ReleasedState::default(),
             generation: 0,
             has_complete_pins: false,
             pid,
@@ -98,7 +95,7 @@ impl Predecessor {
             Message::Welcome { version, generation, shards, incomplete, checked } => {
                 this.has_complete_pins = !incomplete;
                 this.in_use = shards;
-                this.checked = checked;
+                this.released.checked = checked;
                 tracing::info!(pid, version, "taking over from the running process");
                 this.generation = generation + 1;
             }
@@ -188,8 +185,9 @@ impl Predecessor {
                     refused += result.refused;
                 }
                 Frame::Message(Message::Orders(orders)) => _ = router.order_all(orders, clock.now()),
-                Frame::Message(Message::Down(shards)) => self.down = shards,
-                Frame::Message(Message::Record(record)) => self.records.push(*record),
+                Frame::Message(Message::Down(shards)) => self.released.down = Some(shards),
+                Frame::Message(Message::Record(record)) => self.released.records.push(*record),
+                Frame::Section { name, bytes } => self.sections.append(&name, &bytes),
                 Frame::Message(message) if is_last(&message) => break,
                 Frame::Message(Message::No(why)) => return Err(TakeoverError::Refused(why)),
                 Frame::Message(other) => return Err(wire::unexpected(&other).into()),

@@ -21,6 +21,7 @@ use tokio::{
     task::JoinHandle,
 };
 
+use super::released::StateFormat;
 use super::wire::{self, Intent, Message, PROTOCOL};
 use crate::{liveness::TASKS, request::ProxyState, upgrade::link};
 
@@ -35,7 +36,7 @@ const MAX_QUEUED_CALLERS: usize = 4;
 #[derive(Debug)]
 pub(crate) enum Caller {
     /// A new process that wants to take over.
-    NewProcess { stream: UnixStream, takes_records: bool },
+    NewProcess { stream: UnixStream, format: StateFormat },
     /// An operator who requests an upgrade. With `if_needed`, a reload is preferred.
     Operator { stream: UnixStream, if_needed: bool },
 }
@@ -144,7 +145,9 @@ async fn receive(mut stream: UnixStream, shared: Arc<ProxyState>, room_key: u64,
     }
 
     let hello = tokio::time::timeout(HELLO_TIMEOUT, wire::receive_message(&mut stream)).await;
-    let Ok(Ok(Message::Hello { protocol, version, wants, room_key: theirs, if_needed, takes_records })) = hello else {
+    let Ok(Ok(Message::Hello { protocol, version, wants, room_key: theirs, if_needed, takes_records, takes_sections })) =
+        hello
+    else {
         return tracing::warn!("upgrade.socket: refused a connection without a valid hello message");
     };
 
@@ -165,8 +168,8 @@ async fn receive(mut stream: UnixStream, shared: Arc<ProxyState>, room_key: u64,
     }
 
     let caller = match wants {
-        Intent::Bond => return link::serve_old(stream, shared).await,
-        Intent::Takeover => Caller::NewProcess { stream, takes_records },
+        Intent::Bond => return link::serve_old(stream, shared, takes_sections).await,
+        Intent::Takeover => Caller::NewProcess { stream, format: StateFormat::of(takes_sections, takes_records) },
         Intent::Upgrade => Caller::Operator { stream, if_needed },
     };
     // Ignore a send error: the main loop ends only when the process exits.
@@ -178,7 +181,15 @@ pub(crate) fn hello(wants: Intent, room_key: u64) -> Message {
     let version = env!("CARGO_PKG_VERSION").into();
     let takes_records = wants == Intent::Takeover;
 
-    Message::Hello { protocol: PROTOCOL, version, wants, room_key, if_needed: false, takes_records }
+    Message::Hello {
+        protocol: PROTOCOL,
+        version,
+        wants,
+        room_key,
+        if_needed: false,
+        takes_records,
+        takes_sections: true,
+    }
 }
 
 #[cfg(test)]

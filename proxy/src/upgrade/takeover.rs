@@ -4,19 +4,21 @@ use std::{io, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use anyhow::Context;
 use router_core::{
-    registry::{ProbeKind, ShardInput},
+    registry::ShardInput,
     router::Router,
-    shard::{ShardName, ShardSpec, ShardState},
+    shard::{ShardSpec, ShardState},
     shard_set::{Shard, ShardSet},
 };
 use tokio::net::TcpListener;
 
-use super::{predecessor::Predecessor, wire::Role};
+use super::{predecessor::Predecessor, state, wire::Role};
 use crate::{
+    admin::AdminState,
+    carry::Owner,
     clock::Clock,
     config::{Probes, Upgrade},
     request::ProxyState,
-    shard_module::Modules,
+    routing::Routing,
     snapshot::addresses,
     upgrade::{link, socket::UpgradeSocket, sockets::Sockets},
 };
@@ -93,15 +95,17 @@ impl Takeover {
         Ok(())
     }
 
-    /// Fails if a shard on which the old process has calls has lost its addresses to a shard with another name. Taking
+    /// Fails if a shard on which the old process has rooms has lost its addresses to a shard with another name. Taking
     /// over would then split the rooms of both shards.
     pub(crate) fn check_names(&self, known: &ShardSet) -> anyhow::Result<()> {
         for (name, addresses) in self.predecessor.iter().flat_map(|predecessor| &predecessor.in_use) {
             let has_address = |shard: &&Shard| shard.addresses.iter().any(|address| addresses.contains(address));
             let has_moved = known.by_name(name.as_str()).is_some_and(|shard| shard.present && !has_address(&shard));
 
-            if let Some(other) = known.iter().find(has_address).filter(|_| has_moved) {
-                anyhow::bail!("shard {name} has calls, but its address now belongs to {}; drain it first", other.name);
+            if let Some(other) = known.iter().find(has_address)
+                && has_moved
+            {
+                anyhow::bail!("shard {name} has rooms, but its address now belongs to {}; drain it first", other.name);
             }
         }
         Ok(())
@@ -129,44 +133,35 @@ impl Takeover {
         })
     }
 
-    /// Returns a successful HTTP check for each shard that has passed the old process's optional check. Failures of that
-    /// check count only after a success, so this process would otherwise keep a failing shard in service.
-    pub(crate) fn inherited_successes(&self, probes: &Probes) -> Vec<ShardInput> {
-        let is_optional = probes.http.as_ref().is_some_and(|probe| probe.may_lack);
-        let checked = self.predecessor.iter().filter(|_| is_optional).flat_map(|predecessor| &predecessor.checked);
+    /// Gives each of `owners` the state that the old process has sent for it so far.
+    pub(crate) fn import(&mut self, owners: &[&dyn Owner], clock: Clock) {
+        let Some(predecessor) = &mut self.predecessor else { return };
 
-        checked
-            .map(|shard| ShardInput::Probed { shard: shard.clone(), probe: ProbeKind::Http, result: Ok(()) })
-            .collect()
+        for owner in owners {
+            owner.read(&mut predecessor.sections, clock);
+        }
     }
 
-    /// Returns failed health checks for the shards that the old process considered down, so that they stay down until
-    /// this process's own checks succeed.
-    pub(crate) fn inherited_failures(&self, probes: &Probes) -> Vec<ShardInput> {
-        let kinds = [ProbeKind::Tcp, ProbeKind::Http].into_iter();
-        let kinds = kinds.filter_map(|kind| Some((kind, probes.timing(kind)?.fall)));
-        let down = self.predecessor.iter().flat_map(|predecessor| &predecessor.down);
-        let failed = |shard: &ShardName, probe| {
-            let result = Err("down before the upgrade".into());
-            ShardInput::Probed { shard: shard.clone(), probe, result }
-        };
-
-        down.flat_map(|shard| {
-            let kinds = kinds.clone();
-            kinds.flat_map(move |(probe, fall)| (0..fall).map(move |_| failed(shard, probe)))
-        })
-        .collect()
-    }
-
-    /// Reports that this process is ready. When this returns, the old process has stopped placing rooms.
+    /// Reports that this process is ready, and takes over the old process's state. When this returns, the old process
+    /// has stopped placing rooms.
     ///
     /// # Errors
     /// Fails if the old process disconnects or times out.
-    pub(crate) async fn take_over(&mut self, router: &Router, modules: &Modules, clock: Clock) -> anyhow::Result<()> {
-        if let Some(predecessor) = &mut self.predecessor {
-            predecessor.take_over(router, clock).await?;
-            modules.import_records(std::mem::take(&mut predecessor.records));
-        }
+    pub(crate) async fn take_over(
+        &mut self,
+        shared: &ProxyState,
+        admin: &AdminState,
+        probes: &Probes,
+    ) -> anyhow::Result<()> {
+        let Some(predecessor) = &mut self.predecessor else { return Ok(()) };
+        let Routing { router, clock, .. } = &*shared.routing;
+        predecessor.take_over(router, *clock).await?;
+
+        predecessor.released.import_records(&shared.modules);
+        admin.updates.publish(&router.handle_all(predecessor.released.check_results(probes), clock.now()));
+
+        self.import(&state::owners(shared, admin), *clock);
+        shared.meeting_check.finish_takeover();
         Ok(())
     }
 
@@ -177,8 +172,9 @@ impl Takeover {
     /// Fails if the old process has rolled back, in which case this process must not serve.
     pub(crate) async fn serving(self, shared: &Arc<ProxyState>) -> anyhow::Result<Sockets> {
         if let Some(predecessor) = self.predecessor {
+            let has_sections = predecessor.released.down.is_none();
             let link = predecessor.serving().await?;
-            tokio::spawn(link::serve_old(link, Arc::clone(shared)));
+            tokio::spawn(link::serve_old(link, Arc::clone(shared), has_sections));
         }
         Ok(self.kept)
     }

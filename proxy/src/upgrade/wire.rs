@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! frame = length(u32, of kind and body) kind(u8) body
-//! kind  = 'W': one [`Message`] as JSON;  'P': pins as a complete snapshot, including its checksum
+//! kind  = 'W': one [`Message`] as JSON;  'P': pins as a complete snapshot, including its checksum;
+//!         'S': the name of a section, a line feed, and the next bytes of that section (see `crate::carry`)
 //! ```
 //! File descriptors are attached to a dedicated byte right after the message that lists them, so that no ordinary
 //! read can discard them.
@@ -24,6 +25,7 @@ use tokio::{
 };
 
 use crate::{
+    replicas::sessions::CarriedSession,
     routing::decider::{Query, QueryResult},
     shard_module::TransferredRecord,
     tunnel_registry::older::{HeldRoom, RemoteClose},
@@ -41,6 +43,7 @@ pub(super) const MAX_SOCKETS: usize = 200;
 
 const KIND_MESSAGE: u8 = b'W';
 const KIND_PINS: u8 = b'P';
+const KIND_SECTION: u8 = b'S';
 
 /// Purpose of a connection to the upgrade socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,19 +73,22 @@ pub(crate) enum Message {
         /// Whether the client understands [`Message::Record`]. Earlier releases neither send nor read this field.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         takes_records: bool,
+        /// Whether the client understands sections, and [`Message::TakesUpdates`].
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        takes_sections: bool,
     },
     /// Accepts a hello.
     Welcome {
         version: String,
         /// Number of processes that preceded the sender.
         generation: u32,
-        /// Addresses of the shards that have tunnels. Earlier releases neither send nor read this field.
+        /// Addresses of the shards that have rooms. Earlier releases neither send nor read this field.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         shards: Vec<(ShardName, Vec<std::net::SocketAddr>)>,
         /// Whether the pin table may lack recent rooms. Earlier releases neither send nor read this field.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         incomplete: bool,
-        /// Shards that have passed the optional HTTP check. Earlier releases neither send nor read this field.
+        /// Shards that have passed the optional HTTP check. Only for releases without sections.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         checked: Vec<ShardName>,
     },
@@ -92,14 +98,13 @@ pub(crate) enum Message {
     Sockets(Vec<(Role, String)>),
     /// Operators' overrides of shard states.
     Orders(Vec<ShardOverride>),
-    /// Shards that the old process considers down. They are listed so that the new process does not send requests to
-    /// them.
+    /// Shards that the old process considers down. Only for releases without sections.
     Down(Vec<ShardName>),
     /// Ends the initial transfer of the pin table. Later changes follow.
     Table,
     /// The new process has everything that it needs to serve.
     Ready,
-    /// The rules of one meeting, from the shard module. The records are sent between `Ready` and `Yours`.
+    /// The rules of one meeting, sent between `Ready` and `Yours`. Only for releases without sections.
     Record(Box<TransferredRecord>),
     /// The old process has stopped placing rooms, has left the cluster and has sent all pins.
     Yours,
@@ -127,6 +132,12 @@ pub(crate) enum Message {
     CloseRoom { key: RoomKey, shards: Vec<ShardName> },
     /// Tells the old process to close all tunnels to a shard.
     CloseShard(ShardName),
+    /// Tells the old process to send `Session` and `Responding`.
+    TakesUpdates,
+    /// An XMPP session of the old process that was interrupted, and that its client will try to resume.
+    Session(CarriedSession),
+    /// The slow shards whose Prosody has sent something to the old process within the last second.
+    Responding(Vec<ShardName>),
 }
 
 impl From<RemoteClose> for Message {
@@ -152,10 +163,10 @@ pub(crate) enum Role {
 }
 
 /// A received frame.
-#[derive(Debug)]
 pub(super) enum Frame {
     Message(Message),
     Pins(Vec<u8>),
+    Section { name: String, bytes: Vec<u8> },
 }
 
 /// Sends a message.
@@ -167,6 +178,14 @@ pub(crate) async fn send(to: &mut (impl AsyncWrite + Unpin), message: &Message) 
 /// Sends pins; see [`super::pins`].
 pub(super) async fn send_pins(to: &mut (impl AsyncWrite + Unpin), sealed: &[u8]) -> io::Result<()> {
     send_frame(to, KIND_PINS, sealed).await
+}
+
+/// Sends a section in as many frames as it needs.
+pub(super) async fn send_section(to: &mut (impl AsyncWrite + Unpin), name: &str, bytes: &[u8]) -> io::Result<()> {
+    for part in bytes.chunks(MAX_FRAME / 4) {
+        send_frame(to, KIND_SECTION, &[name.as_bytes(), b"\n", part].concat()).await?;
+    }
+    Ok(())
 }
 
 async fn send_frame(to: &mut (impl AsyncWrite + Unpin), kind: u8, body: &[u8]) -> io::Result<()> {
@@ -198,6 +217,10 @@ pub(super) async fn receive(from: &mut (impl AsyncRead + Unpin)) -> io::Result<F
     match kind {
         KIND_MESSAGE => Ok(Frame::Message(serde_json::from_slice(&body)?)),
         KIND_PINS => Ok(Frame::Pins(body)),
+        KIND_SECTION => {
+            let end = memchr::memchr(b'\n', &body).ok_or_else(|| malformed("section without a name".into()))?;
+            Ok(Frame::Section { name: String::from_utf8_lossy(&body[..end]).into(), bytes: body.split_off(end + 1) })
+        }
         other => Err(malformed(format!("unknown frame kind {other}"))),
     }
 }
@@ -206,7 +229,7 @@ pub(super) async fn receive(from: &mut (impl AsyncRead + Unpin)) -> io::Result<F
 pub(super) async fn receive_message(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Message> {
     match receive(from).await? {
         Frame::Message(message) => Ok(message),
-        Frame::Pins(_) => Err(malformed("unexpected frame of pins".into())),
+        Frame::Pins(_) | Frame::Section { .. } => Err(malformed("unexpected frame of state".into())),
     }
 }
 
@@ -291,7 +314,7 @@ mod tests {
         assert!(matches!(receive(&mut two).await.unwrap(), Frame::Pins(bytes) if bytes == b"sealed"));
         assert!(matches!(receive(&mut two).await.unwrap(), Frame::Message(Message::Yours)));
         drop(one);
-        assert_eq!(receive(&mut two).await.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
+        assert_eq!(receive_message(&mut two).await.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
     }
 
     /// An upgrade or a downgrade hands over between different releases, so the encoding must never change.

@@ -9,6 +9,7 @@ mod replicas;
 mod shard;
 mod site_access;
 mod survival;
+mod upgrade;
 
 use tokio::process::Command;
 

@@ -224,7 +224,9 @@ impl Cluster {
         let except = pinned.as_ref().map(|(_, shard, _)| *shard);
         let was_open = self.conflicts.rooms.get_mut(&key).is_some_and(|it| std::mem::take(&mut it.is_open));
 
-        if let Some((pin, shard, _)) = pinned.filter(|_| was_open) {
+        if let Some((pin, shard, _)) = pinned
+            && was_open
+        {
             self.keep_winning_calls(key, &pin.shard, shard, now);
             self.emit(ClusterEvent::Settled { key, shard });
         }

@@ -184,7 +184,11 @@ impl Join {
         }
 
         let retry_due = current.is_none_or(|(_, idle)| idle >= SNAPSHOT_RETRY_TIMEOUT);
-        let again = sources.first().copied().filter(|_| retry_due)?;
+        if !retry_due {
+            return None;
+        }
+
+        let again = sources.first().copied()?;
         self.tried.clear();
         Some(again)
     }

@@ -194,7 +194,11 @@ impl Members {
         self.timers.advance(now);
         let link = self.links.remove(&from);
         let identity = self.known(from).map(|member| *member.id()).or(link.map(Identity::first));
-        let Some(identity) = identity.filter(|_| !self.left) else { return Vec::new() };
+        if self.left {
+            return Vec::new();
+        }
+
+        let Some(identity) = identity else { return Vec::new() };
 
         if self.departed.len() >= MAX_KNOWN_MEMBERS {
             let oldest = self.departed.iter().min_by_key(|(_, at)| **at).map(|(id, _)| *id);

@@ -86,7 +86,11 @@ impl Borrow<str> for BridgeName {
 
 /// Returns the bridge that generated this ufrag.
 pub(super) fn of_ufrag<'a>(bridges: &'a Bridges, ufrag: &str) -> Option<(&'a BridgeName, &'a SocketAddr)> {
-    let (prefix, _) = ufrag.split_once('+').filter(|_| ufrag.len() > BROWSER_UFRAG_LEN)?;
+    if ufrag.len() <= BROWSER_UFRAG_LEN {
+        return None;
+    }
+
+    let (prefix, _) = ufrag.split_once('+')?;
     bridges.get_key_value(prefix)
 }
 

@@ -1,11 +1,13 @@
 //! The registry's record of one shard, with the latest input from each source.
 
+mod carried;
 mod condition;
 mod effective_state;
 mod presence;
 
 use std::{net::SocketAddr, sync::Arc};
 
+pub(crate) use self::carried::CarriedShard;
 pub use self::condition::MAX_SILENCE;
 use self::presence::Absence;
 pub(super) use self::{condition::Condition, effective_state::push_change_events};
@@ -202,7 +204,7 @@ impl ShardRecord {
     /// Stores a diagnosis. If no health check is enabled, the diagnosis is discarded, because nothing would ever clear
     /// it.
     pub(super) fn set_diagnosis(&mut self, diagnosis: Option<Diagnosis>) {
-        self.diagnosis = diagnosis.filter(|_| self.probes().next().is_some());
+        self.diagnosis = if self.probes().next().is_some() { diagnosis } else { None };
     }
 
     /// Applies reloaded settings.

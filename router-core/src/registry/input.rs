@@ -2,6 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use serde::{Deserialize, Serialize};
+
 use super::Votes;
 use crate::{
     agent_check::AgentReply,
@@ -67,7 +69,7 @@ impl<T: Into<String>> From<T> for ProbeFailure {
 }
 
 /// A mismatch between the proxy's configuration and a shard, such as plain HTTP on a TLS port.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Diagnosis {
     /// The problem, and the setting that corrects it.
     pub advice: String,

@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::Registry;
 use crate::time::Timestamp;
 
@@ -13,7 +15,7 @@ use crate::time::Timestamp;
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Whether the other replicas have also discovered a shard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Visibility {
     /// All replicas have discovered the shard, or there is no need to wait for them.
     AllReplicas,
@@ -24,6 +26,13 @@ pub(super) enum Visibility {
 }
 
 impl Visibility {
+    pub(super) fn converted(self, convert: impl Fn(Timestamp) -> Timestamp) -> Self {
+        match self {
+            Self::PendingSince(found) => Self::PendingSince(convert(found)),
+            Self::AllReplicas | Self::SomeReplicas => self,
+        }
+    }
+
     /// Returns the time at which the wait for the other replicas times out.
     pub(super) fn deadline(self) -> Option<Timestamp> {
         match self {

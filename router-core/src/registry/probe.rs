@@ -1,5 +1,7 @@
 //! State of one kind of health check for one shard.
 
+use serde::{Deserialize, Serialize};
+
 use super::{ProbeFailure, ProbeKind, Sign};
 use crate::health::RiseFall;
 
@@ -10,7 +12,7 @@ const MAX_REASON: usize = 200;
 const MAX_INITIAL_FAILURES: u32 = 10;
 
 /// A health check's verdict, and its latest error.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Probe {
     /// Counts every failure.
     pub(super) check: RiseFall,

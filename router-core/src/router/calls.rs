@@ -10,7 +10,10 @@ use std::{
     time::Duration,
 };
 
-use super::Router;
+use super::{
+    Router,
+    carried::{RoomUse, Usage},
+};
 use crate::{
     registry::References, replica::ReplicaId, room::RoomKey, shard::ShardId, shard_set::Shard, time::Timestamp,
 };
@@ -77,6 +80,42 @@ impl Calls {
         self.by_shard.remove(shard);
     }
 
+    pub(super) fn add_bosh(&mut self, key: RoomKey, shard: ShardId, session: Option<u64>, until: Timestamp) {
+        let is_known = || self.bosh.get(&(key, shard)).is_some_and(|known| known.contains_key(&session));
+
+        if self.bosh_clients < MAX_BOSH_CLIENTS || is_known() {
+            let previous = self.bosh.entry((key, shard)).or_default().insert(session, until);
+            self.bosh_clients += usize::from(previous.is_none());
+        }
+    }
+
+    pub(super) fn add_report(&mut self, key: RoomKey, shard: ShardId, from: ReplicaId, until: Timestamp) {
+        self.reports.insert((key, shard, from), until);
+    }
+
+    pub(super) fn export(&self) -> Vec<RoomUse> {
+        let Self {
+            reports,
+            bosh,
+            // The tunnels stay in this process, which reports them to the next one for as long as they last.
+            tunnels: _,
+            by_shard: _,
+            // The replicas find a conflict again when the next process joins them.
+            contested: _,
+            displaced: _,
+            bosh_clients: _,
+        } = self;
+
+        let mut uses = Vec::new();
+        for (&(key, shard, from), &until) in reports {
+            uses.push((key, shard, Usage::Call(from), until));
+        }
+        for (&(key, shard), clients) in bosh {
+            uses.extend(clients.iter().map(|(&session, &until)| (key, shard, Usage::Bosh(session), until)));
+        }
+        uses
+    }
+
     /// Reports to the cluster that a room has tunnels to several shards. Returns `false` if there is no cluster.
     pub(super) fn report_displaced(&mut self, key: RoomKey) -> bool {
         self.displaced.as_mut().map(|rooms| rooms.insert(key)).is_some()
@@ -122,12 +161,7 @@ impl Router {
             self.record_use(shard, now);
         }
 
-        let mut calls = self.calls.lock();
-        let is_known = |calls: &Calls| calls.bosh.get(&(key, shard)).is_some_and(|known| known.contains_key(&session));
-        if calls.bosh_clients < MAX_BOSH_CLIENTS || is_known(&calls) {
-            let previous = calls.bosh.entry((key, shard)).or_default().insert(session, now + BOSH_TTL);
-            calls.bosh_clients += usize::from(previous.is_none());
-        }
+        self.calls.lock().add_bosh(key, shard, session, now + BOSH_TTL);
     }
 
     /// Returns the shards that have recently responded to a BOSH request through this process.
@@ -205,7 +239,7 @@ impl Router {
 
     /// Records a call that another replica carries.
     pub(crate) fn record_call(&self, key: RoomKey, shard: ShardId, from: ReplicaId, now: Timestamp) {
-        self.calls.lock().reports.insert((key, shard, from), now + REPORT_TTL);
+        self.calls.lock().add_report(key, shard, from, now + REPORT_TTL);
 
         if let Some(shard) = self.set.load().get(shard) {
             self.record_use(shard, now);

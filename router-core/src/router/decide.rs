@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use super::{Availability, Decision, Outcome, Refusal, Router, Slot};
+use super::{Availability, Decision, Outcome, Refusal, Router, Slot, outcome::PreviousPin};
 use crate::{
     pin::DeciderId,
     preference::Preference,
@@ -89,9 +89,10 @@ impl Router {
 
         let current = slot.shard();
         if slot.is_inactive(now, self.ttl()) {
+            let previous = self.previous_pin(slot, now);
             let shard = choose()?;
             self.put(&mut entry, shard, now).map_err(|Full| Refusal::TableFull)?;
-            return Ok(Decision { shard, outcome: Outcome::Made });
+            return Ok(Decision { shard, outcome: Outcome::of(previous, shard) });
         }
 
         let movable = by_creator && avoid.contains(&current) && slot.is_unshared();
@@ -109,6 +110,16 @@ impl Router {
                 self.put(&mut entry, shard, now).map_err(|Full| Refusal::TableFull)?;
                 Ok(Decision { shard, outcome: Outcome::Moved { from: current } })
             }
+        }
+    }
+
+    pub(super) fn previous_pin(&self, slot: &Slot, now: Timestamp) -> PreviousPin {
+        if slot.is_expired(now, self.ttl()) {
+            PreviousPin::None
+        } else if slot.is_ended() {
+            PreviousPin::Ended(slot.shard())
+        } else {
+            PreviousPin::Live(slot.shard())
         }
     }
 

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use super::{Decision, Inserted, Merged, Outcome, Refusal, Router, Slot};
+use super::{Decision, Inserted, Merged, Outcome, Refusal, Router, Slot, outcome::PreviousPin};
 use crate::{
     pin::Pin,
     room::RoomKey,
@@ -59,7 +59,7 @@ impl Router {
 
     fn try_insert(&self, key: RoomKey, pin: &Pin, shard: ShardId, now: Timestamp) -> Result<Inserted, Refusal> {
         let mut entry = self.table.lock_slot(key);
-        let before = entry.slot().filter(|slot| !slot.is_inactive(now, self.ttl())).map(Slot::shard);
+        let previous = entry.slot().map_or(PreviousPin::None, |slot| self.previous_pin(slot, now));
         let merged = self.merge_locked(&mut entry, pin, shard, now);
 
         if entry.slot().is_none_or(Slot::is_ended) {
@@ -69,11 +69,7 @@ impl Router {
 
         let slot = entry.slot().ok_or(Refusal::TableFull)?;
         slot.touch(now);
-        let outcome = match before {
-            None => Outcome::Made,
-            Some(at) if at == slot.shard() => Outcome::Found,
-            Some(from) => Outcome::Moved { from },
-        };
+        let outcome = Outcome::of(previous, slot.shard());
 
         let set = self.set.load();
         let pin = set.name(slot.shard()).map_or_else(|| pin.clone(), |name| slot.pin(name));

@@ -34,11 +34,30 @@ pub enum Outcome {
     Found,
     /// The room had no pin, and one was created.
     Made,
-    /// The room was moved from another shard.
+    /// The room was moved from another shard. This includes a room that an operator had unpinned from there.
     Moved {
         /// The previous shard.
         from: ShardId,
     },
+}
+
+/// A room's pin before a decision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PreviousPin {
+    None,
+    Live(ShardId),
+    Ended(ShardId),
+}
+
+impl Outcome {
+    /// Returns the effect of pinning a room to `shard`.
+    pub(super) fn of(previous: PreviousPin, shard: ShardId) -> Self {
+        match previous {
+            PreviousPin::Live(from) | PreviousPin::Ended(from) if from != shard => Self::Moved { from },
+            PreviousPin::Live(_) => Self::Found,
+            PreviousPin::Ended(_) | PreviousPin::None => Self::Made,
+        }
+    }
 }
 
 /// Reason why a room cannot be routed at the moment. The client gets a 503 response and should retry.

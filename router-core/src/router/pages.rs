@@ -9,7 +9,10 @@ use std::{collections::VecDeque, time::Duration};
 use dashmap::DashMap;
 use parking_lot::Mutex;
 
-use super::Router;
+use super::{
+    Router,
+    carried::{RoomUse, Usage},
+};
 use crate::{
     preference::{Preference, Releases},
     room::{RoomKey, RoomName},
@@ -48,8 +51,16 @@ impl Pages {
         self.pages.get(&key).map(|page| *page).filter(|page| now < page.at + PAGE_TTL)
     }
 
+    /// Returns all page loads, in the order in which they are due to expire.
+    pub(super) fn export(&self) -> Vec<RoomUse> {
+        let Self { pages, expiry } = self;
+
+        let with_page = |key: &RoomKey| pages.get(key).map(|page| (*key, page.shard, Usage::Page, page.at));
+        expiry.lock().iter().filter_map(|(_, key)| with_page(key)).collect()
+    }
+
     /// Records a page load. Returns `false` if the table is full.
-    fn put(&self, key: RoomKey, shard: ShardId, now: Timestamp) -> bool {
+    pub(super) fn put(&self, key: RoomKey, shard: ShardId, now: Timestamp) -> bool {
         let mut expiry = self.expiry.lock();
         for _ in 0..EXPIRE_BATCH {
             let Some((_, due)) = expiry.pop_front_if(|(queued, _)| *queued + PAGE_TTL <= now) else { break };

@@ -1,6 +1,6 @@
 //! Lifecycle of pins: tunnel counts, operator actions, listing and expiry.
 
-use super::{Outcome, PinError, PinView, Router, Slot};
+use super::{Outcome, PinError, PinView, Router, Slot, outcome::PreviousPin};
 use crate::{
     pin::Pin,
     room::RoomKey,
@@ -67,19 +67,15 @@ impl Router {
 
     fn try_pin(&self, key: RoomKey, shard: ShardId, now: Timestamp) -> Result<Outcome, PinError> {
         let mut entry = self.table.lock_slot(key);
-        let live = entry.slot().filter(|slot| !slot.is_inactive(now, self.ttl())).map(Slot::shard);
-        if live != Some(shard) {
+        let previous = entry.slot().map_or(PreviousPin::None, |slot| self.previous_pin(slot, now));
+        if previous != PreviousPin::Live(shard) {
             self.put_as(self.decider.ordered(), &mut entry, shard, now).map_err(|Full| PinError::TableFull)?;
         }
         // Touching the pin marks it as used by another request, so that `decide_again` cannot undo the operator's
         // choice.
         entry.slot().inspect(|slot| slot.touch(now));
 
-        Ok(match live {
-            None => Outcome::Made,
-            Some(at) if at == shard => Outcome::Found,
-            Some(from) => Outcome::Moved { from },
-        })
+        Ok(Outcome::of(previous, shard))
     }
 
     /// Removes a room's pin at an operator's request, and returns whether there was one. The next request places the

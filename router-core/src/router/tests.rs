@@ -2,6 +2,7 @@
 
 mod bound;
 mod calls;
+mod carried;
 mod choose;
 mod concurrent;
 mod grace;

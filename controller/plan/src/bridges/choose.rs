@@ -412,7 +412,11 @@ impl<'a> Chooser<'a> {
         let PodPhase::Unschedulable(then) = status.bridge.pod else { return None };
         let may_retry =
             self.rules.launch && status.state == State::Starting && status.bridge.obstacle == Obstacle::Port;
-        let (ports, port) = self.rules.ports.zip(status.bridge.port).filter(|_| may_retry)?;
+        if !may_retry {
+            return None;
+        }
+
+        let (ports, port) = self.rules.ports.zip(status.bridge.port)?;
 
         let is_unscheduled = |other: &&BridgeStatus<'_>| match other.bridge.pod {
             PodPhase::Unschedulable(_) => true,

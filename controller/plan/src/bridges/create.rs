@@ -2,14 +2,14 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use common::backoff::Backoff;
 use jiff::Timestamp;
 
 use super::{Action, BridgeStatus, Rules, State, state::MAX_CLOCK_SKEW};
 use crate::elapsed;
 
-/// Backoff after the first failure. It doubles with each further failure.
-const INITIAL_BACKOFF: Duration = Duration::from_secs(10);
-const MAX_BACKOFF: Duration = Duration::from_secs(300);
+/// Delay before a pod that has failed at startup is replaced.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_secs(300));
 /// A pod older than this does not count as having failed at startup.
 const STARTUP_FAILURE_WINDOW: Duration = Duration::from_secs(600);
 /// Upper limit of `Bridge::attempt`, the count of failed starts that determines the backoff.
@@ -22,7 +22,7 @@ fn exited_unexpectedly(status: &BridgeStatus<'_>) -> bool {
 
 /// Returns the remaining backoff of a failed pod, during which it is not replaced.
 fn remaining_backoff(status: &BridgeStatus<'_>, now: Timestamp) -> Option<Duration> {
-    let wait = INITIAL_BACKOFF.saturating_mul(1 << status.bridge.attempt.min(MAX_ATTEMPTS)).min(MAX_BACKOFF);
+    let wait = BACKOFF.after(status.bridge.attempt);
     let ahead = elapsed(now, status.bridge.created);
     let remaining =
         (wait + ahead).checked_sub(elapsed(status.bridge.created, now)).filter(|remaining| !remaining.is_zero())?;

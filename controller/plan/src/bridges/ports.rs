@@ -46,7 +46,8 @@ impl Ports {
     /// the group may use more ports, and otherwise the least used one, so that nodes fill evenly.
     pub(super) fn next(self, group: &[i32]) -> Port {
         let used = self.used(group);
-        let new = (self.first..=self.last).find(|port| !used.contains_key(port)).filter(|_| used.len() < self.most);
+        let new =
+            if used.len() < self.most { (self.first..=self.last).find(|port| !used.contains_key(port)) } else { None };
         match new.or_else(|| least_used(&used)) {
             Some(number) => Port { number, shared: used.contains_key(&number) },
             None => Port { number: self.first, shared: false },

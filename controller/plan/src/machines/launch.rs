@@ -2,6 +2,8 @@
 
 use std::{fmt, time::Duration};
 
+use common::backoff::Backoff;
+
 use super::{
     input::Input,
     observed::{Call, Observed, Outcome},
@@ -13,9 +15,9 @@ use crate::{elapsed, format_duration};
 /// Maximum number of concurrent launch calls per group.
 const MAX_CONCURRENT_LAUNCHES: usize = 10;
 /// First and longest delay after a failed launch call.
-const CALL_BACKOFF: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(300));
+const CALL_BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_secs(300));
 /// First and longest delay between launches once several machines have failed to start.
-const START_BACKOFF: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(3600));
+const START_BACKOFF: Backoff = Backoff::new(Duration::from_secs(60), Duration::from_secs(3600));
 /// Delay before a launch with an unknown result is repeated.
 const REPEAT_DELAY: Duration = Duration::from_secs(30);
 /// Maximum number of availability domains in a region. After a launch fails because its domain is full, the backoff
@@ -71,13 +73,9 @@ impl fmt::Display for Limit {
     }
 }
 
-fn backoff((first, longest): (Duration, Duration), doublings: u32) -> Duration {
-    first.saturating_mul(1 << doublings.min(16)).min(longest)
-}
-
 /// Forgets failed starts that no longer delay a launch. Call this only while the group lacks no machine.
 pub(super) fn expire_failed_starts(input: &Input<'_>, state: &mut GroupState) {
-    state.failed_starts.take_if(|failed| elapsed(failed.last, input.now) > START_BACKOFF.1);
+    state.failed_starts.take_if(|failed| elapsed(failed.last, input.now) > START_BACKOFF.max);
 }
 
 /// Returns whether to launch a machine as a probe while most sidecars are silent (an outage). If the new machine
@@ -86,7 +84,7 @@ pub(super) fn needs_probe(input: &Input<'_>, snapshot: &Snapshot<'_>) -> bool {
     let in_phase = |phase| snapshot.machines.iter().filter(move |machine| machine.phase() == phase);
     snapshot.state.launches.is_empty()
         && in_phase(Phase::Silent).any(|machine| machine.silence >= input.timeouts.silence)
-        && in_phase(Phase::Starting).all(|machine| elapsed(machine.record.created, input.now) >= START_BACKOFF.1)
+        && in_phase(Phase::Starting).all(|machine| elapsed(machine.record.created, input.now) >= START_BACKOFF.max)
 }
 
 /// Returns how many of the `missing` machines to launch now, and the limit that prevents the others.
@@ -116,7 +114,7 @@ pub(super) fn allowed(input: &Input<'_>, snapshot: &Snapshot<'_>, missing: usize
     }
 
     if let Some(failed) = state.failed_starts.as_ref().filter(|failed| failed.count >= MAX_FAILED_STARTS) {
-        let delay = backoff(START_BACKOFF, failed.count - MAX_FAILED_STARTS);
+        let delay = START_BACKOFF.after(failed.count - MAX_FAILED_STARTS);
         let is_probe = |machine: &Machine<'_>| {
             let record = machine.record;
             let is_new = record.origin != Origin::Listed && record.created >= failed.last;
@@ -131,7 +129,7 @@ pub(super) fn allowed(input: &Input<'_>, snapshot: &Snapshot<'_>, missing: usize
     if let (rounds @ 1.., last) = observed.failed_calls
         && (!observed.lacks_capacity || rounds.is_multiple_of(MAX_DOMAINS))
     {
-        let delay = backoff(CALL_BACKOFF, rounds - 1);
+        let delay = CALL_BACKOFF.after(rounds - 1);
         limits.extend((elapsed(last, input.now) < delay).then_some((0, Limit::FailedCalls(delay))));
     }
     limits.push((input.free_requests, Limit::Throttled));

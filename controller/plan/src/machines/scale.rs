@@ -178,7 +178,7 @@ fn surplus<'a>(
     };
 
     let mut present: Vec<_> = staying.iter().copied().filter(is_known).collect();
-    let additional = replace::additional(input, &present, is_removable).filter(|_| desired > 0);
+    let additional = if desired > 0 { replace::additional(input, &present, is_removable) } else { None };
     present.retain(|machine| Some(machine.id) != additional);
 
     present.sort_by_key(|machine| {

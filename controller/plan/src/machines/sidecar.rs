@@ -44,7 +44,7 @@ struct Sender {
 
 impl Sender {
     fn report(&self) -> Option<&Report> {
-        self.statistics.as_ref().filter(|_| self.is_readable)
+        if self.is_readable { self.statistics.as_ref() } else { None }
     }
 
     fn is_recording(&self) -> bool {

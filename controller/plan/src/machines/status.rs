@@ -131,7 +131,11 @@ impl<'a> Machine<'a> {
     /// Returns whether the sidecar's reports have shown, for at least the silence timeout, that its instance does not
     /// work.
     fn is_down(&self) -> bool {
-        let Some(sidecar) = self.sidecar.filter(|_| self.reporting) else { return false };
+        if !self.reporting {
+            return false;
+        }
+
+        let Some(sidecar) = self.sidecar else { return false };
         let faults = [sidecar.failing_since, sidecar.lagging_since];
 
         faults.into_iter().any(|since| sidecar.has_lasted(since, self.timeouts.silence))

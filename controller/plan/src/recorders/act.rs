@@ -198,7 +198,11 @@ fn scale(
         // spare first. The extra recorder need not be up to date, because the template may have changed again.
         let can_delete = if count > desired { tally.starting == 0 } else { count == desired && free_slots == 0 };
         let first = old_spares.into_iter().min_by_key(|recorder| (!recorder.cordoned, recorder.created));
-        actions.extend(first.filter(|_| can_delete).map(|recorder| delete(recorder, DeleteReason::Outdated)));
+        if let Some(recorder) = first
+            && can_delete
+        {
+            actions.push(delete(recorder, DeleteReason::Outdated));
+        }
     }
 
     let mut victims: Vec<_> = all()

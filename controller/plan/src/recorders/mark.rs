@@ -37,7 +37,9 @@ pub fn differs(before: &Report, report: &Report) -> bool {
 pub fn patch(uid: &str, version: Option<&str>, busy: Option<Busy>, report: Option<&Report>) -> Value {
     let mut metadata = json!({"uid": uid});
     let is_recording = busy.or(report.and_then(|report| report.busy)) == Some(Busy::Busy);
-    if let Some(version) = version.filter(|_| !is_recording) {
+    if let Some(version) = version
+        && !is_recording
+    {
         metadata["resourceVersion"] = json!(version);
     }
 

@@ -32,7 +32,9 @@ pub fn track(
                 matches!(state, RecorderState::Busy | RecorderState::Waiting | RecorderState::Crashed)
             }
             (Some(outcome), _) => {
-                notes.extend(outcome.event(&recorder.name).filter(|_| was_pending));
+                if was_pending {
+                    notes.extend(outcome.event(&recorder.name));
+                }
                 false
             }
             (None, Some(answer)) if answer.busy == Some(Busy::Expired) && !recorder.reports_outcome => false,

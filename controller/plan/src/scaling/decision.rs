@@ -70,7 +70,7 @@ struct DecisionBuilder<'a> {
 impl<'a> DecisionBuilder<'a> {
     fn begin(input: &'a ScalingInput<'a>) -> Self {
         let model = input.model;
-        let schedule = model.schedule.as_ref().filter(|_| model.scheduler);
+        let schedule = if model.scheduler { model.schedule.as_ref() } else { None };
         let active = schedule.and_then(|schedule| schedule::active(schedule, input.now));
 
         let mut options =
@@ -121,7 +121,7 @@ impl<'a> DecisionBuilder<'a> {
 
         let from = self.desired;
         self.state.edge = None;
-        let over = self.smooth().filter(|_| to < from);
+        let over = if to < from { self.smooth() } else { None };
         let effect = match over {
             Some(over) => {
                 self.state.edge = Some((from, self.input.now));

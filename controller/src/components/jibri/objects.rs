@@ -183,7 +183,9 @@ pub(super) fn template(shard: &WiredShard<'_>, kind: GroupKind) -> Option<PodTem
     // Mount the bucket's keys as files, which follow changes to the Secret. If an operator corrects the keys, a
     // recording that is waiting to be uploaded then gets them without a restart of the pod.
     let has_custom_keys = recorders.pod.env.iter().any(|variable| variable.name == "S3_SECRET_KEY");
-    if let Some(bucket) = recorders.bucket.as_ref().filter(|_| !has_custom_keys) {
+    if let Some(bucket) = recorders.bucket.as_ref()
+        && !has_custom_keys
+    {
         volumes.push(pod::secret_directory(references::BUCKET_KEYS_VOLUME, &bucket.secret, "/bucket-keys"));
     }
 

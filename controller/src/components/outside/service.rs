@@ -23,7 +23,11 @@ pub(super) fn of_jitsi(model: &JitsiModel) -> Option<Object> {
 
 /// Returns the Service of a standalone shard.
 pub(super) fn of_shard(model: &ShardModel) -> Option<Object> {
-    let outside = model.outside.as_ref().filter(|_| model.jitsi.is_none())?;
+    if model.jitsi.is_some() {
+        return None;
+    }
+
+    let outside = model.outside.as_ref()?;
     Some(service(outside, Target::in_shard(model, Component::Outside).metadata, shard_pods(model, Component::Prosody)))
 }
 

@@ -5,6 +5,7 @@
 use std::{error::Error as StdError, net::IpAddr, sync::Arc, time::Duration};
 
 use axum::body::Bytes;
+use common::backoff::Backoff;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
 use parking_lot::Mutex;
@@ -21,11 +22,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for all pages of a list.
 const LIST_TIMEOUT: Duration = Duration::from_secs(120);
 const MAX_ATTEMPTS: u32 = 3;
-/// Delay before the first retry. It doubles for each further retry.
-const RETRY_DELAY: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(1));
 /// Pause after a 429 response that does not say how long to wait. It doubles with each consecutive 429 response.
-const THROTTLE_DELAY: Duration = Duration::from_secs(2);
-const MAX_THROTTLE_DELAY: Duration = Duration::from_secs(60);
+const THROTTLE_DELAY: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(60));
 /// Upper limit on the pause that a response can request. No provider's rate limit has a window longer than this.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
 const MAX_RESPONSE_SIZE: usize = 16 << 20;
@@ -189,7 +188,7 @@ impl Api {
 
             let is_safe_to_repeat = uncertain.is_none() || request.is_repeatable();
             if transient && attempt < MAX_ATTEMPTS && is_safe_to_repeat {
-                tokio::time::sleep(RETRY_DELAY * 2_u32.pow(attempt - 1)).await;
+                tokio::time::sleep(RETRY_DELAY.after(attempt - 1)).await;
                 continue;
             }
 
@@ -287,7 +286,7 @@ impl Api {
         let mut throttle = self.throttle.lock();
         let requested = || requested_delay(response.status, &response.headers, Timestamp::now());
         let delay = if response.status == StatusCode::TOO_MANY_REQUESTS {
-            let backoff = THROTTLE_DELAY.saturating_mul(2_u32.saturating_pow(throttle.count)).min(MAX_THROTTLE_DELAY);
+            let backoff = THROTTLE_DELAY.after(throttle.count);
             throttle.count = throttle.count.saturating_add(1);
             requested().unwrap_or(backoff)
         } else {
@@ -315,7 +314,7 @@ fn requested_delay(status: StatusCode, headers: &HeaderMap, now: Timestamp) -> O
     let number = |name| text(name)?.parse::<i64>().ok();
 
     let now = date("date").unwrap_or(now.as_second());
-    let reset = number("ratelimit-reset").filter(|_| status == StatusCode::TOO_MANY_REQUESTS);
+    let reset = if status == StatusCode::TOO_MANY_REQUESTS { number("ratelimit-reset") } else { None };
     let seconds = number("retry-after").or_else(|| Some(date("retry-after").or(reset)?.saturating_sub(now)))?;
     Some(Duration::from_secs(seconds.max(1).unsigned_abs()).min(MAX_RETRY_AFTER))
 }

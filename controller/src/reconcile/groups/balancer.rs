@@ -160,7 +160,11 @@ pub(in crate::reconcile) async fn delete_if_unused(
 ) -> Result<(), apply::Error> {
     let name = balancer_name(owner_name);
     let wanted = desired.iter().any(|object| object.kind() == "Service" && object.name() == name);
-    let Some(service) = live.get("Service", &name).filter(|_| !wanted) else { return Ok(()) };
+    if wanted {
+        return Ok(());
+    }
+
+    let Some(service) = live.get("Service", &name) else { return Ok(()) };
 
     match ports_in_use(context, namespace, selector).await {
         Ok(ports) if ports.is_empty() => {}

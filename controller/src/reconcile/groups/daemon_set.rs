@@ -49,7 +49,9 @@ async fn set_draining(ctx: &GroupContext<'_>, pod: PodView<'_>, node: &NodeState
     }
 
     let mut is_empty = pod.main_started_at().is_none();
-    if let Some(ip) = pod.running_address().filter(|_| pod.is_ready() || !is_empty) {
+    if let Some(ip) = pod.running_address()
+        && (pod.is_ready() || !is_empty)
+    {
         let failed = |why| Error::Untold { pod: name.clone(), why };
         let report = context.media.bridge(ip).await.map_err(failed)?;
         is_empty = report.is_idle() && report.drain == Some(true);

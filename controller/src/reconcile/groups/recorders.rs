@@ -141,7 +141,7 @@ async fn observe(ctx: &GroupContext<'_>, kind: GroupKind) -> Vec<Recorder> {
     let revision = build::recorder_revision(ctx.model, kind);
     // While an update of the shared environment ConfigMap is deferred, no pod counts as outdated, because a replacement
     // pod would load the old environment too.
-    let revision = revision.as_deref().filter(|_| ctx.env_current);
+    let revision = if ctx.env_current { revision.as_deref() } else { None };
 
     let now = ctx.now;
     let mut polls = Vec::new();

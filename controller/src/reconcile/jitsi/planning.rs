@@ -93,7 +93,9 @@ impl JitsiReconciler<'_> {
 
         let mut reserved = self.reserved_ordinals().await?;
         let bridges = &self.model.sample.bridges;
-        if let Some(ports) = bridges.per_node.filter(|_| bridges.strategy == Strategy::Daemonset) {
+        if let Some(ports) = bridges.per_node
+            && bridges.strategy == Strategy::Daemonset
+        {
             reserve_colliding(&mut reserved, shards.iter().filter_map(|shard| shard.ordinal), ports.unsigned_abs());
         }
         Ok(plan_shards(wanted, shards, &reserved))

@@ -77,7 +77,7 @@ impl JitsiReconciler<'_> {
         }
 
         let resource = self.shard_named(name)?;
-        let status = resource.status.as_ref().filter(|_| !shard.differs && shard.phase.is_some());
+        let status = if !shard.differs && shard.phase.is_some() { resource.status.as_ref() } else { None };
         for kind in [kinds::STALLED, kinds::RECONCILING] {
             if let Some(condition) = status.and_then(|status| find(&status.conditions, kind)) {
                 let what = condition.message.trim_start_matches("Waiting for ").trim_end_matches('.');

@@ -85,7 +85,9 @@ impl ShardReconciler<'_> {
 
         let is_held = matches!(signalling, Signalling::Hold(_));
         let mut together = objects.held_together();
-        together.extend(objects.secret.iter().filter(|_| !model.secret_is_ours));
+        if !model.secret_is_ours {
+            together.extend(&objects.secret);
+        }
         together.extend(objects.modules.iter().filter(|object| login::is_copy(object)));
         let waits = |object: &build::Object| {
             (together.contains(&object) && self.live.get(&object.kind(), object.name()).is_some())
@@ -128,7 +130,7 @@ impl ShardReconciler<'_> {
             }
         }
 
-        let evictable = self.observation.cordoned.as_ref().filter(|_| !self.eviction().is_refused());
+        let evictable = if self.eviction().is_refused() { None } else { self.observation.cordoned.as_ref() };
         let pods = self.observation.pods.iter().map(PodView);
         for pod in pods.filter(|pod| SIGNALLING.iter().any(|one| pod.component() == Some(one.as_str()))) {
             let may_leave = evictable.zip(pod.node_name()).is_some_and(|(on, node)| on.signalling_nodes.contains(node));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
-use super::{cordon, observation, reconciler::ShardReconciler, visitors::VisitorNodes};
+use super::{cordon, observation, planning::ShardPlan, reconciler::ShardReconciler};
 use crate::{
     api::{Counts, GroupKind, Phase, ShardState, ShardStatus},
     apply::drift,
@@ -28,19 +28,14 @@ use crate::{
         shard::{Signalling, View},
         shards::NODE_UNREACHABLE,
     },
-    status::{ADDITIONAL_PORTS, Fact, Readiness, find, kinds, new_stall, new_warnings, warnings},
+    status::{self, ADDITIONAL_PORTS, Fact, Readiness, find, kinds, new_stall, new_warnings, warnings},
 };
 
 impl ShardReconciler<'_> {
-    pub(super) fn status(
-        &self,
-        view: &View,
-        drain: &drain::Outcome,
-        state: Option<ShardState>,
-        held: &Signalling,
-        visitor_nodes: Option<&VisitorNodes>,
-        rollout: &Rollout,
-    ) -> ShardStatus {
+    pub(super) fn status(&self, plan: &ShardPlan, rollout: &Rollout) -> ShardStatus {
+        let ShardPlan { view, drain, signalling: held, state, .. } = plan;
+        let visitor_nodes = plan.visitor_nodes.as_ref();
+
         let name = self.shard.name_any();
         let counts = |kind, component| observation::counts(&self.status, &self.live, &name, kind, component);
         let bridges = counts(GroupKind::Jvb, Component::Jvb);
@@ -62,10 +57,12 @@ impl ShardReconciler<'_> {
             waiting_for.clone_from(&refusal);
         }
 
-        if let (Signalling::Hold(why), true) = (held, waiting_for.is_none()) {
+        if let Signalling::Hold(why) = held
+            && waiting_for.is_none()
+        {
             waiting_for = Some(why.clone());
         }
-        let pending = rollout.pending().filter(|_| !view.draining);
+        let pending = if view.draining { None } else { rollout.pending() };
         if waiting_for.is_none() || (phase == Phase::Pending && rollout.is_blocked()) {
             waiting_for.clone_from(&pending);
         }
@@ -78,7 +75,7 @@ impl ShardReconciler<'_> {
         }
         facts.extend(visitor_nodes.map(|nodes| self.visitors_condition(nodes)));
         let readiness = Readiness {
-            rejection: self.rejection.as_ref().filter(|_| !view.draining),
+            rejection: if view.draining { None } else { self.rejection.as_ref() },
             pending,
             is_blocked: rollout.is_blocked(),
         };
@@ -107,8 +104,13 @@ impl ShardReconciler<'_> {
         };
         let outside_service = self.live.typed("Service", &build::name(&name, Component::Outside));
 
+        let generation = self.shard.metadata.generation;
+        let mut conditions = readiness.conditions(&self.status.conditions, facts, generation, view.now);
+        let evacuation = Vec::from_iter(plan.evacuation.clone());
+        conditions.extend(status::conditions(&self.status.conditions, evacuation, generation, view.now));
+
         ShardStatus {
-            observed_generation: self.shard.metadata.generation,
+            observed_generation: generation,
             phase: Some(phase),
             waiting_for,
             region: self.model.as_ref().map(|model| model.region.clone()).or_else(|| self.status.region.clone()),
@@ -130,7 +132,7 @@ impl ShardReconciler<'_> {
             empty_since: drain.memory.quiet_since.map(Time),
             signalling_revision: applied,
             rolled_out: (self.model.is_some() && rollout.pending().is_none()).then(|| self.revision.clone()),
-            conditions: readiness.conditions(&self.status.conditions, facts, self.shard.metadata.generation, view.now),
+            conditions,
         }
     }
 
@@ -354,7 +356,11 @@ impl ShardReconciler<'_> {
                 .filter(|one| one.reason == "SiteUnreachable")
                 .map(|one| &one.message)
         });
-        notes.extend(now.filter(|_| now != before).map(|text| Note::warning("SiteUnreachable", text)));
+        if let Some(text) = now
+            && now != before
+        {
+            notes.push(Note::warning("SiteUnreachable", text));
+        }
 
         if matches!(self.owner, OwnerState::None) || !self.drift_warnings().is_empty() {
             // A Jitsi publishes the warnings about its spec once for all of its shards. A shard therefore publishes

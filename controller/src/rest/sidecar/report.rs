@@ -100,7 +100,7 @@ impl StatsReport {
         Ok(Self {
             details: Details::at(instance, "instance.instanceId")?,
             stats: body.get("stats").filter(|_| !stats_error).and_then(stats),
-            membership: membership(&body["stats"]).filter(|_| !stats_error),
+            membership: if stats_error { None } else { membership(&body["stats"]) },
             shutdown_status: switch("shutdownStatus"),
             shutdown_error: switch("shutdownError"),
             reconfigure_error: switch("reconfigureError"),

@@ -98,7 +98,7 @@ async fn delete(hooks: &WebhookState, pod: &Pod, owner: RecorderOwner) -> Result
         preconditions: Some(Preconditions { uid: pod.uid(), resource_version: None }),
         // An adopted pod keeps its own grace period, because the controller does not know what work the pod still has
         // to finish.
-        grace_period_seconds: DeleteReason::Expired.grace().filter(|_| owner == RecorderOwner::Managed),
+        grace_period_seconds: if owner == RecorderOwner::Managed { DeleteReason::Expired.grace() } else { None },
         ..DeleteParams::default()
     };
     let result = read("delete a finished recorder", api.delete(&pod.name_any(), &params)).await;

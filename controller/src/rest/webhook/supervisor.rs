@@ -18,7 +18,7 @@ const MAX_CAUSE_CHARS: usize = 200;
 
 pub(super) async fn store_outcome(hooks: &WebhookState, pod: &Pod, outcome: Outcome) -> Result<&'static str, Refusal> {
     let reported: String = outcome.cause.chars().filter(|c| !c.is_control()).take(MAX_CAUSE_CHARS).collect();
-    let advice = site_advice(pod).filter(|_| outcome.result == SessionResult::Failed);
+    let advice = if outcome.result == SessionResult::Failed { site_advice(pod) } else { None };
     let causes: Vec<_> = [reported].into_iter().chain(advice).filter(|text| !text.is_empty()).collect();
 
     let outcome = json!(Outcome { cause: causes.join("; "), ..outcome });

@@ -107,6 +107,12 @@ async fn cost_at_rest() {
             "{shards} shards: {requests} requests per minute, {cores:.3} cores, {} MiB, peak {peak}",
             replica.process.rss() >> 20
         );
+
+        let mut by_kind = std::collections::BTreeMap::<_, u32>::new();
+        for request in kit.requests_by("measured") {
+            *by_kind.entry(format!("{} {}", request.verb, request.resource)).or_default() += 1;
+        }
+        println!("requests in {MEASURED_MINUTES} minutes: {by_kind:?}");
         println!("a dead bridge is replaced after {:.2?}", replacement_time(&kit).await);
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn read(root: &mut Section<'_>) -> Option<Upgrade> {
     };
 
     let window = s.duration("window", defaults::UPGRADE_WINDOW, SECOND, 7 * DAY);
-    let default = systemd_dir("RUNTIME_DIRECTORY").filter(|_| s.field("socket").is_none());
+    let default = if s.field("socket").is_none() { systemd_dir("RUNTIME_DIRECTORY") } else { None };
     let socket = default.map(|directory| directory.join(SOCKET_FILE)).or_else(|| s.output("socket"))?;
 
     let length = socket.as_os_str().len();

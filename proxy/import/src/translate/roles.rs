@@ -76,7 +76,7 @@ impl Roles {
             }
         }
 
-        let instance = offsets.get(main).copied().filter(|_| matches!(selection, Selection::Instance(_)));
+        let instance = if matches!(selection, Selection::Instance(_)) { offsets.get(main).copied() } else { None };
         Ok(Self { roles, shards: groups.into_iter().nth(main).unwrap_or_default(), instance })
     }
 

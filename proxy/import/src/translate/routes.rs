@@ -324,7 +324,7 @@ impl<'r> Evaluator<'r> {
         let earlier = matched.len();
         let (destination, selected) = self.destination(request, matched);
         let sections: Vec<_> = iter::once(frontend).chain(selected.filter(|at| *at != frontend)).collect();
-        let backend = selected.filter(|_| !matches!(destination, Destination::Reply(_)));
+        let backend = if matches!(destination, Destination::Reply(_)) { None } else { selected };
         let role = backend.map(|at| self.roles.of_backend(at));
 
         let mut settings = self.edits.apply(self.rules, &sections, request, role, report);

@@ -114,7 +114,7 @@ impl<'a> Options<'a> {
     }
 
     pub(super) fn agent_port(&self) -> Option<u16> {
-        self.agent_port.filter(|_| self.agent)
+        if self.agent { self.agent_port } else { None }
     }
 
     pub(super) fn uses_tls(&self) -> bool {

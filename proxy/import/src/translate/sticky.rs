@@ -56,7 +56,10 @@ pub(super) fn read<'a>(
                 Some(key) => not_carried(steps::leave_hash_balancing(input, at, &key, own_name)),
                 None => not_carried(NOT_BY_ROOM),
             });
-        } else if let Some(line) = input.servers(at).next().filter(|_| !sticks && !is_single) {
+        } else if let Some(line) = input.servers(at).next()
+            && !sticks
+            && !is_single
+        {
             report.decide(line, format!("without balance or stick, {NOT_BY_ROOM}"));
         }
 

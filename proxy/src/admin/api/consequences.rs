@@ -79,7 +79,7 @@ pub(in crate::admin) async fn show(
             let shard = set.by_name(name.as_str()).ok_or_else(|| missing("shard=NAME"))?;
             let rooms = state.routing.router.rooms_on(shard.id);
             let participants = shards::participants_on(&state, shard);
-            let others = set.iter().filter(|other| other.id != shard.id && other.takes_rooms()).count();
+            let others = set.destinations(Some(shard.id)).count();
 
             let effect = describe_move(&state, None, &name, None);
             let moves_rooms = matches!(order, Action::Down | Action::Evacuate) && rooms > 0;
@@ -94,7 +94,7 @@ pub(in crate::admin) async fn show(
         Action::Move | Action::Unpin => {
             let text = room.ok_or_else(|| missing("room=ROOM"))?;
             let room = Room::resolve(&state, &text)?.ok_or_else(|| missing("room=ROOM"))?;
-            let to = shard.filter(|_| order == Action::Move);
+            let to = if order == Action::Move { shard } else { None };
             if order == Action::Move && to.is_none() {
                 return Err(missing("shard=NAME, the target shard"));
             }
@@ -108,7 +108,7 @@ pub(in crate::admin) async fn show(
             let participants = usize::try_from(tunnels).unwrap_or(usize::MAX);
             let at = view.as_ref().map(|view| &view.pin.shard);
 
-            let from = at.filter(|_| at != to.as_ref());
+            let from = if at == to.as_ref() { None } else { at };
             let effect = from.map(|from| describe_move(&state, Some(room.key), from, to.as_ref()));
             let keeps_protection = effect.as_ref().map(|effect| effect.keeps_protection);
 

@@ -12,7 +12,7 @@ use axum::{
 use router_core::{
     cluster::ReplicaId,
     room::{MAX_RAW_NAME, RoomKey, RoomName},
-    router::{Outcome, PinView},
+    router::{Decision, Outcome, PinView},
     shard::ShardName,
 };
 use serde::{Deserialize, Serialize};
@@ -21,6 +21,7 @@ use super::{ApiError, shards};
 use crate::{
     admin::AdminState,
     events::{Category, Severity},
+    moves::Cause,
 };
 
 /// API representation of a room.
@@ -97,10 +98,13 @@ pub(in crate::admin) async fn put(
 
     let now = state.routing.clock.now();
     let before = state.routing.router.lookup(room.key, now);
-    let target = shards.by_name(shard.as_str()).filter(|target| !target.takes_rooms());
+    let is_there = before.is_some_and(|before| before.pin.shard == shard);
     // Pinning a room to its current shard is allowed even if that shard is draining, because the shard does not gain a
     // room.
-    if let Some(target) = target.filter(|_| before.as_ref().is_none_or(|before| before.pin.shard != shard)) {
+    if let Some(target) = shards.by_name(shard.as_str())
+        && !target.takes_rooms()
+        && !is_there
+    {
         let message = format!(
             "shard {shard} is {} with weight {} ({}), so it accepts no new rooms; choose another one, or make \
              it ready first",
@@ -113,20 +117,21 @@ pub(in crate::admin) async fn put(
 
     let outcome = state.routing.pin(room.key, &shard).await?;
     let after = state.routing.router.shards();
-    let id = after.by_name(shard.as_str()).map(|shard| shard.id);
-    // Close tunnels only after the pin has changed, so that reconnecting clients find the new pin.
-    let tunnels_closing = state.routing.tunnels.close_room(room.key, id);
+    let to = after.by_name(shard.as_str()).ok_or_else(|| room.not_pinned())?.id;
 
-    let (outcome, from) = match outcome {
-        Outcome::Found => ("unchanged", None),
-        Outcome::Made => {
-            id.inspect(|&id| state.routing.metrics.shard(id).pins_made.inc());
-            ("made", None)
-        }
+    let (tunnels_closing, from) = match outcome {
         Outcome::Moved { from } => {
-            id.inspect(|&id| state.routing.metrics.pin_moved(from, id));
-            ("moved", after.name(from).cloned())
+            (state.routing.moves.record(Some(room.key), from, to, Cause::Operator), after.name(from).cloned())
         }
+        Outcome::Found | Outcome::Made => {
+            state.routing.metrics.decided(Decision { shard: to, outcome });
+            (state.routing.tunnels.close_room(room.key, Some(to)), None)
+        }
+    };
+    let outcome = match outcome {
+        Outcome::Found => "unchanged",
+        Outcome::Made => "made",
+        Outcome::Moved { .. } => "moved",
     };
 
     tracing::info!(room = %room.key, %shard, outcome, tunnels_closing, "an operator pinned a room");

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ApiError;
 use crate::{
+    admin::evacuation::Evacuation,
     admin::{AdminState, evacuation},
     events::{Category, Severity},
     meeting_check::MeetingCheck,
@@ -62,7 +63,7 @@ pub(in crate::admin) struct ShardView {
     evacuating: bool,
     /// Why this replica's latest evacuation of the shard has stopped early.
     #[serde(skip_serializing_if = "Option::is_none")]
-    evacuation_error: Option<&'static str>,
+    evacuation_error: Option<String>,
     rooms: u32,
     /// Open tunnels on this replica.
     tunnels: usize,
@@ -161,8 +162,11 @@ impl ShardView {
             present: shard.present,
             module: state.modules.status(&shard.name),
             meeting_check: state.meeting_check.is_enabled().then(|| CheckView::new(&state.meeting_check, &shard.name)),
-            evacuating: evacuation == Some(Ok(())),
-            evacuation_error: evacuation.and_then(Result::err),
+            evacuating: matches!(evacuation, Some(Evacuation::Running { .. })),
+            evacuation_error: match evacuation {
+                Some(Evacuation::Stopped { reason }) => Some(reason),
+                Some(Evacuation::Running { .. }) | None => None,
+            },
             rooms: state.routing.router.rooms_on(shard.id),
             tunnels,
             tunnels_in_cluster: tunnels_in_cluster(state, shard).unwrap_or(tunnels),

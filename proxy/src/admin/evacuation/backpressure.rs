@@ -75,7 +75,7 @@ impl<'a> Backpressure<'a> {
             self.moved.retain(|room| room.moved_at.elapsed() < WATCH_TTL);
 
             let shards = self.routing.router.shards();
-            let destinations: Vec<_> = shards.iter().filter(|shard| shard.takes_rooms()).collect();
+            let destinations: Vec<_> = shards.destinations(None).collect();
             let allowance = MAX_IN_TRANSIT * destinations.len() as f64 - self.participants_in_transit();
 
             // Wait for pending handshakes last, because more of them can start during `destinations_respond`.

@@ -148,7 +148,9 @@ impl Sent {
         let mut changed_rows = Vec::new();
         for mut row in rows {
             let last = self.shards.get(&row.name);
-            if let Some(last) = last.filter(|_| seconds > 0.0) {
+            if let Some(last) = last
+                && seconds > 0.0
+            {
                 let [rate, errors, traffic] =
                     std::array::from_fn(|each| per_second(last.totals[each], row.counted[each], seconds));
                 row.rate = rate;

@@ -22,7 +22,7 @@ impl PeerTable {
         let count = (self.entries.len() / SWEEPS_PER_CYCLE).max(MIN_SWEEP_BATCH);
         let from = self.sweep_cursor.map_or(Unbounded, Excluded);
         let keys: Vec<_> = self.entries.range((from, Unbounded)).take(count).map(|(key, _)| *key).collect();
-        self.sweep_cursor = keys.last().copied().filter(|_| keys.len() == count);
+        self.sweep_cursor = if keys.len() == count { keys.last().copied() } else { None };
 
         for key in keys {
             let Some(mut entry) = self.entries.remove(&key) else { continue };

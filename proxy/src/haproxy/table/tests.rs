@@ -9,7 +9,6 @@ use super::*;
 use crate::{
     config::HaproxyServerKey,
     fixtures::{self, name},
-    haproxy::shard_name,
 };
 
 const EXPIRE: Duration = Duration::from_secs(300);
@@ -89,7 +88,7 @@ impl Fixture {
 
     fn at(&self, room: &str) -> Option<String> {
         match self.router.route(self.key(room), self.now) {
-            Route::Pinned(id) => Some(shard_name(&self.router, id)),
+            Route::Pinned(id) => Some(self.router.shards().name(id).unwrap().to_string()),
             _ => None,
         }
     }

@@ -240,7 +240,7 @@ impl<'a> Parser<'a> {
     fn set(&mut self, path: &str, value: &str) {
         for name in settings_at(path).filter(|name| !self.unknown.contains(name)) {
             if self.runs == Runs::Always {
-                self.site.values.insert(name, value.into());
+                self.site.values.insert(name.into(), value.into());
             } else if self.site.values.get(name).is_some_and(|known| known != value) {
                 self.site.values.remove(name);
             }

@@ -11,13 +11,13 @@ use std::{
     time::Duration,
 };
 
+use common::backoff::Backoff;
 use parking_lot::{Mutex, MutexGuard};
 use router_core::cluster::ReplicaId;
 use tokio::{net::TcpStream, sync::Notify, task::AbortHandle, time::Instant};
 
 use super::{
     Shared,
-    backoff::Backoff,
     counters::{Outcome, Side},
     handshake,
     hello::Verdict,
@@ -217,7 +217,7 @@ impl Dialler {
             }
 
             if !std::mem::take(&mut immediately) {
-                let delay = self.backoff.next(rand::random());
+                let delay = self.backoff.next_jittered(rand::random());
                 tokio::select! {
                     () = tokio::time::sleep(delay) => {}
                     () = self.target.wake.notified() => self.backoff.reset(),

@@ -7,10 +7,11 @@ use std::{
     time::Duration,
 };
 
+use common::backoff::Backoff;
 use futures_util::future::join_all;
 use tokio::{sync::watch, time::Instant};
 
-use super::{MeshEvent, Shared, backoff::Backoff, dial::Targets};
+use super::{MeshEvent, Shared, dial::Targets};
 use crate::{config::Peer, shards::discovery::Hosts};
 
 /// Initial delay before retrying names that have not resolved yet. It is short because a starting replica waits for
@@ -32,7 +33,7 @@ pub(super) async fn run(shared: Arc<Shared>, targets: Arc<Targets>, mut peers: w
         PeerResolver { hosts: Hosts::new(servers.clone()), known: HashMap::new(), failing: BTreeSet::new() };
     let mut reported: Option<BTreeSet<SocketAddr>> = None;
     let max_delay = shared.limits.refresh_alone;
-    let mut backoff = Backoff::new(INITIAL_RETRY_DELAY.min(max_delay), max_delay);
+    let mut backoff = Backoff::new(INITIAL_RETRY_DELAY, max_delay);
 
     loop {
         let started = Instant::now();
@@ -51,7 +52,7 @@ pub(super) async fn run(shared: Arc<Shared>, targets: Arc<Targets>, mut peers: w
         // Retry early if a name has had no DNS response yet, or if there are neither addresses nor links. When replicas
         // are starting, their DNS records may be about to appear.
         let retries_early = !complete || (addresses.is_empty() && !list.is_empty() && shared.table.is_empty());
-        let early_delay = retries_early.then(|| backoff.next(rand::random()));
+        let early_delay = retries_early.then(|| backoff.next_jittered(rand::random()));
 
         addresses.remove(&shared.me.address);
         targets.list(&addresses);

@@ -34,7 +34,7 @@ impl Task {
         let clock_problem = self.check_clock().map(|offset| {
             format!("its clock differs from the other replicas' by about {} min", (offset.as_secs() + 30) / 60)
         });
-        let why = refusal.or(clock_problem).filter(|_| self.cluster.state() == ReplicaState::Joining);
+        let why = if self.cluster.state() == ReplicaState::Joining { refusal.or(clock_problem) } else { None };
         if why == self.refused {
             return;
         }

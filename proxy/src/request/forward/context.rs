@@ -172,7 +172,9 @@ impl RequestContext {
         }
 
         let is_bosh = served.status == 200 && request.method == b"POST" && request.url.path.ends_with(b"/http-bind");
-        if let Some(room) = self.routed.key().filter(|_| is_bosh) {
+        if let Some(room) = self.routed.key()
+            && is_bosh
+        {
             shared.counters(&self.routed).record_prosody_response();
             shared.routing.router.bosh_responded(
                 room,

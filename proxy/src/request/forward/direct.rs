@@ -302,7 +302,7 @@ impl Direct<'_> {
         let refusal = failure.and_then(Failure::refusal);
         let failed = failure.map(|cause| Failed { refusal, cause });
 
-        let refusal = refusal.filter(|_| self.served.status == 0);
+        let refusal = if self.served.status == 0 { refusal } else { None };
         let status = refusal.map_or(self.served.status, Refusal::status);
         self.ctx.record_outcome(self.shared, self.request, Served { status, ..self.served }, failed.as_ref());
         self.is_logged = true;

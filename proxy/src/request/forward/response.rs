@@ -141,7 +141,10 @@ fn parse(bytes: &[u8], options: ResponseOptions<'_>) -> Result<Option<(ResponseH
         write_header(&mut head, "Connection", b"close");
     }
 
-    if let Some(shard) = options.shard.filter(|_| !has_shard_header && may_add_shard_header(status)) {
+    if let Some(shard) = options.shard
+        && !has_shard_header
+        && may_add_shard_header(status)
+    {
         write_header(&mut head, SHARD_HEADER, shard.as_bytes());
         // Browsers hide response headers from cross-origin scripts unless they are exposed (Fetch §3.3.1).
         write_header(&mut head, "Access-Control-Expose-Headers", SHARD_HEADER.as_bytes());

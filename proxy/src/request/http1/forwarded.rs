@@ -120,7 +120,7 @@ impl Origin {
 
     /// Returns the header value only if the peer is trusted.
     pub(crate) fn if_trusted<'a>(&self, field: Option<&'a [u8]>) -> Option<&'a [u8]> {
-        field.filter(|_| self.trusted)
+        if self.trusted { field } else { None }
     }
 
     /// Returns the forwarding headers for the common case in which no received value is kept, because the peer is
@@ -134,7 +134,7 @@ impl Origin {
         let peer = self.peer.as_bytes();
         let proto = if self.tls { &b"https"[..] } else { b"http" };
 
-        host.filter(|_| !(self.trusted && peer_sent_any))
+        if self.trusted && peer_sent_any { None } else { host }
             .map(|host| [(FOR, peer), (PROTO, proto), (HOST, host), (REAL_IP, peer)])
     }
 

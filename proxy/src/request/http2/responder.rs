@@ -134,7 +134,9 @@ impl Responder {
 
         // Ignore errors, because they mean that the client no longer wants the response.
         let _ = self.start(response.status, &head, data.is_empty());
-        if let Some(body) = self.body.as_mut().filter(|_| !data.is_empty()) {
+        if let Some(body) = self.body.as_mut()
+            && !data.is_empty()
+        {
             let _ = body.send_data(data, true);
         }
     }

@@ -196,7 +196,7 @@ impl ConnectionHandler {
         let simple = client.simple(head, request.method);
         // Signalling needs no buffers, so it never waits behind downloads.
         let is_signalling = head.websocket || (is_post && simple.is_some());
-        let simple = simple.filter(|_| settings.upstream.fast_path && routed.service.is_none());
+        let simple = if settings.upstream.fast_path && routed.service.is_none() { simple } else { None };
         let uses_pingora = simple.is_none() && !head.websocket;
 
         let reservation =

@@ -52,7 +52,11 @@ impl Observer {
 
     /// Returns the state for the session's next tunnel, if the client is in a room and may resume.
     pub(super) fn suspend(self) -> Option<(SessionKey, Vec<u8>)> {
-        let key = self.key.filter(|_| self.evidence.is_in_room() && self.previous.is_none())?;
+        if !self.evidence.is_in_room() || self.previous.is_some() {
+            return None;
+        }
+
+        let key = self.key?;
         let suspended = Suspended { evidence: self.evidence, stanzas: self.stanzas, shard_failed: self.shard_failed };
 
         Some((key, serde_json::to_vec(&suspended).ok()?))
@@ -127,7 +131,7 @@ impl Observer {
 
     fn parse(&mut self, text: &[u8], apply: impl FnOnce(&mut Self, Node<'_, '_>)) {
         let is_within_limit = memchr::memchr_iter(b'=', text).count() <= MAX_ATTRIBUTES;
-        let text = str::from_utf8(text).ok().filter(|_| is_within_limit);
+        let text = if is_within_limit { str::from_utf8(text).ok() } else { None };
         let options = ParsingOptions { nodes_limit: MAX_NODES, ..ParsingOptions::default() };
 
         match text.and_then(|text| Document::parse_with_options(text, options).ok()) {

@@ -30,6 +30,7 @@ use crate::{
     replicas::sessions::SessionKey,
     request::{ProxyState, info::RequestInfo, limits::Reservation},
     routing::Routed,
+    shard_module::Modules,
     tunnel_registry::HealthChange,
 };
 
@@ -135,7 +136,9 @@ impl XmppSession {
     pub(super) fn end(&mut self, shared: &ProxyState, room: RoomKey, shard: ShardId) -> LostSession {
         // Keep the old shard from reporting this session's end as a departure. If the resumption was refused, `shard`
         // is already the room's new shard, whose reports must still count.
-        if let Some(name) = shared.routing.router.shards().name(shard).filter(|_| !self.was_refused) {
+        if let Some(name) = shared.routing.router.shards().name(shard)
+            && !self.was_refused
+        {
             shared.modules.freeze(room, name);
         }
 
@@ -147,11 +150,15 @@ impl XmppSession {
         let frame = self.participant.frame(verdict, &shared.meeting_check.rejoin());
 
         match (&frame, verdict) {
-            (Ok(_), Verdict::Rejoin(_)) => shared.metrics.rejoin_requests.inc(),
+            (Ok(_), Verdict::Rejoin(_)) => {
+                tracing::debug!(%room, "asking the client of a moved room to rejoin");
+                shared.metrics.rejoin_requests.inc();
+            }
+            (Ok(_), _) => tracing::debug!(%room, "asking the recorder of a moved room to leave"),
             // A client that is closing this tunnel is not logged here. Whether it has to reload is decided when it
             // tries to resume.
-            (Err(reason), _) if !self.is_closing() => log_reload(reason),
-            _ => {}
+            (Err(reason), _) if !self.is_closing() => log_reload(room, reason),
+            (Err(_), _) => {}
         }
 
         LostSession {
@@ -183,14 +190,14 @@ impl XmppSession {
     }
 
     /// Returns whether the client may be resuming a session of the room's previous shard.
-    pub(super) fn resumes_after_move(&self, shared: &ProxyState, routed: &Routed, request: &RequestInfo<'_>) -> bool {
-        let has_just_moved = |room| {
-            let now = shared.routing.clock.now();
-            let view = shared.routing.router.lookup(room, now);
-            view.is_some_and(|view| view.pin.epoch > 1 && now.since(view.pin.created) < RECENT_MOVE_TTL)
-        };
+    pub(super) fn resumes_after_move(&self, shared: &ProxyState, room: RoomKey, request: &RequestInfo<'_>) -> bool {
+        if parameter(request, b"previd=").is_none() || self.observer.is_none() {
+            return false;
+        }
 
-        parameter(request, b"previd=").is_some() && self.observer.is_some() && routed.key().is_some_and(has_just_moved)
+        let now = shared.routing.clock.now();
+        let moved = shared.routing.router.lookup(room, now).and_then(|view| view.pin.moved_at());
+        moved.is_some_and(|moved| now.since(moved) < RECENT_MOVE_TTL)
     }
 
     /// Relays the login until the shard accepts or refuses the resumption, or until `time_limit` has passed. Before and
@@ -201,7 +208,8 @@ impl XmppSession {
         shard: &mut (impl AsyncRead + AsyncWrite + Unpin),
         to_client: &mut Vec<u8>,
         time_limit: Duration,
-        is_kept: impl FnOnce(&str) -> bool,
+        modules: &Modules,
+        room: RoomKey,
     ) -> io::Result<()> {
         let deadline = Instant::now() + time_limit;
         let mut from_client = [0; 512];
@@ -212,7 +220,7 @@ impl XmppSession {
             while let Some(length) = FrameScanner::default().scan_message(to_client) {
                 let text = text_of(&to_client[..length]).filter(|text| text.contains("urn:xmpp:sm:3"));
                 if text.is_some_and(|text| text.starts_with("<failed ")) {
-                    return self.replace_refusal(client, to_client, time_limit, is_kept).await;
+                    return self.replace_refusal(client, to_client, time_limit, modules, room).await;
                 } else if text.is_some_and(|text| text.starts_with("<resumed ")) {
                     return Ok(());
                 }
@@ -255,11 +263,12 @@ impl XmppSession {
         client: &mut (impl AsyncRead + AsyncWrite + Unpin),
         to_client: &mut Vec<u8>,
         time_limit: Duration,
-        is_kept: impl FnOnce(&str) -> bool,
+        modules: &Modules,
+        room: RoomKey,
     ) -> io::Result<()> {
         let Some(observer) = &mut self.observer else { return Ok(()) };
-        if let Verdict::Reload(reason) = observer.verdict(is_kept) {
-            log_reload(reason);
+        if let Verdict::Reload(reason) = observer.verdict(|rules| modules.keeps_rules(room, rules)) {
+            log_reload(room, reason);
             return Ok(());
         }
 
@@ -282,6 +291,6 @@ impl XmppSession {
     }
 }
 
-fn log_reload(reason: &str) {
-    tracing::debug!(reason, "client of a moved room has to reload");
+fn log_reload(room: RoomKey, reason: &str) {
+    tracing::debug!(%room, reason, "client of a moved room has to reload");
 }

@@ -57,7 +57,7 @@ impl World {
             self.report(from, *generation, state);
         }
 
-        let records = std::iter::successors(old.export(None, self.now), |last| old.export(Some(last), self.now));
+        let records = old.export(self.now);
         for record in records {
             let received = serde_json::from_slice(&serde_json::to_vec(&record).unwrap()).unwrap();
             assert!(self.store.import(received, self.now, |_, shard| shard.as_str() == self.home));

@@ -1,9 +1,7 @@
-//! Passes the records to the new process of an in-place upgrade. That process reads the shards' feeds itself, but a shard
-//! that is down or has restarted no longer reports its meetings.
+//! Converts the records for the next process in an in-place upgrade.
 
 use std::{
     fmt,
-    ops::Bound,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -11,7 +9,7 @@ use std::{
 use router_core::{room::RoomKey, shard::ShardName};
 use serde::{Deserialize, Serialize};
 
-use super::{Current, NewestPart, Store};
+use super::{Current, Meeting, NewestPart, Store};
 use crate::shard_module::protocol::{MeetingId, Protections, Record};
 
 /// A meeting's current record, with the state that decides whether another record replaces it.
@@ -37,29 +35,26 @@ impl fmt::Debug for TransferredRecord {
 }
 
 impl Store {
-    /// Returns the record that follows `previous`, or the first one if `previous` is `None`.
-    pub(in crate::shard_module) fn export(
-        &self,
-        previous: Option<&TransferredRecord>,
-        now: Instant,
-    ) -> Option<TransferredRecord> {
-        let start = previous.map_or(Bound::Unbounded, |previous| Bound::Excluded(previous.id));
+    pub(in crate::shard_module) fn export(&self, now: Instant) -> Vec<TransferredRecord> {
+        // The next process gets the reports and the supported protections from the feeds.
+        let Self { meetings, shards: _, bytes: _, max_bytes: _ } = self;
 
-        self.meetings.range((start, Bound::Unbounded)).find_map(|(id, meeting)| {
-            let current = meeting.current.as_ref()?;
-            let newest = meeting.newest.as_ref();
+        let mut records = Vec::new();
+        for (id, Meeting { current, is_outdated, newest, reports: _ }) in meetings {
+            let Some(Current { shard, record, confirmed, is_frozen, outranked }) = current else { continue };
 
-            Some(TransferredRecord {
+            records.push(TransferredRecord {
                 id: *id,
-                shard: current.shard.clone(),
-                record: Record::clone(&current.record),
-                age: now.duration_since(current.confirmed),
-                is_frozen: current.is_frozen,
-                is_outdated: meeting.is_outdated,
-                outranked: current.outranked,
-                newest: newest.map(|newest| (newest.generation, newest.protections.clone(), newest.is_occupied)),
-            })
-        })
+                shard: shard.clone(),
+                record: Record::clone(record),
+                age: now.duration_since(*confirmed),
+                is_frozen: *is_frozen,
+                is_outdated: *is_outdated,
+                outranked: *outranked,
+                newest: newest.as_ref().map(|part| (part.generation, part.protections.clone(), part.is_occupied)),
+            });
+        }
+        records
     }
 
     /// Makes an old process's record the current one. The reports that this process has already received then replace

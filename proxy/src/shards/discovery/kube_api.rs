@@ -2,12 +2,13 @@
 
 use std::{fmt::Debug, path::Path, time::Duration};
 
+use common::backoff::Backoff;
 use futures_util::{FutureExt, Stream, StreamExt};
 use kube::{
     Api, Client, Config,
     api::ListParams,
     config::{KubeConfigOptions, Kubeconfig},
-    runtime::{WatchStreamExt, reflector, utils::Backoff, watcher},
+    runtime::{WatchStreamExt, reflector, utils, watcher},
 };
 use serde::de::DeserializeOwned;
 
@@ -15,11 +16,9 @@ use super::DiscoveryError;
 
 /// Delay between attempts to create the client. The service account's files may not be mounted yet.
 pub(crate) const SETUP_RETRY_DELAY: Duration = Duration::from_secs(5);
-/// Initial delay before a failed watch is retried. It doubles up to [`MAX_RETRY_DELAY`], and up to 100% jitter is added
-/// so that replicas do not retry together.
-const MIN_RETRY_DELAY: Duration = Duration::from_millis(500);
-/// Maximum retry delay before jitter. Detecting the end of an outage can take twice this long.
-const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
+/// Delay before a failed watch is retried. kube's `default_backoff` grows to a minute, which would delay detecting that
+/// the API server has recovered.
+const RETRY_DELAY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(10));
 /// Delay before a relist, so that a struggling API server is not queried in a tight loop.
 pub(crate) const RELIST_DELAY: Duration = Duration::from_secs(1);
 /// Interval between checks that the API server responds.
@@ -86,31 +85,27 @@ where
     K: kube::Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
 {
     let config = watcher::Config::default().timeout(WATCH_TIMEOUT_SECS).labels(selector);
-    let events = watcher(api, config).backoff(WatchBackoff(MIN_RETRY_DELAY)).reflect(writer);
+    let events = watcher(api, config).backoff(WatchBackoff(RETRY_DELAY)).reflect(writer);
     Box::pin(events.map(move |event| match event {
         Ok(_) => WatchUpdate::Changed(name),
         Err(error) => WatchUpdate::Failed(name, error),
     }))
 }
 
-/// Backoff for watch retries. Holds the next delay, before jitter.
-///
-/// kube's `default_backoff` grows to a minute, which would delay detecting that the API server has recovered.
-struct WatchBackoff(Duration);
+/// Adapts the backoff to kube's watcher.
+struct WatchBackoff(Backoff);
 
 impl Iterator for WatchBackoff {
     type Item = Duration;
 
     fn next(&mut self) -> Option<Duration> {
-        let delay = self.0;
-        self.0 = (delay * 2).min(MAX_RETRY_DELAY);
-        Some(delay.mul_f64(1.0 + rand::random::<f64>()))
+        Some(self.0.next_jittered(rand::random()))
     }
 }
 
-impl Backoff for WatchBackoff {
+impl utils::Backoff for WatchBackoff {
     fn reset(&mut self) {
-        self.0 = MIN_RETRY_DELAY;
+        self.0.reset();
     }
 }
 
@@ -168,16 +163,5 @@ mod tests {
         let pods = Api::<k8s_openapi::api::core::v1::Pod>::all(Client::try_from(Config::new(url)).unwrap());
         let error = check_api(&pods, "pods", "").await.unwrap_err().to_string();
         assert!(error.contains("Connection refused"), "{error}");
-    }
-
-    #[test]
-    fn retry_delay_is_at_most_ten_seconds() {
-        let mut backoff = WatchBackoff(MIN_RETRY_DELAY);
-        let first = backoff.next().unwrap();
-        assert!((MIN_RETRY_DELAY..=2 * MIN_RETRY_DELAY).contains(&first), "{first:?}");
-        let longest = backoff.by_ref().take(20).max().unwrap();
-        assert!((MAX_RETRY_DELAY..=2 * MAX_RETRY_DELAY).contains(&longest), "{longest:?}");
-        backoff.reset();
-        assert!(backoff.next().unwrap() <= 2 * MIN_RETRY_DELAY);
     }
 }

@@ -123,10 +123,12 @@ pub(super) async fn run(
 
         // Discard the diagnosis if this process had a local error meanwhile, because a request that fails locally
         // looks as if the shard had rejected the settings.
-        let diagnosis = diagnosis.filter(|_| local_error::count() == local_errors);
+        let diagnosis = if local_error::count() == local_errors { diagnosis } else { None };
 
         let problem = diagnosis.as_ref().map(|diagnosis| diagnosis.advice.clone());
-        if let Some(problem) = problem.as_ref().filter(|_| problem != logged) {
+        if problem != logged
+            && let Some(problem) = &problem
+        {
             tracing::warn!(%shard, problem, "the configuration does not match the shard");
         }
         logged = problem;

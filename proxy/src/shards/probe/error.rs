@@ -1,6 +1,6 @@
 //! Errors of health checks.
 
-use crate::local_error;
+use crate::{local_error, metrics::CheckFailure};
 use std::{io, time::Duration};
 
 use router_core::{agent_check::AgentCheckError, registry::Sign};
@@ -65,6 +65,15 @@ impl ProbeError {
             Self::Unreachable(_) => Sign::Silent,
             Self::Status(400..=499) => Sign::NoPage,
             _ => Sign::Down,
+        }
+    }
+
+    pub(crate) fn category(&self) -> CheckFailure {
+        match self {
+            Self::Status(429 | 500 | 503) => CheckFailure::Overload,
+            Self::Status(501..) | Self::Timeout(_) => CheckFailure::Prosody,
+            Self::Status(401..) => CheckFailure::Request,
+            _ => CheckFailure::Connection,
         }
     }
 

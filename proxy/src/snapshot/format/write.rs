@@ -39,7 +39,11 @@ impl<T: Clone + Eq + Hash> Numbered<T> {
             return Some((number, false));
         }
 
-        let number = u16::try_from(self.0.len()).ok().filter(|_| self.0.len() < MAX_NUMBERED)?;
+        if self.0.len() >= MAX_NUMBERED {
+            return None;
+        }
+
+        let number = u16::try_from(self.0.len()).ok()?;
         self.0.insert(item.clone(), number);
         Some((number, true))
     }

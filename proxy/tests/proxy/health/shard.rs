@@ -45,7 +45,7 @@ pub(super) struct Shard {
     pub(super) prosody: Prosody,
     pub(super) nginx: Process,
     pub(super) port: Port,
-    root: PathBuf,
+    pub(super) root: PathBuf,
 }
 
 impl Shard {

@@ -105,6 +105,12 @@ async fn room_moves_back_and_forth_without_duplicates_even_after_an_upgrade() {
 async fn clients_of_a_killed_shard_rejoin_when_they_try_to_resume() {
     let mut deployment = Deployment::start().await;
     let mut clients = deployment.meeting().await;
+
+    // The first client's tunnel is then in an old process, and the second client resumes through the new one.
+    let mut upgrades = Upgrades::default();
+    upgrades.upgrade(deployment.cluster.proxy(0)).await;
+    deployment.cluster.wait_for_full_mesh().await;
+
     let target = other_shard(&clients);
     deployment.shards[usize::from(target == "a")].process.kill();
 

@@ -220,5 +220,5 @@ async fn upgrade_fails_if_it_would_swap_shards_with_calls() {
 
     proxy.write(&called("b", "a"));
     assert!(!run_upgrade(&proxy).await.status.success());
-    proxy.until_logged(&["has calls, but its address now belongs to"]).await;
+    proxy.until_logged(&["has rooms, but its address now belongs to"]).await;
 }

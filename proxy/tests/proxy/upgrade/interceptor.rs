@@ -148,6 +148,7 @@ fn take_messages(frames: &mut Vec<u8>) -> Vec<String> {
         }
         let message = match serde_json::from_slice(&rest[1..length]) {
             _ if rest[0] == b'P' => "Pins".to_owned(),
+            _ if rest[0] == b'S' => "Section".to_owned(),
             Ok(Value::String(message)) => message,
             Ok(Value::Object(message)) => message.keys().next().cloned().unwrap_or_default(),
             other => panic!("not a handover message: {other:?}"),

@@ -1,10 +1,12 @@
-//! The new process takes over the pin snapshot and the listening ports, even if its configuration writes the listen
-//! addresses differently.
+//! The new process takes over the pin snapshot, the listening ports and work in progress, even if its configuration
+//! differs.
 
 use std::net::SocketAddr;
 
+use futures_util::future::join_all;
+
 use super::upgrades::{NO_HEALTH_CHECKS, UPGRADE_SOCKET, Upgrades};
-use crate::support::{Port, TestProxy, fixed, stub, until};
+use crate::support::{Port, TestProxy, fixed, proxy::rooms, stub, until};
 
 /// `[::]` and `0.0.0.0` cannot be bound on the same port at the same time, so the socket must be reused.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -39,4 +41,44 @@ async fn new_process_writes_a_snapshot_immediately() {
     assert!(!proxy.file("pins").exists());
     upgrades.upgrade(&proxy).await;
     until("a snapshot", async || proxy.file("pins").exists()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn evacuation_continues_after_an_upgrade_and_its_moves_are_recorded() {
+    let (a, b) = (stub("a").await, stub("b").await);
+    let proxy = TestProxy::start(&format!("{}{NO_HEALTH_CHECKS}{UPGRADE_SOCKET}", fixed([&a, &b]))).await;
+    proxy.admin_request("POST", "/v1/shards/b/drain").await;
+
+    let names = rooms("room", 6);
+    let _calls = join_all(names.iter().map(|room| proxy.tunnel(room))).await;
+    proxy.admin_request("POST", "/v1/shards/b/ready").await;
+    assert_eq!(proxy.admin_request("POST", "/v1/shards/a/evacuate?rate=1").await.status, 200);
+
+    let mut upgrades = Upgrades::default();
+    upgrades.upgrade(&proxy).await;
+    until("the rooms are unpinned", async || proxy.pins().await.is_empty()).await;
+
+    assert!(proxy.visit_all(&names).await.values().all(|shard| shard == "b"));
+    let metrics = proxy.metrics().await;
+    let counts = ["moved", "moved_away", "made"].map(|name| metrics.sum(&format!("roompin_pins_{name}_total"), ""));
+    assert_eq!(counts, [6.0, 6.0, 0.0]);
+
+    let events = async || proxy.admin_request("GET", "/v1/events").await.body;
+    until("an event", async || events().await.contains("moved from a to b (evacuated or unpinned)")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rooms_of_a_dead_shard_move_at_once_if_the_upgrade_removes_it() {
+    let (a, b) = (stub("a").await, stub("b").await);
+    let settings = format!("probes: {{tcp: {{interval: 100ms}}, grace: 0s}}\n{UPGRADE_SOCKET}");
+    let proxy = TestProxy::start(&format!("{}{settings}", fixed([&a, &b]))).await;
+
+    proxy.put("standup", "a").await;
+    drop(a);
+    proxy.until_state("a", "down").await;
+
+    proxy.write(&format!("{}{settings}", fixed([&b])));
+    let mut upgrades = Upgrades::default();
+    upgrades.upgrade(&proxy).await;
+    assert_eq!(proxy.visit("standup").await, "b");
 }

@@ -7,7 +7,7 @@ use crate::{
     agent_check::{AgentAdmin, AgentWeight, MAX_WEIGHT},
     registry::{ProbeKind, ShardEvent, ShardOverride, Votes, newcomers::Visibility},
     shard::ShardState,
-    shard_set::{Fitness, Shard},
+    shard_set::{CheckProblem, Fitness, Shard},
     time::Timestamp,
 };
 
@@ -57,9 +57,14 @@ impl ShardRecord {
     }
 
     /// See [`Shard::check_problem`].
-    fn check_problem(&self) -> Option<String> {
-        let ignored = || self.probes().find_map(|(_, probe)| probe.ignored_failure.clone());
-        self.check_error().or_else(|| self.advice()).or_else(|| self.slowness()).or_else(ignored)
+    fn check_problem(&self) -> Option<(CheckProblem, String)> {
+        if let Some(problem) = self.check_error().or_else(|| self.advice()).or_else(|| self.slowness()) {
+            let kind = if self.diagnosis.is_some() { CheckProblem::Diagnosed } else { CheckProblem::Failed };
+            return Some((kind, problem));
+        }
+
+        let ignored = self.probes().find_map(|(_, probe)| probe.ignored_failure.clone())?;
+        Some((CheckProblem::Ignored, ignored))
     }
 
     fn advice(&self) -> Option<String> {
@@ -147,6 +152,7 @@ impl ShardRecord {
             verdicts.extend(failures.into_iter().flatten().map(|why| (ShardState::Down, why)));
         }
 
+        let (check_problem_kind, check_problem) = self.check_problem().unzip();
         let state = verdicts.iter().map(|v| v.0).max().unwrap_or_default();
         let strictest = verdicts.into_iter().filter(|v| v.0 == state).map(|v| v.1);
         let why = match state {
@@ -159,7 +165,7 @@ impl ShardRecord {
             }
             ShardState::Ready => match self.suspicion() {
                 Some(why) => format!("{why}; it gets new rooms because no other shard does better"),
-                None => self.check_problem().unwrap_or_else(|| "no problem found".into()),
+                None => check_problem.clone().unwrap_or_else(|| "no problem found".into()),
             },
             _ => strictest.collect::<Vec<_>>().join("; "),
         };
@@ -175,7 +181,7 @@ impl ShardRecord {
                 let grace_ends = self.failing_since.map(|since| since + self.settings.grace);
                 // `recovers_until` is reset only when a health check starts to fail. It may therefore be out of date if
                 // only the agent reports the shard as down, so apply it only while health checks are failing.
-                let recovery_ends = self.recovers_until.filter(|_| self.failure(votes).is_some());
+                let recovery_ends = if self.failure(votes).is_some() { self.recovers_until } else { None };
                 grace_ends.max(recovery_ends).unwrap_or(Timestamp(0))
             }
             _ if state != ShardState::Down && self.fitness == Some(Fitness::Unverified) => Timestamp(u64::MAX),
@@ -198,7 +204,8 @@ impl ShardRecord {
             votes,
             agent: self.agent.clone(),
             why,
-            check_problem: self.check_problem(),
+            check_problem,
+            check_problem_kind,
             fitness: self.fitness.clone().unwrap_or_default(),
             agent_port: self.agent_port,
             labels: self.labels.clone(),

@@ -95,6 +95,6 @@ fn grant_older_than_tombstone_gets_next_epoch() {
     fixture.router.end(key(1), fixture.now).unwrap();
     let shard = fixture.id(granted.shard.as_str());
     let inserted = insert(&fixture, 1, granted);
-    assert_eq!(inserted.decision, Decision { shard, outcome: Outcome::Made });
+    assert_eq!(inserted.decision, Decision { shard, outcome: Outcome::Moved { from: fixture.id("b") } });
     assert_eq!((inserted.pin.epoch, inserted.pin.ended, fixture.route(1)), (3, false, Route::Pinned(shard)));
 }

@@ -108,6 +108,20 @@ impl Model {
         self.rooms.get_mut(&n).unwrap().last_seen = now;
     }
 
+    /// Checks the outcome for a room without a live pin. It has moved only if it was unpinned from another shard.
+    fn check_placement(&self, n: u64, shard: ShardId, outcome: Outcome) -> Result<(), TestCaseError> {
+        match self.rooms.get(&n).filter(|room| room.ended && room.shard != shard) {
+            Some(room) if room.tunnels > 0 => prop_assert_eq!(outcome, Outcome::Moved { from: room.shard }),
+            // Without tunnels, the tombstone may have expired or been swept.
+            Some(room) => {
+                let allowed = [Outcome::Made, Outcome::Moved { from: room.shard }];
+                prop_assert!(allowed.contains(&outcome));
+            }
+            None => prop_assert_eq!(outcome, Outcome::Made),
+        }
+        Ok(())
+    }
+
     fn decide(&mut self, n: u64) -> Result<(), TestCaseError> {
         let result = self.fixture.router.decide(key(n), self.fixture.now, &[], None);
         let before = self.expected_route(n);
@@ -125,7 +139,8 @@ impl Model {
                 prop_assert_eq!(at, from);
                 self.put(n, shard, false);
             }
-            (Route::Unknown, Ok(Decision { shard, outcome: Outcome::Made })) => {
+            (Route::Unknown, Ok(Decision { shard, outcome })) => {
+                self.check_placement(n, shard, outcome)?;
                 self.put(n, shard, true);
                 prop_assert!(self.rooms.len() <= MAX_PINS.max(self.tunnels.len() + MAX_PINS));
             }
@@ -208,7 +223,10 @@ impl Model {
                 prop_assert!(at == from && at != id);
                 self.put(n, id, false);
             }
-            (None, Ok(Outcome::Made)) => self.put(n, id, true),
+            (None, Ok(outcome)) => {
+                self.check_placement(n, id, outcome)?;
+                self.put(n, id, true);
+            }
             (None, Err(PinError::TableFull)) => {
                 self.sweep();
                 prop_assert!(self.rooms.len() >= MAX_PINS);

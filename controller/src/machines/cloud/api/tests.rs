@@ -118,7 +118,7 @@ async fn pause_doubles_while_429_responses_specify_none() {
         server.inject(expected.map(|_| Fault::Reject(Reply::empty(429))));
         let expected = expected.map(|seconds| Error::RateLimited { retry_after: Duration::from_secs(seconds) });
         assert_eq!(send(&api, get()).await.err(), expected);
-        skip(MAX_THROTTLE_DELAY).await;
+        skip(THROTTLE_DELAY.max).await;
     }
 }
 

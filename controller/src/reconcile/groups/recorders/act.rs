@@ -68,7 +68,7 @@ pub(in crate::reconcile::groups) async fn execute(
 
         match deleted {
             Ok(true) => {
-                let outcome = recorder.outcome.as_ref().filter(|_| !recorder.deleting);
+                let outcome = if recorder.deleting { None } else { recorder.outcome.as_ref() };
                 notes.extend(outcome.and_then(|outcome| outcome.event(&name)));
                 tracing::info!(recorder = name, why = why.label(), "deleted recorder");
                 if why.careful() {

@@ -24,7 +24,7 @@ pub(super) fn describe_move(
     to: Option<&ShardName>,
 ) -> Effect {
     let shards = state.routing.router.shards();
-    let others = shards.iter().filter(|shard| shard.takes_rooms() && shard.name != *from);
+    let others = shards.destinations(shards.by_name(from.as_str()).map(|shard| shard.id));
     let destinations = to.map_or_else(|| others.map(|shard| shard.name.clone()).collect(), |to| vec![to.clone()]);
 
     let prediction = predict(state, room, from, &destinations);

@@ -223,7 +223,7 @@ fn page(
     });
 
     let cursors = first.into_sorted_vec();
-    let next = cursors.last().copied().filter(|_| more);
+    let next = if more { cursors.last().copied() } else { None };
     // Look each room up again, and omit pins that were removed since the scan.
     let view =
         |&PageCursor { key, .. }: &PageCursor| Some(RoomView::new(key, state.routing.router.lookup(key, now)?, state));

@@ -106,7 +106,10 @@ impl Lease {
         let mut upstream = self.upstream.lock();
         upstream.status = Some(status);
 
-        if let Some(stream) = upstream.stream.as_ref().filter(|_| status < 300 && !is_body_sent) {
+        if let Some(stream) = upstream.stream.as_ref()
+            && status < 300
+            && !is_body_sent
+        {
             // The server has accepted the request before it has received the whole body. Close the connection normally,
             // because a reset would discard the end of the body.
             socket_options::reset_on_close(stream.get_ref().tcp(), false);
@@ -152,7 +155,9 @@ impl l4::Connect for Lease {
         }
 
         let upstream = self.upstream.lock();
-        if let Some(stream) = upstream.stream.as_ref().filter(|_| !upstream.reservation.may_autotune) {
+        if let Some(stream) = upstream.stream.as_ref()
+            && !upstream.reservation.may_autotune
+        {
             socket_options::fix_receive_buffer(stream.get_ref().tcp());
         }
 

@@ -228,7 +228,9 @@ impl ProxyHttp for PingoraHooks {
             upstream.insert_header(name, value)?;
         }
 
-        if let Some(lease) = lease.as_ref().filter(|_| host.is_none()) {
+        if let Some(lease) = lease.as_ref()
+            && host.is_none()
+        {
             // The request is forwarded as HTTP/1.1, which requires a `Host` header.
             upstream.insert_header(header::HOST, lease.address.to_string())?;
         }
@@ -320,7 +322,9 @@ impl ProxyHttp for PingoraHooks {
         let ctx = attached(ctx)?;
         ctx.served.bytes = session.body_bytes_sent() as u64;
 
-        if let Some(lease) = ctx.lease.as_ref().filter(|_| end) {
+        if let Some(lease) = ctx.lease.as_ref()
+            && end
+        {
             lease.set_complete();
         }
         Ok(None)

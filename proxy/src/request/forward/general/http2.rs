@@ -62,7 +62,9 @@ impl General<'_> {
             Err(Interrupted::Pingora) => {}
             Err(Interrupted::Client(refusal)) => {
                 finished.failure = Some((refusal, refusal.map(|refusal| refusal.to_string()).unwrap_or_default()));
-                if let Some(refusal) = refusal.filter(|_| !client.has_started()) {
+                if let Some(refusal) = refusal
+                    && !client.has_started()
+                {
                     let headers = finished.request.routed.response_headers(self.front);
                     client.send_local(&refusal.response(self.front.error_page.as_ref()), self.request.method, headers);
                     finished.served.status = refusal.status();

@@ -109,7 +109,7 @@ fn addresses<T: FromStr>(source: &str, destination: &str) -> Result<T, HeaderErr
 /// Parses a port number that consists only of digits, without leading zeros.
 fn port_number(text: &str) -> Result<u16, HeaderError> {
     let plain = text.bytes().all(|byte| byte.is_ascii_digit()) && (text == "0" || !text.starts_with('0'));
-    text.parse().ok().filter(|_| plain).ok_or(HeaderError::Syntax)
+    if plain { text.parse().map_err(|_| HeaderError::Syntax) } else { Err(HeaderError::Syntax) }
 }
 
 /// Parses a version 2 header and returns the source address of a TCP connection. Options are ignored.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use common::backoff::Backoff;
+
 use crate::config::DnsSource;
 
 /// Number of lookups per hold-down period while a shard is missing, regardless of the TTL. Otherwise an incomplete
@@ -21,9 +23,7 @@ pub(super) fn after_response(source: &DnsSource, ttl: Duration, missing: bool) -
 
 /// Returns the delay after `failures` consecutive failures (at least 1). It doubles with each failure.
 pub(super) fn after_failure(source: &DnsSource, failures: u32) -> Duration {
-    // With a factor of 2^16, any reasonable minimum already exceeds the maximum.
-    let factor = 1_u32 << failures.saturating_sub(1).min(16);
-    within_bounds(source, source.min_refresh.saturating_mul(factor))
+    within_bounds(source, Backoff::new(source.min_refresh, source.max_refresh).after(failures.saturating_sub(1)))
 }
 
 /// Adds up to 10% jitter to `wait`, so that replicas that started together do not query together. `random` is from 0 to

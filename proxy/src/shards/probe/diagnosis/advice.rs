@@ -60,7 +60,9 @@ pub(super) fn changes(current: &Transport, working: &Transport) -> Vec<String> {
 
     if let Some(working) = &working.tls {
         let current = current.tls.clone().unwrap_or_default();
-        if let Some(name) = working.sni.as_ref().filter(|_| working.sni != current.sni) {
+        if let Some(name) = working.sni.as_ref()
+            && working.sni != current.sni
+        {
             changes.push(format!("the port selects its web server by SNI: set shards.tls.sni: {}", name.to_str()));
         }
         if working.alpn != current.alpn {

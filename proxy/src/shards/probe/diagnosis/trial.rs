@@ -125,9 +125,13 @@ impl<'a> Trial<'a> {
     /// Returns the host and port to which the shard redirects the request, if it redirects to the same path with https.
     async fn https_redirect(&self, address: SocketAddr, host: &str) -> Option<String> {
         let response = self.request(address, &self.observation.transport, BOSH_PATH, host).await?;
-        let location: Uri = response.location.filter(|_| (300..400).contains(&response.status))?.parse().ok()?;
+        if !(300..400).contains(&response.status) {
+            return None;
+        }
+
+        let location: Uri = response.location?.parse().ok()?;
         let is_same_path = location.scheme_str() == Some("https") && location.path() == BOSH_PATH;
-        location.authority().filter(|_| is_same_path).map(ToString::to_string)
+        if is_same_path { location.authority().map(ToString::to_string) } else { None }
     }
 
     async fn request(

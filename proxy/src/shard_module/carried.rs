@@ -1,0 +1,85 @@
+//! What the next process takes over. It reads the shards' feeds itself, but a shard that is down or has restarted no
+//! longer reports its meetings.
+
+use std::time::Instant;
+
+use router_core::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::{Modules, TransferredRecord, gaps::Gaps};
+use crate::{carry::Carry, clock::Clock};
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Item {
+    Gaps { pins: Option<Timestamp>, records: Timestamp },
+    Record(Box<TransferredRecord>),
+}
+
+impl Carry for Modules {
+    const SECTION: &'static str = "shard_module";
+    type Item = Item;
+
+    fn export(&self, clock: Clock) -> Vec<Item> {
+        let Self {
+            // These two are read through methods.
+            store: _,
+            gaps: _,
+            // A module counts as connected only once it has responded to the process that would answer its lookups.
+            statuses: _,
+            reports: _,
+            // These influence no decision, or come from the configuration.
+            routing: _,
+            settings: _,
+            refused_calls: _,
+            metrics: _,
+        } = self;
+
+        // Each process detects its own stalls.
+        let Gaps { pins, records, last_update: _, last_stall: _ } = self.update_gaps();
+        let to_wall = clock.to_wall();
+
+        let mut items = vec![Item::Gaps { pins: pins.map(&to_wall), records: to_wall(records) }];
+        items.extend(self.export_records().into_iter().map(|record| Item::Record(Box::new(record))));
+        items
+    }
+
+    fn import(&self, items: Vec<Item>, clock: Clock) {
+        let to_own = clock.to_own();
+        let mut transferred = Vec::new();
+
+        for item in items {
+            match item {
+                Item::Gaps { pins, records } => {
+                    let mut gaps = self.gaps.lock();
+                    gaps.pins = pins.map(&to_own).or(gaps.pins);
+                    gaps.records = to_own(records);
+                }
+                Item::Record(record) => transferred.push(*record),
+            }
+        }
+
+        self.import_records(transferred);
+        if self.refused_records() > 0 {
+            self.note_lost_record();
+        }
+    }
+}
+
+impl Modules {
+    pub(crate) fn export_records(&self) -> Vec<TransferredRecord> {
+        self.store.lock().export(Instant::now())
+    }
+
+    /// Stores the old process's records. The pins must have been received before.
+    pub(crate) fn import_records(&self, records: Vec<TransferredRecord>) {
+        if !self.is_enabled() {
+            return;
+        }
+
+        for record in records {
+            if !self.store.lock().import(record, Instant::now(), |room, shard| self.is_home(room, shard)) {
+                self.metrics.refused.inc();
+            }
+        }
+    }
+}

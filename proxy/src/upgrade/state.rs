@@ -1,0 +1,97 @@
+//! Lists the owners whose state the next process takes over.
+
+use crate::{admin::AdminState, carry::Owner, meeting_check::MeetingCheck, request::ProxyState, routing::Routing};
+
+/// Returns the owners whose state is sent before the next process starts to check the shards.
+pub(crate) fn early_owners(meeting_check: &MeetingCheck) -> [&dyn Owner; 1] {
+    [meeting_check]
+}
+
+/// Returns the owners whose state is sent at the last moment. The router comes first, because the others depend on the shards' states.
+pub(crate) fn owners<'a>(shared: &'a ProxyState, admin: &'a AdminState) -> [&'a dyn Owner; 4] {
+    let ProxyState {
+        routing,
+        modules,
+        sessions,
+        // This is an early owner.
+        meeting_check: _,
+        // Connections stay in their process, and the old one reports its tunnels over the link.
+        tunnels: _,
+        budgets: _,
+        pools: _,
+        failure_reports: _,
+        // Rates are counted anew, which gives each source one more burst.
+        limits: _,
+        // Prometheus expects counters to start at zero in a new process.
+        metrics: _,
+        // The next process has its own configuration and files.
+        connector: _,
+        settings: _,
+        acme_thumbprint: _,
+        readiness: _,
+    } = shared;
+
+    let Routing {
+        // `admin.updates` carries the router, because it has to publish the changes.
+        router: _,
+        // The next process joins the cluster as a new replica, and peering with HAProxy prevents an upgrade.
+        cluster: _,
+        haproxy: _,
+        // These influence no decision, or belong to one process.
+        hasher: _,
+        clock: _,
+        metrics: _,
+        events: _,
+        moves: _,
+        tunnels: _,
+        decider: _,
+    } = &**routing;
+
+    [&admin.updates, &**modules, &**sessions, admin]
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+    use crate::{
+        carry::Carry, replicas::sessions::SuspendedSessions, shard_module::Modules, shards::updates::ShardUpdates,
+    };
+
+    /// Returns whether all fields of `old` have the same values in `new`.
+    fn is_contained(old: &Value, new: &Value) -> bool {
+        match (old, new) {
+            (Value::Object(old), _) => {
+                old.iter().all(|(name, old)| new.get(name).is_some_and(|new| is_contained(old, new)))
+            }
+            (Value::Array(old), Value::Array(new)) => {
+                old.len() == new.len() && old.iter().zip(new).all(|(old, new)| is_contained(old, new))
+            }
+            _ => old == new,
+        }
+    }
+
+    fn assert_reads<T: Carry>() {
+        let prefix = format!("{} ", T::SECTION);
+        let lines: Vec<_> =
+            include_str!("sections.txt").lines().filter_map(|line| line.strip_prefix(&prefix)).collect();
+        assert!(!lines.is_empty(), "sections.txt has no item of {prefix}");
+
+        for line in lines {
+            let item: T::Item = serde_json::from_str(line).unwrap_or_else(|error| panic!("{line}: {error}"));
+            let written = serde_json::to_value(item).unwrap();
+            assert!(is_contained(&serde_json::from_str(line).unwrap(), &written), "{line} became {written}");
+        }
+    }
+
+    /// An item that cannot be read is ignored, so a renamed field would lose state without failing the upgrade.
+    #[test]
+    fn items_of_earlier_releases_are_read_whole() {
+        assert_reads::<ShardUpdates>();
+        assert_reads::<MeetingCheck>();
+        assert_reads::<Modules>();
+        assert_reads::<SuspendedSessions>();
+        assert_reads::<AdminState>();
+    }
+}

@@ -1,0 +1,126 @@
+//! The part of a shard's record that the next process takes over.
+
+use std::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Absence, ShardRecord};
+use crate::{
+    registry::{ByKind, ProbeKind, newcomers::Visibility, probe::Probe},
+    shard::ShardName,
+    shard_set::ReportedAgentState,
+    time::Timestamp,
+};
+
+/// The results of a shard's checks, and its running timers. See [`ShardRecord`] for the fields.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct CarriedShard {
+    pub(in crate::registry) name: ShardName,
+    addresses: Vec<SocketAddr>,
+    visibility: Visibility,
+    probes: ByKind<Option<Probe>>,
+    is_http_optional: bool,
+    agent: Option<ReportedAgentState>,
+    silent_since: Option<Timestamp>,
+    slow_until: Timestamp,
+    recovers_until: Option<Timestamp>,
+    failing_since: Option<Timestamp>,
+    was_reached: [bool; 2],
+}
+
+impl ShardRecord {
+    /// `convert` translates a time to the clock that the two processes share.
+    pub(in crate::registry) fn export(&self, convert: impl Fn(Timestamp) -> Timestamp) -> CarriedShard {
+        let Self {
+            name,
+            addresses,
+            visibility,
+            probes,
+            agent,
+            silent_since,
+            slow_until,
+            recovers_until,
+            failing_since,
+            was_reached,
+            settings,
+            // The next process has its own configuration and discovery.
+            id: _,
+            seed: _,
+            source: _,
+            absence: _,
+            weight: _,
+            discovery: _,
+            agent_port: _,
+            labels: _,
+            // The diagnosis is about the settings in force, and the next process makes it with its first check.
+            diagnosis: _,
+            // The meeting check derives this from its own carried state, and from the login that is now expected.
+            fitness: _,
+            // Each refresh derives these.
+            responsiveness: _,
+            best_condition: _,
+            has_listed_alternative: _,
+        } = self;
+
+        CarriedShard {
+            name: name.clone(),
+            addresses: addresses.to_vec(),
+            visibility: visibility.converted(&convert),
+            probes: probes.clone(),
+            is_http_optional: settings.http_may_lack,
+            agent: agent.clone(),
+            silent_since: silent_since.map(&convert),
+            slow_until: convert(*slow_until),
+            recovers_until: recovers_until.map(&convert),
+            failing_since: failing_since.map(&convert),
+            was_reached: *was_reached,
+        }
+    }
+
+    /// Continues with another process's results as after a reload, unless they are about another server. `convert`
+    /// translates a time to this process's clock.
+    pub(in crate::registry) fn import(&mut self, carried: CarriedShard, convert: impl Fn(Timestamp) -> Timestamp) {
+        if !carried.addresses.iter().any(|address| self.addresses.contains(address)) {
+            return;
+        }
+
+        let CarriedShard {
+            name: _,
+            addresses: _,
+            visibility,
+            mut probes,
+            is_http_optional,
+            mut agent,
+            silent_since,
+            slow_until,
+            recovers_until,
+            failing_since,
+            was_reached,
+        } = carried;
+
+        if self.agent_port.is_none() {
+            agent = None;
+            probes[ProbeKind::Agent as usize] = None;
+        }
+
+        self.visibility = visibility.converted(&convert);
+        self.probes = probes;
+        self.agent = agent;
+        self.silent_since = silent_since.map(&convert);
+        self.slow_until = convert(slow_until);
+        self.recovers_until = recovers_until.map(&convert);
+        self.failing_since = failing_since.map(&convert);
+        self.was_reached = was_reached;
+
+        let settings = self.settings;
+        self.settings.http_may_lack = is_http_optional;
+        self.set_settings(settings);
+    }
+
+    /// Stops waiting for a shard that only pins refer to, because another process had already removed it.
+    pub(in crate::registry) fn import_removal(&mut self, now: Timestamp) {
+        if !self.is_discovered() {
+            self.absence = Some(Absence::new(now, true));
+        }
+    }
+}
