@@ -1,6 +1,6 @@
 //! Records that a room has moved, whichever component has moved it.
 
-use std::{fmt, sync::Arc};
+use std::sync::Arc;
 
 use router_core::{
     preference::Missed,
@@ -11,7 +11,7 @@ use router_core::{
 
 use crate::{events::Events, metrics::Metrics, tunnel_registry::Tunnels};
 
-/// The reason for a move. Its `Display` text appears in the log and the events.
+/// The reason for a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
     ShardDown,
@@ -22,19 +22,20 @@ pub(crate) enum Cause {
     Haproxy,
 }
 
-impl fmt::Display for Cause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+impl Cause {
+    /// Returns the text for the log and the events.
+    fn as_str(self) -> &'static str {
+        match self {
             Self::ShardDown => "the shard is down or removed",
             Self::Unreachable => "the shard could not be reached",
             Self::Unpinned => "evacuated or unpinned",
             Self::Operator => "pinned by an operator",
             Self::Haproxy => "placed there by HAProxy",
-        })
+        }
     }
 }
 
-/// The destinations of a move's record. Clones share them.
+/// Records moves and placements. Clones share all state.
 #[derive(Clone)]
 pub(crate) struct Moves {
     router: Arc<Router>,
@@ -63,8 +64,9 @@ impl Moves {
 
         let shards = self.router.shards();
         let [from, to] = [from, to].map(|id| shards.name(id).map_or("?", ShardName::as_str));
-        self.events.moved(from, to, &cause.to_string());
-        tracing::info!(room = room.map(tracing::field::display), from, to, %cause, tunnels_closed, "room moved");
+        let cause = cause.as_str();
+        self.events.moved(from, to, cause);
+        tracing::info!(room = room.map(tracing::field::display), from, to, cause, tunnels_closed, "room moved");
 
         tunnels_closed.unwrap_or_default()
     }

@@ -208,6 +208,14 @@ impl Router {
         events
     }
 
+    /// Stops waiting for an unlisted shard to return, because it is known to be gone.
+    pub fn end_hold_down(&self, shard: &ShardName, now: Timestamp) -> Vec<ShardEvent> {
+        let mut registry = self.registry();
+        let events = registry.end_hold_down(shard, now);
+        self.publish(&registry);
+        events
+    }
+
     /// Sets the verdict of the meeting check that is assumed for each shard discovered from now on, until that shard
     /// has been checked.
     pub fn set_initial_fitness(&self, fitness: Fitness) {

@@ -29,6 +29,7 @@ pub struct RoutedShard {
     discovery: ShardState,
     operator: Option<ShardState>,
     weight: u32,
+    present: Option<bool>,
     /// `None` if the check is off, or if the proxy is of an earlier release.
     meeting_check: Option<MeetingCheck>,
 }
@@ -159,7 +160,8 @@ impl Finding {
 
 impl ProxyView {
     fn verdict(&self, name: &str) -> Verdict {
-        let Some(shard) = self.shards.iter().find(|shard| shard.name == name) else {
+        // An entry that discovery does not list may be that of an earlier shard with this name.
+        let Some(shard) = self.shards.iter().find(|shard| shard.name == name && shard.present != Some(false)) else {
             return Verdict::Unconfirmed("a proxy has not discovered it".to_owned());
         };
 
@@ -234,6 +236,7 @@ mod tests {
             (&json!({"state": "down", "discovery": "down"}), &working, "unconfirmed"),
             (&failed, &json!({"meeting_check": {"result": "pending"}}), "unconfirmed"),
             (&json!({"name": "c"}), &working, "unconfirmed"),
+            (&json!({"state": "down", "present": false}), &working, "unconfirmed"),
             (&failed, &json!({"state": "draining", "discovery": "draining"}), "refused"),
             (&json!({"state": "down"}), &working, "refused"),
             (&json!({"state": "draining", "operator": "draining"}), &working, "refused"),

@@ -38,8 +38,14 @@ pub(super) trait WithCounts: Serialize + PartialEq + Sized {
 
 impl WithCounts for ShardStatus {
     fn without_counts(&self) -> Self {
-        let mut rest =
-            Self { conferences: None, people: None, visitors: None, rooms: None, tunnels: None, ..self.clone() };
+        let mut rest = Self {
+            conferences: occupancy(self.conferences),
+            people: None,
+            visitors: None,
+            rooms: None,
+            tunnels: None,
+            ..self.clone()
+        };
         if is_draining(self) {
             // The messages of a draining shard contain participant counts.
             rest.waiting_for = None;
@@ -53,6 +59,12 @@ impl WithCounts for ShardStatus {
     }
 }
 
+/// Reduces a count to unknown, none or some. Such a change is written at once, so that a shard with calls never looks
+/// empty for a minute.
+fn occupancy(conferences: Option<i64>) -> Option<i64> {
+    conferences.map(|number| number.min(1))
+}
+
 /// Returns whether the shard is draining. This covers both a drain with a deadline and a drain that turns the shard
 /// into a spare.
 fn is_draining(status: &ShardStatus) -> bool {
@@ -63,7 +75,7 @@ impl WithCounts for JitsiStatus {
     fn without_counts(&self) -> Self {
         let shards = self.shard_statuses.iter().map(|shard| ShardSummary { conferences: None, ..shard.clone() });
         let autoscaling = self.autoscaling.clone().map(|all| AutoscalingStatus { stress: None, why: None, ..all });
-        Self { conferences: None, autoscaling, shard_statuses: shards.collect(), ..self.clone() }
+        Self { conferences: occupancy(self.conferences), autoscaling, shard_statuses: shards.collect(), ..self.clone() }
     }
 }
 

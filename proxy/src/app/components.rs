@@ -84,7 +84,7 @@ pub(super) fn watch_shards(
     tokio::spawn(TASKS.essential("shard updates", updates.clone().run(inbox, base.clock)));
 
     let events = updates::awaiting_discovery(events, updates);
-    let creations = updates::clear_earlier_overrides(updates, base.clock);
+    let creations = updates::forget_earlier_shards(updates, base.clock);
     let discovery = Discovery::spawn_with(&config.shards, inputs.clone(), events, creations);
     let health_events = updates::probe_events(&base.router, &base.metrics);
 

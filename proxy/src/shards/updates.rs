@@ -11,7 +11,7 @@ use router_core::{
     registry::{ProbeKind, RegistrySettings, ShardEvent, ShardInput, ShardOverride},
     replica::ReplicaId,
     router::{Carried, Router},
-    shard::ShardState,
+    shard::{ShardName, ShardState},
     shard_set::ShardSet,
 };
 use tokio::{
@@ -258,13 +258,25 @@ pub(crate) fn awaiting_discovery(events: DiscoveryEvents, updates: &ShardUpdates
     })
 }
 
-/// Returns a callback that clears the overrides that are older than their shard, because those were meant for an earlier
-/// shard of the same name. The creation counts as an override that sets nothing, so it also supersedes an older
-/// override that arrives later from another replica or from disk.
-pub(crate) fn clear_earlier_overrides(updates: &ShardUpdates, clock: Clock) -> Creations {
+/// Returns a callback that keeps a new shard from inheriting anything from an earlier shard of the same name.
+///
+/// The earlier shard is removed with the results of its checks. The creation also counts as an override that sets
+/// nothing, so it supersedes an older override even if that arrives later from another replica or from disk.
+pub(crate) fn forget_earlier_shards(updates: &ShardUpdates, clock: Clock) -> Creations {
     let updates = updates.clone();
+    let known = Mutex::new(HashMap::new());
 
     Arc::new(move |shards| {
+        let mut known = known.lock();
+        let set = updates.router.shards();
+        known.retain(|shard: &ShardName, _| set.by_name(shard.as_str()).is_some());
+
+        for (shard, created) in &shards {
+            if known.insert(shard.clone(), *created).is_some_and(|earlier| earlier < *created) {
+                updates.publish(&updates.router.end_hold_down(shard, clock.now()));
+            }
+        }
+
         let cleared = shards.into_iter().map(|(shard, at)| ShardOverride {
             shard,
             state: None,

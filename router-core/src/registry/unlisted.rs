@@ -1,6 +1,6 @@
 //! Keeps and removes the shards that no source lists.
 
-use super::Registry;
+use super::{Registry, ShardEvent};
 use crate::{shard::ShardName, time::Timestamp};
 
 impl Registry {
@@ -24,6 +24,17 @@ impl Registry {
             // Only deadlines have changed, so there is no event.
             self.publish(&mut Vec::new());
         }
+    }
+
+    /// See [`crate::router::Router::end_hold_down`].
+    pub(crate) fn end_hold_down(&mut self, shard: &ShardName, now: Timestamp) -> Vec<ShardEvent> {
+        if let Some(entry) = self.entries.get_mut(shard) {
+            entry.end_hold_down(now);
+        }
+
+        let mut events = Vec::new();
+        self.refresh(now, &mut events);
+        events
     }
 
     pub(super) fn remove_expired(&mut self, now: Timestamp) {

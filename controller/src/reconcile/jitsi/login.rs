@@ -26,7 +26,8 @@ impl JitsiReconciler<'_> {
         }
 
         let conferences = |shard: &&Observed| self.shard_named(&shard.name)?.status.as_ref()?.conferences;
-        let conferences = match outdated.iter().map(conferences).sum::<Option<i64>>() {
+        let total = outdated.iter().map(conferences).sum::<Option<i64>>();
+        let conferences = match total {
             Some(0) => "no conference".to_owned(),
             Some(number) => count(number.unsigned_abs(), "conference"),
             None => "an unknown number of conferences".to_owned(),
@@ -40,6 +41,8 @@ impl JitsiReconciler<'_> {
                  spec.disableGracefulUpgrade to true. That interrupts all conferences and applies the whole spec to \
                  the working shards, so first undo any other change that keeps a shard from starting.",
             )
+        } else if total == Some(0) {
+            ("RunningConferences", "New rooms get the new login.")
         } else {
             (
                 "RunningConferences",

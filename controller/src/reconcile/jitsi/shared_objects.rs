@@ -1,6 +1,8 @@
 //! Manages the objects that all shards of a Jitsi share: proxies, media routers, the TURN server, and their Services
 //! and routes.
 
+use std::time::Duration;
+
 use k8s_openapi::api::core::v1::{Secret, Service};
 use kube::{ResourceExt, api::ObjectMeta};
 
@@ -9,13 +11,17 @@ use crate::{
     api::{ExposureType, JITSI_LABEL},
     apply::{self, apply, ownership, prune},
     build::{self, Component, JitsiInput, JitsiObjects, JitsiSecrets, Object},
-    observe::{self, PodView, ShardPods},
+    observe::{self, PodView, ShardPods, rollout::is_rolled_out},
+    plan::elapsed,
     reconcile::{
         disruption,
         groups::balancer::{delete_if_unused, ingress_hosts},
     },
     resources::secrets::{jigasi_secret_name, shard_key_name},
 };
+
+/// Time for which a starting proxy delays the next change. That change may be the repair of a proxy that cannot start.
+const PROXY_START_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl JitsiReconciler<'_> {
     pub(super) fn shared_objects(&self) -> JitsiObjects {
@@ -43,9 +49,14 @@ impl JitsiReconciler<'_> {
         let leadership = &self.context.leadership;
         let all = objects.all();
 
+        let mut due = all.clone();
+        if let Some(proxies) = self.restarting_proxies(&all).await? {
+            due.retain(|object| *object != proxies);
+        }
+
         // No objects are pruned after a rejected write, because an old object may still be needed in place of the
         // rejected one.
-        let written = apply(client, leadership, &self.live, &all).await?;
+        let written = apply(client, leadership, &self.live, &due).await?;
 
         let mut in_use = self.still_in_use(&all).await?;
         in_use.extend(self.services_in_use().await?);
@@ -63,6 +74,28 @@ impl JitsiReconciler<'_> {
             tracing::info!(jitsi = self.model.name, written, deleted, "applied changes");
         }
         Ok(())
+    }
+
+    /// Returns the proxies' StatefulSet if its change must wait, because a proxy is restarting. Kubernetes starts a new
+    /// revision with the last pod, even if that is the only one that is ready.
+    async fn restarting_proxies<'a>(&self, desired: &[&'a Object]) -> Result<Option<&'a Object>, apply::Error> {
+        let name = build::name(&self.model.name, Component::Proxy);
+        let set = desired.iter().copied().find(|object| object.kind() == "StatefulSet" && object.name() == name);
+        let Some((set, running)) = set.zip(self.live.get("StatefulSet", &name)) else { return Ok(None) };
+        if self.live.is_applied(set) {
+            return Ok(None);
+        }
+
+        let now = self.context.now();
+        let is_rolling = !is_rolled_out("StatefulSet", running);
+        let is_restarting = |pod: PodView<'_>| match &pod.0.metadata.deletion_timestamp {
+            Some(deadline) => now < deadline.0,
+            None => is_rolling && pod.created_at().is_some_and(|created| elapsed(created, now) < PROXY_START_TIMEOUT),
+        };
+
+        let pods = observe::proxy_pods(&self.context.client, &self.model.namespace, &self.model.name).await?;
+        let has_ready_pod = pods.iter().map(PodView).any(|pod| pod.is_ready() && !pod.is_deleting());
+        Ok((has_ready_pod && pods.iter().map(PodView).any(is_restarting)).then_some(set))
     }
 
     /// Returns the objects that must not be pruned even if they are not `desired`. After the bridges' exposure or

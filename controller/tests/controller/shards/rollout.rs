@@ -236,3 +236,21 @@ async fn refusal_of_prosodys_pod_is_quoted() {
     wait_stalled(&kit, "no PriorityClass with name absent").await;
     assert!(started.elapsed() < 4 * MINUTE, "the timeout for unready pods must not apply");
 }
+
+#[tokio::test(start_paused = true)]
+async fn second_change_of_the_proxies_waits_until_the_first_is_rolled_out() {
+    let kit = TestController::sample().await;
+    kit.nodes().stops_after("proxy", MINUTE / 3);
+    let is_stopping = async |ordinal: u32| {
+        let pod = kit.pods().get_opt(&format!("jitsi-sample-proxy-{ordinal}")).await.unwrap();
+        pod.is_none_or(|pod| pod.metadata.deletion_timestamp.is_some())
+    };
+
+    kit.patch_sample(json!({"spec": {"proxy": {"drainWindow": "21s"}}})).await;
+    kit.eventually("the second proxy to restart stops", async || is_stopping(0).await).await;
+    kit.patch_sample(json!({"spec": {"proxy": {"drainWindow": "22s"}}})).await;
+
+    kit.eventually("the next rollout begins", async || is_stopping(1).await).await;
+    assert!(!is_stopping(0).await, "both proxies are down");
+    kit.wait_ready(1).await;
+}

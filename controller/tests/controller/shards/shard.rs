@@ -222,6 +222,14 @@ async fn drain_continues_after_pause() {
 #[tokio::test(start_paused = true)]
 async fn participant_counts_are_written_once_a_minute() {
     let kit = TestController::sample().await;
+    kit.set_conferences("jitsi-sample-0", 1);
+    tokio::time::sleep(MINUTE / 2).await;
+    assert_eq!(
+        kit.jitsis().get("jitsi-sample").await.unwrap().status.unwrap().conferences,
+        Some(1),
+        "except the first"
+    );
+
     kit.settled_versions().await;
     kit.clear_requests();
     for number in 0..300 {

@@ -1,7 +1,6 @@
 //! The status is accurate and complete from creation on, even when the API server rejects requests.
 
 use controller::api::Phase;
-use kube::api::DeleteParams;
 use serde_json::json;
 use testkit::{Fault, MERGE};
 
@@ -67,10 +66,12 @@ async fn status_reports_no_problem_for_disabled_recording_or_a_pod_that_has_vani
     kit.wait_ready(1).await;
     kit.wait_for_condition("RecordersAvailable", "True", "Recording is disabled").await;
 
-    kit.faults().add(Fault::status(404).on("pods").by("one").verbs(&["patch"]));
+    kit.faults().add(Fault::status(404).on("pods").by("one").verbs(&["patch"]).times(2));
     kit.clear_requests();
-    kit.instances.set("jitsi-sample-0-jvb-0", |bridge| bridge.participants = 2);
-    kit.pods().delete("jitsi-sample-0-jvb-0", &DeleteParams::default()).await.unwrap();
+
+    // The controller records the requested drain in the pod. Only the patch that follows the faults is listed.
+    let drain = json!({"metadata": {"annotations": {"apps.jit.si/drain": "true"}}});
+    kit.api().patch("v1/pods/jitsi-sample-0-jvb-0", MERGE, &drain).await.ok();
     kit.eventually("a pod is patched", async || {
         kit.writes_by("one").iter().any(|write| write.starts_with("patch") && write.contains("/pods/"))
     })

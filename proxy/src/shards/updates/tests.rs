@@ -71,7 +71,7 @@ fn recovery_time_follows_the_check_interval() {
 #[tokio::test]
 async fn shard_has_only_the_overrides_that_were_set_after_its_creation() {
     let routing = fixtures::routing(&["a"]);
-    let report = clear_earlier_overrides(&fixtures::updates(&routing), routing.clock);
+    let report = forget_earlier_shards(&fixtures::updates(&routing), routing.clock);
     let drain = |at| {
         let state = Some(ShardState::Draining);
         let drain = ShardOverride { shard: fixtures::name("a"), state, weight: Some(0), at, by: ReplicaId(7) };
@@ -89,4 +89,25 @@ async fn shard_has_only_the_overrides_that_were_set_after_its_creation() {
     drain(Timestamp(3000));
     report(vec![(fixtures::name("a"), Timestamp(2000))]);
     assert!(!takes_rooms());
+}
+
+#[tokio::test]
+async fn new_shard_does_not_inherit_the_failed_checks_of_an_unlisted_namesake() {
+    let routing = fixtures::routing(&[]);
+    let report = forget_earlier_shards(&fixtures::updates(&routing), routing.clock);
+    let handle = |input| routing.router.handle(input, routing.clock.now());
+    let list =
+        |shards| handle(ShardInput::Discovered { source: "k".into(), shards, hold_down: Duration::from_secs(30) });
+    let takes_rooms = || routing.router.shards().by_name("a").unwrap().takes_rooms();
+
+    for (created, is_new) in [(1000, true), (1000, false), (2000, true)] {
+        report(vec![(fixtures::name("a"), Timestamp(created))]);
+        list(vec![fixtures::shard("a")]);
+        assert_eq!(takes_rooms(), is_new, "created at {created}");
+
+        for _ in 0..3 {
+            handle(ShardInput::Probed { shard: fixtures::name("a"), probe: ProbeKind::Tcp, result: Err("x".into()) });
+        }
+        list(Vec::new());
+    }
 }

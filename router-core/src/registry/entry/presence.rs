@@ -44,6 +44,15 @@ impl ShardRecord {
         self.absence.get_or_insert(Absence::new(now + hold_down, hold_down.is_zero()));
     }
 
+    /// Ends the hold-down of a shard that no source lists. Its calls still keep it.
+    pub(in crate::registry) fn end_hold_down(&mut self, now: Timestamp) {
+        if self.is_discovered()
+            && let Some(absence) = &mut self.absence
+        {
+            absence.until = absence.until.min(now);
+        }
+    }
+
     /// Records that this placeholder stands for a shard that this replica has already removed, so that the shard's
     /// absence counts as deliberate.
     pub(in crate::registry) fn mark_removed(&mut self) {
