@@ -42,7 +42,7 @@ class Guides(Case):
 
     def test_bridge_has_the_addresses_and_domains_of_the_debian_guide(self) -> None:
         debian = page("install-debian")
-        domain = only(r"jitsi: \{ domain: (\S+)", debian)
+        domain = only(r"sudo roompin-proxy init (\S+)", debian)
         proxy = only(r"\| proxy \| (\S+)", debian)
         self.assertEqual(self.bridge["AUTOSCALER_URL"], f"http://{proxy}:3000")
         self.assertEqual(self.bridge["XMPP_SERVER"].split(","), re.findall(r"\| shard-\d \| (\S+)", debian))
