@@ -30,7 +30,7 @@ pub(crate) trait Owner: Sync {
 
     fn write(&self, clock: Clock) -> Vec<u8>;
 
-    /// Takes this owner's section from `sections`, if it is there.
+    /// Removes this owner's section from `sections` and imports it. Does nothing if the section is missing.
     fn read(&self, sections: &mut Sections, clock: Clock);
 }
 

@@ -75,6 +75,7 @@ pub(crate) struct MeetingCheck {
     shards: Mutex<HashMap<ShardName, CheckedShard>>,
     /// The previous process's results for the shards that are not checked yet.
     carried: Mutex<HashMap<ShardName, CarriedCheck>>,
+    /// Whether this process has the previous one's results, but not yet its router's state.
     is_taking_over: AtomicBool,
     /// It is replaced only while `shards` is locked.
     rejoin: ArcSwap<RejoinPolicy>,

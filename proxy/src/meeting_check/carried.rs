@@ -1,5 +1,7 @@
-//! What the next process takes over. Some faults can only be recognised by comparison with an earlier success, and a
-//! shard that is down no longer shows its application or its login.
+//! Carries the results of the meeting check through an upgrade.
+//!
+//! The next process cannot repeat them: some faults can only be recognised by comparison with an earlier success, and a
+//! shard that is down cannot be inspected.
 
 use std::{
     net::SocketAddr,

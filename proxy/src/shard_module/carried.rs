@@ -1,5 +1,6 @@
-//! What the next process takes over. It reads the shards' feeds itself, but a shard that is down or has restarted no
-//! longer reports its meetings.
+//! Carries the meetings' records through an upgrade.
+//!
+//! The next process reads the shards' feeds itself, but a shard that is down or has restarted no longer reports them.
 
 use std::time::Instant;
 

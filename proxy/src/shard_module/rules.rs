@@ -6,10 +6,10 @@ use router_core::time::Timestamp;
 
 use super::Outlook;
 
-/// Time for which a move counts. Jigasi tries to rejoin for that long, with up to 300 s between its attempts.
+/// Time after a move in which a join may be an automatic rejoin. Jigasi waits up to 300 s between its attempts.
 pub(super) const RETRY_WINDOW: Duration = Duration::from_secs(310);
 
-/// What is known about a room and its shard.
+/// The facts about a room and its shard from which [`Rules`] is derived.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Evidence<'a> {
     /// The time at which the room's pin replaced an earlier one.

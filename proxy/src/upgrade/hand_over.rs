@@ -147,6 +147,9 @@ impl HandOver {
 
         self.shared.routing.decider.pause();
         let paused_at = Instant::now();
+        if format == StateFormat::Sections {
+            self.send_sections(&mut stream, &state::late_owners(&self.admin)).await?;
+        }
         if let Some(membership) = &mut self.membership {
             membership.leave().await;
         }

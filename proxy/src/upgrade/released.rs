@@ -52,6 +52,11 @@ pub(super) struct ReleasedState {
 }
 
 impl ReleasedState {
+    /// Returns whether the old process has sent sections instead. Every release without them sends `Down`.
+    pub(super) fn is_unused(&self) -> bool {
+        self.down.is_none()
+    }
+
     pub(super) fn import_records(&mut self, modules: &Modules) {
         modules.import_records(std::mem::take(&mut self.records));
     }

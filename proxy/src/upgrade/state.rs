@@ -7,8 +7,9 @@ pub(crate) fn early_owners(meeting_check: &MeetingCheck) -> [&dyn Owner; 1] {
     [meeting_check]
 }
 
-/// Returns the owners whose state is sent at the last moment. The router comes first, because the others depend on the shards' states.
-pub(crate) fn owners<'a>(shared: &'a ProxyState, admin: &'a AdminState) -> [&'a dyn Owner; 4] {
+/// Returns the owners whose state is sent just before placement pauses. The router comes first, because the others
+/// depend on the shards' states.
+pub(crate) fn owners<'a>(shared: &'a ProxyState, admin: &'a AdminState) -> [&'a dyn Owner; 3] {
     let ProxyState {
         routing,
         modules,
@@ -47,7 +48,12 @@ pub(crate) fn owners<'a>(shared: &'a ProxyState, admin: &'a AdminState) -> [&'a 
         decider: _,
     } = &**routing;
 
-    [&admin.updates, &**modules, &**sessions, admin]
+    [&admin.updates, &**modules, &**sessions]
+}
+
+/// Returns the owners whose state is small and holds operators' commands. It is sent while placement is paused.
+pub(crate) fn late_owners(admin: &AdminState) -> [&dyn Owner; 1] {
+    [admin]
 }
 
 #[cfg(test)]

@@ -161,6 +161,7 @@ impl Takeover {
         admin.updates.publish(&router.handle_all(predecessor.released.check_results(probes), clock.now()));
 
         self.import(&state::owners(shared, admin), *clock);
+        self.import(&state::late_owners(admin), *clock);
         shared.meeting_check.finish_takeover();
         Ok(())
     }
@@ -172,7 +173,7 @@ impl Takeover {
     /// Fails if the old process has rolled back, in which case this process must not serve.
     pub(crate) async fn serving(self, shared: &Arc<ProxyState>) -> anyhow::Result<Sockets> {
         if let Some(predecessor) = self.predecessor {
-            let has_sections = predecessor.released.down.is_none();
+            let has_sections = predecessor.released.is_unused();
             let link = predecessor.serving().await?;
             tokio::spawn(link::serve_old(link, Arc::clone(shared), has_sections));
         }

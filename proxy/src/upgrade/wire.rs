@@ -132,7 +132,7 @@ pub(crate) enum Message {
     CloseRoom { key: RoomKey, shards: Vec<ShardName> },
     /// Tells the old process to close all tunnels to a shard.
     CloseShard(ShardName),
-    /// Tells the old process to send `Session` and `Responding`.
+    /// Announces that the serving process understands `Session` and `Responding`.
     TakesUpdates,
     /// An XMPP session of the old process that was interrupted, and that its client will try to resume.
     Session(CarriedSession),

@@ -41,6 +41,8 @@ pub(super) struct ShardRecord {
     probes: ByKind<Option<Probe>>,
     agent: Option<ReportedAgentState>,
     diagnosis: Option<Diagnosis>,
+    /// Whether this process has examined the shard. Until then, `diagnosis` may be the previous process's.
+    is_diagnosed: bool,
     /// `None` until the shard is discovered.
     pub(super) fitness: Option<Fitness>,
     /// Time of Prosody's last response while a check times out, or the time at which that began.
@@ -82,6 +84,7 @@ impl ShardRecord {
             probes: settings.counts.map(|counts| counts.map(Probe::new)),
             agent: None,
             diagnosis: None,
+            is_diagnosed: false,
             fitness: None,
             silent_since: None,
             slow_until: Timestamp(0),
@@ -205,6 +208,7 @@ impl ShardRecord {
     /// it.
     pub(super) fn set_diagnosis(&mut self, diagnosis: Option<Diagnosis>) {
         self.diagnosis = if self.probes().next().is_some() { diagnosis } else { None };
+        self.is_diagnosed = true;
     }
 
     /// Applies reloaded settings.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Absence, ShardRecord};
 use crate::{
-    registry::{ByKind, ProbeKind, newcomers::Visibility, probe::Probe},
+    registry::{ByKind, Diagnosis, ProbeKind, newcomers::Visibility, probe::Probe},
     shard::ShardName,
     shard_set::ReportedAgentState,
     time::Timestamp,
@@ -21,6 +21,7 @@ pub(crate) struct CarriedShard {
     probes: ByKind<Option<Probe>>,
     is_http_optional: bool,
     agent: Option<ReportedAgentState>,
+    diagnosis: Option<Diagnosis>,
     silent_since: Option<Timestamp>,
     slow_until: Timestamp,
     recovers_until: Option<Timestamp>,
@@ -37,6 +38,7 @@ impl ShardRecord {
             visibility,
             probes,
             agent,
+            diagnosis,
             silent_since,
             slow_until,
             recovers_until,
@@ -52,8 +54,7 @@ impl ShardRecord {
             discovery: _,
             agent_port: _,
             labels: _,
-            // The diagnosis is about the settings in force, and the next process makes it with its first check.
-            diagnosis: _,
+            is_diagnosed: _,
             // The meeting check derives this from its own carried state, and from the login that is now expected.
             fitness: _,
             // Each refresh derives these.
@@ -69,6 +70,7 @@ impl ShardRecord {
             probes: probes.clone(),
             is_http_optional: settings.http_may_lack,
             agent: agent.clone(),
+            diagnosis: diagnosis.clone(),
             silent_since: silent_since.map(&convert),
             slow_until: convert(*slow_until),
             recovers_until: recovers_until.map(&convert),
@@ -91,6 +93,7 @@ impl ShardRecord {
             mut probes,
             is_http_optional,
             mut agent,
+            diagnosis,
             silent_since,
             slow_until,
             recovers_until,
@@ -101,6 +104,11 @@ impl ShardRecord {
         if self.agent_port.is_none() {
             agent = None;
             probes[ProbeKind::Agent as usize] = None;
+        }
+
+        // The upgrade may have corrected the setting, so this process's own result takes precedence.
+        if !self.is_diagnosed {
+            self.diagnosis = diagnosis;
         }
 
         self.visibility = visibility.converted(&convert);

@@ -3,7 +3,8 @@
 use super::*;
 use crate::{
     agent_check,
-    registry::{ProbeFailure, Sign},
+    registry::{Diagnosis, ProbeFailure, Sign},
+    replica::ReplicaId,
 };
 
 /// Difference between the clocks of the two processes, in milliseconds.
@@ -29,6 +30,16 @@ fn agent(line: &str) -> ShardInput {
     ShardInput::Agent { shard: name("a"), reply: agent_check::parse(line.as_bytes()).unwrap() }
 }
 
+fn diagnosed(is_wrong: bool) -> ShardInput {
+    let diagnosis = is_wrong.then(|| Diagnosis { advice: "enable TLS".into(), is_fatal: true });
+    ShardInput::Diagnosed { shard: name("a"), diagnosis }
+}
+
+fn hand_over(old: &Fixture, new: &Fixture) {
+    let encoded = serde_json::to_string(&old.router.export(|time| time)).unwrap();
+    new.router.import(serde_json::from_str(&encoded).unwrap(), |time| Timestamp(time.0 + OFFSET), new.now);
+}
+
 /// Advances the clock by a second, and returns what requests and operators see.
 fn step(fixture: &mut Fixture, input: &ShardInput) -> (Route, ShardState, u32, String) {
     fixture.now = fixture.now + Duration::from_secs(1);
@@ -46,6 +57,7 @@ fn upgrade_at_any_moment_changes_neither_a_state_nor_a_deadline() {
         vec![(failure(Sign::Slow), 45)],
         vec![(failure(Sign::Slow), 5), (success, 25)],
         vec![(agent("drain 50%"), 1), (ShardInput::Tick, 3), (agent("down"), 1), (ShardInput::Tick, 10)],
+        vec![(diagnosed(true), 1), (ShardInput::Tick, 10), (diagnosed(false), 1)],
     ];
 
     for history in histories {
@@ -56,12 +68,54 @@ fn upgrade_at_any_moment_changes_neither_a_state_nor_a_deadline() {
             inputs[..upgrade_at].iter().for_each(|input| _ = step(&mut old, input));
 
             let mut new = start(Timestamp(old.now.0 + OFFSET));
-            let encoded = serde_json::to_string(&old.router.export(|time| time)).unwrap();
-            new.router.import(serde_json::from_str(&encoded).unwrap(), |time| Timestamp(time.0 + OFFSET), new.now);
+            hand_over(&old, &new);
 
             for input in &inputs[upgrade_at..] {
                 assert_eq!(step(&mut new, input), step(&mut old, input), "upgrade after {:?}", &inputs[..upgrade_at]);
             }
         }
+    }
+}
+
+#[test]
+fn upgrade_that_corrects_a_setting_discards_its_diagnosis() {
+    let mut old = start(Timestamp(1_000_000));
+    assert_eq!(step(&mut old, &diagnosed(true)).1, ShardState::Down);
+
+    let mut new = start(Timestamp(old.now.0 + OFFSET));
+    step(&mut new, &diagnosed(false));
+    hand_over(&old, &new);
+
+    assert_eq!(step(&mut new, &ShardInput::Tick).1, ShardState::Ready);
+}
+
+#[test]
+fn calls_without_a_local_tunnel_count_for_as_long_as_without_an_upgrade() {
+    let has_call = |fixture: &Fixture| {
+        let shards = fixture.router.shards();
+        fixture.router.has_call(key(1), shards.by_name("a").unwrap(), fixture.now)
+    };
+
+    for is_bosh in [true, false] {
+        let mut old = start(Timestamp(1_000_000));
+        let shard = old.router.shards().by_name("a").unwrap().id;
+        if is_bosh {
+            old.router.bosh_responded(key(1), shard, Some(7), old.now);
+        } else {
+            old.router.record_call(key(1), shard, ReplicaId(7), old.now);
+        }
+
+        let mut new = start(Timestamp(old.now.0 + OFFSET));
+        hand_over(&old, &new);
+        assert!(has_call(&new));
+
+        for _ in 0..30 {
+            for fixture in [&mut old, &mut new] {
+                fixture.now = fixture.now + Duration::from_secs(1);
+                fixture.router.calls.lock().expire(fixture.now);
+            }
+            assert_eq!(has_call(&new), has_call(&old), "BOSH: {is_bosh}");
+        }
+        assert!(!has_call(&new));
     }
 }
