@@ -377,7 +377,7 @@ async fn start(
         && result.is_ok()
         && client_bytes.is_empty()
         && let Some(room) = routed.key()
-        && xmpp.resumes_after_move(shared, room, request)
+        && xmpp.resumes_after_move(shared, (room, routed.shard), request)
     {
         let login =
             xmpp.observe_resumption(&mut client, &mut shard, &mut response.rest, time_limit, &shared.modules, room);

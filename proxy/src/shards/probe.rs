@@ -276,7 +276,10 @@ async fn check_periodically(
             let elapsed = started.elapsed();
             if let Some(observations) = observations {
                 let symptom = Symptom::of(check, outcome.as_ref().map(Success::status));
-                observations.send_if_modified(|last| last.update(addresses, transport, outcome.is_ok(), symptom));
+
+                // After an upgrade, only the calls show that a slow shard has worked with these settings.
+                let has_worked = outcome.is_ok() || symptom == Some(Symptom::Timeout) && context.activity.has_calls(id);
+                observations.send_if_modified(|last| last.update(addresses, transport, has_worked, symptom));
             }
 
             let (result, input) = match outcome {

@@ -178,6 +178,7 @@ impl HandOver {
             shards: in_use.map(|shard| (shard.name.clone(), shard.addresses.to_vec())).collect(),
             incomplete: !router.is_complete(),
             checked: router.shards_with_optional_path(),
+            pid: std::process::id().try_into().ok(),
         }
     }
 

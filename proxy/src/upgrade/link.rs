@@ -40,8 +40,7 @@ const MAX_CONCURRENT_QUERIES: usize = 1_024;
 
 /// Runs the serving process's end of the link: tracks the old process's tunnels, responds to its queries and forwards
 /// close commands. Returns when the old process exits or has to reconnect to this process's successor.
-pub(super) async fn serve_old(stream: UnixStream, shared: Arc<ProxyState>, can_send_updates: bool) {
-    let pid = stream.peer_cred().ok().and_then(|peer| peer.pid()).unwrap_or(0);
+pub(super) async fn serve_old(stream: UnixStream, pid: i32, shared: Arc<ProxyState>, can_send_updates: bool) {
     let older = &shared.tunnels.old_processes;
     let (closing, to_close) = mpsc::unbounded_channel();
     let process = older.register(pid, closing);

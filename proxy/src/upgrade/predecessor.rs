@@ -92,11 +92,12 @@ impl Predecessor {
         };
 
         match this.receive_message().await? {
-            Message::Welcome { version, generation, shards, incomplete, checked } => {
+            Message::Welcome { version, generation, shards, incomplete, checked, pid } => {
+                this.pid = pid.unwrap_or(this.pid);
                 this.has_complete_pins = !incomplete;
                 this.in_use = shards;
                 this.released.checked = checked;
-                tracing::info!(pid, version, "taking over from the running process");
+                tracing::info!(pid = this.pid, version, "taking over from the running process");
                 this.generation = generation + 1;
             }
             Message::No(why) => return Err(TakeoverError::Refused(why)),

@@ -168,7 +168,10 @@ async fn receive(mut stream: UnixStream, shared: Arc<ProxyState>, room_key: u64,
     }
 
     let caller = match wants {
-        Intent::Bond => return link::serve_old(stream, shared, takes_sections).await,
+        Intent::Bond => {
+            let pid = stream.peer_cred().ok().and_then(|peer| peer.pid()).unwrap_or(0);
+            return link::serve_old(stream, pid, shared, takes_sections).await;
+        }
         Intent::Takeover => Caller::NewProcess { stream, format: StateFormat::of(takes_sections, takes_records) },
         Intent::Upgrade => Caller::Operator { stream, if_needed },
     };

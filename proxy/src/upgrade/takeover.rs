@@ -174,8 +174,9 @@ impl Takeover {
     pub(crate) async fn serving(self, shared: &Arc<ProxyState>) -> anyhow::Result<Sockets> {
         if let Some(predecessor) = self.predecessor {
             let has_sections = predecessor.released.is_unused();
+            let pid = predecessor.pid;
             let link = predecessor.serving().await?;
-            tokio::spawn(link::serve_old(link, Arc::clone(shared), has_sections));
+            tokio::spawn(link::serve_old(link, pid, Arc::clone(shared), has_sections));
         }
         Ok(self.kept)
     }

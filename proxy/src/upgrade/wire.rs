@@ -91,6 +91,9 @@ pub(crate) enum Message {
         /// Shards that have passed the optional HTTP check. Only for releases without sections.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         checked: Vec<ShardName>,
+        /// The sender's process ID. The socket's credentials name the process that first listened on it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pid: Option<i32>,
     },
     /// Rejects a hello, or tells an operator why the upgrade failed.
     No(String),

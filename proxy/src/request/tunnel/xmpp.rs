@@ -190,14 +190,24 @@ impl XmppSession {
     }
 
     /// Returns whether the client may be resuming a session of the room's previous shard.
-    pub(super) fn resumes_after_move(&self, shared: &ProxyState, room: RoomKey, request: &RequestInfo<'_>) -> bool {
+    pub(super) fn resumes_after_move(
+        &self,
+        shared: &ProxyState,
+        (room, shard): (RoomKey, ShardId),
+        request: &RequestInfo<'_>,
+    ) -> bool {
         if parameter(request, b"previd=").is_none() || self.observer.is_none() {
             return false;
         }
 
         let now = shared.routing.clock.now();
-        let moved = shared.routing.router.lookup(room, now).and_then(|view| view.pin.moved_at());
-        moved.is_some_and(|moved| now.since(moved) < RECENT_MOVE_TTL)
+        let router = &shared.routing.router;
+
+        // A process that has handed over while the request waited still has the room's previous pin.
+        let is_pin_outdated =
+            !shared.routing.decider.is_local() && router.get(room, now).is_some_and(|(_, at, _)| at != shard);
+        let moved = router.lookup(room, now).and_then(|view| view.pin.moved_at());
+        is_pin_outdated || moved.is_some_and(|moved| now.since(moved) < RECENT_MOVE_TTL)
     }
 
     /// Relays the login until the shard accepts or refuses the resumption, or until `time_limit` has passed. Before and

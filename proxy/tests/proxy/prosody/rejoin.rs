@@ -126,6 +126,23 @@ async fn clients_of_a_killed_shard_rejoin_when_they_try_to_resume() {
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
+async fn clients_rejoin_if_their_replica_is_upgraded_while_they_wait_for_a_killed_shard() {
+    let mut deployment = Deployment::start().await;
+    let mut clients = deployment.meeting().await;
+    let target = other_shard(&clients);
+    deployment.shards[usize::from(target == "a")].process.kill();
+
+    let mut upgrades = Upgrades::default();
+    let upgrade = async {
+        let proxy = deployment.cluster.proxy(0);
+        proxy.metric_reaches("roompin_requests_waiting", 1.0).await;
+        upgrades.upgrade(proxy).await;
+    };
+    tokio::join!(deployment.assert_rejoin(&mut clients, target, 3, 1), upgrade);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn clients_of_a_frozen_shard_wait_for_it_and_then_rejoin_at_their_first_attempt() {
     let deployment = Deployment::start().await;
     let mut clients = deployment.meeting().await;
