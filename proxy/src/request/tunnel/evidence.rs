@@ -63,6 +63,8 @@ pub(super) struct Evidence {
     rules: Option<Box<Rules>>,
     /// Whether any participant has used end-to-end encryption during this session.
     encrypted: bool,
+    /// Whether the client shares its screen without Roompin's script. After a rejoin, Jitsi Meet would show the share
+    /// as ended, but still capture and send its sound.
     sharing: bool,
     recorder: bool,
     /// Whether the proxy has missed a stanza, or could not read one.
@@ -78,6 +80,15 @@ struct Rules {
     room: Box<str>,
 }
 
+/// A component's JSON message. Its other fields can hold anything that a participant has entered, and are skipped.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Notice {
+    r#type: Value,
+    media_type: Value,
+    enabled: Value,
+}
+
 impl Evidence {
     /// Decides what the client should do after its room has moved. `is_kept` returns whether the room's new shard will
     /// have the rules with a given ID.
@@ -91,8 +102,7 @@ impl Evidence {
             _ if kept.is_none() && !self.open => Verdict::Reload("the room may lose a password or a lobby"),
             _ if kept.is_none() && !self.moderated.is_empty() => Verdict::Reload("the room may lose its moderation"),
             _ if self.encrypted => Verdict::Reload("the meeting has used end-to-end encryption"),
-            // After a rejoin, Jitsi Meet would show the screen share as ended, but still capture and send its sound.
-            _ if self.sharing => Verdict::Reload("the client is sharing its screen"),
+            _ if self.sharing => Verdict::Reload("the client is sharing its screen without the script"),
             Some(room) => Verdict::Rejoin(kept.map_or(room, |rules| &rules.room)),
         }
     }
@@ -112,7 +122,8 @@ impl Evidence {
         self.recorder |= text_of(presence, "stats-id") == Some("jibri") || text_of(presence, "session_id").is_some();
 
         if let Some(sources) = text_of(presence, "SourceInfo") {
-            self.sharing = shares_screen(sources);
+            let will_end_share = presence.children().any(|child| child.has_tag_name((SHARD_MODULE, "ends-share")));
+            self.sharing = shares_screen(sources) && !will_end_share;
         }
 
         let is_to_room = presence.attribute("to").map(bare_jid) == self.room.as_deref();
@@ -131,8 +142,24 @@ impl Evidence {
 
         match name {
             b"presence" => contains(status) || (!self.encrypted && has_element(stanza, encryption)),
+            _ if is_from_participant(stanza) => false,
             b"iq" => contains(room_info),
             _ => contains(status) || contains(moderation) || contains(rules),
+        }
+    }
+
+    /// Records a stanza from the shard that is too long or too complex to parse. `head` is at least its beginning.
+    ///
+    /// Participants choose the content of their presences, so an unreadable one must not make the others reload. That
+    /// is safe unless it removes the client from the room, because no other presence takes a permission to rejoin away.
+    /// If it hides the use of encryption, the client reports that in its own presence.
+    pub(super) fn received_unreadable(&mut self, name: &[u8], head: &[u8]) {
+        let has_whole_tag = head.contains(&b'>');
+
+        if name == b"presence" && has_whole_tag && attribute(head, b" type=").is_none() {
+            self.encrypted |= has_element(head, &MARKERS.encryption);
+        } else {
+            self.mark_incomplete();
         }
     }
 
@@ -182,13 +209,13 @@ impl Evidence {
 
     fn received_moderation(&mut self, message: Node<'_, '_>) {
         let Some(json) = text_of(message, "json-message") else { return };
-        let Ok(notice) = serde_json::from_str::<Value>(json) else { return self.mark_incomplete() };
-        if notice["type"] != "av_moderation" {
+        let Ok(notice) = serde_json::from_str::<Notice>(json) else { return self.mark_incomplete() };
+        if notice.r#type != "av_moderation" {
             return;
         }
 
-        let media_type = notice["mediaType"].as_str().unwrap_or_default();
-        match notice["enabled"].as_bool() {
+        let media_type = notice.media_type.as_str().unwrap_or_default();
+        match notice.enabled.as_bool() {
             Some(true) => _ = self.moderated.insert(media_type.into()),
             Some(false) => _ = self.moderated.remove(media_type),
             None => {}
@@ -219,6 +246,25 @@ impl Evidence {
 
 fn bare_jid(jid: &str) -> &str {
     jid.split_once('/').map_or(jid, |(bare, _)| bare)
+}
+
+/// Returns the value of an attribute of a stanza's root element. `prefix` is a space, the name and `=`. Prosody escapes
+/// all quotes and angle brackets in values.
+fn attribute<'a>(stanza: &'a [u8], prefix: &[u8]) -> Option<&'a [u8]> {
+    let tag = &stanza[..memchr::memchr(b'>', stanza)?];
+    let mut parts = tag.split(|byte| b"'\"".contains(byte));
+
+    loop {
+        let (before, value) = (parts.next()?, parts.next()?);
+        if before.ends_with(prefix) {
+            return Some(value);
+        }
+    }
+}
+
+/// Returns whether a stanza comes from an occupant or a user's client, as opposed to a room or a component.
+fn is_from_participant(stanza: &[u8]) -> bool {
+    attribute(stanza, b" from=").is_some_and(|from| from.contains(&b'/'))
 }
 
 /// Returns whether `name` occurs in the name of an element, as opposed to an attribute or text.

@@ -84,7 +84,7 @@ impl Observer {
 
     pub(super) fn scan_client(&mut self, mut bytes: &[u8]) {
         while let Some(message) = self.from_client.next(&mut bytes) {
-            let Some(text) = self.readable_text(&message) else { continue };
+            let Some(text) = self.readable_text(&message, &[b"message", b"iq"]) else { continue };
 
             match element_name(text) {
                 b"presence" => self.parse(text, |this, presence| this.evidence.sent_presence(presence)),
@@ -98,14 +98,12 @@ impl Observer {
 
     pub(super) fn scan_shard(&mut self, mut bytes: &[u8]) {
         while let Some(message) = self.from_shard.next(&mut bytes) {
-            let Some(text) = self.readable_text(&message) else { continue };
+            let Some(text) = self.readable_text(&message, &[b"presence", b"message", b"iq"]) else { continue };
 
             match element_name(text) {
                 name @ (b"presence" | b"message" | b"iq") => {
                     self.stanzas = self.stanzas.wrapping_add(1);
-                    if matches!(message, Message::Text(_)) && self.evidence.may_depend_on(name, text) {
-                        self.parse(text, |this, stanza| this.evidence.received(stanza));
-                    }
+                    self.received(name, text, matches!(message, Message::Text(_)));
                 }
                 b"enabled" => self.parse(text, Self::enable_resumption),
                 b"resumed" => self.previous = None,
@@ -115,13 +113,26 @@ impl Observer {
         }
     }
 
-    /// Returns a message's text, or marks the evidence as incomplete if the message is unreadable. A truncated
-    /// `message` or `iq` is harmless: among the stanzas that can report a room's protection, only a presence can be
-    /// that long.
-    fn readable_text<'a>(&mut self, message: &'a Message<'_>) -> Option<&'a [u8]> {
+    /// Records a stanza from the shard. A truncated `message` or `iq` is harmless: among the stanzas that can report a
+    /// room's protection, only a presence can be that long.
+    fn received(&mut self, name: &[u8], text: &[u8], is_whole: bool) {
+        let is_relevant = if is_whole { self.evidence.may_depend_on(name, text) } else { name == b"presence" };
+        if !is_relevant {
+            return;
+        }
+
+        match if is_whole { document(text) } else { None } {
+            Some(document) => self.evidence.received(document.root_element()),
+            None => self.evidence.received_unreadable(name, text),
+        }
+    }
+
+    /// Returns a message's text, or marks the evidence as incomplete if the message is unreadable. Of the elements
+    /// in `may_be_truncated`, the beginning is enough.
+    fn readable_text<'a>(&mut self, message: &'a Message<'_>, may_be_truncated: &[&[u8]]) -> Option<&'a [u8]> {
         match message {
             Message::Text(text) => Some(text),
-            Message::Truncated(text) if matches!(element_name(text), b"message" | b"iq") => Some(text),
+            Message::Truncated(text) if may_be_truncated.contains(&element_name(text)) => Some(text),
             _ => {
                 self.evidence.mark_incomplete();
                 None
@@ -130,11 +141,7 @@ impl Observer {
     }
 
     fn parse(&mut self, text: &[u8], apply: impl FnOnce(&mut Self, Node<'_, '_>)) {
-        let is_within_limit = memchr::memchr_iter(b'=', text).count() <= MAX_ATTRIBUTES;
-        let text = if is_within_limit { str::from_utf8(text).ok() } else { None };
-        let options = ParsingOptions { nodes_limit: MAX_NODES, ..ParsingOptions::default() };
-
-        match text.and_then(|text| Document::parse_with_options(text, options).ok()) {
+        match document(text) {
             Some(document) => apply(self, document.root_element()),
             None => self.evidence.mark_incomplete(),
         }
@@ -167,6 +174,20 @@ impl Observer {
             self.evidence.mark_incomplete();
         }
     }
+}
+
+/// Parses a message, unless that would take too long.
+fn document(text: &[u8]) -> Option<Document<'_>> {
+    // Each attribute has an equals sign and two quotes. A participant's text can have many of the former, but Prosody
+    // escapes the latter.
+    let signs = memchr::memchr_iter(b'=', text).count();
+    let quotes = || memchr::memchr2_iter(b'\'', b'"', text).count();
+    if signs > MAX_ATTRIBUTES && quotes() > 2 * MAX_ATTRIBUTES {
+        return None;
+    }
+
+    let options = ParsingOptions { nodes_limit: MAX_NODES, ..ParsingOptions::default() };
+    Document::parse_with_options(str::from_utf8(text).ok()?, options).ok()
 }
 
 /// Returns the name of the element that a message consists of (RFC 7395 §3.3.3).

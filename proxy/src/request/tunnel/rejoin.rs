@@ -11,7 +11,7 @@ use crate::{meeting_check::RejoinPolicy, request::info::RequestInfo};
 /// What the proxy knows about a client from its upgrade request.
 #[derive(Debug)]
 pub(super) struct Participant {
-    /// The tenant, as it is spelled in a JID.
+    /// The normalised tenant, with `_` for each dot as in a JID.
     tenant: Box<str>,
     is_browser: bool,
 }
@@ -41,11 +41,18 @@ impl Participant {
     /// have other domains.
     fn is_main_room(&self, jid: &str, policy: &RejoinPolicy) -> bool {
         let Some((_, actual)) = jid.split_once('@') else { return false };
-        let with_tenant = |domain: &str| domain.replacen('.', &format!(".{}.", self.tenant), 1);
+        let mut labels = actual.splitn(3, '.');
+        let without_tenant = match (labels.next(), labels.next(), labels.next()) {
+            // Letters outside ASCII are percent-encoded in the JID.
+            (Some(prefix), Some(tenant), Some(rest)) if RoomName::new(tenant, "").tenant() == &*self.tenant => {
+                Some(format!("{prefix}.{rest}"))
+            }
+            _ => None,
+        };
 
         // Also accept the domain without the tenant. If the site is served below a path prefix, the proxy takes that
         // prefix for a tenant, but the JID does not contain it.
-        policy.muc_domains.iter().any(|domain| actual == domain || actual == with_tenant(domain))
+        policy.muc_domains.iter().any(|domain| actual == domain || Some(domain) == without_tenant.as_ref())
     }
 }
 
@@ -93,6 +100,9 @@ mod tests {
         for (path, jid, expected) in [
             ("", "x@muc.meet.test", true),
             ("/Acme.Inc", "x@muc.acme_inc.meet.test", true),
+            ("/caf%C3%A9", "x@muc.caf%c3%a9.meet.test", true),
+            ("/caf%C3%A9", "x@muc.café.meet.test", true),
+            ("/acme", "x@muc.v1.meet.test", false),
             ("/prefix", "x@muc.meet.test", true),
             ("", "x@lobby.meet.test", false),
             ("", "x@muc.v1.meet.test", false),

@@ -75,6 +75,9 @@ fn occupant_of_an_open_room_rejoins() {
         vec![change(), own_presence("board@lobby.test", ""), change(), open(ROOM)],
         vec![moderation("av.test", "audio", true), moderation("av.test", "audio", false)],
         vec![share(false), share(true)],
+        vec![sent_presence(
+            r#"<ends-share xmlns='urn:roompin:1'/><SourceInfo>{"me-v1":{"videoType":"desktop"}}</SourceInfo>"#,
+        )],
         vec![sent_presence(r#"<SourceInfo>{"me-v0":{"muted":false}}</SourceInfo>"#)],
         vec![Step::Shard(format!("<message from='{ROOM}/other'><body>{long}</body></message>"))],
     ] {
@@ -82,17 +85,25 @@ fn occupant_of_an_open_room_rejoins() {
     }
 }
 
-/// These stanzas exceed the parser's limit, so parsing one would cause a reload.
 #[test]
-fn names_do_not_cause_presences_or_session_offers_to_be_parsed() {
-    let content = "<source/>".repeat(MAX_NODES as usize);
+fn nothing_that_another_participant_types_or_shows_causes_a_reload() {
+    let markers = "av_moderation urn:roompin:1 http://jabber.org/protocol/disco#info jitsi_participant_e2ee.enabled";
+    let nested = format!("{}{}", "[".repeat(500), "]".repeat(500));
+    let elements = "<source/>".repeat(MAX_NODES as usize);
 
-    for name in ["muc_1", "av_moderation", "urn:roompin:1", "a:jitsi_participant_e2ee.enabled", "&lt;status "] {
-        let steps = [
-            Step::Shard(format!("<presence from='{name}@muc.test/other'><nick>{name}</nick>{content}</presence>")),
-            Step::Shard(format!("<iq type='set' from='{name}@muc.test/focus'><jingle>{content}</jingle></iq>")),
-        ];
-        assert_eq!(play(in_open_room(), &steps).verdict(|_| true), Verdict::Rejoin(ROOM), "{name}");
+    for filler in ["=".repeat(1000), " type=&apos;x&apos; &lt;status ".into(), "x".repeat(MAX_MESSAGE_BYTES)] {
+        let text = format!("{markers} {filler}");
+        let json = format!("{{&quot;text&quot;:&quot;{text}&quot;,&quot;data&quot;:{nested}}}");
+
+        for stanza in [
+            format!("<presence from='{ROOM}/other'><nick>{text}</nick>{elements}{}</presence>", status(100)),
+            format!("<message from='{ROOM}/other'><body>{text}</body>{elements}</message>"),
+            format!("<iq type='set' from='{ROOM}/focus'><jingle>{text}{elements}</jingle></iq>"),
+            format!("<message from='polls.test'><json-message>{json}</json-message></message>"),
+        ] {
+            let observer = play(in_open_room(), &[Step::Shard(stanza.clone())]);
+            assert_eq!(observer.verdict(|_| true), Verdict::Rejoin(ROOM), "{stanza:.300}");
+        }
     }
 }
 
@@ -116,7 +127,9 @@ fn any_protection_or_doubt_causes_a_reload() {
         vec![own_presence(ROOM, "type='unavailable'"), other_presence(&status(100)), open(ROOM)],
         vec![own_presence(ROOM, "type='unavailable'"), own_presence(ROOM, "")],
         vec![Step::Client(format!("<presence to='{ROOM}/me' type='unavailable'/>"))],
-        vec![other_presence(&"x".repeat(MAX_MESSAGE_BYTES))],
+        vec![other_presence(&format!("{E2EE}{}", "x".repeat(MAX_MESSAGE_BYTES)))],
+        vec![own_presence(ROOM, &format!("type='unavailable' x='{}'", "x".repeat(MAX_MESSAGE_BYTES)))],
+        vec![sent_presence(&"x".repeat(MAX_MESSAGE_BYTES))],
         vec![sent_presence(&"<a>".repeat(10_000))],
     ] {
         assert!(matches!(play(in_open_room(), &steps).verdict(|_| true), Verdict::Reload(_)), "{steps:?}");
