@@ -1,14 +1,25 @@
-// Restores the microphone and camera after Roompin has moved the room. The mobile apps parse this as ES5.
-// It depends on the application's internals. If anything is unexpected, nobody is unmuted.
+// Carries a participant through a move of the room: says what is happening, and restores the devices and the chat.
+// It depends on the application's internals. A step that meets anything unexpected stops, and nobody is unmuted.
+// The mobile apps parse this as ES5.
 if (typeof window === 'object' && window.document) (function () {
   const page = /** @type {any} */ (window);
+  const NAMESPACE = 'urn:roompin:1';
   /** @type {Record<string, 'audio' | 'video' | undefined>} */
   const SHORTCUTS = { Space: 'audio', KeyM: 'audio', KeyV: 'video' };
   // Milliseconds within which a participant must be back, and the longest pause within a typed message.
   const RESTORE_TIMEOUT = 30000, TYPING_TIMEOUT = 3000;
+  // Milliseconds after which a move has failed. The shard module keeps a seat for two minutes.
+  const MOVE_TIMEOUT = 150000;
+  // Milliseconds before a wait is explained. The application resumes a lost connection within three seconds.
+  const NOTICE_DELAY = 3500;
+  // Milliseconds after a rejoin in which the others return, and within which a recording may seem to end before a move.
+  const SETTLE_DELAY = 10000;
 
-  /** @typedef {{ jid: string, at: number, protections: string[] }} Move */
-  /** @type {{ conference?: any, move?: Move, wasEncrypted?: boolean, awaitsEncryption?: boolean }} */
+  /** @typedef {{ jid: string, at: number, protections: string[], chat?: any, wasSharing?: boolean }} Move */
+  /**
+   * @type {{ connection?: any, conference?: any, move?: Move, wasEncrypted?: boolean, awaitsEncryption?: boolean,
+   *   error?: string }}
+   */
   const last = {};
   // The devices that were on before the move and have not been muted since, and the time by which they are back on.
   const wanted = { audio: false, video: false, until: 0 };
@@ -17,16 +28,221 @@ if (typeof window === 'object' && window.document) (function () {
   const keys = { audio: 0, video: 0 };
   // The time of the last key in a text field, and the time until which keys are still meant for a field that has closed.
   const typing = { at: 0, until: 0 };
+  // The last time at which the connection worked, and the period in which the room is locked for an interrupted meeting.
+  const waits = { connectedAt: 0, lockedFrom: 0, lockedUntil: 0 };
+  // The time until which arrivals and departures are not announced, and the site's own setting.
+  /** @type {{ until: number, setting?: boolean }} */
+  const quiet = { until: 0 };
+  // The last time at which each kind of recording was running, by the name of its texts.
+  /** @type {Record<string, number>} */
+  const recordings = {};
+
+  /**
+   * Returns a function that never throws, because the application calls it in the middle of its own work.
+   * @param {Function} step @returns {(...values: any[]) => any}
+   */
+  function guarded(step) {
+    return function () {
+      try {
+        return step.apply(null, arguments);
+      } catch (error) {
+        if (String(error) !== last.error) console.debug('Roompin skips a step', error);
+        last.error = String(error);
+      }
+    };
+  }
+
+  /** @param {string} name @returns {any} */
+  function feature(name) {
+    return page.APP.store.getState()['features/' + name];
+  }
+
+  /** @param {object} action @returns {void} */
+  function dispatch(action) {
+    page.APP.store.dispatch(action);
+  }
+
+  // Notices
+
+  /** @param {string} uid @param {object} props @returns {void} */
+  function show(uid, props) {
+    dispatch({ type: 'SHOW_NOTIFICATION', uid: uid, props: Object.assign({ appearance: 'warning' }, props) });
+  }
 
   /** @param {string} title @returns {void} */
   function warn(title) {
-    page.APP.store.dispatch({ type: 'SHOW_NOTIFICATION', uid: 'roompin', props: { appearance: 'warning', title: title } });
+    show('roompin', { title: title });
   }
+
+  // The application clears its notifications whenever the conference changes.
+  /** @param {string} uid @param {boolean} isWanted @param {object} props @returns {void} */
+  function showWhile(uid, isWanted, props) {
+    const isShown = feature('notifications').notifications.some(function (/** @type {any} */ it) { return it.uid === uid; });
+
+    if (isWanted && !isShown) show(uid, props);
+    if (isShown && !isWanted) dispatch({ type: 'HIDE_NOTIFICATION', uid: uid });
+  }
+
+  /** @returns {boolean} */
+  function isReconnecting() {
+    const state = feature('base/conference'), connection = feature('base/connection'), conference = state.conference;
+    if (!conference || conference.xmpp.connection.connected || !window.navigator.onLine) waits.connectedAt = Date.now();
+
+    const hasOwnScreen = connection.error || state.membersOnly || state.passwordRequired || state.authRequired;
+    const hasFailed = state.error && state.error.name !== 'conference.destroyed';
+    if (hasOwnScreen || hasFailed && !conference) return false;
+
+    const isMoving = last.move !== undefined && Date.now() - last.move.at < MOVE_TIMEOUT;
+    return isMoving || Date.now() - waits.connectedAt > NOTICE_DELAY;
+  }
+
+  /** @returns {void} */
+  function updateNotices() {
+    const isEnglish = /^(en|$)/.test(window.document.documentElement.lang);
+    const title = isEnglish ? { title: 'Reconnecting\u2026' } : { titleKey: 'connection.CONNECTING' };
+    showWhile('roompin-reconnecting', isReconnecting() && !feature('base/config').iAmRecorder, title);
+
+    const isLocked = waits.lockedFrom < Date.now() && Date.now() < waits.lockedUntil;
+    showWhile('roompin-interrupted', isLocked && !feature('base/conference').conference, {
+      title: 'The meeting in this room was interrupted',
+      description: isLocked && 'It waits for its participants. If none returns, a new meeting can start at '
+        + new Date(waits.lockedUntil).toLocaleTimeString() + '.'
+    });
+  }
+
+  // Only a server component has an address without a user and a resource.
+  /** @param {Element} message @returns {void} */
+  function readInterruption(message) {
+    const notice = message.querySelector('interrupted');
+    if (!notice || /[@/]/.test(message.getAttribute('from') || '@')) return;
+
+    waits.lockedFrom = Date.now() + NOTICE_DELAY;
+    waits.lockedUntil = Date.now() + 1000 * Number(notice.getAttribute('seconds'));
+  }
+
+  /** @param {number} duration @returns {void} */
+  function hideArrivalsAndDepartures(duration) {
+    if (!quiet.until) quiet.setting = page.interfaceConfig.DISABLE_JOIN_LEAVE_NOTIFICATIONS;
+
+    quiet.until = Date.now() + duration;
+    page.interfaceConfig.DISABLE_JOIN_LEAVE_NOTIFICATIONS = true;
+  }
+
+  /** @returns {void} */
+  function showArrivalsAndDepartures() {
+    if (!quiet.until || Date.now() < quiet.until) return;
+
+    quiet.until = 0;
+    page.interfaceConfig.DISABLE_JOIN_LEAVE_NOTIFICATIONS = quiet.setting;
+  }
+
+  // Recordings
+
+  /** @returns {void} */
+  function watchRecordings() {
+    feature('recording').sessionDatas.forEach(function (/** @type {any} */ session) {
+      if (session.status === 'on') recordings[session.mode === 'stream' ? 'liveStreaming' : 'recording'] = Date.now();
+    });
+    if (feature('transcribing').isTranscribing) recordings.transcribing = Date.now();
+  }
+
+  /** @param {any} conference @param {Move} move @returns {void} */
+  function reportRecordings(conference, move) {
+    Object.keys(recordings).forEach(function (kind) {
+      const hasStopped = recordings[kind] > move.at - SETTLE_DELAY;
+      if (hasStopped && conference.isModerator()) {
+        show('roompin-' + kind, { titleKey: kind + '.off', description: 'The meeting has moved. Start it again if you need it.' });
+      }
+      delete recordings[kind];
+    });
+  }
+
+  // Chat
+
+  /** @param {any} message @param {boolean} isRead @returns {void} */
+  function addMessage(message, isRead) {
+    // Everybody has a new ID, so an answer to the old one must not reach whoever takes it.
+    dispatch(Object.assign({}, message, { type: 'ADD_MESSAGE', participantId: 'moved/' + message.participantId, hasRead: isRead }));
+  }
+
+  /** @param {any} chat @returns {void} */
+  function restoreChat(chat) {
+    const messages = chat.messages.filter(function (/** @type {any} */ message) { return !message.lobbyChat; });
+    const unread = chat.isOpen ? [] : messages.splice(Math.max(messages.length - (chat.unreadMessagesCount || 0), 0));
+
+    // Selecting the tab of the chat marks its messages as read.
+    messages.forEach(function (/** @type {any} */ message) { addMessage(message, true); });
+    if (messages.length) dispatch({ type: 'SET_FOCUSED_TAB', tabId: 'chat-tab' });
+    if (messages.length) dispatch({ type: 'SET_FOCUSED_TAB', tabId: chat.focusedTab });
+    unread.forEach(function (/** @type {any} */ message) { addMessage(message, false); });
+
+    // The recipient is gone, and the rest of a private message must not go to everybody.
+    const latest = chat.messages[chat.messages.length - 1];
+    if (chat.privateMessageRecipient || chat.isLobbyChatActive || latest && latest.privateMessage) {
+      show('roompin-chat', { title: 'The meeting has moved', description: 'To continue a private chat, choose its recipient again.' });
+    } else if (chat.isOpen) {
+      dispatch({ type: 'OPEN_CHAT' });
+    }
+  }
+
+  // Screen sharing
+
+  /** @returns {any[]} */
+  function sharedPictures() {
+    return feature('base/tracks').filter(function (/** @type {any} */ track) {
+      return track.local && track.videoType === 'desktop' && !track.muted;
+    });
+  }
+
+  /** @param {Move} move @returns {void} */
+  function endShare(move) {
+    const sound = feature('screen-share').desktopAudioTrack, pictures = sharedPictures();
+    move.wasSharing = pictures.length > 0;
+
+    // The application ends the picture a moment later, and the sound not at all.
+    pictures.forEach(function (/** @type {any} */ picture) { picture.jitsiTrack.stopStream(); });
+    if (sound) {
+      sound.dispose();
+      dispatch({ type: 'SET_SCREENSHARE_TRACKS', desktopAudioTrack: null });
+      dispatch({ type: 'SET_SCREEN_AUDIO_SHARE_STATE', isSharingAudio: false });
+    }
+    if (move.wasSharing) page.APP.API.notifyScreenSharingStatusChanged(false, {});
+  }
+
+  // The proxy asks a presenter to rejoin only if the presence has this element.
+  /** @param {any} conference @returns {void} */
+  function promiseToEndShare(conference) {
+    const isKnown = feature('screen-share') && Array.isArray(feature('base/tracks'));
+    if (isKnown) conference.room.addOrReplaceInPresence('ends-share', { attributes: { xmlns: NAMESPACE } });
+  }
+
+  // The application offers its command for sharing only as a keyboard shortcut.
+  /** @returns {boolean} */
+  function share() {
+    if (!sharedPictures().length) feature('keyboard-shortcuts').shortcuts.get('D').handler();
+    return true;
+  }
+
+  /** @returns {void} */
+  function askToShare() {
+    // The application shows no buttons on a warning.
+    show('roompin-share', {
+      appearance: 'normal',
+      title: 'The meeting has moved, and your screen is no longer shared',
+      customActionNameKey: ['dialog.shareYourScreen'],
+      customActionHandler: [guarded(share)]
+    });
+  }
+
+  // Microphone and camera
 
   /** @param {any} conference @returns {string[]} */
   function protections(conference) {
     const room = conference.room, moderated = room.avModeration._moderationEnabledByType;
-    return [room.locked && 'password', room.membersOnlyEnabled && 'lobby', moderated.audio && 'audio moderation',
+
+    // The metadata report the end of the lobby sooner than the room does.
+    const hasLobby = room.membersOnlyEnabled && conference.getMetadataHandler().getMetadata().lobbyEnabled !== false;
+    return [room.locked && 'password', hasLobby && 'lobby', moderated.audio && 'audio moderation',
       moderated.video && 'video moderation', conference.isE2EEEnabled() && 'end-to-end encryption'].filter(Boolean);
   }
 
@@ -75,39 +291,25 @@ if (typeof window === 'object' && window.document) (function () {
     };
   }
 
-  /** @param {any} conference @returns {void} */
-  function leave(conference) {
-    const store = page.APP.store, own = page.APP.conference, state = store.getState();
-    if (state['features/base/config'].iAmRecorder) window.location.replace('about:blank');
+  /** @param {any} conference @param {Move} move @returns {void} */
+  function rememberDevices(conference, move) {
+    const own = page.APP.conference, isWatched = wanted.until > 0;
+    wanted.audio = wanted.video = false;
+    wanted.until = Date.now() + RESTORE_TIMEOUT;
 
-    if (!wanted.until) {
+    if (!isWatched) {
       watchToggle('audio', 'Audio');
       watchToggle('video', 'Video');
     }
+    move.protections = protections(conference);
 
     // A camera's track stays on for a moment after the participant has turned it off.
     wanted.audio = !own.isLocalAudioMuted();
-    wanted.video = !own.isLocalVideoMuted() && !state['features/base/media'].video.muted;
-    wanted.until = Date.now() + RESTORE_TIMEOUT;
-    typing.until = typing.at + TYPING_TIMEOUT;
-
-    // The application ends the picture of a screen share, but not its sound.
-    const sound = state['features/screen-share'].desktopAudioTrack;
-    if (sound) {
-      sound.dispose();
-      store.dispatch({ type: 'SET_SCREENSHARE_TRACKS', desktopAudioTrack: null });
-      store.dispatch({ type: 'SET_SCREEN_AUDIO_SHARE_STATE', isSharingAudio: false });
-    }
-
-    // Waiting guests knock again with new IDs.
-    state['features/lobby'].knockingParticipants.forEach(function (/** @type {any} */ guest) {
-      store.dispatch({ type: 'KNOCKING_PARTICIPANT_LEFT', id: guest.id });
-    });
-    last.move = { jid: conference.room.roomjid, at: Date.now(), protections: protections(conference) };
+    wanted.video = !own.isLocalVideoMuted() && !feature('base/media').video.muted;
   }
 
   /** @param {any} conference @param {Move} move @param {number} joinedAt @returns {void} */
-  function restore(conference, move, joinedAt) {
+  function restoreDevices(conference, move, joinedAt) {
     if (conference !== last.conference || !conference.room) return;
     const own = page.APP.conference, kept = protections(conference);
     const lost = move.protections.filter(function (name) { return kept.indexOf(name) < 0; });
@@ -116,15 +318,13 @@ if (typeof window === 'object' && window.document) (function () {
     // Under moderation, Jicofo mutes a participant on the bridge when it starts the media session.
     const awaitsBridge = /moderation/.test(kept.join()) && !conference.isModerator() && !conference.jvbJingleSession;
     const isRecent = Date.now() - move.at < RESTORE_TIMEOUT;
-    if (lost.length || awaitsBridge && isRecent) return void setTimeout(restore, 50, conference, move, joinedAt);
+    if (lost.length || awaitsBridge && isRecent) return void setTimeout(guarded(restoreDevices), 50, conference, move, joinedAt);
 
     // The application shows a restored approval as a moderator's new request to unmute.
-    page.APP.store.dispatch({ type: 'HIDE_NOTIFICATION', uid: 'asked-to-unmute' });
+    dispatch({ type: 'HIDE_NOTIFICATION', uid: 'asked-to-unmute' });
 
     // A track exists only if the participant has used its button in the meantime.
-    const used = page.APP.store.getState()['features/base/tracks'].map(function (/** @type {any} */ track) {
-      return track.local && track.mediaType;
-    });
+    const used = feature('base/tracks').map(function (/** @type {any} */ track) { return track.local && track.mediaType; });
     if (isRecent && wanted.audio && keys.audio < move.at && used.indexOf('audio') < 0) own.muteAudio(false);
     if (isRecent && wanted.video && keys.video < move.at && used.indexOf('video') < 0) own.muteVideo(false);
 
@@ -132,36 +332,93 @@ if (typeof window === 'object' && window.document) (function () {
     wanted.until = Date.now() + 2000;
   }
 
-  /** @returns {void} */
-  function update() {
-    const state = page.APP.store.getState(), conference = state['features/base/conference'].conference, move = last.move;
-    if (last.conference && state['features/base/connection'].error) {
-      // A recorder must neither reload nor rejoin, because the new shard would not announce its recording.
-      if (state['features/base/config'].iAmRecorder) window.location.replace('about:blank');
-      if (last.conference.isE2EEEnabled()) window.name = window.name.replace(/( roompin-e2ee)?$/, ' roompin-e2ee');
-    }
-    if (last.awaitsEncryption && state['features/e2ee'].enabled) {
-      last.awaitsEncryption = false;
-      setTimeout(page.APP.store.dispatch, 0, { type: 'HIDE_NOTIFICATION', uid: 'roompin' });
-    }
-    if (!conference || !conference.room || conference === last.conference) return;
+  // The course of a move
 
-    const jid = conference.room.roomjid;
+  // Waiting guests knock again with new IDs.
+  /** @returns {void} */
+  function forgetGuests() {
+    feature('lobby').knockingParticipants.forEach(function (/** @type {any} */ guest) {
+      dispatch({ type: 'KNOCKING_PARTICIPANT_LEFT', id: guest.id });
+    });
+  }
+
+  /** @param {any} conference @returns {void} */
+  function leave(conference) {
+    if (feature('base/config').iAmRecorder) window.location.replace('about:blank');
+
+    /** @type {Move} */
+    const move = { jid: conference.room.roomjid, at: Date.now(), protections: [], chat: feature('chat') };
+    last.move = move;
+    typing.until = typing.at + TYPING_TIMEOUT;
+
+    guarded(rememberDevices)(conference, move);
+    guarded(endShare)(move);
+    guarded(forgetGuests)();
+    guarded(hideArrivalsAndDepartures)(RESTORE_TIMEOUT);
+
+    // The iframe API counts the participant again when it rejoins.
+    page.APP.API.notifyUserLeft(conference.myUserId());
+  }
+
+  /** @param {any} conference @param {Move} move @returns {void} */
+  function arrive(conference, move) {
+    setTimeout(guarded(restoreDevices), 0, conference, move, Date.now());
+    setTimeout(guarded(reportRecordings), 0, conference, move);
+    if (move.wasSharing) setTimeout(guarded(askToShare), 0);
+
+    // The messages of those who have returned earlier follow at once.
+    guarded(restoreChat)(move.chat);
+    guarded(hideArrivalsAndDepartures)(SETTLE_DELAY);
+  }
+
+  /** @param {any} conference @returns {void} */
+  function watchConference(conference) {
+    const jid = conference.room.roomjid, move = last.move;
     last.conference = conference;
     last.move = undefined;
-    conference.room.eventEmitter.prependListener('xmpp.muc_destroyed', function (/** @type {string} */ reason) {
+
+    conference.room.eventEmitter.prependListener('xmpp.muc_destroyed', guarded(function (/** @type {string} */ reason) {
       if (reason === jid) leave(conference);
-    });
+    }));
+    guarded(promiseToEndShare)(conference);
 
     // Without a login page, the application stops reconnecting and does not say so.
-    conference.connection.addEventListener('connection.token_expired', function () {
-      if (!state['features/base/config'].tokenAuthUrl) warn('You were disconnected and your link has expired. Join with a new link');
-    });
+    conference.connection.addEventListener('connection.token_expired', guarded(function () {
+      if (!feature('base/config').tokenAuthUrl) warn('You were disconnected and your link has expired. Join with a new link');
+    }));
 
-    if (move && move.jid === jid) setTimeout(restore, 0, conference, move, Date.now());
-    if (last.wasEncrypted) setTimeout(warn, 0, 'End-to-end encryption is off until a moderator turns it on again');
+    if (move && move.jid === jid) arrive(conference, move);
+    if (last.wasEncrypted) setTimeout(guarded(warn), 0, 'End-to-end encryption is off until a moderator turns it on again');
     last.awaitsEncryption = last.wasEncrypted;
     last.wasEncrypted = false;
+  }
+
+  /** @param {any} connection @returns {void} */
+  function watchConnection(connection) {
+    last.connection = connection;
+    waits.lockedUntil = 0;
+
+    connection.xmpp.connection.addHandler(function (/** @type {Element} */ message) {
+      guarded(readInterruption)(message);
+      return true;
+    }, NAMESPACE, 'message');
+  }
+
+  /** @returns {void} */
+  function update() {
+    const conference = feature('base/conference').conference, link = feature('base/connection');
+    if (last.conference && link.error) {
+      // A recorder must neither reload nor rejoin, because the new shard would not announce its recording.
+      if (feature('base/config').iAmRecorder) window.location.replace('about:blank');
+      if (last.conference.isE2EEEnabled()) window.name = window.name.replace(/( roompin-e2ee)?$/, ' roompin-e2ee');
+    }
+    if (last.awaitsEncryption && feature('e2ee').enabled) {
+      last.awaitsEncryption = false;
+      setTimeout(guarded(dispatch), 0, { type: 'HIDE_NOTIFICATION', uid: 'roompin' });
+    }
+
+    if (link.connection && link.connection !== last.connection) guarded(watchConnection)(link.connection);
+    if (conference && conference.room && conference !== last.conference) watchConference(conference);
   }
 
   // A page that reloads out of an encrypted meeting starts muted. The window's name survives even if storage is blocked.
@@ -172,13 +429,15 @@ if (typeof window === 'object' && window.document) (function () {
       + '&config.startWithAudioMuted=true&config.startWithVideoMuted=true');
   }
 
-  window.addEventListener('keydown', watchKey, true);
-  window.addEventListener('keyup', watchKey, true);
+  window.addEventListener('keydown', guarded(watchKey), true);
+  window.addEventListener('keyup', guarded(watchKey), true);
   window.addEventListener('blur', releaseKey);
 
-  setTimeout(function watch() {
-    if (!page.APP || !page.APP.store) return void setTimeout(watch, 100);
-    page.APP.store.subscribe(update);
-    update();
+  setTimeout(function start() {
+    if (!page.APP || !page.APP.store) return void setTimeout(start, 100);
+
+    page.APP.store.subscribe(guarded(update));
+    guarded(update)();
+    [updateNotices, watchRecordings, showArrivalsAndDepartures].forEach(function (step) { setInterval(guarded(step), 250); });
   });
 })();

@@ -16,9 +16,13 @@ class Page {
     "features/base/connection": {},
     "features/base/media": { audio: { muted: false }, video: { muted: false } },
     "features/base/tracks": [],
+    "features/chat": { messages: [] },
     "features/e2ee": {},
     "features/lobby": { knockingParticipants: [] },
+    "features/notifications": { notifications: [] },
+    "features/recording": { sessionDatas: [] },
     "features/screen-share": {},
+    "features/transcribing": {},
   };
   own = {
     isLocalAudioMuted: () => !this.isOn("audio"),
@@ -30,15 +34,30 @@ class Page {
   };
   listeners = [];
   timers = [];
+  intervals = [];
   keyListeners = {};
+  actions = [];
   now = 100_000;
 
   constructor() {
-    const store = { getState: () => this.state, subscribe: (listener) => this.listeners.push(listener), dispatch() {} };
-    const addEventListener = (type, listener) => (this.keyListeners[type] = listener);
-    const window = { name: "", document: {}, addEventListener, APP: { store, conference: this.own } };
+    const store = {
+      getState: () => this.state,
+      subscribe: (listener) => this.listeners.push(listener),
+      dispatch: (action) => this.dispatch(action),
+    };
+    this.window = {
+      name: "",
+      document: { documentElement: { lang: "en" } },
+      navigator: { onLine: true },
+      interfaceConfig: {},
+      addEventListener: (type, listener) => (this.keyListeners[type] = listener),
+      APP: { store, conference: this.own, API: { notifyUserLeft() {} } },
+    };
+
     const setTimeout = (callback, _delay, ...values) => this.timers.push(() => callback(...values));
-    runInNewContext(SCRIPT, { window, setTimeout, Date: { now: () => this.now } });
+    const setInterval = (callback) => this.intervals.push(callback);
+    const Date = Object.assign(function () {}, { now: () => this.now });
+    runInNewContext(SCRIPT, { window: this.window, setTimeout, setInterval, Date, console: { debug() {} } });
 
     this.runTimers();
     this.join();
@@ -48,6 +67,27 @@ class Page {
 
   runTimers() {
     this.timers.splice(0).forEach((timer) => timer());
+  }
+
+  wait(milliseconds) {
+    for (const end = this.now + milliseconds; this.now < end; this.now += 250) this.intervals.forEach((step) => step());
+  }
+
+  dispatch(action) {
+    const feature = this.state["features/notifications"];
+    this.actions.push(action);
+
+    if (/^(SHOW|HIDE)_NOTIFICATION$/.test(action.type)) feature.notifications = feature.notifications.filter((it) => it.uid !== action.uid);
+    if (action.type === "SHOW_NOTIFICATION") feature.notifications.push(action);
+  }
+
+  notices() {
+    return this.state["features/notifications"].notifications.map(({ props }) => props.title ?? props.titleKey);
+  }
+
+  /** Returns the chat messages that the script has added. */
+  messages() {
+    return this.actions.filter((action) => action.type === "ADD_MESSAGE");
   }
 
   track(type) {
@@ -80,10 +120,12 @@ class Page {
     this.runTimers();
   }
 
-  join({ isModerated = false } = {}) {
+  join({ isModerated = false, roomjid = ROOM } = {}) {
     const avModeration = { _moderationEnabledByType: { audio: isModerated } };
     this.conference = {
-      room: { roomjid: ROOM, eventEmitter: new EventEmitter(), avModeration },
+      room: { roomjid, eventEmitter: new EventEmitter(), avModeration },
+      xmpp: { connection: { connected: true } },
+      myUserId: () => "me",
       connection: { addEventListener() {} },
       isE2EEEnabled: () => false,
       isModerator: () => false,
@@ -218,4 +260,75 @@ test("camera that is being turned off when the move starts stays off", () => {
   page.leave();
   page.join();
   assert.deepEqual(page.devices(), ["audio"]);
+});
+
+test("lost connection is announced only if it lasts while the browser is online", () => {
+  const page = new Page();
+  page.wait(1000);
+  page.conference.xmpp.connection.connected = false;
+  page.wait(3000);
+  assert.deepEqual(page.notices(), []);
+
+  page.window.navigator.onLine = false;
+  page.wait(10_000);
+  assert.deepEqual(page.notices(), []);
+
+  page.window.navigator.onLine = true;
+  page.wait(4000);
+  assert.deepEqual(page.notices(), ["Reconnecting…"]);
+
+  page.conference.xmpp.connection.connected = true;
+  page.wait(250);
+  assert.deepEqual(page.notices(), []);
+});
+
+test("notice of a move gives way to the application's own screens", () => {
+  const page = new Page();
+  page.window.document.documentElement.lang = "de";
+  page.leave();
+  page.wait(250);
+  assert.deepEqual(page.notices(), ["connection.CONNECTING"]);
+
+  page.state["features/base/conference"].passwordRequired = {};
+  page.wait(250);
+  assert.deepEqual(page.notices(), []);
+});
+
+test("departures are announced again soon after a move", () => {
+  const page = new Page();
+  page.leave();
+  assert.equal(page.window.interfaceConfig.DISABLE_JOIN_LEAVE_NOTIFICATIONS, true);
+
+  page.join();
+  page.wait(11_000);
+  assert.equal(page.window.interfaceConfig.DISABLE_JOIN_LEAVE_NOTIFICATIONS, undefined);
+});
+
+test("chat returns only to the same room, without the old IDs and the lobby's messages", () => {
+  const messages = [{ message: "a", participantId: "x" }, { message: "b", lobbyChat: true }, { message: "c", participantId: "y" }];
+
+  for (const [roomjid, expected] of [[ROOM, ["a moved/x true", "c moved/y false"]], ["other@conference.meet.test", []]]) {
+    const page = new Page();
+    page.state["features/chat"] = { messages, unreadMessagesCount: 1 };
+    page.leave();
+    page.join({ roomjid });
+    assert.deepEqual(page.messages().map((it) => `${it.message} ${it.participantId} ${it.hasRead}`), expected);
+  }
+});
+
+test("application with other internals is not disturbed, and nobody is unmuted blindly", () => {
+  for (const name of ["base/config", "base/connection", "chat", "lobby", "recording", "screen-share"]) {
+    const page = new Page();
+    delete page.state[`features/${name}`];
+    page.wait(250);
+    page.leave();
+    page.join();
+    page.wait(250);
+  }
+
+  const page = new Page();
+  delete page.conference.room.avModeration;
+  page.leave();
+  page.join();
+  assert.deepEqual(page.devices(), []);
 });
