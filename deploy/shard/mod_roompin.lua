@@ -12,6 +12,7 @@ if module:get_option_string("component_module") ~= "muc" then
     error("mod_roompin must be enabled on the main MUC component, such as conference.meet.example.org");
 end
 
+local plugins = module:require "roompin_plugins";
 local rooms = module:require "roompin_room";
 local tasks = module:require "roompin_tasks";
 local tracker = module:require "roompin_tracker";
@@ -33,7 +34,8 @@ local openings = {};
 -- Whether Jicofo promotes those who have logged in, instead of the first participant.
 local jicofo_has_login = false;
 
---- Refuses a join with the error after which Jitsi's clients ask Jicofo for the room again.
+--- Refuses a join with the error after which Jitsi's clients ask Jicofo for the room again. A client on the domain for
+--- guests does so every five seconds, and says meanwhile that it waits for a host.
 ---@param event table
 ---@return boolean
 local function refuse(event)
@@ -95,23 +97,20 @@ module:hook("muc-occupant-pre-join", function(event)
 
     -- Until somebody returns, guests wait for a host as they do in any empty room.
     local rights = meeting:reservation(session);
-    if rights and not meeting.rules.lobby then
-        rooms.resume(room);
-        meeting.waiting = {};
+    if rights and meeting:is_interrupted(room) then
+        rooms.resume(room, meeting.rules);
+        if not meeting.rules.lobby then meeting.waiting = {}; end
     end
 
     -- muc_rate_limit would admit only three participants per second, however idle Prosody is.
     if rights then event.stanza.delayed_join_skip = true; end
 end, 9.5);
 
---- Returns whether a client has not logged in, and would be alone in a meeting that waits for its participants.
+--- Returns whether a client has not logged in.
 ---@param event table The muc-occupant-pre-join event.
----@param meeting Meeting
 ---@return boolean
-local function is_lone_guest(event, meeting)
-    local is_guest = not event.origin.auth_token and jid.host(event.occupant.bare_jid) ~= domain;
-    local is_empty = #rooms.participants(event.room) == 0 and not next(meeting.away);
-    return is_guest and is_empty and meeting:expects_anybody();
+local function is_guest(event)
+    return not event.origin.auth_token and jid.host(event.occupant.bare_jid) ~= domain;
 end
 
 -- This runs after token_affiliation, which would overwrite the role, and just before the lobby.
@@ -123,6 +122,9 @@ module:hook("muc-occupant-pre-join", function(event)
     if not meeting or not meeting.has_room then return; end
 
     local rights = meeting:take_seat(session);
+    local is_early = not rights and meeting:is_interrupted(room) and not rooms.is_admin(address);
+    if is_early and (meeting.rules.password or meeting.rules.lobby) then meeting:explain_wait(address); end
+
     if rights then
         rooms.grant_role(event, rights);
         session.roompin_pass = { meeting = meeting, rights = rights, password = room:get_password() };
@@ -132,7 +134,7 @@ module:hook("muc-occupant-pre-join", function(event)
 
         -- Jitsi's lobby admits whoever knows the password, but a guest must not open the meeting.
         local join = event.stanza:get_child("x", MUC);
-        if join and is_lone_guest(event, meeting) then join:remove_children("password", MUC); end
+        if join and is_early and is_guest(event) then join:remove_children("password", MUC); end
     end
 
     -- The client has forgotten the password, and needs it again when it comes back from a breakout room.
@@ -170,6 +172,7 @@ module:hook("muc-occupant-joined", function(event)
     meeting.waiting[address] = nil;
     meeting.away[address] = nil;
     meeting.told[address] = nil;
+    if not rooms.is_admin(address) then meeting:end_wait(); end
 
     local pass = event.origin.roompin_pass;
     if pass and pass.meeting == meeting and pass.rights then
@@ -208,7 +211,7 @@ module:hook("iq-set/bare/http://jabber.org/protocol/muc#admin:query", function(e
     local item = stanza.tags[1]:get_child("item");
     if not item or item.attr.affiliation ~= "owner" or not meeting:has_moderator(room) then return; end
 
-    meeting.elected = jid.bare(item.attr.jid);
+    tracker.postpone_election(meeting, jid.bare(item.attr.jid));
     event.origin.send(st.reply(stanza));
     return true;
 end, 20);
@@ -256,7 +259,11 @@ local function handle_conference_request(event)
     -- A guest who returns first belongs in the lobby, and would otherwise be told that the meeting has not started.
     local may_open = has_seat or meeting and meeting.rules.lobby and meeting:expects_anybody();
     local is_open = openings[room_jid] or rooms.focus(tracker.room(room_jid));
-    if may_open and not is_open and not session.destroyed then open_room(room_jid, event.stanza); end
+    -- The module's own request would bypass the booking, and the booking system may accept only a host.
+    local lacks_booking = rooms.needs_booking(domain) and not rooms.needs_booking(session.host);
+    if may_open and not is_open and not lacks_booking and not session.destroyed then
+        open_room(room_jid, event.stanza);
+    end
 
     -- Jicofo would tell the client to try again in a second or two.
     if openings[room_jid] and async.ready() then async.wait_for(openings[room_jid].done); end
@@ -293,6 +300,11 @@ local function hook_host(name)
         end);
     end
 
+    -- This runs before smacks, which keeps a session that can be resumed, and returns the unread stanzas of any other.
+    module:hook_object_event(events, "pre-resource-unbind", tasks.guarded(function(event)
+        if not event.session.resumption_token then tracker.end_session(event.session); end
+    end), 10);
+
     if component == "muc" then
         module:hook_object_event(events, "muc-broadcast-presence", handle_kick, 100);
     elseif component == "client_proxy" then
@@ -304,6 +316,8 @@ local function hook_host(name)
         end, 5);
     end
 end
+
+plugins.start(tracker);
 
 -- Prosody activates its hosts in random order.
 module:hook_global("host-activated", hook_host);

@@ -19,6 +19,8 @@ local VERSION = "0.2.0";
 local POLL_TIMEOUT = 5;
 -- Seconds after its last poll at which a replica counts as gone.
 local FOLLOWER_TIMEOUT = 15;
+-- Seconds for which the absence of all replicas counts as an outage. Afterwards, the shard runs without them.
+local MAX_OUTAGE = 300;
 -- Seconds for which a lookup waits for the other replicas after the first has answered.
 local STRAGGLER_TIMEOUT = 1;
 -- Seconds for which the end of a meeting stays in the feed. Replicas keep an unconfirmed record for less time.
@@ -57,6 +59,9 @@ local log = cache.new(2 ^ 31);
 local lookups = {};
 -- The first entry stands for the replicas that have yet to reconnect after a restart.
 local followers = { starting = { seen = 0 } };
+local last_poll = -math.huge;
+-- The last time at which all replicas were away.
+local last_outage = -math.huge;
 local last_tick = now();
 local uptime_at_last_tick = 0;
 local is_flush_scheduled = false;
@@ -189,16 +194,35 @@ local function is_newer(a, b)
     return not b or a.generation > b.generation or a.generation == b.generation and a.revision > b.revision;
 end
 
+--- Returns whether a replica's record is better than the best so far. A process that has handed over does not learn of
+--- moves, so its later revisions may show a room that has been abandoned.
+---@param lookup table
+---@param record Record
+---@param is_active boolean
+---@return boolean
+local function is_better(lookup, record, is_active)
+    local best = lookup.answer.record;
+    local is_same_generation = best and best.generation == record.generation;
+    if is_same_generation and is_active ~= lookup.is_from_active then return is_active; end
+
+    return is_newer(record, best);
+end
+
 ---@param follower_id string
 ---@param answers table<string, Answer> The answers by the ID of their lookup.
 local function merge_answers(follower_id, answers)
+    local is_active = followers[follower_id].is_active == true;
+
     for _, lookup in pairs(lookups) do
         local answer = answers[lookup.id];
         if answer then
             local merged = lookup.answer;
             merged.pinned = merged.pinned or answer.pinned;
             merged.moved = answer.moved and math.min(answer.moved, merged.moved or math.huge) or merged.moved;
-            if answer.record and is_newer(answer.record, merged.record) then merged.record = answer.record; end
+            if answer.record and is_better(lookup, answer.record, is_active) then
+                merged.record = answer.record;
+                lookup.is_from_active = is_active;
+            end
 
             lookup.answered[follower_id] = true;
             lookup.deadline = lookup.deadline or uptime() + STRAGGLER_TIMEOUT;
@@ -252,6 +276,7 @@ local function handle_poll(body, supported)
         respond = respond,
     };
 
+    last_poll = now();
     local previous = followers[request.follower] or {};
     followers[request.follower] = {
         seen = uptime(),
@@ -298,6 +323,13 @@ end
 ---@return boolean
 function feed.has_followers()
     return next(followers) ~= nil;
+end
+
+--- Returns whether all replicas have been away at some time in the last `seconds`.
+---@param seconds number
+---@return boolean
+function feed.had_outage(seconds)
+    return now() - last_outage < seconds;
 end
 
 --- Asks all replicas about a room, and returns a promise of their merged Answer.
@@ -350,6 +382,8 @@ function feed.serve(supported)
         for follower_id, follower in pairs(followers) do
             if uptime() - follower.seen > FOLLOWER_TIMEOUT then followers[follower_id] = nil; end
         end
+        if not feed.has_followers() and now() - last_poll < MAX_OUTAGE then last_outage = now(); end
+
         complete_lookups();
     end);
 end

@@ -182,6 +182,8 @@ local function read_configuration()
     local flags = {
         token_verification = modules.token_verification and true,
         waits_for_host = (modules.muc_wait_for_host and not admits_everybody or modules.token_owner_party) and true,
+        time_limit = (modules.time_restricted or modules.per_room_time_restricted) and true,
+        reservations = rooms.needs_booking(domain) or nil,
         shard_name = site:get_option_string("shard_name", "") ~= "" or nil,
     };
     for name, host in pairs(prosody.hosts) do

@@ -41,6 +41,9 @@ local seat_timeout = module:get_option_number("roompin_seat_timeout", 120);
 ---@field check_at number? The time of the next update if no event causes one.
 ---@field departures_due number? The time at which recent departures are published.
 ---@field elected string? The bare JID of the participant whom Jicofo believes to be a moderator.
+---@field election_due number? The time from which an expected moderator no longer delays that promotion.
+---@field cut_off { id: string, rights: Rights, ends: number, rules_id: string }[] See `record_cut_off`.
+---@field outsiders table<string, boolean> The real JIDs that `explain_wait` has notified.
 local Meeting = {};
 Meeting.__index = Meeting;
 
@@ -59,6 +62,8 @@ function Meeting.new(room_jid, previous)
         away = {},
         waiting = {},
         told = {},
+        cut_off = {},
+        outsiders = {},
     }, Meeting);
 end
 
@@ -90,6 +95,19 @@ end
 function Meeting:reserve(seats)
     self.reserved = seats;
     self.reserved_until = time.monotonic() + seat_timeout;
+    self.election_due = nil;
+end
+
+--- Keeps a seat in the records, because its session has ended without leaving the room. A proxy does that when it moves
+--- the room, and a replica that does not know of the move must not learn that the seat is gone.
+---@param session table
+function Meeting:record_cut_off(session)
+    local seat_id = rooms.seat_id(self.jid, session);
+    local rights = self.rights[session.full_jid];
+    if not seat_id or not rights or #self.cut_off >= MAX_SEATS then return; end
+
+    local ends = time.monotonic() + seat_timeout;
+    table.insert(self.cut_off, { id = seat_id, rights = rights, ends = ends, rules_id = self.rules_id });
 end
 
 --- Notes the seats when the first call fails, and reserves them if the whole meeting is interrupted.
@@ -121,11 +139,21 @@ function Meeting:is_protected()
     return (self.rules.password or self.rules.lobby or self.rules.moderated) ~= nil;
 end
 
+--- Returns the ID of the seat that is reserved for a client.
+---@param session table?
+---@return string?
+function Meeting:reserved_id(session)
+    local seat_id, id_without_user = rooms.seat_id(self.jid, session);
+    if self.reserved[seat_id] then return seat_id; end
+
+    return self.reserved[id_without_user] and id_without_user;
+end
+
 --- Returns the rights that are reserved for a client.
 ---@param session table
 ---@return Rights?
 function Meeting:reservation(session)
-    local tabs = self.reserved[rooms.seat_id(self.jid, session)];
+    local tabs = self.reserved[self:reserved_id(session)];
     return tabs and tabs[1];
 end
 
@@ -133,7 +161,7 @@ end
 ---@param session table
 ---@return Rights?
 function Meeting:take_seat(session)
-    local seat_id = rooms.seat_id(self.jid, session);
+    local seat_id = self:reserved_id(session);
     local tabs = self.reserved[seat_id];
     if not seat_id or not tabs then return nil; end
 
@@ -156,21 +184,31 @@ end
 --- Makes all earlier records outdated, and cancels the reservation of a participant who has been kicked.
 ---@param session table?
 function Meeting:revoke(session)
-    self.reserved[rooms.seat_id(self.jid, session) or ""] = nil;
+    self.reserved[self:reserved_id(session) or ""] = nil;
     self.rules_id = id.medium();
 end
 
---- Returns whether a moderator is present or expected.
----@param room table
 ---@return boolean
-function Meeting:has_moderator(room)
+function Meeting:expects_moderator()
     for _, tabs in pairs(self.reserved_until and self.reserved or {}) do
         if tabs[1].moderator then return true; end
     end
-    for _, occupant in ipairs(rooms.participants(room)) do
-        if occupant.role == "moderator" and not rooms.is_admin(occupant.bare_jid) then return true; end
-    end
     return false;
+end
+
+--- Returns whether a moderator is present, or is expected soon enough that nobody else needs the role.
+---@param room table
+---@return boolean
+function Meeting:has_moderator(room)
+    local may_wait = time.monotonic() < (self.election_due or math.huge);
+    return may_wait and self:expects_moderator() or rooms.has_moderator(room);
+end
+
+--- Returns whether the meeting waits for its participants, and none has returned.
+---@param room table
+---@return boolean
+function Meeting:is_interrupted(room)
+    return self:expects_anybody() and not next(self.away) and #rooms.participants(room) == 0;
 end
 
 --- Reads the current rules and rights from the room.
@@ -187,11 +225,9 @@ function Meeting:observe(room)
     end
     for _, occupant in ipairs(rooms.participants(room)) do nicks[occupant.jid] = occupant.nick; end
 
-    local rules = rooms.read_rules(room);
+    -- Only modules can change an empty room, for example for a guest who arrives early. That must not cancel seats.
+    local rules = self:is_interrupted(room) and self.rules or rooms.read_rules(room);
     local rights = rooms.read_rights(room, nicks);
-
-    -- A guest who arrives before anybody has returned must not change the rules, which would cancel seats.
-    if rooms.awaits_host(room) and self:expects_anybody() then rules.lobby = self.rules.lobby; end
 
     local is_outdated = not equals(rules, self.rules);
     for address, current in pairs(rights) do
@@ -206,6 +242,8 @@ function Meeting:observe(room)
 
     self.rules = rules;
     self.rights = rights;
+
+    while self.cut_off[1] and time.monotonic() > self.cut_off[1].ends do table.remove(self.cut_off, 1); end
 end
 
 --- Returns the taken and the reserved seats.
@@ -231,6 +269,10 @@ function Meeting:seats()
     for address, rights in pairs(self.rights) do
         local seat_id = rooms.seat_id(self.jid, prosody.full_sessions[address]);
         if not (already_reserved[address] and self.reserved[seat_id]) then add(seat_id, rights); end
+    end
+
+    for _, seat in ipairs(self.cut_off) do
+        if seat.rules_id == self.rules_id and not seats[seat.id] then add(seat.id, seat.rights); end
     end
     return seats;
 end
@@ -268,6 +310,31 @@ function Meeting:next_record(room)
     };
 end
 
+---@param address string
+---@param name string
+---@param attributes table<string, string>
+local function notify(address, name, attributes)
+    attributes.xmlns = "urn:roompin:1";
+    module:send(st.message({ from = module.host, to = address, type = "headline" }):tag(name, attributes));
+end
+
+--- Tells a client without a seat for how long the empty room stays locked. The script in config.js shows that.
+---@param address string
+function Meeting:explain_wait(address)
+    local seconds = math.max(math.ceil(self.reserved_until - time.monotonic()), 1);
+
+    self.outsiders[address] = true;
+    notify(address, "interrupted", { seconds = ("%d"):format(seconds) });
+end
+
+--- Withdraws those explanations, because somebody has entered.
+function Meeting:end_wait()
+    for address in pairs(self.outsiders) do
+        if prosody.full_sessions[address] then notify(address, "interrupted", { seconds = "0" }); end
+    end
+    self.outsiders = {};
+end
+
 --- Sends the rules ID to the clients, which ignore it. Their proxy compares it with its record before a rejoin.
 function Meeting:announce()
     local told = {};
@@ -281,12 +348,8 @@ function Meeting:announce()
         local has_seat = self.published ~= nil and self.published.seats[seat_id] ~= nil;
         if not seat_id or has_seat == is_waiting or not self:is_protected() then return; end
 
-        module:send(st.message({ from = module.host, to = address, type = "headline" }):tag("rules", {
-            xmlns = "urn:roompin:1",
-            id = self.rules_id,
-            room = rooms.public_jid(self.jid),
-            waiting = is_waiting and "true" or nil,
-        }));
+        local waiting = is_waiting and "true" or nil;
+        notify(address, "rules", { id = self.rules_id, room = rooms.public_jid(self.jid), waiting = waiting });
     end
 
     for address in pairs(self.rights) do

@@ -1,4 +1,4 @@
--- Reads and sets a room's rules and its occupants' rights. All knowledge of Jitsi's Prosody modules is in this file.
+-- Reads and sets a room's rules and its occupants' rights, in the way in which Jitsi's Prosody modules store them.
 
 local array = require "util.array";
 local base64 = require "util.encodings".base64;
@@ -7,8 +7,12 @@ local jid = require "util.jid";
 local json = require "cjson.safe";
 local st = require "util.stanza";
 
+local room_metadata = module:require "roompin_metadata";
+
 local MEDIA_TYPES = { "audio", "video", "desktop" };
 local RESTRICTIONS = { "groupChatRestricted", "pollCreationRestricted" };
+-- The flags with which modules note that they have done what they do only once in a meeting.
+local MARKS = { "av_first_moderator_joined", "initiator_joined", "lobby_deactivated" };
 local MAX_TEXT_BYTES = 1024;
 -- A shorter machine ID could be guessed. Jitsi's clients use 32 random hexadecimal digits.
 local MIN_MACHINE_ID_BYTES = 16;
@@ -20,7 +24,10 @@ local MIN_MACHINE_ID_BYTES = 16;
 ---@field moderated table<string, boolean>?
 ---@field start_muted table<string, boolean>?
 ---@field start_muted_before table<string, boolean>? The value of `start_muted` for when moderation ends.
----@field restrictions table<string, boolean>?
+---@field restrictions table<string, boolean>? The part of `metadata` that earlier releases restore.
+---@field metadata table<string, string>?
+---@field marks table<string, boolean>?
+---@field started string? The time from which the meeting's timer counts.
 
 ---@class Rights
 ---@field moderator boolean?
@@ -128,6 +135,16 @@ function rooms.participants(room)
     return participants;
 end
 
+--- Returns whether a participant in the room is a moderator.
+---@param room table?
+---@return boolean
+function rooms.has_moderator(room)
+    for _, occupant in ipairs(rooms.participants(room)) do
+        if occupant.role == "moderator" and not rooms.is_admin(occupant.bare_jid) then return true; end
+    end
+    return false;
+end
+
 ---@param room table?
 ---@return table[]
 local function breakout_rooms(room)
@@ -138,14 +155,21 @@ local function breakout_rooms(room)
     return found;
 end
 
---- Returns whether a participant is connected, perhaps in a breakout room. Sessions outlive their connections.
+--- Returns whether a session has outlived its connection.
+---@param session table
+---@return boolean
+function rooms.is_offline(session)
+    local has_stopped_polling = session.requests ~= nil and #session.requests == 0;
+    return session.hibernating ~= nil or has_stopped_polling;
+end
+
+--- Returns whether a participant is connected, perhaps in a breakout room.
 ---@param room table?
 ---@return boolean
 function rooms.is_occupied(room)
     for _, occupant in ipairs(rooms.participants(room)) do
         local session = prosody.full_sessions[occupant.jid];
-        local has_stopped_polling = session and session.requests and #session.requests == 0;
-        if session and not session.hibernating and not has_stopped_polling then return true; end
+        if session and not rooms.is_offline(session) then return true; end
     end
 
     for _, breakout in ipairs(breakout_rooms(room)) do
@@ -154,23 +178,37 @@ function rooms.is_occupied(room)
     return false;
 end
 
+---@param room_jid string
+---@param machine_id string
+---@param identity string
+---@return string
+local function hash_seat(room_jid, machine_id, identity)
+    return base64.encode(hashes.sha256(room_jid .. "\0" .. machine_id .. "\0" .. identity):sub(1, 15));
+end
+
 --- Returns the ID by which a participant is recognised on another shard. Only its own browser knows the machine ID.
+---
+--- With a token, the second result is the ID that the participant had if the previous shard did not know the token's
+--- user. That happens after an inline login, which adds the token to a guest's session.
 ---@param room_jid string
 ---@param session table?
+---@return string?
 ---@return string?
 function rooms.seat_id(room_jid, session)
     local machine_id = session and session.roompin_machine_id;
     if not session or not machine_id or #machine_id < MIN_MACHINE_ID_BYTES then return nil; end
 
-    local cached = session.roompin_seat;
-    if cached and cached.room == room_jid and cached.token == session.auth_token then return cached.id; end
+    local seat = session.roompin_seat;
+    if not seat or seat.room ~= room_jid or seat.token ~= session.auth_token then
+        local user = session.jitsi_meet_context_user;
+        local user_id = type(user) == "table" and user.id;
+        local identity = session.auth_token and "token " .. tostring(user_id) or "";
 
-    local user = session.jitsi_meet_context_user;
-    local identity = session.auth_token and "token " .. tostring(type(user) == "table" and user.id) or "";
-    local id = base64.encode(hashes.sha256(room_jid .. "\0" .. machine_id .. "\0" .. identity):sub(1, 15));
-
-    session.roompin_seat = { room = room_jid, token = session.auth_token, id = id };
-    return id;
+        seat = { room = room_jid, token = session.auth_token, id = hash_seat(room_jid, machine_id, identity) };
+        seat.id_without_user = session.auth_token and hash_seat(room_jid, machine_id, "token false");
+        session.roompin_seat = seat;
+    end
+    return seat.id, seat.id_without_user;
 end
 
 --- Returns the set of the `names` that are set in `values`. A moderator can store any value in a room's metadata.
@@ -183,6 +221,13 @@ local function pick(values, names)
     local picked = {};
     for _, name in ipairs(names) do picked[name] = values[name] and true or nil; end
     return next(picked) and picked;
+end
+
+--- Returns only the password and the lobby.
+---@param room table
+---@return Rules
+function rooms.read_access(room)
+    return { password = room:get_password(), lobby = room:get_members_only() or nil };
 end
 
 ---@param room table
@@ -204,6 +249,9 @@ function rooms.read_rules(room)
         start_muted = pick(metadata.startMuted, MEDIA_TYPES),
         start_muted_before = pick(room.av_moderation_startMuted_restore, MEDIA_TYPES),
         restrictions = pick(metadata.permissions, RESTRICTIONS),
+        metadata = room_metadata.read(room),
+        marks = pick(room._data, MARKS),
+        started = room.created_timestamp,
     };
 end
 
@@ -218,6 +266,22 @@ local function send_moderation(room, to, notice)
     local message = st.message({ from = from, to = to })
         :text_tag("json-message", json.encode(notice), { xmlns = "http://jitsi.org/jitmeet" });
     module:context(from):send(message);
+end
+
+---@param room table
+---@param rules Rules
+local function apply_metadata(room, rules)
+    local metadata = room.jitsiMetadata or {};
+    room.jitsiMetadata = metadata;
+
+    room_metadata.apply(room, rules.metadata);
+    metadata.startMuted = pick(rules.start_muted, MEDIA_TYPES);
+    for name in pairs(pick(rules.restrictions, RESTRICTIONS) or {}) do
+        if type(metadata.permissions) ~= "table" then metadata.permissions = {}; end
+        metadata.permissions[name] = true;
+    end
+
+    module:fire_event("room-metadata-changed", { room = room });
 end
 
 --- Applies rules to a room in which only Jicofo is present.
@@ -242,12 +306,10 @@ function rooms.apply_rules(room, focus, rules)
         room.av_moderation_actors[media_type] = focus.nick;
     end
 
-    if rules.lobby or rules.start_muted or rules.restrictions then
-        room.jitsiMetadata = room.jitsiMetadata or {};
-        room.jitsiMetadata.startMuted = pick(rules.start_muted, MEDIA_TYPES);
-        room.jitsiMetadata.permissions = pick(rules.restrictions, RESTRICTIONS);
-        module:fire_event("room-metadata-changed", { room = room });
-    end
+    if rules.lobby or rules.start_muted or rules.restrictions or rules.metadata then apply_metadata(room, rules); end
+
+    room.created_timestamp = rules.started;
+    for name in pairs(pick(rules.marks, MARKS) or {}) do room._data[name] = true; end
 
     -- Both events send the password and the lobby to the visitor nodes.
     for _, host in pairs(prosody.hosts) do
@@ -257,18 +319,14 @@ function rooms.apply_rules(room, focus, rules)
     end
 end
 
---- Returns whether a room has the lobby in which muc_wait_for_host holds guests.
+--- Prepares an empty room for the first participant who returns. Modules that took it for a new meeting may have given
+--- it a password or a lobby, and muc_wait_for_host must not wait for a host who may have left.
 ---@param room table
----@return boolean
-function rooms.awaits_host(room)
-    return room._data.lobby_extra_reason == "waiting-for-host";
-end
-
---- Tells muc_wait_for_host that a meeting without a lobby of its own continues, although its host may have left.
----@param room table
-function rooms.resume(room)
+---@param rules Rules
+function rooms.resume(room, rules)
     room.has_host = true;
-    if not rooms.awaits_host(room) then return; end
+    room:set_password(rules.password);
+    if rules.lobby or not room:get_members_only() then return; end
 
     room:set_members_only(false);
     room:set_persistent(false);
@@ -277,6 +335,13 @@ function rooms.resume(room)
         newjid = rooms.public_jid(room.jid),
         message = "The meeting continues.",
     });
+end
+
+--- Returns whether a host's rooms need a booking.
+---@param host string
+---@return boolean
+function rooms.needs_booking(host)
+    return prosody.hosts[host] ~= nil and prosody.hosts[host].modules.reservations ~= nil;
 end
 
 --- Tells Jicofo which media are moderated. Jitsi does so only at the moment when moderation starts.

@@ -5,6 +5,7 @@ local now = require "util.time".monotonic;
 
 local Meeting = module:require "roompin_meeting";
 local feed = module:require "roompin_feed";
+local metadata = module:require "roompin_metadata";
 local pacer = module:require "roompin_pacer";
 local rooms = module:require "roompin_room";
 local tasks = module:require "roompin_tasks";
@@ -16,6 +17,10 @@ local CHECK_INTERVAL = 30;
 local GATEWAY_RETRY_WINDOW = 310;
 -- Seconds by which a departure is delayed. It may be the effect of a move of which some replicas do not know yet.
 local DEPARTURE_DELAY = 2;
+-- Seconds after the return of the replicas in which participants are still on their way back.
+local RECOVERY_WINDOW = 60;
+-- Seconds for which a participant who has returned waits for a moderator, before it gets the role itself.
+local ELECTION_DELAY = 20;
 -- Seconds per participant between two records of a room, which limits the cost of a large room.
 local DELAY_PER_PARTICIPANT = 0.002;
 
@@ -50,7 +55,10 @@ end
 ---@param meeting Meeting
 ---@param room table?
 local function expire_seats(meeting, room)
-    if meeting.reserved_until and now() >= meeting.reserved_until and not is_returning(meeting) then
+    local is_due = meeting.reserved_until and now() >= meeting.reserved_until and not is_returning(meeting);
+    if is_due and feed.had_outage(RECOVERY_WINDOW) then
+        meeting:reserve(meeting.reserved);
+    elseif is_due then
         meeting:keep_only_moderators();
         meeting.reserved_until = nil;
         if room and meeting:is_empty() then room:destroy(nil, "The meeting has been terminated"); end
@@ -67,9 +75,13 @@ local function promote_elected(meeting, room)
     local elected = meeting.elected;
     if not elected or meeting:has_moderator(room) then return; end
 
+    -- Jitsi's moderation lets a new moderator speak only if the promotion has an actor.
+    local focus = rooms.focus(room);
+    local actor = focus and room:get_affiliation(focus.jid) == "owner" and focus.jid or true;
+
     meeting.elected = nil;
     for _, occupant in ipairs(rooms.participants(room)) do
-        if occupant.bare_jid == elected then room:set_affiliation(true, elected, "owner"); end
+        if occupant.bare_jid == elected then room:set_affiliation(actor, elected, "owner"); end
     end
 end
 
@@ -118,6 +130,45 @@ function tracker.schedule(room_jid, is_urgent)
         scheduled[meeting] = nil;
         update(meeting, meeting.has_room and tracker.room(meeting.jid) or nil);
     end);
+end
+
+--- Returns the pass of a participant who has returned to its seat in a room's current meeting.
+---@param bare_jid string
+---@param room_jid string
+---@return table?
+function tracker.pass_of(bare_jid, room_jid)
+    local account = prosody.bare_sessions[bare_jid];
+
+    for _, session in pairs(account and account.sessions or {}) do
+        local pass = session.roompin_pass;
+        if pass and pass.meeting == meetings[room_jid] then return pass; end
+    end
+    return nil;
+end
+
+--- Postpones Jicofo's choice of a moderator. A stranger has to wait until the seats expire.
+---@param meeting Meeting
+---@param elected string A bare JID.
+function tracker.postpone_election(meeting, elected)
+    meeting.elected = elected;
+    if meeting.election_due or not tracker.pass_of(elected, meeting.jid) then return; end
+
+    meeting.election_due = now() + ELECTION_DELAY;
+    module:add_timer(ELECTION_DELAY + 0.1, function() tracker.schedule(meeting.jid); end);
+end
+
+--- Keeps the seat of a participant whose session ends while it is in a room.
+---@param session table
+function tracker.end_session(session)
+    local meeting = meetings[session.roompin_room];
+    local room = meeting and meeting.has_room and tracker.room(meeting.jid);
+    if not room or not room:get_occupant_jid(session.full_jid) then return; end
+
+    if not rooms.is_offline(session) then
+        meeting:record_cut_off(session);
+    elseif feed.had_outage(RECOVERY_WINDOW) then
+        meeting:record_failure(not rooms.is_occupied(room));
+    end
 end
 
 --- Applies a restored meeting's rules as soon as Jicofo is in its room, because visitors are admitted elsewhere.
@@ -307,14 +358,15 @@ module:hook("muc-room-destroyed", function(event)
     update(meeting);
 end, 10);
 
-for _, name in ipairs({
-    "muc-config-submitted", "muc-subject-change", "jitsi-metadata-updated", "room-metadata-changed",
-}) do
+module:hook("jitsi-metadata-updated", function(event) metadata.record(event.room, event.key); end, 100);
+for _, name in ipairs({ "muc-config-submitted", "jitsi-metadata-updated", "room-metadata-changed" }) do
     module:hook(name, function(event) tracker.schedule(event.room.jid, true); end, 100);
 end
 module:hook("muc-broadcast-message", function(event)
     -- The room itself announces the changes that other modules make to its configuration.
-    if event.stanza.attr.from == event.room.jid then tracker.schedule(event.room.jid, true); end
+    local is_announcement = event.stanza.attr.from == event.room.jid;
+    local is_subject = event.stanza:get_child("subject") and not event.stanza:get_child("body");
+    if is_announcement or is_subject then tracker.schedule(event.room.jid, true); end
 end, 100);
 module:hook("muc-set-affiliation", function(event)
     tracker.schedule(event.room.jid, event.previous_affiliation == "owner");

@@ -139,6 +139,20 @@ pub(super) fn check_rejoin(settings: &Settings, facts: &ShardFacts<'_>, found: &
         let cause = "the prejoin screen is disabled, so a page that reloads after a move enters without a click";
         found.push(Info.finding("rejoin", cause, "Set prejoinConfig.enabled in config.js."));
     }
+
+    let Some(health) = facts.health() else { return };
+    let cure = "Drain a shard instead of moving its rooms. See docs/reference/shard-module.md#plugins.";
+    if health.has("time_limit") {
+        found.push(Info.finding(
+            "rejoin",
+            "a plugin limits the length of meetings, and starts again after a move",
+            cure,
+        ));
+    }
+    if health.has("reservations") && health.has("guests") && health.authentication != "token" {
+        let cause = "the plugin reservations needs the host's account, so a moved meeting waits for a new login";
+        found.push(Info.finding("rejoin", cause, cure));
+    }
 }
 
 /// `findings` are those of all other rules.

@@ -11,7 +11,7 @@ mod haproxy;
 pub(crate) mod nginx;
 pub(crate) mod pebble;
 mod pins;
-mod prosody;
+pub(crate) mod prosody;
 pub(crate) mod proxy;
 pub(crate) mod relay;
 pub(crate) mod shards;

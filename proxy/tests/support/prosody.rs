@@ -1,11 +1,19 @@
 //! Runs a real Prosody as the signalling server of a shard.
 
 use std::{
+    collections::BTreeMap,
+    env,
+    ffi::OsString,
     fs,
     net::SocketAddr,
+    os::unix::fs::symlink,
     path::{Path, PathBuf},
     process::Command,
 };
+
+use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
+use ring::hmac;
+use serde_json::{Value, json};
 
 use super::{Port, Process, http_status, require};
 
@@ -14,6 +22,30 @@ pub(crate) const DOMAIN: &str = "meet.test";
 
 /// The MUC domain.
 pub(crate) const CONFERENCE: &str = "conference.meet.test";
+
+/// Returns the files of Jitsi's and jitsi-contrib's plugins by their names, if `make test-jitsi` has provided them.
+pub(crate) fn real_plugins() -> BTreeMap<OsString, PathBuf> {
+    let Some(directory) = env::var_os("ROOMPIN_REAL_PLUGINS") else { return BTreeMap::new() };
+    let files = fs::read_dir(directory).unwrap().map(Result::unwrap);
+
+    // This stand-in also contains Jicofo.
+    let files = files.filter(|file| file.file_name() != "mod_client_proxy.lua");
+    files.map(|file| (file.file_name(), file.path())).collect()
+}
+
+/// Returns a token for a room. `more` adds claims, or replaces the defaults.
+pub(crate) fn token(secret: &str, room: &str, more: &Value) -> String {
+    let mut claims = json!({"iss": "test", "aud": "test", "sub": DOMAIN, "room": room, "exp": u32::MAX});
+    for (name, value) in more.as_object().unwrap() {
+        claims[name] = value.clone();
+    }
+
+    let parts = [json!({"alg": "HS256", "typ": "JWT"}), claims];
+    let text = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+
+    let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()), text.as_bytes());
+    format!("{text}.{}", URL_SAFE_NO_PAD.encode(signature))
+}
 
 /// A running Prosody: anonymous login, a MUC, BOSH at `/http-bind` and WebSocket at `/xmpp-websocket`.
 pub(crate) struct Prosody {
@@ -63,6 +95,11 @@ impl Prosody {
             for file in sources.flat_map(|path| fs::read_dir(testkit::repository::root().join(path)).unwrap()).flatten()
             {
                 fs::copy(file.path(), directory.join("modules").join(file.file_name())).unwrap();
+            }
+            for (name, path) in real_plugins() {
+                let link = directory.join("modules").join(name);
+                let _ = fs::remove_file(&link);
+                symlink(path, link).unwrap();
             }
             fs::write(directory.join("shard.key"), key.unwrap_or_default()).unwrap();
 

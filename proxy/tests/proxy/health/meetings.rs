@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use futures_util::{SinkExt, StreamExt, future::join_all};
+use serde_json::json;
 use tokio_tungstenite::{
     connect_async,
     tungstenite::{Message, client::IntoClientRequest},
@@ -14,7 +15,10 @@ use super::{
     until_status,
 };
 use crate::{
-    support::proxy::{TestProxy, rooms},
+    support::{
+        prosody::token,
+        proxy::{TestProxy, rooms},
+    },
     upgrade::upgrades::{UPGRADE_SOCKET, Upgrades},
 };
 
@@ -24,8 +28,12 @@ pub(super) async fn destinations(proxy: &TestProxy) -> String {
     placed.into_values().collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// Returns whether a client can log in to the shard of the room `board`.
-pub(super) async fn log_in(proxy: &TestProxy, token: &str) -> bool {
+/// Returns whether a client can log in to the shard of the room `board`, with a token that is signed with `secret`.
+pub(super) async fn log_in(proxy: &TestProxy, secret: &str) -> bool {
+    log_in_with(proxy, &token(secret, "board", &json!({}))).await
+}
+
+async fn log_in_with(proxy: &TestProxy, token: &str) -> bool {
     let url = format!("ws://{}/xmpp-websocket?room=board&token={token}", proxy.front());
     let mut request = url.into_client_request().unwrap();
     request.headers_mut().insert("sec-websocket-protocol", "xmpp".parse().unwrap());
@@ -230,8 +238,9 @@ async fn failed_joins_are_reported_but_only_the_check_takes_a_shard_out_of_servi
     let proxy = shards.proxy("", false).await;
     proxy.put("board", "a").await;
 
-    for token in ["right", "expired", "right", "other", "right"] {
-        assert_eq!(log_in(&proxy, token).await, token == "other");
+    assert!(!log_in_with(&proxy, &token("other", "board", &json!({"exp": 1}))).await);
+    for secret in ["right", "right", "other", "right"] {
+        assert_eq!(log_in(&proxy, secret).await, secret == "other");
     }
     until_status(&proxy, 1, "a: 3 recent joins failed, because Prosody refused their tokens").await;
     assert_eq!(destinations(&proxy).await, "ab");

@@ -4,7 +4,7 @@ use std::fs;
 
 use super::{
     run,
-    shard::{OLD_APPLICATION, OPEN, RECENT_APPLICATION, SITE, Shard, Shards, TOKEN},
+    shard::{OLD_APPLICATION, OPEN, RECENT_APPLICATION, SITE, Shard, Shards, TOKEN, WITH_GUESTS},
     until_status,
 };
 use crate::{prosody::resumption::ResumableClient, support::proxy::TestProxy};
@@ -105,4 +105,22 @@ async fn meeting_would_not_survive_on_a_shard_with_another_secret_or_another_sha
     let missing = "Missing: the same login and settings on all shards; the shard's own name for its bridge on b.\n";
     until_status(&proxy, 2, missing).await;
     until_status(&proxy, 2, "Run 'roompin-shard setup --name b --restart' there.").await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn plugins_that_a_move_disturbs_are_named() {
+    let mut shards = Shards::start(WITH_GUESTS, WITH_GUESTS).await;
+    let directory = shards.0.prosody.key_file().with_file_name("");
+    fs::write(directory.join("modules/mod_time_restricted.lua"), "").unwrap();
+
+    let path = directory.join("prosody.cfg.lua");
+    let configuration = fs::read_to_string(&path).unwrap().replace("\"persistent_lobby\"", "'reservations'");
+    fs::write(path, configuration.replace("'token_verification'", "'time_restricted'")).unwrap();
+    shards.0.prosody.process.kill();
+    shards.0.prosody.process.restart();
+
+    let proxy = shards.proxy("", true).await;
+    until_status(&proxy, 0, "a: a plugin limits the length of meetings").await;
+    until_status(&proxy, 0, "a: the plugin reservations needs the host's account").await;
 }

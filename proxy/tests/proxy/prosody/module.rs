@@ -4,8 +4,11 @@ mod benchmark;
 mod calls;
 mod feed;
 mod pace;
+mod person;
+mod plugins;
 mod records;
 mod released;
+mod returns;
 mod site;
 mod wait_for_host;
 
@@ -15,13 +18,14 @@ use futures_util::{StreamExt, future::join_all, stream};
 
 use self::site::{Event, IN_LOBBY, KEY, MODERATOR, NEEDS_HOST, NEEDS_PASSWORD, OTHER_KEY, PARTICIPANT, Person, Site};
 use crate::{
+    prosody::xml::Element,
     support::{raise_file_limit, until},
     upgrade::upgrades::Upgrades,
 };
 
 /// Two rooms, and the result for those who may not enter them.
 const ROOMS: [(&str, &str); 2] = [("lobby", IN_LOBBY), ("locked", NEEDS_PASSWORD)];
-const BREAKOUT: &str = "breakout@lobby.meet.test";
+const BREAKOUT: &str = "breakout@breakout.meet.test";
 const SUBJECT: &str = "Caffè \"会議\"";
 
 /// A protected meeting on shard `a`.
@@ -72,6 +76,7 @@ impl Meeting {
         assert_eq!(self.guest.come_back().await, self.refusal);
         assert_eq!(self.kicked.come_back().await, self.refusal);
 
+        self.member.has_display_name = false;
         assert_eq!(self.member.come_back().await, PARTICIPANT);
         self.member.until("the subject", |stanza| stanza.child("subject").is_some_and(|it| it.text == SUBJECT)).await;
         assert_eq!(self.host.come_back().await, MODERATOR);
@@ -179,8 +184,10 @@ async fn hosted_meeting_keeps_its_moderation_through_an_upgrade_and_repeated_mov
     let mut listener = site.person(0, "listener", "hosted").await;
     tokio::join!(speaker.enter(""), listener.enter(""));
 
-    let command = format!("<moderate room='{0}' speaker='{0}/speaker'/>", host.room);
-    host.send("message", "to='moderation.meet.test'", &command).await;
+    host.moderate("mediaType='audio' enable='true'").await;
+    for medium in ["audio", "video"] {
+        host.moderate(&format!("mediaType='{medium}' jidToWhitelist='{}'", speaker.nick())).await;
+    }
     tokio::join!(speaker.until_announced(), listener.until_announced());
     host.request = "session-id='old'";
 
@@ -204,6 +211,10 @@ async fn hosted_meeting_keeps_its_moderation_through_an_upgrade_and_repeated_mov
 
     host.leave("").await;
     listener.until_moderator().await;
+
+    // Jicofo gets the same list, and otherwise keeps the new moderator muted.
+    let is_speaker = |json: &Element| json.text.contains("whitelists") && json.text.contains("listener");
+    listener.until("the list of speakers", |stanza| stanza.child("json-message").is_some_and(is_speaker)).await;
 }
 
 #[tokio::test]

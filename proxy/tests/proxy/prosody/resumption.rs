@@ -25,7 +25,9 @@ pub(crate) struct ResumableClient {
     pub(super) session: Session,
     user: String,
     pub(super) room: String,
-    jid: String,
+    pub(super) jid: String,
+    /// Further parameters of the URL, each with its `&`.
+    query: String,
     /// Stream management ID used to resume the session.
     pub(super) id: String,
     /// A stanza that the client sends as soon as it has resumed.
@@ -43,10 +45,14 @@ impl ResumableClient {
     }
 
     pub(crate) async fn log_in_as(base: &str, user: String, room: String) -> anyhow::Result<Self> {
-        let mut session = Self::connect(base, &room, &user, "").await?;
+        Self::log_in_with(base, user, room, String::new()).await
+    }
+
+    pub(super) async fn log_in_with(base: &str, user: String, room: String, query: String) -> anyhow::Result<Self> {
+        let mut session = Self::connect(base, &room, &user, &query).await?;
         let jid = session.bind().await?;
         let id = timeout(STEP_TIMEOUT, session.stream().enable_resumption()).await??;
-        Ok(Self { session, user, room, jid, id, unsent: None })
+        Ok(Self { session, user, room, jid, query, id, unsent: None })
     }
 
     pub(crate) fn shard(&self) -> String {
@@ -118,7 +124,8 @@ impl ResumableClient {
                 Err(_) => {
                     attempts += 1;
                     self.disconnect().await;
-                    self.session = Self::connect(base, &self.room, &self.user, &format!("&previd={}", self.id)).await?;
+                    let query = format!("{}&previd={}", self.query, self.id);
+                    self.session = Self::connect(base, &self.room, &self.user, &query).await?;
                     self.session.send(&format!("<resume xmlns='urn:xmpp:sm:3' previd='{}' h='0'/>", self.id)).await?;
                     self.session.expect("resumed").await?;
                     if let Some(stanza) = self.unsent.take() {

@@ -45,7 +45,7 @@ pub(crate) enum Session {
 
 impl Session {
     /// Connects and authenticates as `user`, or anonymously if it is `None`. `start` is awaited just before the first
-    /// request. On a WebSocket, `user` can have the form `NAME@DOMAIN`.
+    /// request. On a WebSocket, `user` can have the form `NAME@DOMAIN`, or `@DOMAIN` for an anonymous login.
     pub(crate) async fn connect(
         transport: Transport,
         url: &str,
@@ -53,6 +53,7 @@ impl Session {
         start: impl Future<Output = ()>,
     ) -> anyhow::Result<Self> {
         let (user, domain) = match user.and_then(|user| user.split_once('@')) {
+            Some(("", domain)) => (None, domain),
             Some((name, domain)) => (Some(name), domain),
             None => (user, DOMAIN),
         };

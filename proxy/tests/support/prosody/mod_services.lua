@@ -19,7 +19,7 @@ local function presence(name, is_stopped)
 end
 
 module:add_timer(0, function()
-    module:send(presence("jicofo", has("jicofo-stopped") or has("jicofo-absent")));
+    module:send(presence("focus", has("jicofo-stopped") or has("jicofo-absent")));
     module:send(presence("bridge", has("bridge-stopped")):tag("stats", { xmlns = "http://jitsi.org/protocol/colibri" })
         :tag("stat", { name = "graceful_shutdown", value = tostring(has("bridge-stopping")) }));
     return 0.5;

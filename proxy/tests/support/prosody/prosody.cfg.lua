@@ -27,6 +27,7 @@ consider_websocket_secure = true
 bosh_max_inactivity = 30
 smacks_hibernation_time = 60
 roompin_accounts = "@ROOT@/accounts"
+muc_mapper_domain_base = "meet.test"
 shard_name = "@NAME@"
 
 VirtualHost "meet.test"

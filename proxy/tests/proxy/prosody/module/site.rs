@@ -1,21 +1,20 @@
-//! Two shards and two replicas with the shard module, and clients that join as Jitsi Meet does.
+//! Two shards and two replicas with the shard module.
 
-use std::{convert::identity, fs, time::Duration};
+use std::{convert::identity, fs};
 
 use serde_json::Value;
-use tokio::time::timeout;
 
+use super::person::STEP_TIMEOUT;
+pub(super) use super::person::{IN_LOBBY, Login, MODERATOR, NEEDS_HOST, NEEDS_PASSWORD, PARTICIPANT, Person};
 use crate::{
     calls::{SNAPSHOT, complete_pins},
     prosody::{
         bosh::Bosh,
         rejoin::REJOIN,
-        resumption::ResumableClient,
         session::{Session, Transport},
-        xml::Element,
     },
     support::{
-        CONFERENCE, Prosody,
+        Prosody,
         cluster::{ReplicaConfig, TestCluster},
         poll_until,
         shards::named,
@@ -26,17 +25,8 @@ use crate::{
 
 pub(super) const KEY: &str = "0123456789abcdef0123456789abcdef";
 pub(super) const OTHER_KEY: &str = "fedcba9876543210fedcba9876543210";
-/// The results of [`Person::enter`].
-pub(super) const MODERATOR: &str = "moderator";
-pub(super) const PARTICIPANT: &str = "participant";
-pub(super) const IN_LOBBY: &str = "registration-required";
-pub(super) const NEEDS_PASSWORD: &str = "not-authorized";
-pub(super) const NEEDS_HOST: &str = "waiting for a host";
 /// The result of [`Site::call`] if the proxy refuses the call.
 pub(super) const NO_LOGIN: &str = "no login mechanism";
-
-const MUC: &str = "http://jabber.org/protocol/muc";
-const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The reason why the participants of a room on shard `a` lose their sessions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +50,8 @@ pub(super) const CURRENT: Versions<'_> =
 pub(super) struct Site {
     pub(super) cluster: TestCluster,
     pub(super) shards: [Prosody; 2],
+    /// On a site with tokens, the `context` of a host's.
+    pub(super) host_context: Option<Value>,
 }
 
 impl Site {
@@ -90,6 +82,12 @@ impl Site {
         Self::launch([Some(KEY); 2], versions, "", edit, |config| config.probes = "probes: {}\n").await
     }
 
+    /// Like [`Self::start`], with a domain for guests, and with the configuration that `edit` returns for both shards.
+    pub(super) async fn with_guests(edit: impl Fn(String) -> String) -> Self {
+        let edit = |configuration| edit(configuration) + "VirtualHost 'guest.meet.test'\nauthentication = 'anybody'\n";
+        Self::launch([Some(KEY); 2], CURRENT, "", edit, |_| {}).await
+    }
+
     async fn with_settings(keys: [Option<&str>; 2], versions: Versions<'_>, more: &str) -> Self {
         Self::launch(keys, versions, more, identity, |_| {}).await
     }
@@ -117,7 +115,7 @@ impl Site {
         };
         cluster.start_replicas(2, configure).await;
 
-        let site = Self { cluster, shards };
+        let site = Self { cluster, shards, host_context: None };
         site.until_modules(keys).await;
         site
     }
@@ -171,8 +169,14 @@ impl Site {
         }
     }
 
+    /// Logs in on the main domain.
     pub(super) async fn person(&self, replica: usize, name: &str, room: &str) -> Person {
-        Person::log_in(self.cluster.proxy(replica).base(), name, room).await
+        let login = self.host_context.as_ref().map_or(Login::ACCOUNT, |context| Login::with_token(room, context));
+        Person::log_in_as(self.cluster.proxy(replica).base(), name, room, login).await
+    }
+
+    pub(super) async fn person_as(&self, name: &str, room: &str, login: Login) -> Person {
+        Person::log_in_as(self.cluster.proxy(1).base(), name, room, login).await
     }
 
     /// Logs in by BOSH with the URL that Jigasi has. Returns `None` if the proxy refuses the call.
@@ -247,163 +251,4 @@ impl Drop for Site {
             );
         }
     }
-}
-
-/// A browser, whose machine ID is derived from its name.
-pub(super) struct Person {
-    pub(super) client: ResumableClient,
-    pub(super) base: String,
-    name: String,
-    /// The JID of the room to enter.
-    pub(super) room: String,
-    /// Additional attributes of the request to Jicofo.
-    pub(super) request: &'static str,
-    /// The stanzas that were read since the last attempt to enter.
-    seen: Vec<Element>,
-}
-
-impl Person {
-    pub(super) async fn log_in(base: String, name: &str, room: &str) -> Self {
-        let client = ResumableClient::log_in_as(&base, name.into(), room.into()).await.unwrap();
-
-        Self { client, base, name: name.into(), room: format!("{room}@{CONFERENCE}"), request: "", seen: Vec::new() }
-    }
-
-    /// Returns whether Jicofo has opened the room.
-    pub(super) async fn ask_jicofo(&mut self) -> bool {
-        let Self { room, name, request, .. } = self;
-        let conference = format!(
-            "<conference xmlns='http://jitsi.org/protocol/focus' room='{room}' machine-uid='{name:_<32}' {request}/>"
-        );
-        let response = self.client.session.send_iq("set", "focus.meet.test", &conference).await.unwrap();
-        response.attribute("type") == Some("result")
-    }
-
-    /// Controls the stand-in for Jicofo.
-    pub(super) async fn tell_jicofo(&mut self, command: &str) {
-        let request = format!("<{command} xmlns='test' room='{}'/>", self.room);
-        self.client.session.send_iq("set", "focus.meet.test", &request).await.unwrap();
-    }
-
-    /// Asks Jicofo for the room and joins it. Returns the role, or the reason for the refusal.
-    pub(super) async fn enter(&mut self, password: &str) -> String {
-        if !self.ask_jicofo().await {
-            return NEEDS_HOST.into();
-        }
-
-        self.seen.clear();
-        let result = self.join(&self.room.clone(), password).await;
-        if result == IN_LOBBY {
-            self.join(&self.room.replace("conference", "lobby"), "").await;
-        }
-        result
-    }
-
-    /// Joins a room without asking Jicofo.
-    pub(super) async fn join(&mut self, room: &str, password: &str) -> String {
-        self.send_join(room, password).await;
-        self.join_result(room).await
-    }
-
-    /// The first half of [`Self::join`].
-    pub(super) async fn send_join(&mut self, room: &str, password: &str) {
-        let attributes = format!("to='{room}/{}'", self.name);
-        self.send("presence", &attributes, &format!("<x xmlns='{MUC}'><password>{password}</password></x>")).await;
-    }
-
-    /// The second half of [`Self::join`].
-    pub(super) async fn join_result(&mut self, room: &str) -> String {
-        let nick = format!("{room}/{}", self.name);
-        let is_response = |stanza: &Element| stanza.name == "presence" && stanza.attribute("from") == Some(&nick);
-        let presence = self.until("the room's response", is_response).await;
-        match presence.child("error") {
-            Some(error) => error.children[0].name.clone(),
-            None => role(&presence).unwrap().into(),
-        }
-    }
-
-    /// Returns whether the proxy asks for a rejoin, as opposed to a reload.
-    pub(super) async fn is_asked_to_rejoin(&mut self) -> bool {
-        self.client.await_rejoin_request(&self.base).await.is_ok()
-    }
-
-    /// Starts a new session with a new JID, as after a rejoin or a reload, and enters without a password.
-    pub(super) async fn come_back(&mut self) -> String {
-        self.reconnect().await;
-        self.enter("").await
-    }
-
-    /// The first half of [`Self::come_back`].
-    pub(super) async fn reconnect(&mut self) {
-        let user = format!("anonymous{}", rand::random::<u64>());
-        self.client = ResumableClient::log_in_as(&self.base, user, self.client.room.clone()).await.unwrap();
-        self.seen.clear();
-    }
-
-    pub(super) async fn leave(&mut self, status: &str) {
-        let nick = self.nick();
-        self.send("presence", &format!("to='{nick}' type='unavailable'"), &format!("<status>{status}</status>")).await;
-        self.until_left(&nick).await;
-    }
-
-    pub(super) async fn until_left(&mut self, nick: &str) {
-        let has_left = |stanza: &Element| {
-            stanza.attribute("from") == Some(nick) && stanza.attribute("type") == Some("unavailable")
-        };
-        self.until("a departure", has_left).await;
-    }
-
-    /// Returns the occupant JID.
-    pub(super) fn nick(&self) -> String {
-        format!("{}/{}", self.room, self.name)
-    }
-
-    /// Reads everything that the shard has sent so far. Nagle's algorithm can delay it beyond the feed.
-    pub(super) async fn catch_up(&mut self) {
-        self.client.occupants().await.unwrap();
-    }
-
-    /// Changes a role or an affiliation, and returns whether that was allowed.
-    pub(super) async fn administer(&mut self, item: &str) -> bool {
-        let query = format!("<query xmlns='{MUC}#admin'><item {item}/></query>");
-        self.client.session.send_iq("set", &self.room, &query).await.unwrap().attribute("type") == Some("result")
-    }
-
-    pub(super) async fn send(&mut self, name: &str, attributes: &str, content: &str) {
-        self.client
-            .session
-            .send(&format!("<{name} xmlns='jabber:client' {attributes}>{content}</{name}>"))
-            .await
-            .unwrap();
-    }
-
-    pub(super) async fn until_moderator(&mut self) {
-        let nick = self.nick();
-        self.until("the role", |stanza| stanza.attribute("from") == Some(&nick) && role(stanza) == Some(MODERATOR))
-            .await;
-    }
-
-    /// Waits until the module has published this client's seat in a protected room, or knows that it waits.
-    pub(super) async fn until_announced(&mut self) {
-        self.until("the rules", |stanza| stanza.child("rules").is_some()).await;
-    }
-
-    pub(super) fn has_seen(&self, text: &str) -> bool {
-        format!("{:?}", self.seen).contains(text)
-    }
-
-    pub(super) async fn until(&mut self, what: &str, matches: impl Fn(&Element) -> bool) -> Element {
-        loop {
-            if let Some(stanza) = self.seen.iter().find(|stanza| matches(stanza)) {
-                return stanza.clone();
-            }
-
-            let stanza = timeout(STEP_TIMEOUT, self.client.session.receive()).await;
-            self.seen.push(stanza.unwrap_or_else(|_| panic!("{} waits for {what}", self.name)).unwrap());
-        }
-    }
-}
-
-fn role(presence: &Element) -> Option<&str> {
-    presence.children.iter().find_map(|x| x.child("item")?.attribute("role"))
 }

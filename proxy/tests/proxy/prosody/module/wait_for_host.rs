@@ -1,31 +1,24 @@
 //! On a site where guests wait for a host, a restored room admits no stranger while it is empty.
 
+use std::convert::identity;
+
 use super::{
     Meeting, locked,
-    site::{IN_LOBBY, MODERATOR, NEEDS_PASSWORD, PARTICIPANT, Person, Site},
-    site_with_edited_shard,
+    site::{IN_LOBBY, Login, MODERATOR, NEEDS_PASSWORD, PARTICIPANT, Person, Site},
 };
-use crate::prosody::resumption::ResumableClient;
 
-/// Shard `b` has a domain for guests.
 async fn site_with_guests() -> Site {
-    site_with_edited_shard(|configuration| {
-        configuration + "VirtualHost 'guest.meet.test'\nauthentication = 'anybody'\n"
-    })
-    .await
+    Site::with_guests(identity).await
 }
 
 async fn guest(site: &Site, room: &str) -> Person {
-    let mut guest = site.person(1, "stranger", room).await;
-    guest.client =
-        ResumableClient::log_in_as(&guest.base, "stranger@guest.meet.test".into(), room.into()).await.unwrap();
-    guest
+    site.person_as("stranger", room, Login::GUEST).await
 }
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
 async fn stranger_waits_in_a_room_that_everybody_has_left_while_a_seat_is_reserved() {
-    let site = Site::start().await;
+    let site = site_with_guests().await;
     let mut host = site.host("waiting").await;
     let mut absent = site.person(1, "absent", "waiting").await;
     assert_eq!(absent.enter("").await, PARTICIPANT);
@@ -36,7 +29,7 @@ async fn stranger_waits_in_a_room_that_everybody_has_left_while_a_seat_is_reserv
     host.leave("").await;
     site.sync("b").await;
 
-    assert_eq!(site.person(1, "stranger", "waiting").await.enter("").await, IN_LOBBY);
+    assert_eq!(guest(&site, "waiting").await.enter("").await, IN_LOBBY);
 }
 
 #[tokio::test]
@@ -50,6 +43,7 @@ async fn stranger_who_arrives_first_waits_until_somebody_returns_and_cancels_no_
     assert_eq!(stranger.enter("secret").await, IN_LOBBY);
     site.sync("b").await;
 
+    member.login = Login::GUEST;
     assert_eq!(member.come_back().await, PARTICIPANT);
     assert_eq!(stranger.enter("").await, NEEDS_PASSWORD);
     assert_eq!(stranger.enter("secret").await, PARTICIPANT);

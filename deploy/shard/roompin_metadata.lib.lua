@@ -1,0 +1,56 @@
+-- Keeps the metadata that participants have set in a room, such as restrictions and the whiteboard's key. Modules set
+-- their own keys again on the next shard.
+
+local json = require "util.json";
+
+local MAX_BYTES = 16 * 1024;
+-- `recording` describes sessions that end with a move. Moderation changes `startMuted`, which is a rule of its own.
+local IGNORED = { recording = true, startMuted = true };
+
+local metadata = {};
+
+---@param encoded table<string, string>
+---@return integer
+local function size_of(encoded)
+    local bytes = 0;
+    for key, text in pairs(encoded) do bytes = bytes + #key + #text; end
+    return bytes;
+end
+
+--- Notes the value that a participant has just set.
+---@param room table
+---@param key string?
+function metadata.record(room, key)
+    if not key or IGNORED[key] then return; end
+
+    -- The table is copied, because a meeting compares it with the previous one.
+    local encoded = {};
+    for name, text in pairs(room.roompin_metadata or {}) do encoded[name] = text; end
+
+    local is_valid, text = pcall(json.encode, room.jitsiMetadata[key]);
+    encoded[key] = is_valid and text or nil;
+    if size_of(encoded) > MAX_BYTES then encoded[key] = nil; end
+
+    room.roompin_metadata = next(encoded) and encoded or nil;
+end
+
+--- Returns the values as JSON, by their keys.
+---@param room table
+---@return table<string, string>?
+function metadata.read(room)
+    return room.roompin_metadata;
+end
+
+--- Sets the values that `read` has returned. The caller announces the change.
+---@param room table
+---@param encoded table<string, string>?
+function metadata.apply(room, encoded)
+    room.roompin_metadata = encoded;
+
+    for key, text in pairs(encoded or {}) do
+        local is_valid, value = pcall(json.decode, text);
+        if is_valid then room.jitsiMetadata[key] = value; end
+    end
+end
+
+return metadata;

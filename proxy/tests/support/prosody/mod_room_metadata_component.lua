@@ -1,0 +1,29 @@
+-- Stands in for Jitsi's metadata: participants set keys, and whoever joins receives all of them.
+local json = require "util.json";
+local st = require "util.stanza";
+
+local JITSI = "http://jitsi.org/jitmeet";
+local muc_host = module:get_option_string("muc_component");
+
+module:hook("message/host", function(event)
+    local command = event.stanza:get_child("room_metadata", JITSI);
+    if not command then return true; end
+
+    local room = prosody.hosts[muc_host].modules.muc.get_room_from_jid(command.attr.room);
+    local change = json.decode(command:get_text());
+    room.jitsiMetadata = room.jitsiMetadata or {};
+    room.jitsiMetadata[change.key] = change.data;
+
+    module:context(muc_host):fire_event("jitsi-metadata-updated", { room = room, key = change.key });
+    return true;
+end);
+
+module:hook_global("server-started", function()
+    module:context(muc_host):hook("muc-occupant-session-new", function(event)
+        if not event.room.jitsiMetadata then return; end
+
+        local notice = json.encode({ type = "room_metadata", metadata = event.room.jitsiMetadata });
+        module:send(st.message({ from = module.host, to = event.jid })
+            :text_tag("json-message", notice, { xmlns = JITSI }));
+    end, 100);
+end);
