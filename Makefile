@@ -5,7 +5,7 @@ SHELL := /bin/bash
 .NOTPARALLEL:
 # Debian installs servers in /usr/sbin, which is not in an ordinary user's PATH.
 export PATH := $(PATH):/usr/sbin
-.PHONY: help demo check check-format check-files test-build test-unit released-paths test test-all test-gate test-system nightly test-packages test-clouds test-fronts test-package test-turn test-release e2e thorough released released-api released-upgrade released-mesh released-module lint lint-other install-tools lint-scripts bench bench-all pgo dist fuzz \
+.PHONY: help demo check check-format check-files test-build test-unit released-paths test test-all test-gate test-system nightly test-packages test-clouds test-fronts test-package test-turn test-release test-jitsi e2e thorough released released-api released-upgrade released-mesh released-module lint lint-other install-tools lint-scripts bench bench-all pgo dist fuzz \
 	oracle-signatures reference manifest package package-shard package-kubernetes publish deny deny-tool advisories workflows control-plane \
 	build-tools bench-tools cloud-tools gate-tools package-tools sbom-tool helm release-test-tools test-tools
 
@@ -44,6 +44,7 @@ HELM_SHA256 := 7cff20127e0e9dbc28f3fd4a809f97d21b5dc45fc2449b0935efbf3736d04904
 MOTO_VERSION := 5.2.7
 MYPY_VERSION := 2.4.1
 OCI_VERSION := 2.195.0
+PLAYWRIGHT_VERSION := 1.66.1
 PYYAML_VERSION := 6.0.3
 RUFF_VERSION := 0.17.5
 SCHEMATHESIS_VERSION := 4.32.5
@@ -72,6 +73,8 @@ FRONT_PACKAGES = nginx apache2:apache2-bin curl openssl python3 mount unshare:ut
 PACKAGING_PACKAGES = objcopy:binutils jq python3
 RELEASE_PACKAGES = docker-registry git unshare:util-linux ip:iproute2
 GATE_PACKAGES = git prosody nginx node:nodejs /usr/share/lua/5.4/cjson:lua-cjson /usr/share/lua/5.4/openssl.lua:lua-luaossl
+JITSI_PACKAGES = $(GATE_PACKAGES) chromium java:default-jre-headless curl npm mount unshare:util-linux ip:iproute2 \
+	/usr/share/lua/5.1/basexx.lua:lua-basexx /usr/share/lua/5.1/inspect.lua:lua-inspect
 TEST_PACKAGES = $(BUILD_PACKAGES) $(GATE_PACKAGES) $(BENCH_PACKAGES) $(CLOUD_PACKAGES) $(PACKAGING_PACKAGES) $(RELEASE_PACKAGES) \
 	$(FRONT_PACKAGES) \
 	prometheus promtool:prometheus kubectl:kubernetes-client chromium chromedriver:chromium-driver firefox-esr \
@@ -145,6 +148,14 @@ test-turn: test-tools ## Test TURN on port 443 with coturn, Chromium and Firefox
 
 test-release: release-test-tools test-build ## Run the release workflow locally without publishing anything
 	@$(RUN_STAGES) release
+
+test-jitsi: build-tools ## Test moves with a real Jitsi and its plugins (needs root, JITSI=… and JITSI_CONTRIB=…, see docs/reference/testing.md)
+	@deploy/tests/jitsi/run check
+	@.ci/need $(JITSI_PACKAGES)
+	@grep -qs '"version": "$(PLAYWRIGHT_VERSION)"' target/playwright/node_modules/playwright-core/package.json || \
+	npm install --prefix target/playwright --ignore-scripts --no-audit --no-fund playwright-core@$(PLAYWRIGHT_VERSION)
+	@$(CARGO) test --quiet --workspace --test proxy --no-run
+	@deploy/tests/jitsi/run $(ARGS)
 
 e2e: build-tools install-tools ## Test calls during routine operations on Kubernetes nodes (needs root and cgroup v1, or KUBECONFIG_TEST)
 	@$(RUN_STAGES) e2e

@@ -1,0 +1,268 @@
+// What participants of the real application experience when their room moves.
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { Person, launchBrowser } from "./person.mjs";
+import { until } from "./shard.mjs";
+import { Site } from "./site.mjs";
+
+const RECONNECTING = "Reconnecting…";
+/** Milliseconds after which the shard module has reported an arrival, and the application has announced a departure. */
+const REPORT_DELAY = 3500;
+
+const site = new Site();
+let browser;
+
+before(async () => (browser = await launchBrowser()));
+after(async () => {
+  await browser?.close();
+  site.stop();
+});
+
+/** A meeting that starts on the first shard, with the host ann and the guest bob. */
+class Meeting {
+  people = [];
+
+  constructor(room) {
+    this.room = room;
+  }
+
+  async person(name) {
+    return this.people[this.people.push(await Person.create(browser, name)) - 1];
+  }
+
+  async guest(name) {
+    const guest = await this.person(name);
+    await guest.open(this.room);
+    return guest;
+  }
+
+  async start(isEmbedded) {
+    site.pin(this.room, 0);
+    this.ann = await this.person("ann");
+    await this.ann.open(this.room, true);
+    await this.ann.until((state) => state.isModerator);
+
+    this.bob = await this.person("bob");
+    await (isEmbedded ? this.bob.embed(this.room) : this.bob.open(this.room));
+    await this.untilBothHear();
+  }
+
+  async untilBothHear() {
+    await this.ann.until((state) => state.hears.includes("bob"));
+    await this.bob.until((state) => state.hears.includes("ann"));
+  }
+
+  /** Moves the room, or runs `event`, and waits until `people` have rejoined without a reload. */
+  async move(people = [this.ann, this.bob], event = () => site.pin(this.room, 1)) {
+    await sleep(REPORT_DELAY);
+    const earlier = await Promise.all(people.map((person) => person.forget().then(() => person.state())));
+
+    await event();
+    await Promise.all(people.map((person, n) => person.until((state) => state.id && state.id !== earlier[n].id)));
+  }
+}
+
+let scenarios = 0;
+
+function scenario(name, body, { tenant = "", isEmbedded = false } = {}) {
+  const label = `room${++scenarios}`;
+
+  test(name, { timeout: 400_000 }, async () => {
+    const meeting = new Meeting(tenant + label);
+    try {
+      await site.start();
+      await meeting.start(isEmbedded);
+      await body(meeting, meeting.ann, meeting.bob);
+    } finally {
+      await Promise.all(meeting.people.map((person) => person.close(label)));
+    }
+  });
+}
+
+const hasNotice = (titles, pattern) => titles.some((title) => pattern.test(title));
+
+scenario("normal meeting and short loss of the connection look as without the script", async (meeting, ann, bob) => {
+  const { id } = await bob.state();
+  await bob.do("conference.xmpp.connection.closeWebsocket()");
+  await sleep(6000);
+
+  await bob.do("conference.sendTextMessage('still here')");
+  await ann.until((state) => state.chat.includes("still here"));
+  const state = await bob.state();
+  assert(state.id === id && !hasNotice(state.pastNotices, /Reconnecting|moved|interrupted/), JSON.stringify(state));
+
+  await bob.do("APP.conference.hangup(false)").catch(() => {});
+  await ann.until((state) => hasNotice(state.pastNotices, /notify.left/));
+});
+
+scenario("move is announced, and keeps the lock and the chat for those who had it", async (meeting, ann, bob) => {
+  await ann.do("conference.lock('secret')");
+  await ann.do("conference.sendTextMessage('public')");
+  await ann.do("conference.sendPrivateTextMessage(idOf('bob'), 'private')");
+  await bob.until((state) => state.chat.length === 2);
+
+  await meeting.move();
+  await meeting.untilBothHear();
+  await sleep(REPORT_DELAY);
+
+  for (const [person, chat] of [[ann, ["public"]], [bob, ["public", "private"]]]) {
+    const state = await person.state();
+    assert.deepEqual([state.chat, state.isLocked, state.isModerator], [chat, true, person === ann]);
+    assert(state.pastNotices.includes(RECONNECTING) && !state.notices.includes(RECONNECTING), state.pastNotices.join());
+    assert(!hasNotice(state.pastNotices, /notify.left|lost its/), state.pastNotices.join());
+  }
+
+  const eve = await meeting.guest("eve");
+  await eve.until((state) => state.needsPassword);
+  await eve.page.fill("input[name=lockKey]", "secret");
+  await eve.page.keyboard.press("Enter");
+  assert.deepEqual((await eve.until((state) => state.hears === "ann,bob")).chat, []);
+});
+
+scenario("guest in the lobby stays out, and can be admitted afterwards", async (meeting, ann) => {
+  await ann.do("conference.enableLobby()");
+  await ann.until((state) => state.hasLobby);
+  const eve = await meeting.guest("eve");
+  await ann.until((state) => state.knockers.join() === "eve");
+
+  await meeting.move();
+  await meeting.untilBothHear();
+  await ann.until((state) => state.knockers.join() === "eve");
+  const { id, hears, notices } = await eve.state();
+  assert.deepEqual([id, hears, hasNotice(notices, /Reconnecting|interrupted/)], [undefined, "", false]);
+
+  await ann.do("conference.lobbyApproveAccess(APP.store.getState()['features/lobby'].knockingParticipants[0].id)");
+  await eve.until((state) => state.hears === "ann,bob");
+});
+
+scenario("lobby that was switched off just before the move is not reported as lost", async (meeting, ann, bob) => {
+  await ann.do("conference.enableLobby()");
+  await bob.until((state) => state.hasLobby);
+
+  // The page does not get to ask the room for its new configuration.
+  await bob.do("conference.room.discoRoomInfo = () => {}");
+  await ann.do("conference.disableLobby()");
+  await ann.until((state) => !state.hasLobby);
+  await ann.do("conference.lock('secret')");
+
+  await meeting.move();
+  await meeting.untilBothHear();
+});
+
+scenario("presenter rejoins without capturing anything, and shares again on request", async (meeting, ann, bob) => {
+  await ann.page.keyboard.press("d");
+  await bob.until((state) => state.seesScreen);
+
+  await meeting.move();
+  assert.equal((await ann.state()).isCapturing, false);
+  await meeting.untilBothHear();
+  assert.equal((await bob.state()).seesScreen, false);
+
+  await ann.page.getByText("Share your screen").dispatchEvent("click");
+  await bob.until((state) => state.seesScreen);
+});
+
+scenario("space bar that is held during a move leaves the microphone off", async (meeting, ann, bob) => {
+  await bob.do("APP.conference.muteAudio(true)");
+  await ann.until((state) => state.hears === "");
+  await bob.page.keyboard.down("Space");
+  await ann.until((state) => state.hears === "bob");
+
+  await meeting.move();
+  await bob.page.keyboard.down("Space");
+  await bob.until((state) => state.hears === "ann");
+  await sleep(2000);
+  assert.deepEqual([(await bob.state()).hasMicrophone, (await ann.state()).hears], [false, ""]);
+});
+
+scenario("private message that a move interrupts reaches nobody", async (meeting, ann, bob) => {
+  await ann.do("dispatch({ type: 'OPEN_CHAT' })");
+  await bob.do("dispatch({ type: 'OPEN_CHAT', participant: APP.store.getState()['features/base/participants'].remote.get(idOf('ann')) })");
+  await bob.page.locator("#chat-input-messagebox").pressSequentially("my salary ");
+
+  await meeting.move();
+  await bob.page.keyboard.type("is 123");
+  await bob.page.keyboard.press("Enter");
+  await sleep(2000);
+
+  const [host, guest] = [await ann.state(), await bob.state()];
+  assert.deepEqual([host.chat, host.isChatOpen, guest.chat, guest.isChatOpen], [[], true, [], false]);
+  assert(guest.notices.includes("The meeting has moved"), guest.notices.join());
+});
+
+scenario("long avatar and odd messages make nobody else reload", async (meeting, ann, bob) => {
+  await ann.do(`conference.sendTextMessage("av_moderation urn:roompin:1 ${"=".repeat(1000)}")`);
+  await ann.do(`conference.sendCommand("avatar-url", { value: "data:image/png;base64,${"A".repeat(40_000)}" })`);
+  await bob.until((state) => state.chat.length === 1);
+
+  await meeting.move([bob]);
+});
+
+scenario("participant is promoted and heard if the moderator leaves during a move", async (meeting, ann, bob) => {
+  const eve = await meeting.guest("eve");
+  await eve.until((state) => state.hears === "ann,bob");
+  await ann.do("conference.enableAVModeration('audio')");
+  await Promise.all([bob, eve].map((person) => person.until((state) => state.isModerated)));
+
+  // The page gets as far as the request to rejoin.
+  await ann.do("conference.room.eventEmitter.prependListener('xmpp.muc_destroyed', () => location.replace('about:blank'))");
+  await ann.do("conference.connection.disconnect = () => new Promise(() => {})");
+  await meeting.move([bob, eve]);
+
+  const moderator = async () => (await bob.state()).isModerator ? [bob, eve] : (await eve.state()).isModerator && [eve, bob];
+  const [speaker, listener] = await until("a promotion", moderator, 40_000);
+  assert((await listener.state()).isModerated);
+
+  await speaker.do("APP.conference.muteAudio(false)");
+  await listener.until((state) => state.hears === speaker.name);
+});
+
+scenario("moderators are told that a recording has stopped", async (meeting, ann, bob) => {
+  // This is what the application dispatches when Jicofo reports a recorder.
+  const started = "dispatch({ type: 'RECORDING_SESSION_UPDATED', sessionData: { id: 'x', mode: 'file', status: 'on' } })";
+  await Promise.all([ann, bob].map((person) => person.do(started)));
+
+  await meeting.move();
+  await ann.until((state) => state.notices.includes("recording.off"));
+  assert(!(await bob.state()).pastNotices.includes("recording.off"));
+});
+
+scenario("meeting of a tenant with letters outside ASCII rejoins", async (meeting) => {
+  await meeting.move();
+  await meeting.untilBothHear();
+}, { tenant: "café/" });
+
+scenario("iframe API counts each participant once", async (meeting, ann, bob) => {
+  await meeting.move();
+  await meeting.untilBothHear();
+
+  assert.equal(await bob.page.evaluate("api.getNumberOfParticipants()"), 2);
+}, { isEmbedded: true });
+
+scenario("loss of the shard is announced, and the locked meeting continues", async (meeting, ann, bob) => {
+  await ann.do("conference.lock('secret')");
+  await ann.do("conference.sendTextMessage('public')");
+
+  await meeting.move([ann, bob], async () => {
+    site.shards[0].kill();
+    await bob.until((state) => state.notices.includes(RECONNECTING) && state.id);
+  });
+  await meeting.untilBothHear();
+
+  const { isLocked, chat, notices, pastNotices } = await bob.state();
+  assert.deepEqual([isLocked, chat, notices.includes(RECONNECTING), hasNotice(pastNotices, /notify.left/)], [true, ["public"], false, false]);
+});
+
+scenario("next meeting after a lost shard is told why the room is locked", async (meeting, ann, bob) => {
+  await ann.do("conference.enableLobby()");
+  await bob.until((state) => state.hasLobby);
+  await sleep(REPORT_DELAY);
+
+  site.shards[0].kill();
+  await Promise.all([ann, bob].map((person) => person.page.close()));
+
+  const eve = await meeting.guest("eve");
+  await eve.until((state) => !state.id && state.notices.includes("The meeting in this room was interrupted"));
+});

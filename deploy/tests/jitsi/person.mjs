@@ -1,0 +1,114 @@
+// A participant in Chromium, whose microphone plays a tone.
+import { writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+
+import { DOMAIN, until } from "./shard.mjs";
+import { DIRECTORY, token } from "./site.mjs";
+
+const { chromium } = createRequire(resolve("target/playwright/index.js"))("playwright-core");
+
+const SETTINGS = {
+  startWithVideoMuted: true, disableAP: true, disableAudioLevels: true, enableNoisyMicDetection: false, enableNoAudioDetection: false,
+};
+
+/** Writes one second of 440 Hz as a WAV file. Chromium's own fake microphone is mostly silent. */
+function writeTone(path) {
+  const rate = 48_000;
+  const samples = Int16Array.from({ length: rate }, (_, n) => 8000 * Math.sin((2 * Math.PI * 440 * n) / rate));
+  const words = (...values) => Buffer.from(Uint32Array.from(values).buffer);
+
+  // The format is PCM with one channel, and two bytes for each sample of 16 bits.
+  writeFileSync(path, Buffer.concat([
+    Buffer.from("RIFF"), words(36 + samples.byteLength),
+    Buffer.from("WAVEfmt "), words(16, 0x1_0001, rate, 2 * rate, 0x10_0002),
+    Buffer.from("data"), words(samples.byteLength), Buffer.from(samples.buffer),
+  ]));
+}
+
+export function launchBrowser() {
+  writeTone(`${DIRECTORY}/tone.wav`);
+
+  return chromium.launch({
+    executablePath: "/usr/bin/chromium",
+    args: [
+      "--use-fake-device-for-media-stream", "--use-fake-ui-for-media-stream", `--use-file-for-fake-audio-capture=${DIRECTORY}/tone.wav`,
+      "--autoplay-policy=no-user-gesture-required", "--ignore-certificate-errors", "--disable-gpu", "--no-proxy-server",
+      "--disable-features=WebRtcHideLocalIpsWithMdns,LocalNetworkAccessChecks",
+      `--host-resolver-rules=MAP ${DOMAIN} 10.0.0.1, MAP * ~NOTFOUND`,
+    ],
+  });
+}
+
+export class Person {
+  log = [];
+
+  /** Opens an empty page in a new profile. */
+  static async create(browser, name) {
+    const context = await browser.newContext({ permissions: ["camera", "microphone"], viewport: { width: 800, height: 500 } });
+    const page = await context.newPage();
+    const person = Object.assign(new Person(), { name, page, frame: page });
+
+    page.on("console", (message) => person.log.push(message.text().slice(0, 500)));
+    await page.addInitScript({ path: fileURLToPath(new URL("observer.js", import.meta.url)) });
+    return person;
+  }
+
+  /** Opens the room's page, and clicks on Join. */
+  async open(room, isHost) {
+    const settings = Object.entries(SETTINGS).map(([name, value]) => `&config.${name}=${value}`).join("");
+    const query = isHost ? `?jwt=${token(this.name)}` : "";
+
+    await this.page.goto(`https://${DOMAIN}/${room}${query}#userInfo.displayName=%22${this.name}%22${settings}`, { timeout: 90_000 });
+    await this.clickJoin();
+  }
+
+  /** Like `open` for a guest, in a page that uses the iframe API. */
+  async embed(roomName) {
+    await this.page.goto(`https://${DOMAIN}/static/404.html`);
+    await this.page.addScriptTag({ url: "/external_api.js" });
+
+    const options = { roomName, configOverwrite: SETTINGS, userInfo: { displayName: this.name }, height: 450 };
+    await this.page.evaluate(`window.api = new JitsiMeetExternalAPI("${DOMAIN}", ${JSON.stringify(options)}), 0`);
+    this.frame = await until("the iframe", () => this.page.frames().find((frame) => frame.url().includes(roomName)));
+    await this.clickJoin();
+  }
+
+  async clickJoin() {
+    await this.until((state) => state.hasMicrophone);
+    await this.frame.locator('[data-testid="prejoin.joinMeeting"]').dispatchEvent("click");
+  }
+
+  /** Returns what observer.js reports. */
+  state() {
+    return this.frame.evaluate("window.observe()").catch(() => ({}));
+  }
+
+  /** Waits until the state satisfies `condition`, and returns that state. */
+  until(condition, timeout) {
+    let state;
+    const attempt = async () => "hears" in (state = await this.state()) && condition(state) && state;
+
+    return until(() => `${this.name}: ${condition}\n${JSON.stringify(state)}`, attempt, timeout);
+  }
+
+  /** Evaluates an expression with `conference`, `dispatch`, and `idOf` for a participant's name. */
+  do(expression) {
+    return this.frame.evaluate(`(async () => {
+      const { conference } = APP.store.getState()["features/base/conference"];
+      const idOf = (name) => conference.getParticipants().find((it) => it.getDisplayName() === name).getId();
+      const { dispatch } = APP.store;
+      await (${expression});
+    })()`);
+  }
+
+  forget() {
+    return this.frame.evaluate("window.forget()");
+  }
+
+  async close(label) {
+    writeFileSync(`${DIRECTORY}/${label}-${this.name}.log`, this.log.join("\n"));
+    await this.page.context().close();
+  }
+}

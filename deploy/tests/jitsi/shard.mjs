@@ -1,0 +1,190 @@
+// A shard from the templates of Jitsi's Debian packages, in its own network namespace. Hosts have tokens, and guests wait for them.
+import assert from "node:assert/strict";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { copyFileSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+
+export const DOMAIN = "meet.example.org";
+export const APP_ID = "test";
+export const APP_SECRET = "secret";
+
+const SHARE = `${process.env.JITSI}/usr/share`;
+const MODULE = resolve(process.env.MODULE ?? "deploy/shard");
+const START_TIMEOUT = 180_000;
+
+/** Runs a program to its end, and returns its output. */
+export function run(program, ...values) {
+  return execFileSync(program, values, { encoding: "utf8", stdio: "pipe", timeout: 120_000 });
+}
+
+/** Waits until `attempt` returns something true, and returns that. */
+export async function until(what, attempt, timeout = 45_000) {
+  const deadline = Date.now() + timeout;
+  for (;;) {
+    const result = await attempt();
+    if (result) return result;
+
+    assert(Date.now() < deadline, `timed out: ${typeof what === "function" ? what() : what}`);
+    await sleep(100);
+  }
+}
+
+/** Returns a template with each text replaced. Fails if Jitsi has changed it so much that one is missing. */
+function fill(template, replacements) {
+  let text = readFileSync(`${SHARE}/${template}`, "utf8");
+  for (const [old, replacement] of replacements) {
+    assert(text.includes(old), `${template} does not contain ${old}`);
+    text = text.replaceAll(old, () => replacement);
+  }
+  return text;
+}
+
+export class Shard {
+  processes = [];
+
+  /** `site` is the directory with the certificate and the module's key. */
+  constructor(number, site) {
+    this.name = `shard-${number}`;
+    this.address = `10.0.0.1${number}`;
+    this.site = site;
+    this.directory = `${site}/${this.name}`;
+    mkdirSync(`${this.directory}/data`, { recursive: true });
+
+    run("ip", "netns", "add", this.name);
+    run("ip", "link", "add", this.name, "master", "br0", "up", "type", "veth", "peer", "name", "eth0", "netns", this.name);
+    for (const command of ["link set lo up", `address add ${this.address}/24 dev eth0`, "link set eth0 up"]) {
+      run("ip", "-n", this.name, ...command.split(" "));
+    }
+
+    this.configureProsody();
+    this.configureJava();
+    this.configureWeb();
+  }
+
+  write(name, text) {
+    writeFileSync(`${this.directory}/${name}`, text);
+  }
+
+  configureProsody() {
+    const plugins = [`${SHARE}/jitsi-meet/prosody-plugins`, MODULE, resolve("deploy/debian/shard")];
+    const jitsi = fill("jitsi-meet-prosody/prosody.cfg.lua-jvb.example", [
+      ["jitmeet.example.com", DOMAIN],
+      ["focusUser", "focus"],
+      ["/etc/prosody/certs", this.site],
+      ['"/usr/share/jitsi-meet/prosody-plugins/"', plugins.map((path) => JSON.stringify(path)).join()],
+      [`host = "${DOMAIN}"`, `host = "${this.address}"`],
+      ['authentication = "jitsi-anonymous"', `authentication = "token"; app_id = "${APP_ID}"; app_secret = "${APP_SECRET}"`],
+      ['"muc_lobby_rooms";', '"muc_lobby_rooms"; "persistent_lobby";'],
+      ['"muc_password_whitelist";', '"muc_password_whitelist"; "token_verification"; "muc_wait_for_host";'],
+      ["muc_password_whitelist = {", `token_verification_allowlist = { "guest.${DOMAIN}" }; muc_password_whitelist = {`],
+    ]);
+
+    this.write("prosody.cfg.lua", `
+      run_as_root = true
+      data_path = "${this.directory}/data"
+      certificates = "${this.site}"
+      log = { info = "*console" }
+      modules_enabled = { "disco", "roster", "saslauth", "tls", "ping" }
+      modules_disabled = { "s2s" }
+      roompin_key_file = "${this.site}/shard.key"
+      ${jitsi}
+      VirtualHost "guest.${DOMAIN}"
+        authentication = "jitsi-anonymous"
+        modules_enabled = { "smacks" }
+        c2s_require_encryption = false
+      ${readFileSync("deploy/debian/shard/roompin.cfg.lua", "utf8")}`);
+
+    const prosodyctl = (...values) => run("prosodyctl", "--config", `${this.directory}/prosody.cfg.lua`, ...values);
+    for (const account of ["focus", "jvb"]) prosodyctl("register", account, `auth.${DOMAIN}`, "secret");
+    prosodyctl("mod_roster_command", "subscribe", `focus.${DOMAIN}`, `focus@auth.${DOMAIN}`);
+  }
+
+  /** The bridge's defaults would contact STUN servers and a cloud's metadata address. */
+  configureJava() {
+    this.write("jicofo.conf", `jicofo {
+      xmpp.client {
+        hostname = "127.0.0.1", client-proxy = "focus.${DOMAIN}", xmpp-domain = "${DOMAIN}", domain = "auth.${DOMAIN}"
+        username = focus, password = secret, disable-certificate-verification = true
+      }
+      bridge.brewery-jid = "JvbBrewery@internal.auth.${DOMAIN}"
+      sctp.enabled = false
+    }`);
+
+    this.write("jitsi-videobridge.conf", `videobridge {
+      apis.xmpp-client.configs.shard {
+        HOSTNAME = "127.0.0.1", DOMAIN = "auth.${DOMAIN}", USERNAME = jvb, PASSWORD = secret
+        MUC_JIDS = "jvbbrewery@internal.auth.${DOMAIN}", MUC_NICKNAME = bridge, DISABLE_CERTIFICATE_VERIFICATION = true
+      }
+      http-servers.public.port = 9090
+      health.require-valid-address = false
+      sctp.enabled = false
+      websockets { enabled = true, tls = true, domain = "${DOMAIN}:443", server-id = "${this.name}" }
+      load-management.load-measurements.cpu-usage { load-threshold = 1000, recovery-threshold = 999 }
+    }
+    ice4j.harvest.mapping { aws.enabled = false, stun.addresses = [] }`);
+  }
+
+  configureWeb() {
+    this.write("config.js", `${fill("jitsi-meet-web-config/config.js", [["jitsi-meet.example.com", DOMAIN]])}
+      config.hosts.anonymousdomain = 'guest.${DOMAIN}';
+      config.p2p = { enabled: false, stunServers: [] };
+      config.bridgeChannel = { preferSctp: false };
+      config.disableThirdPartyRequests = true;`);
+    run(`${MODULE}/rejoin-script`, "add", `${this.directory}/config.js`);
+
+    const site = fill("jitsi-meet-web-config/jitsi-meet.example", [
+      ["jitsi-meet.example.com", DOMAIN],
+      [`/etc/jitsi/meet/${DOMAIN}-config.js`, `${this.directory}/config.js`],
+      ["/etc/jitsi/meet", this.site],
+      ["/usr/share/jitsi-meet", `${SHARE}/jitsi-meet`],
+      ["gzip on", "gzip off"],
+      ["listen [::]", "# listen [::]"],
+      ["location = /xmpp-websocket {", `location ^~ /colibri-ws/ {
+          proxy_pass http://127.0.0.1:9090;
+          proxy_http_version 1.1;
+          proxy_set_header Upgrade $http_upgrade;
+          proxy_set_header Connection upgrade;
+        }
+        location = /xmpp-websocket {`],
+    ]).replaceAll("/var/log/nginx", this.directory);
+
+    const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((kind) => `${kind}_temp_path ${kind};`);
+    copyFileSync("/etc/nginx/mime.types", `${this.directory}/mime.types`);
+    this.write("nginx.conf", `daemon off; master_process off; pid nginx.pid; error_log stderr; events {}
+      http { include mime.types; access_log off; ${temporary.join(" ")}\n${site}\n}`);
+  }
+
+  launch(name, ...command) {
+    const log = openSync(`${this.directory}/${name}.log`, "a");
+    this.processes.push(spawn("ip", ["netns", "exec", this.name, ...command], { stdio: ["ignore", log, log] }));
+  }
+
+  launchJava(name, main) {
+    const options = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.net.preferIPv4Stack=true"];
+    const classes = `${SHARE}/${name}/${name}.jar:${SHARE}/${name}/lib/*`;
+    this.launch(name, "java", ...options, `-Dconfig.file=${this.directory}/${name}.conf`, "-cp", classes, main);
+  }
+
+  get(url) {
+    return spawnSync("ip", ["netns", "exec", this.name, "curl", "--silent", "--max-time", "3", url], { encoding: "utf8" }).stdout;
+  }
+
+  /** Starts all programs unless they are running, and waits until Jicofo has a bridge. */
+  async start() {
+    if (this.processes.length > 0) return;
+
+    this.launch("prosody", "prosody", "-F", "--config", `${this.directory}/prosody.cfg.lua`);
+    this.launch("nginx", "nginx", "-p", this.directory, "-c", "nginx.conf");
+    await until(`Prosody starts, see ${this.directory}`, () => this.get("127.0.0.1:5280"), START_TIMEOUT);
+
+    this.launchJava("jicofo", "org.jitsi.jicofo.Main");
+    this.launchJava("jitsi-videobridge", "org.jitsi.videobridge.MainKt");
+    const hasBridge = () => /"operational_bridge_count": *1/.test(this.get("127.0.0.1:8888/stats"));
+    await until(`Jicofo finds the bridge, see ${this.directory}`, hasBridge, START_TIMEOUT);
+  }
+
+  kill() {
+    this.processes.splice(0).forEach((process) => process.kill("SIGKILL"));
+  }
+}
