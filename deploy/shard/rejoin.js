@@ -4,6 +4,8 @@
 if (typeof window === 'object' && window.document) (function () {
   const page = /** @type {any} */ (window);
   const NAMESPACE = 'urn:roompin:1';
+  // The start of a nickname that nobody in the room can guess.
+  const ABSENT = Math.random().toString(36).slice(2);
   /** @type {Record<string, 'audio' | 'video' | undefined>} */
   const SHORTCUTS = { Space: 'audio', KeyM: 'audio', KeyV: 'video' };
   // Milliseconds within which a participant must be back, and the longest pause within a typed message.
@@ -29,9 +31,9 @@ if (typeof window === 'object' && window.document) (function () {
   // The time of the last key in a text field, and the time until which keys are still meant for a field that has closed.
   const typing = { at: 0, until: 0 };
   // The last time at which the connection worked, and the period in which the room is locked for an interrupted meeting.
-  const waits = { connectedAt: 0, lockedFrom: 0, lockedUntil: 0 };
+  const waits = { connectedAt: 0, lockedFrom: 0, lockedUntil: 0, hasGivenUp: false };
   // The time until which arrivals and departures are not announced, and the site's own setting.
-  /** @type {{ until: number, setting?: boolean }} */
+  /** @type {{ until: number, setting?: boolean, wasLocked?: boolean }} */
   const quiet = { until: 0 };
   // The last time at which each kind of recording was running, by the name of its texts.
   /** @type {Record<string, number>} */
@@ -86,7 +88,9 @@ if (typeof window === 'object' && window.document) (function () {
   /** @returns {boolean} */
   function isReconnecting() {
     const state = feature('base/conference'), connection = feature('base/connection'), conference = state.conference;
-    if (!conference || conference.xmpp.connection.connected || !window.navigator.onLine) waits.connectedAt = Date.now();
+    const isConnected = !conference || conference.xmpp.connection.connected;
+    if (isConnected) waits.hasGivenUp = false;
+    if (isConnected || waits.hasGivenUp || !window.navigator.onLine) waits.connectedAt = Date.now();
 
     const hasOwnScreen = connection.error || state.membersOnly || state.passwordRequired || state.authRequired;
     const hasFailed = state.error && state.error.name !== 'conference.destroyed';
@@ -136,6 +140,14 @@ if (typeof window === 'object' && window.document) (function () {
     page.interfaceConfig.DISABLE_JOIN_LEAVE_NOTIFICATIONS = quiet.setting;
   }
 
+  // The application takes the restored password for a new one.
+  /** @returns {void} */
+  function hidePasswordNotice() {
+    feature('notifications').notifications.forEach(function (/** @type {any} */ it) {
+      if (it.props.titleKey === 'notify.passwordSetRemotely') dispatch({ type: 'HIDE_NOTIFICATION', uid: it.uid });
+    });
+  }
+
   // Recordings
 
   /** @returns {void} */
@@ -159,10 +171,16 @@ if (typeof window === 'object' && window.document) (function () {
 
   // Chat
 
+  // Everybody has a new ID, so an answer to the old one must not reach whoever takes it. The application asks before it
+  // sends an answer to a private message to everybody, but only if the sender is present or a visitor.
   /** @param {any} message @param {boolean} isRead @returns {void} */
   function addMessage(message, isRead) {
-    // Everybody has a new ID, so an answer to the old one must not reach whoever takes it.
-    dispatch(Object.assign({}, message, { type: 'ADD_MESSAGE', participantId: 'moved/' + message.participantId, hasRead: isRead }));
+    dispatch(Object.assign({}, message, {
+      type: 'ADD_MESSAGE',
+      participantId: last.conference.room.roomjid + '/' + ABSENT + String(message.participantId).slice(-8),
+      isFromVisitor: message.isFromVisitor || message.privateMessage && message.messageType === 'remote',
+      hasRead: isRead
+    }));
   }
 
   /** @param {any} chat @returns {void} */
@@ -187,20 +205,19 @@ if (typeof window === 'object' && window.document) (function () {
 
   // Screen sharing
 
-  /** @returns {any[]} */
-  function sharedPictures() {
-    return feature('base/tracks').filter(function (/** @type {any} */ track) {
+  /** @returns {boolean} */
+  function isSharing() {
+    return feature('base/tracks').some(function (/** @type {any} */ track) {
       return track.local && track.videoType === 'desktop' && !track.muted;
     });
   }
 
   /** @param {Move} move @returns {void} */
   function endShare(move) {
-    const sound = feature('screen-share').desktopAudioTrack, pictures = sharedPictures();
-    move.wasSharing = pictures.length > 0;
+    const sound = feature('screen-share').desktopAudioTrack;
+    move.wasSharing = isSharing();
 
-    // The application ends the picture a moment later, and the sound not at all.
-    pictures.forEach(function (/** @type {any} */ picture) { picture.jitsiTrack.stopStream(); });
+    // The sound is not among the application's tracks.
     if (sound) {
       sound.dispose();
       dispatch({ type: 'SET_SCREENSHARE_TRACKS', desktopAudioTrack: null });
@@ -219,7 +236,7 @@ if (typeof window === 'object' && window.document) (function () {
   // The application offers its command for sharing only as a keyboard shortcut.
   /** @returns {boolean} */
   function share() {
-    if (!sharedPictures().length) feature('keyboard-shortcuts').shortcuts.get('D').handler();
+    if (!isSharing()) feature('keyboard-shortcuts').shortcuts.get('D').handler();
     return true;
   }
 
@@ -308,6 +325,18 @@ if (typeof window === 'object' && window.document) (function () {
     wanted.video = !own.isLocalVideoMuted() && !feature('base/media').video.muted;
   }
 
+  // The application keeps its tracks if the join had once failed, as at the password prompt, and would send them again.
+  /** @returns {void} */
+  function stopTracks() {
+    feature('base/tracks').forEach(guarded(function (/** @type {any} */ track) {
+      if (!track.local || !track.jitsiTrack) return;
+
+      track.jitsiTrack.stopStream();
+      dispatch({ type: 'TRACK_REMOVED', track: { jitsiTrack: track.jitsiTrack } });
+      track.jitsiTrack.dispose().catch(function () {});
+    }));
+  }
+
   /** @param {any} conference @param {Move} move @param {number} joinedAt @returns {void} */
   function restoreDevices(conference, move, joinedAt) {
     if (conference !== last.conference || !conference.room) return;
@@ -350,9 +379,11 @@ if (typeof window === 'object' && window.document) (function () {
     const move = { jid: conference.room.roomjid, at: Date.now(), protections: [], chat: feature('chat') };
     last.move = move;
     typing.until = typing.at + TYPING_TIMEOUT;
+    quiet.wasLocked = conference.room.locked;
 
     guarded(rememberDevices)(conference, move);
     guarded(endShare)(move);
+    guarded(stopTracks)();
     guarded(forgetGuests)();
     guarded(hideArrivalsAndDepartures)(RESTORE_TIMEOUT);
 
@@ -384,6 +415,7 @@ if (typeof window === 'object' && window.document) (function () {
 
     // Without a login page, the application stops reconnecting and does not say so.
     conference.connection.addEventListener('connection.token_expired', guarded(function () {
+      waits.hasGivenUp = true;
       if (!feature('base/config').tokenAuthUrl) warn('You were disconnected and your link has expired. Join with a new link');
     }));
 
@@ -417,6 +449,7 @@ if (typeof window === 'object' && window.document) (function () {
       setTimeout(guarded(dispatch), 0, { type: 'HIDE_NOTIFICATION', uid: 'roompin' });
     }
 
+    if (quiet.until && quiet.wasLocked) guarded(hidePasswordNotice)();
     if (link.connection && link.connection !== last.connection) guarded(watchConnection)(link.connection);
     if (conference && conference.room && conference !== last.conference) watchConference(conference);
   }

@@ -123,9 +123,10 @@ end
 local function cancel_join(event)
     local attr = event.stanza.attr;
     local joins = next(held) and held[tracker.meetings[jid.bare(attr.to)]];
-    local is_superseded = attr.type == "unavailable" or event.stanza:get_child("x", "http://jabber.org/protocol/muc");
+    if not joins then return; end
 
-    if joins and is_superseded then joins[attr.from] = nil; end
+    local is_superseded = attr.type == "unavailable" or event.stanza:get_child("x", "http://jabber.org/protocol/muc");
+    if is_superseded then joins[attr.from] = nil; end
 end
 
 ---@param handlers function

@@ -126,7 +126,7 @@ class Page {
       room: { roomjid, eventEmitter: new EventEmitter(), avModeration },
       xmpp: { connection: { connected: true } },
       myUserId: () => "me",
-      connection: { addEventListener() {} },
+      connection: { addEventListener: (_name, listener) => (this.expireToken = listener) },
       isE2EEEnabled: () => false,
       isModerator: () => false,
     };
@@ -282,6 +282,14 @@ test("lost connection is announced only if it lasts while the browser is online"
   assert.deepEqual(page.notices(), []);
 });
 
+test("page whose token has expired does not claim to reconnect", () => {
+  const page = new Page();
+  page.conference.xmpp.connection.connected = false;
+  page.expireToken();
+  page.wait(10_000);
+  assert.deepEqual(page.notices(), ["You were disconnected and your link has expired. Join with a new link"]);
+});
+
 test("notice of a move gives way to the application's own screens", () => {
   const page = new Page();
   page.window.document.documentElement.lang = "de";
@@ -305,14 +313,16 @@ test("departures are announced again soon after a move", () => {
 });
 
 test("chat returns only to the same room, without the old IDs and the lobby's messages", () => {
-  const messages = [{ message: "a", participantId: "x" }, { message: "b", lobbyChat: true }, { message: "c", participantId: "y" }];
+  const privateMessage = { message: "c", participantId: "y", privateMessage: true, messageType: "remote" };
+  const messages = [{ message: "a", participantId: "x" }, { message: "b", lobbyChat: true }, privateMessage];
 
-  for (const [roomjid, expected] of [[ROOM, ["a moved/x true", "c moved/y false"]], ["other@conference.meet.test", []]]) {
+  for (const [roomjid, expected] of [[ROOM, ["a true false", "c false true"]], ["other@conference.meet.test", []]]) {
     const page = new Page();
     page.state["features/chat"] = { messages, unreadMessagesCount: 1 };
     page.leave();
     page.join({ roomjid });
-    assert.deepEqual(page.messages().map((it) => `${it.message} ${it.participantId} ${it.hasRead}`), expected);
+    assert.deepEqual(page.messages().map((it) => `${it.message} ${it.hasRead} ${Boolean(it.isFromVisitor)}`), expected);
+    assert(page.messages().every((it) => it.participantId.startsWith(`${ROOM}/`)));
   }
 });
 

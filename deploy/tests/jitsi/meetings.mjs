@@ -38,6 +38,15 @@ class Meeting {
     return guest;
   }
 
+  async guestWithPassword(name, password) {
+    const guest = await this.guest(name);
+    await guest.until((state) => state.needsPassword);
+
+    await guest.page.fill("input[name=lockKey]", password);
+    await guest.page.keyboard.press("Enter");
+    return guest;
+  }
+
   async start(isEmbedded) {
     site.pin(this.room, 0);
     this.ann = await this.person("ann");
@@ -111,14 +120,19 @@ scenario("move is announced, and keeps the lock and the chat for those who had i
     const state = await person.state();
     assert.deepEqual([state.chat, state.isLocked, state.isModerator], [chat, true, person === ann]);
     assert(state.pastNotices.includes(RECONNECTING) && !state.notices.includes(RECONNECTING), state.pastNotices.join());
-    assert(!hasNotice(state.pastNotices, /notify.left|lost its/), state.pastNotices.join());
+    assert(!hasNotice(state.pastNotices, /notify.left|lost its|passwordSet/), state.pastNotices.join());
   }
 
-  const eve = await meeting.guest("eve");
-  await eve.until((state) => state.needsPassword);
-  await eve.page.fill("input[name=lockKey]", "secret");
-  await eve.page.keyboard.press("Enter");
+  const eve = await meeting.guestWithPassword("eve", "secret");
   assert.deepEqual((await eve.until((state) => state.hears === "ann,bob")).chat, []);
+
+  // The application asks before it sends an answer to a private message to everybody.
+  await bob.do("dispatch({ type: 'OPEN_CHAT' })");
+  await bob.page.locator("#chat-input-messagebox").fill("answer");
+  await bob.page.keyboard.press("Enter");
+  await bob.page.getByText("Send privately", { exact: true }).dispatchEvent("click");
+  await sleep(1000);
+  assert.deepEqual([(await ann.state()).chat, (await eve.state()).chat], [["public"], []]);
 });
 
 scenario("guest in the lobby stays out, and can be admitted afterwards", async (meeting, ann) => {
@@ -165,16 +179,24 @@ scenario("presenter rejoins without capturing anything, and shares again on requ
 });
 
 scenario("space bar that is held during a move leaves the microphone off", async (meeting, ann, bob) => {
-  await bob.do("APP.conference.muteAudio(true)");
-  await ann.until((state) => state.hears === "");
-  await bob.page.keyboard.down("Space");
-  await ann.until((state) => state.hears === "bob");
+  // The application treats the tracks of a participant who has been at the password prompt differently.
+  await ann.do("conference.lock('secret')");
+  const eve = await meeting.guestWithPassword("eve", "secret");
+  await ann.until((state) => state.hears === "bob,eve");
 
-  await meeting.move();
-  await bob.page.keyboard.down("Space");
-  await bob.until((state) => state.hears === "ann");
+  for (const guest of [bob, eve]) await guest.do("APP.conference.muteAudio(true)");
+  await ann.until((state) => state.hears === "");
+  for (const guest of [bob, eve]) await guest.page.keyboard.down("Space");
+  await ann.until((state) => state.hears === "bob,eve");
+
+  await meeting.move([ann, bob, eve]);
+  for (const guest of [bob, eve]) {
+    await guest.page.keyboard.down("Space");
+    await guest.until((state) => state.hears.includes("ann"));
+  }
+
   await sleep(2000);
-  assert.deepEqual([(await bob.state()).hasMicrophone, (await ann.state()).hears], [false, ""]);
+  assert.deepEqual([(await bob.state()).hasMicrophone, (await eve.state()).hasMicrophone, (await ann.state()).hears], [false, false, ""]);
 });
 
 scenario("private message that a move interrupts reaches nobody", async (meeting, ann, bob) => {
