@@ -7,8 +7,7 @@ local MUC = "http://jabber.org/protocol/muc";
 local JICOFO = "focus@" .. module.host .. "/focus";
 
 -- Jitsi's modules expect a session for each occupant.
-local sessions = prosody.full_sessions;
-sessions[JICOFO] = {};
+rawset(prosody.full_sessions, JICOFO, {});
 
 local function find_room(room_jid)
     return prosody.hosts[jid.host(room_jid)].modules.muc.get_room_from_jid(room_jid);
