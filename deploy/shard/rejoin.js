@@ -4,8 +4,9 @@
 if (typeof window === 'object' && window.document) (function () {
   const page = /** @type {any} */ (window);
   const NAMESPACE = 'urn:roompin:1';
-  // The start of a nickname that nobody in the room can guess.
-  const ABSENT = Math.random().toString(36).slice(2);
+  const DESTROYED_EVENT = 'xmpp.muc_destroyed';
+  // Prefix for the sender IDs of kept chat messages. It is random, so that no participant can take such an ID.
+  const FORMER_SENDER_PREFIX = Math.random().toString(36).slice(2);
   /** @type {Record<string, 'audio' | 'video' | undefined>} */
   const SHORTCUTS = { Space: 'audio', KeyM: 'audio', KeyV: 'video' };
   // Milliseconds within which a participant must be back, and the longest pause within a typed message.
@@ -19,8 +20,8 @@ if (typeof window === 'object' && window.document) (function () {
 
   /** @typedef {{ jid: string, at: number, protections: string[], chat?: any, wasSharing?: boolean }} Move */
   /**
-   * @type {{ connection?: any, conference?: any, move?: Move, wasEncrypted?: boolean, awaitsEncryption?: boolean,
-   *   error?: string }}
+   * @type {{ connection?: any, joining?: any, conference?: any, move?: Move, wasEncrypted?: boolean,
+   *   awaitsEncryption?: boolean, hasPromised?: boolean, error?: string }}
    */
   const last = {};
   // The devices that were on before the move and have not been muted since, and the time by which they are back on.
@@ -177,7 +178,7 @@ if (typeof window === 'object' && window.document) (function () {
   function addMessage(message, isRead) {
     dispatch(Object.assign({}, message, {
       type: 'ADD_MESSAGE',
-      participantId: last.conference.room.roomjid + '/' + ABSENT + String(message.participantId).slice(-8),
+      participantId: last.conference.room.roomjid + '/' + FORMER_SENDER_PREFIX + String(message.participantId).slice(-8),
       isFromVisitor: message.isFromVisitor || message.privateMessage && message.messageType === 'remote',
       hasRead: isRead
     }));
@@ -212,25 +213,18 @@ if (typeof window === 'object' && window.document) (function () {
     });
   }
 
-  /** @param {Move} move @returns {void} */
+  /** @param {Move} move @returns {true} */
   function endShare(move) {
     const sound = feature('screen-share').desktopAudioTrack;
     move.wasSharing = isSharing();
 
     // The sound is not among the application's tracks.
     if (sound) {
-      sound.dispose();
+      stopTrack(sound);
       dispatch({ type: 'SET_SCREENSHARE_TRACKS', desktopAudioTrack: null });
       dispatch({ type: 'SET_SCREEN_AUDIO_SHARE_STATE', isSharingAudio: false });
     }
-    if (move.wasSharing) page.APP.API.notifyScreenSharingStatusChanged(false, {});
-  }
-
-  // The proxy asks a presenter to rejoin only if the presence has this element.
-  /** @param {any} conference @returns {void} */
-  function promiseToEndShare(conference) {
-    const isKnown = feature('screen-share') && Array.isArray(feature('base/tracks'));
-    if (isKnown) conference.room.addOrReplaceInPresence('ends-share', { attributes: { xmlns: NAMESPACE } });
+    return true;
   }
 
   // The application offers its command for sharing only as a keyboard shortcut.
@@ -325,16 +319,44 @@ if (typeof window === 'object' && window.document) (function () {
     wanted.video = !own.isLocalVideoMuted() && !feature('base/media').video.muted;
   }
 
+  // Disposing of a track takes a while, and can fail.
+  /** @param {any} jitsiTrack @returns {void} */
+  function stopTrack(jitsiTrack) {
+    jitsiTrack.stopStream();
+    jitsiTrack.dispose().catch(function () {});
+  }
+
   // The application keeps its tracks if the join had once failed, as at the password prompt, and would send them again.
-  /** @returns {void} */
+  /** @returns {true} */
   function stopTracks() {
-    feature('base/tracks').forEach(guarded(function (/** @type {any} */ track) {
+    feature('base/tracks').forEach(function (/** @type {any} */ track) {
       if (!track.local || !track.jitsiTrack) return;
 
-      track.jitsiTrack.stopStream();
       dispatch({ type: 'TRACK_REMOVED', track: { jitsiTrack: track.jitsiTrack } });
-      track.jitsiTrack.dispose().catch(function () {});
-    }));
+      stopTrack(track.jitsiTrack);
+    });
+    return true;
+  }
+
+  // The proxy asks a client that would keep sending media to rejoin only if its presence has this element.
+  /** @param {any} conference @returns {void} */
+  function promiseToStopCapture(conference) {
+    const hasState = feature('base/config') && feature('screen-share') && Array.isArray(feature('base/tracks'));
+    const emitter = conference.room.eventEmitter;
+    if (!hasState || !emitter.prependListener || !emitter.listenerCount(DESTROYED_EVENT)) return;
+
+    conference.room.addOrReplaceInPresence('ends-share', { attributes: { xmlns: NAMESPACE } });
+    last.hasPromised = true;
+  }
+
+  // If the promise cannot be kept, the page reloads, as the proxy would have made it do without that promise.
+  /** @param {Move} move @returns {void} */
+  function stopCapture(move) {
+    const hasEndedShare = guarded(endShare)(move), hasStoppedTracks = guarded(stopTracks)();
+    const wouldKeepTracks = move.wasSharing || feature('base/conference').error;
+
+    const mayStillSend = !hasEndedShare || wouldKeepTracks && !hasStoppedTracks;
+    if (last.hasPromised && mayStillSend) window.location.reload();
   }
 
   /** @param {any} conference @param {Move} move @param {number} joinedAt @returns {void} */
@@ -382,13 +404,13 @@ if (typeof window === 'object' && window.document) (function () {
     quiet.wasLocked = conference.room.locked;
 
     guarded(rememberDevices)(conference, move);
-    guarded(endShare)(move);
-    guarded(stopTracks)();
+    stopCapture(move);
     guarded(forgetGuests)();
     guarded(hideArrivalsAndDepartures)(RESTORE_TIMEOUT);
 
     // The iframe API counts the participant again when it rejoins.
     page.APP.API.notifyUserLeft(conference.myUserId());
+    if (move.wasSharing) page.APP.API.notifyScreenSharingStatusChanged(false, {});
   }
 
   /** @param {any} conference @param {Move} move @returns {void} */
@@ -408,10 +430,10 @@ if (typeof window === 'object' && window.document) (function () {
     last.conference = conference;
     last.move = undefined;
 
-    conference.room.eventEmitter.prependListener('xmpp.muc_destroyed', guarded(function (/** @type {string} */ reason) {
+    guarded(promiseToStopCapture)(conference);
+    conference.room.eventEmitter.prependListener(DESTROYED_EVENT, guarded(function (/** @type {string} */ reason) {
       if (reason === jid) leave(conference);
     }));
-    guarded(promiseToEndShare)(conference);
 
     // Without a login page, the application stops reconnecting and does not say so.
     conference.connection.addEventListener('connection.token_expired', guarded(function () {
@@ -452,6 +474,13 @@ if (typeof window === 'object' && window.document) (function () {
     if (quiet.until && quiet.wasLocked) guarded(hidePasswordNotice)();
     if (link.connection && link.connection !== last.connection) guarded(watchConnection)(link.connection);
     if (conference && conference.room && conference !== last.conference) watchConference(conference);
+
+    // The promise must be in the first presence, because a participant may never send another.
+    const joining = feature('base/conference').joining;
+    if (joining && joining !== last.joining) {
+      last.joining = joining;
+      promiseToStopCapture(joining);
+    }
   }
 
   // A page that reloads out of an encrypted meeting starts muted. The window's name survives even if storage is blocked.

@@ -49,6 +49,7 @@ class Page {
       name: "",
       document: { documentElement: { lang: "en" } },
       navigator: { onLine: true },
+      location: { reload: () => (this.hasReloaded = true) },
       interfaceConfig: {},
       addEventListener: (type, listener) => (this.keyListeners[type] = listener),
       APP: { store, conference: this.own, API: { notifyUserLeft() {} } },
@@ -114,22 +115,27 @@ class Page {
     if (hasShortcuts && !isStopped && code === "Space") this.own.muteAudio(type === "keyup");
   }
 
-  setConference(conference) {
-    this.state["features/base/conference"] = { conference };
+  setConference(conference, joining) {
+    this.state["features/base/conference"] = { conference, joining };
     this.listeners.forEach((listener) => listener());
     this.runTimers();
   }
 
-  join({ isModerated = false, roomjid = ROOM } = {}) {
+  join({ isModerated = false, roomjid = ROOM, event = "xmpp.muc_destroyed" } = {}) {
+    const presence = new Set();
+    const eventEmitter = new EventEmitter().on(event, () => {});
     const avModeration = { _moderationEnabledByType: { audio: isModerated } };
     this.conference = {
-      room: { roomjid, eventEmitter: new EventEmitter(), avModeration },
+      room: { roomjid, eventEmitter, avModeration, addOrReplaceInPresence: (name) => presence.add(name) },
       xmpp: { connection: { connected: true } },
       myUserId: () => "me",
       connection: { addEventListener: (_name, listener) => (this.expireToken = listener) },
       isE2EEEnabled: () => false,
       isModerator: () => false,
     };
+
+    this.setConference(undefined, this.conference);
+    this.firstPresence = [...presence];
     this.setConference(this.conference);
   }
 
@@ -341,4 +347,33 @@ test("application with other internals is not disturbed, and nobody is unmuted b
   page.leave();
   page.join();
   assert.deepEqual(page.devices(), []);
+});
+
+test("first presence promises to stop capturing, unless the script would miss the move", () => {
+  const page = new Page();
+  assert.deepEqual(page.firstPresence, ["ends-share"]);
+
+  page.join({ event: "renamed" });
+  assert.deepEqual(page.firstPresence, []);
+});
+
+test("page reloads if it cannot stop a track that the application would keep", () => {
+  const situations = {
+    ordinary: () => {},
+    prompted: (page) => (page.state["features/base/conference"].error = {}),
+    presenter: (page) => (page.track("video").videoType = "desktop"),
+    sound: (page, track) => (page.state["features/screen-share"].desktopAudioTrack = track),
+  };
+
+  for (const [name, arrange] of Object.entries(situations)) {
+    for (const canStop of [true, false]) {
+      const page = new Page();
+      const track = canStop ? { stopStream() {}, async dispose() {} } : {};
+      page.track("video").jitsiTrack = track;
+      arrange(page, track);
+
+      page.leave();
+      assert.equal(Boolean(page.hasReloaded), !canStop && name !== "ordinary", `${name}, ${canStop}`);
+    }
+  }
 });

@@ -28,7 +28,7 @@ pub(crate) fn real_plugins() -> BTreeMap<OsString, PathBuf> {
     let Some(directory) = env::var_os("ROOMPIN_REAL_PLUGINS") else { return BTreeMap::new() };
     let files = fs::read_dir(directory).unwrap().map(Result::unwrap);
 
-    // This stand-in also contains Jicofo.
+    // Keep the stand-in for this plugin, because it also simulates Jicofo.
     let files = files.filter(|file| file.file_name() != "mod_client_proxy.lua");
     files.map(|file| (file.file_name(), file.path())).collect()
 }

@@ -4,13 +4,14 @@
 //! reported that it is open, or the new shard will restore exactly the access rules that the shard module last
 //! announced to that client.
 
-use std::{collections::BTreeSet, sync::LazyLock};
+use std::{collections::BTreeSet, ops::Not, sync::LazyLock};
 
-use memchr::memmem::Finder;
+use memchr::memmem::{self, Finder};
 use roxmltree::Node;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+const MUC: &str = "http://jabber.org/protocol/muc";
 const MUC_USER: &str = "http://jabber.org/protocol/muc#user";
 const DISCO_INFO: &str = "http://jabber.org/protocol/disco#info";
 const SHARD_MODULE: &str = "urn:roompin:1";
@@ -63,9 +64,14 @@ pub(super) struct Evidence {
     rules: Option<Box<Rules>>,
     /// Whether any participant has used end-to-end encryption during this session.
     encrypted: bool,
-    /// Whether the client shares its screen without Roompin's script. After a rejoin, Jitsi Meet would show the share
-    /// as ended, but still capture and send its sound.
+    /// Whether the client lacks Roompin's script, and would keep sending media after a rejoin. Jitsi Meet shows a screen
+    /// share as ended, but still sends its sound. After a prompt, it also keeps the microphone and the camera on, and
+    /// misses the release of a push-to-talk key.
     sharing: bool,
+    /// Whether the client lacks the script, and may have been at the prompt for a password or a login. Earlier releases
+    /// reject this field, which makes the client reload.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    prompted: bool,
     recorder: bool,
     /// Whether the proxy has missed a stanza, or could not read one.
     incomplete: bool,
@@ -102,7 +108,7 @@ impl Evidence {
             _ if kept.is_none() && !self.open => Verdict::Reload("the room may lose a password or a lobby"),
             _ if kept.is_none() && !self.moderated.is_empty() => Verdict::Reload("the room may lose its moderation"),
             _ if self.encrypted => Verdict::Reload("the meeting has used end-to-end encryption"),
-            _ if self.sharing => Verdict::Reload("the client is sharing its screen without the script"),
+            _ if self.sharing => Verdict::Reload("the client lacks the script, and would keep sending media"),
             Some(room) => Verdict::Rejoin(kept.map_or(room, |rules| &rules.room)),
         }
     }
@@ -120,15 +126,26 @@ impl Evidence {
     pub(super) fn sent_presence(&mut self, presence: Node<'_, '_>) {
         self.encrypted |= text_of(presence, E2EE_ENABLED) == Some("true");
         self.recorder |= text_of(presence, "stats-id") == Some("jibri") || text_of(presence, "session_id").is_some();
+        self.prompted |= presence.descendants().any(|node| node.has_tag_name((MUC, "password")) && node.has_children());
 
-        if let Some(sources) = text_of(presence, "SourceInfo") {
-            let will_end_share = presence.children().any(|child| child.has_tag_name((SHARD_MODULE, "ends-share")));
-            self.sharing = shares_screen(sources) && !will_end_share;
+        let has_script = presence.children().any(|child| child.has_tag_name((SHARD_MODULE, "ends-share")));
+        if has_script {
+            self.prompted = false;
+            self.sharing = false;
+        } else if let Some(sources) = text_of(presence, "SourceInfo") {
+            self.sharing = keeps_sending(sources, self.prompted);
         }
 
         let is_to_room = presence.attribute("to").map(bare_jid) == self.room.as_deref();
         if is_to_room && presence.attribute("type") == Some("unavailable") {
             self.leave();
+        }
+    }
+
+    /// Records an `iq` that the client has sent. The request to Jicofo has a session ID if the participant has logged in.
+    pub(super) fn sent_iq(&mut self, iq: &[u8]) {
+        if !self.is_in_room() {
+            self.prompted |= memmem::find(iq, b" session-id=").is_some();
         }
     }
 
@@ -294,11 +311,11 @@ fn has_status(stanza: Node<'_, '_>, code: &str) -> bool {
     extensions.flat_map(|x| x.children()).any(|status| status.attribute("code") == Some(code))
 }
 
-/// Returns whether the JSON in `<SourceInfo>` lists an active screen share. A share that has ended stays in the list as
-/// a muted source.
-fn shares_screen(sources: &str) -> bool {
+/// Returns whether the JSON in `<SourceInfo>` lists an active source that would outlast a rejoin. A screen share that
+/// has ended stays in the list as a muted source.
+fn keeps_sending(sources: &str, was_prompted: bool) -> bool {
     let Ok(Value::Object(sources)) = serde_json::from_str(sources) else { return true };
     let is_screen = |source: &Value| source["videoType"].as_str().is_some_and(|kind| kind != "camera");
 
-    sources.values().any(|source| is_screen(source) && source["muted"] != true)
+    sources.values().any(|source| (was_prompted || is_screen(source)) && source["muted"] != true)
 }

@@ -143,6 +143,26 @@ fn any_protection_or_doubt_causes_a_reload() {
 }
 
 #[test]
+fn client_that_was_prompted_rejoins_with_an_open_microphone_only_if_it_has_the_script() {
+    let password = || sent_presence("<x xmlns='http://jabber.org/protocol/muc'><password>x</password></x>");
+    let login = || Step::Client("<iq type='set'><conference room='board' session-id='1'/></iq>".into());
+    let script = "<ends-share xmlns='urn:roompin:1'/>";
+
+    for (muted, script, rejoins) in [(false, "", false), (true, "", true), (false, script, true)] {
+        for prompt in [password(), login()] {
+            let microphone = format!(r#"{script}<SourceInfo>{{"me-a0":{{"muted":{muted}}}}}</SourceInfo>"#);
+            let steps = [prompt, own_presence(ROOM, ""), open(ROOM), sent_presence(&microphone)];
+
+            let observer = play(Observer::default(), &steps);
+            assert_eq!(observer.verdict(|_| true) == Verdict::Rejoin(ROOM), rejoins, "{steps:?}");
+
+            // Earlier releases must be able to read the state of a client that has the script.
+            assert_eq!(serde_json::to_string(&observer.evidence).unwrap().contains("prompted"), script.is_empty());
+        }
+    }
+}
+
+#[test]
 fn recorder_leaves_any_room() {
     for steps in
         [vec![sent_presence("<stats-id>jibri</stats-id>")], vec![sent_presence("<session_id>1</session_id>"), change()]]

@@ -1,6 +1,7 @@
 //! A move changes neither roles nor admission, whichever plugins a site uses.
 //!
-//! The gate runs these tests with stand-ins. `make test-jitsi` repeats them with the real plugins, and adds `real`.
+//! The gate runs these tests with stand-ins. `make test-jitsi` repeats them with the real plugins, and also runs the
+//! tests in the module `real`, which have no stand-ins.
 
 use std::time::Duration;
 
@@ -109,7 +110,7 @@ async fn assert_move_changes_nothing(setup: Setup) {
         site.sync("a").await;
         site.pin(room, "b").await;
 
-        // The host is last, and nobody waits for the response to an earlier join.
+        // All joins are sent before any response is read, and the host joins last.
         for person in &mut people {
             person.reconnect().await;
             assert!(person.ask_jicofo().await);

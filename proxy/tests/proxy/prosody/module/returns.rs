@@ -1,4 +1,4 @@
-//! What participants find when they return, also after a long or untidy interruption.
+//! Tests the state of a restored room, including after a long outage and with participants who do not return.
 
 use std::time::Duration;
 
