@@ -70,7 +70,9 @@ fn every_alert_links_to_its_runbook() {
     assert!(rules.len() > 20, "{} alerts", rules.len());
     for rule in rules {
         let name = rule["alert"].as_str().unwrap();
-        assert_eq!(rule["annotations"]["runbook"], format!("docs/alerts.md#{}", name.to_lowercase()));
+        let path = format!("docs/alerts.md#{}", name.to_lowercase());
+        assert_eq!(rule["annotations"]["runbook"], path);
+        assert_eq!(rule["annotations"]["runbook_url"], format!("https://github.com/roompin/roompin/blob/HEAD/{path}"));
         assert!(page.contains(&format!("\n### {name}\n")), "docs/alerts.md has no section for {name}");
     }
 }

@@ -61,6 +61,7 @@ tests:
               summary: Controller c has 0 leaders instead of one.
               description: Without a leader, nothing is scaled, drained or repaired. Running calls are not affected.
               runbook: docs/alerts.md#roompincontrollerwithoutleader
+              runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompincontrollerwithoutleader
     promql_expr_test:
       - {eval_time: 80m, expr: count by (alertname) (ALERTS), exp_samples: []}
 
@@ -78,6 +79,7 @@ tests:
               summary: Controller c has 2 leaders instead of one.
               description: Without a leader, nothing is scaled, drained or repaired. Running calls are not affected.
               runbook: docs/alerts.md#roompincontrollerwithoutleader
+              runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompincontrollerwithoutleader
 
   - name: the API server rejects the controller's writes
     interval: 30s
@@ -117,6 +119,7 @@ tests:
               summary: The drain deadline of a shard of c passed 5m 0s ago.
               description: The shard should have been deleted at its deadline, but it still exists.
               runbook: docs/alerts.md#roompindrainoverdue
+              runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompindrainoverdue
       - {eval_time: 30m, alertname: RoompinDrainOverdue, exp_alerts: []}
 
   - name: a drain deadline disconnects participants, one recording is lost, and another is not uploaded
@@ -164,6 +167,7 @@ tests:
               summary: "s has too few idle recorders (jibri): 1."
               description: Requests to start a recording may be refused.
               runbook: docs/alerts.md#roompinrecordersparesshort
+              runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinrecordersparesshort
     promql_expr_test:
       - eval_time: 30m
         expr: count by (alertname, shard) (ALERTS{alertstate="firing"})

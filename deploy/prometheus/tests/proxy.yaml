@@ -48,6 +48,7 @@ tests:
               summary: Split rooms of p have been reunited.
               description: Rooms were briefly on two shards, and some participants had to reload. This is expected after a network partition.
               runbook: docs/alerts.md#roompinsplithealed
+              runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinsplithealed
     promql_expr_test:
       - eval_time: 10m
         expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -86,6 +87,7 @@ tests:
               summary: No replica of p is reachable.
               description: Participants cannot join, and running calls lose signalling. After a planned removal, the alert clears within an hour.
               runbook: docs/alerts.md#roompinallreplicasgone
+              runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinallreplicasgone
     promql_expr_test:
       - eval_time: 20m
         expr: count by (alertname, job) (ALERTS{alertstate="firing"})
@@ -113,6 +115,7 @@ tests:
               summary: The number of ready replicas of p has dropped to 2 within the last hour.
               description: No room has moved, but redundancy is reduced. After a planned scale-down, the alert clears within an hour.
               runbook: docs/alerts.md#roompinreplicalost
+              runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinreplicalost
     promql_expr_test:
       - eval_time: 20m
         expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -174,6 +177,7 @@ tests:
               summary: Shard s2 of p is down.
               description: The shard's rooms move to other shards, and their participants have to reload.
               runbook: docs/alerts.md#roompinsharddown
+              runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinsharddown
     promql_expr_test:
       - eval_time: 10m
         expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -206,6 +210,7 @@ tests:
               summary: The pin table of p is 81% full.
               description: When the table is full, new rooms are refused. Rooms in use are never evicted.
               runbook: docs/alerts.md#roompintablenearbound
+              runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompintablenearbound
     promql_expr_test:
       - eval_time: 12m
         expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -256,6 +261,7 @@ tests:
               summary: Replicas of p have been placing new rooms without coordination for 5 minutes.
               description: Participants who open a new room at the same time through different replicas may reach different shards.
               runbook: docs/alerts.md#roompinclaimsfallback
+              runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinclaimsfallback
     promql_expr_test:
       - eval_time: 12m
         expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -278,6 +284,7 @@ tests:
               summary: Replica a has had no response from discovery source kubernetes for 7m 0s.
               description: Known shards stay in use. New shards are not discovered, and only health checks detect removed shards.
               runbook: docs/alerts.md#roompindiscoverystale
+              runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompindiscoverystale
 
   - name: forty rooms move away from a failed shard
     interval: 30s
@@ -368,6 +375,7 @@ tests:
               summary: A task panicked in replica a of p.
               description: This is a bug in Roompin. The proxy restarts the task, or fails its liveness check if it cannot.
               runbook: docs/alerts.md#roompintaskpanicked
+              runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompintaskpanicked
       - {eval_time: 25m, alertname: RoompinTaskPanicked, exp_alerts: []}
 
   - name: one of two media routers becomes full, loses a bridge and cannot write its state
@@ -404,3 +412,22 @@ tests:
         expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
         exp_samples: [{labels: '{alertname="RoompinFindings", severity="critical"}', value: 1}]
       - {eval_time: 12m, expr: count(ALERTS), exp_samples: []}
+
+  - name: findings about joins, media, splits and calls fire after two minutes, and an incident does not fire
+    interval: 30s
+    input_series:
+      - {series: 'roompin_findings{job="p", instance="a", severity="warning", kind="joins"}', values: _ _ 1x10 0x10}
+      - {series: 'roompin_findings{job="p", instance="a", severity="warning", kind="media"}', values: _ _ 1x10 0x10}
+      - {series: 'roompin_findings{job="p", instance="a", severity="warning", kind="split"}', values: _ _ 1x10 0x10}
+      - {series: 'roompin_findings{job="p", instance="a", severity="warning", kind="calls"}', values: _ _ 1x10 0x10}
+      - {series: 'roompin_findings{job="p", instance="a", severity="info", kind="incident"}', values: _ _ 1x10 0x10}
+    promql_expr_test:
+      - {eval_time: 2m30s, expr: 'count(ALERTS{alertstate="firing"})', exp_samples: []}
+      - eval_time: 3m
+        expr: count by (alertname, kind) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RoompinFindings", kind="joins"}', value: 1}
+          - {labels: '{alertname="RoompinFindings", kind="media"}', value: 1}
+          - {labels: '{alertname="RoompinFindings", kind="split"}', value: 1}
+          - {labels: '{alertname="RoompinFindings", kind="calls"}', value: 1}
+      - {eval_time: 8m, expr: count(ALERTS), exp_samples: []}

@@ -13,7 +13,10 @@ fn queries(path: &str) -> Vec<(String, String)> {
     let names: Vec<_> =
         dashboard["templating"]["list"].as_array().unwrap().iter().map(|one| one["name"].clone()).collect();
     let mut queries = Vec::new();
-    for panel in dashboard["panels"].as_array().unwrap() {
+    let top_level = dashboard["panels"].as_array().unwrap();
+    // A collapsed row contains its panels.
+    let collapsed = top_level.iter().filter_map(|row| row["panels"].as_array()).flatten();
+    for panel in top_level.iter().chain(collapsed) {
         let title = panel["title"].as_str().unwrap();
         for target in panel["targets"].as_array().into_iter().flatten() {
             assert_eq!(

@@ -8,15 +8,16 @@ use crate::machines::kit::{Site, group};
 
 /// Panels that are expected to be empty, with the reason. Bridges and recorders have no stubs here, so their load is
 /// unknown, and no key server is configured.
-const EMPTY_PANELS: [(&str, &str); 8] = [
-    ("Bit rate of bridges", "no bridge is scraped"),
-    ("Highest packet loss of a bridge", "no bridge is scraped"),
+const EMPTY_PANELS: [(&str, &str); 9] = [
+    ("Bridge stress on the busiest shard", "simulated bridges report no load"),
+    ("Bridge bit rate", "no bridge is scraped"),
+    ("Highest bridge packet loss", "no bridge is scraped"),
     ("Prosody sessions", "no Prosody is scraped"),
-    ("Stress", "simulated bridges report no load"),
-    ("Errors of the API", "no API request fails"),
-    ("Calls of sidecars", "without keys every sidecar is rejected"),
-    ("Refused tokens", "without keys no token is validated"),
-    ("Keys fetched", "there is no key server"),
+    ("Bridge stress", "simulated bridges report no load"),
+    ("Reconciliation errors", "no API request fails"),
+    ("Sidecar requests", "without keys every sidecar is rejected"),
+    ("Rejected tokens", "without keys no token is validated"),
+    ("Public key fetches", "there is no key server"),
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

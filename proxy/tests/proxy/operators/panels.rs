@@ -47,7 +47,8 @@ async fn panels_and_alerts_query_existing_series() {
     let tls = ("roompin_tls_certificate_expiry_timestamp_seconds", "no certificate is served here");
     let lifetime = ("roompin_tls_certificate_lifetime_seconds", tls.1);
     alerts::check(&prometheus, "roompin-proxy", &[tls, lifetime]).await;
-    dashboards::check(&prometheus, "deploy/grafana/roompin-proxy.json", &[]).await;
+    let empty = [("Certificate expires in", tls.1), ("Shard module connected", "no shard module is configured")];
+    dashboards::check(&prometheus, "deploy/grafana/roompin-proxy.json", &empty).await;
 
     // Make one alert actually fire.
     cluster.shards.remove(1).stop().await;
