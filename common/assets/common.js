@@ -107,7 +107,7 @@ export function trend(cell, values, what, every) {
   const [least, most] = [Math.min(...known), Math.max(...known)];
   const scale = most - least || 1;
   const x = (n) => (n / (values.length - 1)) * width;
-  const y = (value) => (most === least ? height / 2 : height - 2 - ((value - least) / scale) * (height - 4));
+  const y = (value) => (most === least && most !== 0 ? height / 2 : height - 2 - ((value - least) / scale) * (height - 4));
   const points = values.map((value, n) => (value === null ? null : `${x(n).toFixed(1)},${y(value).toFixed(1)}`));
   const line = points.filter((point) => point !== null);
   const start = points.findIndex((point) => point !== null);

@@ -1,5 +1,7 @@
 // The proxy's status page: a stream of what changed, kept as a picture, and shown.
+import { showChecks, showSurvival } from "./checks.js";
 import { $, Log, Rows, clock, count, link, listen, make, number, span, state, text, theme, trend } from "./common.js";
+import { hasPeers } from "./counts.js";
 import { expiry, showVerdict } from "./health.js";
 import { Orders } from "./orders.js";
 import { Rooms } from "./rooms.js";
@@ -206,6 +208,7 @@ function take(message) {
   if (message.certificates) picture.certificates = message.certificates;
   if ("refused_reload" in message) picture.refused_reload = message.refused_reload;
   if (message.verdict) showVerdict(message.verdict);
+  if (message.verdict) showSurvival(message.verdict.survival);
   if (message.own) picture.own = message.own;
   log.add(message.events ?? [], message.full);
   show();
@@ -223,13 +226,14 @@ function show() {
   const shards = [...picture.shards.values()];
   const sorted = shards.sort((a, b) => worst[a.state] - worst[b.state] || a.name.localeCompare(b.name, "en", { numeric: true }));
   shardRows.show(sorted);
+  showChecks(sorted);
   memberRows.show(picture.members);
   rooms.shards(sorted.map((shard) => shard.name));
 
   showHealth();
   showCertificates();
   $("names-off").hidden = own.room_names;
-  text($("room-participants"), picture.members.length > 1 ? "On this replica" : "Participants");
+  $("participants-partial").hidden = !hasPeers(picture);
   text($("who"), `${own.version}, up ${span((picture.at - own.started_ms) / 1000)}`);
   $("live").title = `as of ${clock(picture.at)}`;
 
@@ -238,7 +242,7 @@ function show() {
   const others = [[of("draining"), "draining"], [of("down"), "down"]].filter(([n]) => n > 0);
   text($("f-shards-note"), others.length ? others.map(([n, word]) => `${n} ${word}`).join(", ") : shards.length ? "all ready" : "none discovered");
   text($("shards-count"), count(shards.length, "shard", "shards"));
-  text($("f-rooms"), number(own.rooms));
+  rooms.tile.setStreamed(sum(shards, "rooms"));
   text($("f-rooms-note"), `limit ${number(own.max_rooms)}`);
   const people = sum(shards, "people");
   text($("f-people"), number(people));

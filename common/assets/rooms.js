@@ -1,5 +1,6 @@
 // Rooms: one page at a time is asked for, and asked for again as long as it is looked at.
 import { $, Rows, count, make, number, span, text } from "./common.js";
+import { RoomsTile, participants } from "./counts.js";
 
 const PAGE = 10;
 const AGAIN = 5000;
@@ -7,6 +8,7 @@ const AGAIN = 5000;
 export class Rooms {
   constructor(picture, orders) {
     Object.assign(this, { picture, orders, places: [null], running: false, turn: 0 });
+    this.tile = new RoomsTile(() => this.refresh());
     const line = (cell) => cell.parentElement.data;
     const column = (name, label) => ({
       make: (cell) => cell.append(make("button", { type: "button", onclick: () => orders.room(line(cell), name) }, label)),
@@ -23,7 +25,7 @@ export class Rooms {
         },
       },
       { show: (cell, row) => text(cell, row.shard) },
-      { class: "n", show: (cell, row) => text(cell, number(row.tunnels)) },
+      { class: "n", show: (cell, row) => text(cell, participants(row.tunnels, picture())) },
       { class: "n wide", show: (cell, row) => text(cell, span(row.age_s)) },
       { class: "n wide", show: (cell, row) => text(cell, row.tunnels ? "now" : `${span(row.idle_s)} ago`) },
       { class: "n wider", show: (cell, row) => text(cell, number(row.epoch)) },
@@ -61,9 +63,11 @@ export class Rooms {
     if (this.running) return;
     this.running = true;
     this.ask();
-    setInterval(() => {
-      if (!document.hidden && !this.orders.open && !this.busy) this.ask();
-    }, AGAIN);
+    setInterval(() => this.refresh(), AGAIN);
+  }
+
+  refresh() {
+    if (!document.hidden && !this.orders.open && !this.busy) this.ask();
   }
 
   /** The shards to choose from. */
@@ -110,7 +114,9 @@ export class Rooms {
       const [list, explained] = await Promise.all([get(`v1/rooms?${query}`), search ? get(`v1/explain?${new URLSearchParams({ room: search })}`) : null]);
       if (turn === this.turn) this.show(list, explained, search);
     } catch (error) {
-      if (turn === this.turn) text($("rooms-count"), error.message);
+      if (turn !== this.turn) return;
+      text($("rooms-count"), error.message);
+      this.tile.setListed(null);
     } finally {
       if (turn === this.turn) this.busy = false;
     }
@@ -120,6 +126,7 @@ export class Rooms {
     this.following = list.next;
     this.rows.show(list.rooms.map((room) => ({ ...room, key: room.key })));
     const filtered = search || $("of-shard").value;
+    this.tile.setListed(filtered ? null : list.total);
     text($("rooms-count"), filtered ? `${count(list.total, "room", "rooms")} found` : count(list.total, "room", "rooms"));
     const first = (this.places.length - 1) * PAGE;
     text($("range"), list.rooms.length ? `${number(first + 1)} to ${number(first + list.rooms.length)} of ${number(list.total)}` : "");

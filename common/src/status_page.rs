@@ -31,6 +31,8 @@ pub const PROXY: Page = Page {
         STYLE_CSS,
         COMMON_JS,
         HEALTH_JS,
+        File("checks.js", JAVASCRIPT_TYPE, include_str!("../assets/checks.js")),
+        File("counts.js", JAVASCRIPT_TYPE, include_str!("../assets/counts.js")),
         File("orders.js", JAVASCRIPT_TYPE, include_str!("../assets/orders.js")),
         File("proxy.js", JAVASCRIPT_TYPE, include_str!("../assets/proxy.js")),
         File("rooms.js", JAVASCRIPT_TYPE, include_str!("../assets/rooms.js")),

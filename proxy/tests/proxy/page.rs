@@ -5,4 +5,5 @@ pub(crate) mod browser;
 mod crowded;
 mod machines;
 mod operator;
+mod stream;
 mod timings;

@@ -63,6 +63,8 @@ async fn page_shows_problems_and_is_accessible_at_every_screen_size() {
         ("#findings", "reload was refused"),
         ("#findings", "certificate expires in 4 days"),
         ("#findings", "turn: connections cannot be relayed"),
+        ("#survival", "would not survive the loss of its shard"),
+        ("#check-rows", "Conference"),
         ("#relay-rows", "Connection refused"),
         ("#reload", "<b>soon</b>"),
         ("#reload", "rooms.max_pins"),
