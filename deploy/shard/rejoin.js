@@ -18,7 +18,10 @@ if (typeof window === 'object' && window.document) (function () {
   // Milliseconds after a rejoin in which the others return, and within which a recording may seem to end before a move.
   const SETTLE_DELAY = 10000;
 
-  /** @typedef {{ jid: string, at: number, protections: string[], chat?: any, wasSharing?: boolean }} Move */
+  /**
+   * @typedef {{ jid: string, at: number, protections: string[], chat?: any, wasSharing?: boolean,
+   *   wasSharingSound?: boolean }} Move
+   */
   /**
    * @type {{ connection?: any, joining?: any, conference?: any, move?: Move, wasEncrypted?: boolean,
    *   awaitsEncryption?: boolean, hasPromised?: boolean, error?: string }}
@@ -107,10 +110,12 @@ if (typeof window === 'object' && window.document) (function () {
     const title = isEnglish ? { title: 'Reconnecting\u2026' } : { titleKey: 'connection.CONNECTING' };
     showWhile('roompin-reconnecting', isReconnecting() && !feature('base/config').iAmRecorder, title);
 
-    const isLocked = waits.lockedFrom < Date.now() && Date.now() < waits.lockedUntil;
-    showWhile('roompin-interrupted', isLocked && !feature('base/conference').conference, {
+    // The notice outlasts the lock, because the application's prompt for the password does too.
+    if (feature('base/conference').conference) waits.lockedUntil = 0;
+    const isLocked = waits.lockedUntil > 0 && waits.lockedFrom < Date.now();
+    showWhile('roompin-interrupted', isLocked, {
       title: 'The meeting in this room was interrupted',
-      description: isLocked && 'It waits for its participants. If none returns, a new meeting can start at '
+      description: isLocked && 'It waits for its participants. If none returns, reload this page after '
         + new Date(waits.lockedUntil).toLocaleTimeString() + '.'
     });
   }
@@ -172,13 +177,19 @@ if (typeof window === 'object' && window.document) (function () {
 
   // Chat
 
-  // Everybody has a new ID, so an answer to the old one must not reach whoever takes it. The application asks before it
-  // sends an answer to a private message to everybody, but only if the sender is present or a visitor.
+  // Everybody has a new ID, so an answer to the old one must not reach whoever takes it.
+  /** @param {any} id @returns {string} */
+  function formerAddress(id) {
+    return last.conference.room.roomjid + '/' + FORMER_SENDER_PREFIX + String(id).slice(-8);
+  }
+
+  // The application asks before it sends an answer to a private message to everybody, but only if the sender is present
+  // or a visitor.
   /** @param {any} message @param {boolean} isRead @returns {void} */
   function addMessage(message, isRead) {
     dispatch(Object.assign({}, message, {
       type: 'ADD_MESSAGE',
-      participantId: last.conference.room.roomjid + '/' + FORMER_SENDER_PREFIX + String(message.participantId).slice(-8),
+      participantId: formerAddress(message.participantId),
       isFromVisitor: message.isFromVisitor || message.privateMessage && message.messageType === 'remote',
       hasRead: isRead
     }));
@@ -195,13 +206,23 @@ if (typeof window === 'object' && window.document) (function () {
     if (messages.length) dispatch({ type: 'SET_FOCUSED_TAB', tabId: chat.focusedTab });
     unread.forEach(function (/** @type {any} */ message) { addMessage(message, false); });
 
-    // The recipient is gone, and the rest of a private message must not go to everybody.
-    const latest = chat.messages[chat.messages.length - 1];
-    if (chat.privateMessageRecipient || chat.isLobbyChatActive || latest && latest.privateMessage) {
+    reopenChat(chat);
+  }
+
+  // A private chat stays private, so its next message fails instead of going to everybody. The application forgets the
+  // recipient if that participant has been moved first.
+  /** @param {any} chat @returns {void} */
+  function reopenChat(chat) {
+    const latest = chat.messages[chat.messages.length - 1] || {};
+    const recipient = chat.privateMessageRecipient || chat.isLobbyChatActive && chat.lobbyMessageRecipient
+      || latest.privateMessage && { name: latest.messageType === 'local' ? latest.recipient : latest.displayName };
+
+    if (recipient) {
       show('roompin-chat', { title: 'The meeting has moved', description: 'To continue a private chat, choose its recipient again.' });
-    } else if (chat.isOpen) {
-      dispatch({ type: 'OPEN_CHAT' });
     }
+
+    const participant = recipient ? { id: formerAddress(''), name: recipient.name, isVisitor: true } : undefined;
+    if (chat.isOpen) dispatch({ type: 'OPEN_CHAT', participant: participant });
   }
 
   // Screen sharing
@@ -217,6 +238,7 @@ if (typeof window === 'object' && window.document) (function () {
   function endShare(move) {
     const sound = feature('screen-share').desktopAudioTrack;
     move.wasSharing = isSharing();
+    move.wasSharingSound = Boolean(sound);
 
     // The sound is not among the application's tracks.
     if (sound) {
@@ -234,8 +256,10 @@ if (typeof window === 'object' && window.document) (function () {
     return true;
   }
 
-  /** @returns {void} */
-  function askToShare() {
+  /** @param {Move} move @returns {void} */
+  function askToShare(move) {
+    if (!move.wasSharing) return show('roompin-share', { title: 'The meeting has moved, and your audio is no longer shared' });
+
     // The application shows no buttons on a warning.
     show('roompin-share', {
       appearance: 'normal',
@@ -417,7 +441,7 @@ if (typeof window === 'object' && window.document) (function () {
   function arrive(conference, move) {
     setTimeout(guarded(restoreDevices), 0, conference, move, Date.now());
     setTimeout(guarded(reportRecordings), 0, conference, move);
-    if (move.wasSharing) setTimeout(guarded(askToShare), 0);
+    if (move.wasSharing || move.wasSharingSound) setTimeout(guarded(askToShare), 0, move);
 
     // The messages of those who have returned earlier follow at once.
     guarded(restoreChat)(move.chat);

@@ -332,6 +332,34 @@ test("chat returns only to the same room, without the old IDs and the lobby's me
   }
 });
 
+test("open private chat stays private, with a recipient whom no message reaches", () => {
+  const ann = { id: "a", name: "Ann" };
+
+  for (const [chat, name] of [
+    [{}, undefined],
+    [{ privateMessageRecipient: ann }, "Ann"],
+    [{ isLobbyChatActive: true, lobbyMessageRecipient: ann }, "Ann"],
+    [{ messages: [{ privateMessage: true, messageType: "local", recipient: "Ann" }] }, "Ann"],
+  ]) {
+    const page = new Page();
+    page.state["features/chat"] = { messages: [], isOpen: true, ...chat };
+    page.leave();
+    page.join();
+
+    const { participant } = page.actions.find((action) => action.type === "OPEN_CHAT");
+    assert.equal(participant?.name, name);
+    assert.notEqual(participant?.id, ann.id);
+  }
+});
+
+test("end of shared audio is announced", () => {
+  const page = new Page();
+  page.state["features/screen-share"].desktopAudioTrack = { stopStream() {}, async dispose() {} };
+  page.leave();
+  page.join();
+  assert.deepEqual(page.notices(), ["The meeting has moved, and your audio is no longer shared"]);
+});
+
 test("application with other internals is not disturbed, and nobody is unmuted blindly", () => {
   for (const name of ["base/config", "base/connection", "chat", "lobby", "recording", "screen-share"]) {
     const page = new Page();
