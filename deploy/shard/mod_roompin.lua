@@ -78,6 +78,7 @@ module:hook("muc-occupant-pre-join", function(event)
     local reason = session.roompin_is_gateway and tracker.gateway_refusal(room.jid, session);
     if reason then
         module:log("warn", "Refusing a telephone call to %s, because %s", room.jid, reason);
+        tracker.counts.refused_calls = tracker.counts.refused_calls + 1;
         return refuse(event);
     end
 

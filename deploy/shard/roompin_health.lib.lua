@@ -4,9 +4,12 @@ local hashes = require "util.hashes";
 local id = require "util.id";
 local jid = require "util.jid";
 local now = require "util.time".monotonic;
+local resolve_path = require "util.paths".resolve_relative_path;
+local rostermanager = require "core.rostermanager";
 local st = require "util.stanza";
 local usermanager = require "core.usermanager";
 
+local media = module:require "roompin_media";
 local rooms = module:require "roompin_room";
 local tasks = module:require "roompin_tasks";
 
@@ -97,13 +100,10 @@ local function find_brewery()
 end
 
 ---@param occupant table
----@param stats table
+---@param values table<string, string> The bridge's statistics.
 ---@param previous table<string, Peer>
 ---@return string
-local function bridge_state(occupant, stats, previous)
-    local values = {};
-    for stat in stats:childtags() do values[stat.attr.name or ""] = stat.attr.value; end
-
+local function bridge_state(occupant, values, previous)
     -- A bridge that was killed stays in the room until its session expires.
     local session = prosody.full_sessions[occupant.jid];
     if session and session.hibernating or not ping(occupant.jid, previous) then return "lost"; end
@@ -116,8 +116,9 @@ end
 --- Counts the bridges by their state. Returns nothing if they seem to use another server.
 ---@param previous table<string, Peer>
 ---@param jicofo_responds boolean?
+---@param found table<string, Bridge> Receives the bridges by their nicknames.
 ---@return table<string, number>?
-local function count_bridges(previous, jicofo_responds)
+local function count_bridges(previous, jicofo_responds, found)
     local brewery = find_brewery();
     local counts = {};
     local has_jicofo = false;
@@ -128,7 +129,13 @@ local function count_bridges(previous, jicofo_responds)
 
         -- A client can join a room of this name, or have Jicofo open a conference in it.
         if stats and rooms.is_service(occupant.bare_jid) then
-            local state = bridge_state(occupant, stats, previous);
+            local values = {};
+            for stat in stats:childtags() do values[stat.attr.name or ""] = stat.attr.value; end
+
+            local _, host, name = jid.split(occupant.nick);
+            found[name] = { jid = occupant.jid, host = host, stats = values };
+
+            local state = bridge_state(occupant, values, previous);
             counts[state] = (counts[state] or 0) + 1;
         elseif rooms.is_admin(occupant.bare_jid) then
             if presence:child_with_name("conference-properties") then return nil; end
@@ -153,6 +160,25 @@ local function fingerprint(value)
 
     table.sort(parts);
     return hashes.sha256(table.concat(parts, "\0"), true):sub(1, 6);
+end
+
+--- Adds a flag for each mistake in Prosody's setup that keeps Jicofo from working.
+---@param flags table<string, boolean?>
+local function diagnose_jicofo(flags)
+    local account = prosody.hosts[focus] and module:context(focus):get_option_string("target_address");
+    local user, host = jid.prepped_split(account);
+    if not user or not prosody.hosts[host] then return; end
+
+    flags.jicofo_not_admin = not rooms.is_admin(jid.join(user, host)) or nil;
+
+    local is_connected = prosody.bare_sessions[jid.join(user, host)];
+    flags.jicofo_unsubscribed = is_connected and not rostermanager.is_contact_subscribed(user, host, focus) or nil;
+
+    local ssl = module:context(host):get_option("ssl");
+    if not is_connected and type(ssl) == "table" and type(ssl.key) == "string" then
+        local file = io.open(resolve_path(prosody.paths.config, ssl.key));
+        if file then file:close(); else flags.unreadable_key = true; end
+    end
 end
 
 ---@return table
@@ -185,7 +211,10 @@ local function read_configuration()
         time_limit = (modules.time_restricted or modules.per_room_time_restricted) and true,
         reservations = rooms.needs_booking(domain) or nil,
         shard_name = site:get_option_string("shard_name", "") ~= "" or nil,
+        tokens_without_room = not site:get_option_boolean("asap_require_room_claim", true) or nil,
     };
+    diagnose_jicofo(flags);
+
     for name, host in pairs(prosody.hosts) do
         local context = module:context(name);
         local provider = context:get_option_string("authentication", "");
@@ -208,9 +237,13 @@ function health.check()
     if now() >= configuration.expires then configuration = read_configuration(); end
 
     local jicofo = prosody.hosts[focus] and ping(focus, previous);
+    local bridges = {};
+    local counts = count_bridges(previous, jicofo, bridges);
+
     return {
         jicofo = jicofo,
-        bridges = count_bridges(previous, jicofo),
+        bridges = counts,
+        media = media.report(bridges),
         muc = module.host,
         authentication = configuration.authentication,
         settings = configuration.settings,

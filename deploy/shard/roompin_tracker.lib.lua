@@ -294,7 +294,13 @@ local function sweep()
         local is_due = started >= math.min(meeting.check_at or 0, meeting.reserved_until or math.huge);
         if is_due and (room or not meeting.has_room) then update(meeting, room); end
     end
+
+    feed.counts.misrouted_rooms = 0;
     for room_jid, room in pairs(live) do
+        if not meetings[room_jid] and room._data.roompin_misrouted and rooms.is_occupied(room) then
+            feed.counts.misrouted_rooms = feed.counts.misrouted_rooms + 1;
+        end
+
         if not meetings[room_jid] and feed.has_followers() and started >= (room.roompin_check_at or 0) then
             room.roompin_check_at = started + (room._data.roompin_misrouted and CHECK_INTERVAL or 0);
             if rooms.focus(room) and rooms.is_occupied(room) then look_up(room_jid); end
@@ -376,6 +382,7 @@ end, 100);
 module:hook_global("server-stopping", function() is_stopping = true; end, 1000);
 
 tasks.every(SWEEP_INTERVAL, sweep);
+tracker.counts = feed.counts;
 feed.serve(rooms.supported);
 pacer.start(goes_first);
 

@@ -18,10 +18,38 @@ local function presence(name, is_stopped)
         :tag("x", { xmlns = "http://jabber.org/protocol/muc" }):up();
 end
 
+local started, connected = 0, 0;
+
+-- Sends the response with which a bridge offers a media session.
+local function offer(sender, ip)
+    local from = sender .. "@" .. module.host .. "/service";
+    module:send(st.iq({ type = "result", id = "x", from = from, to = BREWERY .. "/focus" })
+        :tag("conference-modified", { xmlns = "jitsi:colibri2" }):tag("endpoint"):tag("transport")
+        :tag("transport", { xmlns = "urn:xmpp:jingle:transports:ice-udp:1" })
+        :tag("candidate", { ip = ip, port = "10000" }));
+end
+
 module:add_timer(0, function()
+    if has("media-") then
+        started = started + 1;
+        offer("bridge", "2001:db8::1");
+        offer("stranger", "192.0.2.66");
+    end
+    if has("media-works") then connected = connected + 1; end
+
+    local stats = st.stanza("stats", { xmlns = "http://jitsi.org/protocol/colibri" });
+    for name, value in pairs({
+        graceful_shutdown = has("bridge-stopping"),
+        total_participants = started,
+        total_ice_succeeded = connected,
+        local_endpoints = 2,
+        packet_rate_download = 0,
+    }) do
+        stats:tag("stat", { name = name, value = tostring(value) }):up();
+    end
+
     module:send(presence("focus", has("jicofo-stopped") or has("jicofo-absent")));
-    module:send(presence("bridge", has("bridge-stopped")):tag("stats", { xmlns = "http://jitsi.org/protocol/colibri" })
-        :tag("stat", { name = "graceful_shutdown", value = tostring(has("bridge-stopping")) }));
+    module:send(presence("bridge", has("bridge-stopped")):add_child(stats));
     return 0.5;
 end);
 
@@ -54,6 +82,6 @@ module:hook("iq/host", function(event)
 end, 2);
 
 module:hook("iq/full", function(event)
-    if not has("bridge-frozen") then module:send(st.reply(event.stanza)); end
+    if event.stanza.attr.type == "get" and not has("bridge-frozen") then module:send(st.reply(event.stanza)); end
     return true;
 end);
