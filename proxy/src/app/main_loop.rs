@@ -118,7 +118,7 @@ impl MainLoop {
     /// Writes the final snapshot before the process exits.
     pub(crate) async fn write_final_snapshot(self) {
         if let Some(mut snapshots) = self.hand_over.snapshots {
-            snapshots.overrides.save().await;
+            let _ = snapshots.overrides.save().await;
             snapshots.stop().await;
 
             // `write_now` logs and counts its own errors.

@@ -115,23 +115,26 @@ impl OverrideStore {
     /// Saves changes periodically, starting immediately. The future is cancel-safe.
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
-            self.save().await;
+            let _ = self.save().await;
             tokio::time::sleep(SAVE_INTERVAL).await;
         }
     }
 
     /// Writes the file if the overrides have changed. A failure is logged and counted.
-    pub(crate) async fn save(self: &Arc<Self>) {
+    pub(crate) async fn save(self: &Arc<Self>) -> io::Result<()> {
         let mut state = Arc::clone(&self.state).lock_owned().await;
         let content = Content { overrides: self.router.orders() };
         if !self.is_enabled() || state.saved.as_ref() == Some(&content.overrides) {
-            return;
+            return Ok(());
         }
 
         let this = Arc::clone(self);
         // The write holds the lock itself, because it continues even if the awaiting future is dropped.
         let work = move || match write(&this.path, &content) {
-            Ok(()) => *state = FileState { saved: Some(content.overrides), failing: false },
+            Ok(()) => {
+                *state = FileState { saved: Some(content.overrides), failing: false };
+                Ok(())
+            }
             Err(error) => {
                 this.metrics.snapshot.writes.inc(Success::Error);
                 if !std::mem::replace(&mut state.failing, true) {
@@ -139,11 +142,12 @@ impl OverrideStore {
                     let text = format!("failed to save operator overrides, so a restart may lose them: {error}");
                     this.events.record(Category::Proxy, Severity::Bad, None, text);
                 }
+                Err(error)
             }
         };
 
         // A panic is logged, and the next call tries again.
-        let _ = TASKS.file_io("snapshot", work).await;
+        TASKS.file_io("snapshot", work).await.map_err(io::Error::other)?
     }
 }
 

@@ -313,15 +313,15 @@ async fn overrides_are_written_only_while_enabled_and_a_failed_write_is_retried(
     let (router, store) = fixture.restore_overrides().await;
     drain(&router, "a");
     store.disable().await;
-    store.save().await;
+    store.save().await.unwrap();
     assert_eq!(fixture.files(), [""; 0]);
     store.enable();
     let blocker = fixture.dir.path().join("pins.overrides.tmp");
     fs::create_dir(&blocker).unwrap();
-    store.save().await;
+    store.save().await.unwrap();
     assert_eq!(fixture.metrics.snapshot.writes.get(Success::Error).get(), 1);
     fs::remove_dir(&blocker).unwrap();
-    store.save().await;
+    store.save().await.unwrap();
     assert_eq!(fixture.restore_overrides().await.0.orders(), router.orders());
 }
 

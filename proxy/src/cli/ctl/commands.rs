@@ -52,7 +52,7 @@ pub(super) async fn execute(client: &Client, args: Ctl, out: &mut impl Write) ->
         Command::Ready(Shard { shard }) => set_state(client, confirm, &shard, "ready", json, out).await,
         Command::Evacuate { shard, rate } => {
             confirm_change(client, confirm, "evacuate", None, Some((&shard, None))).await?;
-            print(&evacuate(client, &shard, rate).await?, json, out, show::shard)
+            print_changed_shard(&evacuate(client, &shard, rate).await?, json, out)
         }
         Command::Weight { shard, weight } => {
             confirm_change(client, confirm, "weight", None, Some((&shard, weight))).await?;
@@ -61,7 +61,7 @@ pub(super) async fn execute(client: &Client, args: Ctl, out: &mut impl Write) ->
                 Some(weight) => client.send(Method::PUT, &path, Some(json!({ "weight": weight }))).await?,
                 None => client.send(Method::DELETE, &path, None).await?,
             };
-            print(&response, json, out, show::shard)
+            print_changed_shard(&response, json, out)
         }
         Command::Events { follow } => events(client, follow, json, out).await,
         Command::Top { interval, count } => top::run(client, interval, count, json, out).await,
@@ -133,6 +133,18 @@ fn print(
     Ok(())
 }
 
+/// Prints a shard after a change, and fails if a restart would lose that change.
+fn print_changed_shard(response: &Value, json: bool, out: &mut impl Write) -> Result<(), CtlError> {
+    print(response, json, out, show::shard)?;
+
+    let Some(error) = response.get("save_error").map(show::cell) else { return Ok(()) };
+    let message = format!(
+        "the change is in effect, but could not be saved, so a restart may lose it: {error}\n\
+         check the free space and the permissions of snapshot.path; the proxy keeps trying"
+    );
+    Err(CtlError::Refused { status: 507, message })
+}
+
 async fn set_state(
     client: &Client,
     confirm: bool,
@@ -144,7 +156,7 @@ async fn set_state(
     confirm_change(client, confirm && action != "ready", action, None, Some((shard, None))).await?;
     let response =
         client.send(Method::POST, &format!("/v1/shards/{}/{action}", percent_encode(shard, false)), None).await?;
-    print(&response, json, out, show::shard)
+    print_changed_shard(&response, json, out)
 }
 
 /// Evacuates a shard, and returns its state once no room is pinned to it.
@@ -152,6 +164,7 @@ async fn evacuate(client: &Client, shard: &str, rate: Option<NonZeroU32>) -> Res
     let name = percent_encode(shard, false);
     let query = rate.map(|rate| format!("?rate={rate}")).unwrap_or_default();
     let mut view = client.send(Method::POST, &format!("/v1/shards/{name}/evacuate{query}"), None).await?;
+    let save_error = view.get("save_error").cloned();
 
     while view["evacuating"] == true {
         if io::stderr().is_terminal() {
@@ -166,6 +179,10 @@ async fn evacuate(client: &Client, shard: &str, rate: Option<NonZeroU32>) -> Res
             .find(|one| one["name"] == shard)
             .cloned()
             .unwrap_or_default();
+    }
+
+    if let Some(error) = save_error {
+        view["save_error"] = error;
     }
 
     let rooms = client.get(&format!("/v1/rooms?limit=1&shard={name}")).await?;
