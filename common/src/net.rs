@@ -2,7 +2,7 @@
 
 use std::{
     io,
-    net::{Ipv4Addr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
 };
 
 use rustix::io::Errno;
@@ -75,6 +75,19 @@ fn ipv4_fallback(address: SocketAddr, error: &io::Error) -> Option<SocketAddr> {
 pub async fn accept(listener: &TcpListener) -> io::Result<(TcpStream, SocketAddr)> {
     let (stream, peer) = listener.accept().await?;
     Ok((stream, SocketAddr::new(peer.ip().to_canonical(), peer.port())))
+}
+
+/// Returns whether an address belongs to a private network or to this machine.
+#[must_use]
+pub fn is_private(ip: IpAddr) -> bool {
+    match ip.to_canonical() {
+        IpAddr::V4(ip) => {
+            // VPNs use the shared address space, 100.64.0.0/10 (RFC 6598).
+            let is_shared = matches!(ip.octets(), [100, 64..=127, ..]);
+            ip.is_private() || ip.is_loopback() || ip.is_link_local() || is_shared
+        }
+        IpAddr::V6(ip) => ip.is_unique_local() || ip.is_loopback() || ip.is_unicast_link_local(),
+    }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 mod api;
 mod auth;
 mod carried;
+mod check_view;
 mod evacuation;
 mod health;
 mod page;
@@ -196,9 +197,13 @@ impl AdminState {
     }
 
     /// Writes the overrides to disk, so that a change survives a crash that directly follows the response.
-    async fn save_overrides(&self) {
-        if let Some(overrides) = &self.overrides {
-            let _ = tokio::time::timeout(SAVE_TIMEOUT, overrides.save()).await;
+    /// Returns the error if that fails.
+    async fn save_overrides(&self) -> Option<String> {
+        let overrides = self.overrides.as_ref()?;
+
+        match tokio::time::timeout(SAVE_TIMEOUT, overrides.save()).await {
+            Ok(result) => result.err().map(|error| error.to_string()),
+            Err(_) => Some("the write has not finished in time".into()),
         }
     }
 

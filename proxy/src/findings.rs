@@ -4,6 +4,8 @@
 
 mod differences;
 mod facts;
+mod incidents;
+mod joins;
 mod meeting;
 mod process;
 mod replicas;
@@ -11,14 +13,16 @@ mod shard;
 mod survival;
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, HashSet},
     time::{Duration, Instant},
 };
 
+use router_core::time::Timestamp;
 use serde::Serialize;
 
 pub(crate) use self::facts::{CertificateRow, Facts, ProcessFacts, ReplicaFacts, Settings, ShardFacts};
-use self::survival::Survival;
+pub(crate) use self::incidents::{Incident, Losses};
+use self::{incidents::Incidents, survival::Survival};
 
 /// Maximum number of names that a message lists. Further names are only counted.
 const MAX_NAMES: usize = 5;
@@ -83,6 +87,11 @@ impl Finding {
     fn after(self, delay: Duration) -> Self {
         Self { delay, ..self }
     }
+
+    /// Like [`Self::after`], but hides the finding until then.
+    fn if_it_lasts(self, delay: Duration) -> Self {
+        Self { delay, is_tentative: true, ..self }
+    }
 }
 
 /// The findings, most severe first, and their summary.
@@ -100,6 +109,7 @@ pub(crate) struct Verdict {
 #[derive(Default)]
 pub(crate) struct Evaluator {
     first_seen: HashMap<FindingKey, Instant>,
+    pub(crate) incidents: Incidents,
 }
 
 /// A finding's kind, subjects and cure. It omits the cause, whose text may contain a number that changes.
@@ -108,7 +118,7 @@ pub(crate) type FindingKey = (String, Vec<String>, String);
 impl Evaluator {
     /// Returns for how long each finding has existed.
     pub(crate) fn ages(&self) -> impl Iterator<Item = (FindingKey, Duration)> {
-        let Self { first_seen } = self;
+        let Self { first_seen, incidents: _ } = self;
         first_seen.iter().map(|(key, since)| (key.clone(), since.elapsed()))
     }
 
@@ -125,8 +135,21 @@ impl Evaluator {
         differences::check(facts, &mut found);
         found.extend(facts.shards.iter().flat_map(|shard| shard::check(facts.settings, shard)));
 
+        self.update_incidents(facts);
+        found.extend(self.incidents.findings(facts.replicas.is_none()));
+
         let verdict = self.summarise(found, now);
         Verdict { survival: survival::assess(facts, &verdict.findings), ..verdict }
+    }
+
+    fn update_incidents(&mut self, facts: &Facts<'_>) {
+        let now = Timestamp(facts.process.now_ms.unsigned_abs());
+        for it in &facts.shards {
+            self.incidents.observe(&it.shard.name, it.condition(), it.totals, now);
+        }
+
+        let names: HashSet<_> = facts.shards.iter().map(|it| &it.shard.name).collect();
+        self.incidents.expire(|name| names.contains(name), now);
     }
 
     /// Applies the delays, and merges the findings that differ only in their subjects.
@@ -158,13 +181,12 @@ impl Evaluator {
 }
 
 fn summary(findings: &[Finding]) -> String {
-    let count = |(severity, noun)| match findings.iter().filter(|finding| finding.severity == severity).count() {
+    let describe = |(severity, noun)| match findings.iter().filter(|finding| finding.severity == severity).count() {
         0 => None,
-        1 => Some(format!("1 {noun}")),
-        count => Some(format!("{count} {noun}s")),
+        number => Some(count(number as u64, noun)),
     };
     let problems = [(Severity::Critical, "critical problem"), (Severity::Warning, "warning")];
-    let problems: Vec<_> = problems.into_iter().filter_map(count).collect();
+    let problems: Vec<_> = problems.into_iter().filter_map(describe).collect();
 
     if !problems.is_empty() {
         problems.join(", ")
@@ -175,6 +197,11 @@ fn summary(findings: &[Finding]) -> String {
     } else {
         "Healthy".into()
     }
+}
+
+/// Formats a number with a noun in the singular or plural.
+pub(crate) fn count(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 /// Joins names for a message.

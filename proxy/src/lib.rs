@@ -20,6 +20,7 @@ mod framing;
 #[cfg(any(fuzzing, test))]
 pub mod fuzzing;
 mod haproxy;
+mod joining;
 mod liveness;
 mod local_error;
 mod log;

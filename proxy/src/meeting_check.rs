@@ -40,6 +40,7 @@ use tokio::{
 pub(crate) use self::{
     application::Application,
     assessment::{Access, Assessment},
+    fault::Fault,
     obstacle::Obstacle,
     rejoin::RejoinPolicy,
     site_config::SiteConfig,

@@ -6,6 +6,7 @@
 mod budgets;
 mod guard;
 mod haproxy;
+mod joining;
 mod labels;
 mod missed;
 mod process;
@@ -36,6 +37,7 @@ pub(crate) use self::shard::CheckFailure;
 pub(crate) use self::{
     budgets::Budget,
     guard::GaugeGuard,
+    joining::JoinRecorder,
     labels::{JoinOutcome, label},
     relays::{RelayCounters, RelayDirection, RelayEnd, RelayStatus},
     shard::RecentStatus,
@@ -51,7 +53,7 @@ pub use self::{
     },
     shard::{Counters, ShardMetrics},
 };
-use crate::{clock::Clock, config::HaproxyNames, liveness::TASKS, log};
+use crate::{clock::Clock, config::HaproxyNames, joining::Step, liveness::TASKS, log};
 
 /// Histogram buckets for routing decisions, from 250 ns (a quarter of the latency budget for routing a known room) to
 /// 100 ms (a slow claim round trip).
@@ -88,6 +90,8 @@ pub struct Metrics {
     pub(crate) budgets: BudgetMetrics,
     /// TLS and HTTP/2 metrics.
     pub(crate) tls: TlsMetrics,
+    /// The step of joining that precedes the choice of a shard.
+    pub(crate) tls_joining: JoinRecorder,
     /// Metrics for TURN and TLS passthrough.
     pub(crate) relays: RelayMetrics,
     /// Metrics for routes and list files.
@@ -187,6 +191,8 @@ impl Metrics {
             &PROBE_BUCKETS,
         );
 
+        let families = ShardFamilies::new(to);
+
         Self {
             connections_open: reg::gauge(to, "roompin_connections_open", "Open client connections, including tunnels."),
             connections: reg::counter(to, "roompin_connections_total", "Client connections accepted."),
@@ -274,7 +280,8 @@ impl Metrics {
             table_limit: reg::gauge(to, "roompin_table_limit", "Maximum number of pins in the table (rooms.max_pins)."),
             ready: reg::gauge(to, "roompin_ready", "1 while /readyz returns 200."),
             runtimes: Runtimes::new(to),
-            families: ShardFamilies::new(to),
+            tls_joining: families.joining.register("", &[Step::Tls]),
+            families,
             shards: ArcSwap::default(),
             unknown: Arc::new(ShardFamilies::new(&Registry::new()).register(&unknown_name())),
             syncing: Mutex::new(()),

@@ -7,6 +7,7 @@ mod grace;
 pub(crate) mod http1;
 mod http2;
 mod info;
+mod join_steps;
 pub(crate) mod limits;
 pub(crate) mod list_reload;
 pub(crate) mod pool;

@@ -6,6 +6,7 @@
 //! the module requests that record from all replicas (a lookup). Client requests and the mesh are not involved.
 //! `docs/reference/shard-module.md` specifies the protocol.
 
+mod calls;
 mod carried;
 mod connection;
 mod follow;
@@ -22,6 +23,7 @@ use parking_lot::Mutex;
 use router_core::{room::RoomKey, router::Route, shard::ShardName};
 
 use self::{
+    calls::RefusedCalls,
     connection::Settings,
     gaps::Gaps,
     metrics::ModuleMetrics,
@@ -51,6 +53,8 @@ pub(crate) struct ShardReport {
     pub(crate) version: Option<String>,
     /// The number of proxies that use the shard.
     pub(crate) proxies: usize,
+    /// The rooms with participants that no proxy has pinned to the shard.
+    pub(crate) misrouted_rooms: u32,
     pub(crate) health: Option<Health>,
 }
 
@@ -63,7 +67,8 @@ pub(crate) struct Modules {
     statuses: Mutex<HashMap<ShardName, Status>>,
     reports: Mutex<HashMap<ShardName, Arc<ShardReport>>>,
     gaps: Mutex<Gaps>,
-    refused_calls: LogThrottle,
+    refused_calls: Mutex<RefusedCalls>,
+    refusal_log: LogThrottle,
     metrics: ModuleMetrics,
 }
 
@@ -76,7 +81,8 @@ impl Modules {
             statuses: Mutex::default(),
             reports: Mutex::default(),
             gaps: Mutex::new(Gaps::new(routing.clock.started())),
-            refused_calls: LogThrottle::default(),
+            refused_calls: Mutex::default(),
+            refusal_log: LogThrottle::default(),
             metrics: ModuleMetrics::new(routing.metrics.registry()),
         })
     }
@@ -133,22 +139,6 @@ impl Modules {
         !destinations.is_empty() && self.rules(room, outlook.as_ref(), true) == Rules::Kept
     }
 
-    /// Returns whether the proxy must refuse a new telephone call to a room on `shard`, and logs the reason. Jigasi
-    /// rejoins by itself after a lost connection, and that looks like a new call. A connected module decides this itself.
-    pub(crate) fn refuses_call(&self, room: RoomKey, shard: &ShardName) -> bool {
-        let is_guarded = self.status(shard) == Some(Status::Connected);
-        let is_refused = !is_guarded && self.rules(room, None, false).since_loss().is_some();
-
-        if is_refused && let Some(times) = self.refused_calls.due(Instant::now()) {
-            tracing::warn!(
-                %room, %shard, times,
-                "telephone call refused, because its room may have just lost its rules and the shard module is not \
-                 connected"
-            );
-        }
-        is_refused
-    }
-
     /// Returns the state of a room's rules. See [`Evidence`] for the arguments.
     fn rules(&self, room: RoomKey, record: Option<&Outlook>, has_module: bool) -> Rules {
         let gaps = self.update_gaps();
@@ -186,10 +176,21 @@ impl Modules {
         let is_home = |room, shard: &ShardName| self.is_home(room, shard);
 
         if let Some(shard) = router.shards().by_name(shard.as_str()) {
-            self.routing.metrics.shard(shard.id).record_prosody_response();
+            let counters = self.routing.metrics.shard(shard.id);
+            counters.record_prosody_response();
+
+            if let Some(health) = &page.health {
+                counters.joining.observe_bridges(&health.media);
+            }
         }
 
-        let report = ShardReport { boot: page.boot, version: page.version, proxies: page.proxies, health: page.health };
+        let report = ShardReport {
+            boot: page.boot,
+            version: page.version,
+            proxies: page.proxies,
+            misrouted_rooms: page.misrouted_rooms,
+            health: page.health,
+        };
         self.reports.lock().insert(shard.clone(), Arc::new(report));
 
         self.store.lock().connect(shard, page.supported);

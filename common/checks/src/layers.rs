@@ -24,7 +24,7 @@ const PROXY: &[&[&str]] = &[
     &["moves", "snapshot"],
     &["tunnel_registry"],
     &["metrics"],
-    &["events"],
+    &["events", "joining"],
     &["local_error", "readiness"],
     &["log"],
     &["liveness"],
@@ -36,7 +36,7 @@ const PROXY: &[&[&str]] = &[
 const REQUEST: &[&[&str]] = &[
     &["list_reload", "serve"],
     &["forward", "tunnel"],
-    &["access_log", "upstream"],
+    &["access_log", "join_steps", "upstream"],
     &["shared", "ProxyState"],
     &["grace"],
     &["pool", "settings"],

@@ -4,7 +4,7 @@ use std::{
     fs::File,
     io::{self, Read},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, LazyLock},
 };
 
 use rustls::{
@@ -27,6 +27,11 @@ const MAX_BYTES: u64 = 256 * 1024;
 const MAX_DIRECTORY_FILES: usize = 4096;
 /// Suffixes of the files in a certificate directory that HAProxy does not load as certificates.
 const RESERVED_SUFFIXES: [&str; 4] = [".key", ".issuer", ".ocsp", ".sctl"];
+
+/// The names of the root certificates that this machine trusts.
+static ROOT_NAMES: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
+    rustls_native_certs::load_native_certs().certs.iter().filter_map(|it| x509::subject(it)).collect()
+});
 
 /// Error in a certificate or key file.
 #[derive(Debug, thiserror::Error)]
@@ -232,6 +237,15 @@ impl Certificate {
     /// sixth of the lifetime if that is shorter. The Prometheus alert `RoompinCertificateExpiring` uses the same rule.
     pub fn expiring_from(&self) -> i64 {
         self.not_after - ((self.not_after - self.not_before) / 6).clamp(0, 14 * 86_400)
+    }
+
+    /// Returns whether the chain lacks the intermediate certificate. Desktop browsers download it, but other clients
+    /// refuse the connection.
+    pub fn lacks_intermediate(&self) -> bool {
+        let Some((first, others)) = self.key.cert.split_first() else { return false };
+        let Some(issuer) = x509::downloadable_issuer(first) else { return false };
+
+        !others.iter().any(|other| x509::subject(other).as_ref() == Some(&issuer)) && !ROOT_NAMES.contains(&issuer)
     }
 
     /// Returns the authority key identifier and the serial number, by which the authority knows the certificate.

@@ -2,6 +2,7 @@
 
 use x509_parser::{
     asn1_rs::{Any, Class},
+    oid_registry::OID_PKIX_ACCESS_DESCRIPTOR_CA_ISSUERS,
     prelude::{FromDer, ParsedExtension, X509Certificate, X509Version},
 };
 
@@ -45,6 +46,25 @@ pub(crate) fn identifier(certificate: &[u8]) -> Option<(&[u8], &[u8])> {
     })?;
 
     Some((authority.0, fields.raw_serial()))
+}
+
+/// The DER-encoded name of the issuer, if the certificate says where to download the issuer's certificate (RFC 5280
+/// §4.2.2.1). Those of public authorities do.
+pub(crate) fn downloadable_issuer(certificate: &[u8]) -> Option<Vec<u8>> {
+    let fields = parse(certificate)?.tbs_certificate;
+    let has_link = fields.iter_extensions().any(|extension| match extension.parsed_extension() {
+        ParsedExtension::AuthorityInfoAccess(links) => {
+            links.iter().any(|link| link.access_method == OID_PKIX_ACCESS_DESCRIPTOR_CA_ISSUERS)
+        }
+        _ => false,
+    });
+
+    (has_link && fields.issuer != fields.subject).then(|| fields.issuer.as_raw().to_vec())
+}
+
+/// The DER-encoded name of the subject.
+pub(crate) fn subject(certificate: &[u8]) -> Option<Vec<u8>> {
+    Some(parse(certificate)?.subject().as_raw().to_vec())
 }
 
 /// The X.509 version if it is 1 or 2. Such certificates have no extensions, and webpki rejects them.

@@ -6,7 +6,12 @@ use router_core::shard::ShardName;
 use serde::{Deserialize, Serialize};
 
 use super::{AdminState, evacuation::Evacuation, status::Monitor};
-use crate::{carry::Carry, clock::Clock, findings::FindingKey};
+use crate::{
+    carry::Carry,
+    clock::Clock,
+    findings::{FindingKey, Incident},
+    joining::Account,
+};
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Item {
@@ -14,6 +19,10 @@ pub(crate) enum Item {
     /// A finding and its age, which determines whether it is still pending.
     Finding(FindingKey, Duration),
     WasLinked(bool),
+    Incident(Incident),
+    /// The attempts to join on a shard.
+    Joining(ShardName, Account),
+    TlsJoining(Account),
 }
 
 impl Carry for AdminState {
@@ -24,8 +33,8 @@ impl Carry for AdminState {
         let Self {
             evacuations,
             monitor,
+            routing,
             // These have sections of their own, or none.
-            routing: _,
             modules: _,
             updates: _,
             meeting_check: _,
@@ -48,11 +57,18 @@ impl Carry for AdminState {
         } = self;
 
         // The other fields follow the counters, which start at zero.
-        let Monitor { evaluator, was_linked, joins: _, events: _, series: _ } = &*monitor.lock();
+        let Monitor { evaluator, was_linked, events: _, series: _ } = &*monitor.lock();
 
         let mut items = vec![Item::WasLinked(*was_linked)];
         items.extend(evaluator.ages().map(|(key, age)| Item::Finding(key, age)));
         items.extend(evacuations.all().into_iter().map(|(shard, state)| Item::Evacuation(shard, state)));
+        items.extend(evaluator.incidents.list.iter().cloned().map(Item::Incident));
+
+        items.push(Item::TlsJoining(routing.metrics.tls_joining.account.lock().clone()));
+        for shard in routing.router.shards().iter() {
+            let account = routing.metrics.shard(shard.id).joining.account.lock().clone();
+            items.push(Item::Joining(shard.name.clone(), account));
+        }
         items
     }
 
@@ -62,6 +78,13 @@ impl Carry for AdminState {
                 Item::Evacuation(shard, state) => self.evacuations.resume(&self.routing, shard, state),
                 Item::Finding(key, age) => self.monitor.lock().evaluator.set_age(key, age),
                 Item::WasLinked(was_linked) => self.monitor.lock().was_linked |= was_linked,
+                Item::Incident(incident) => self.monitor.lock().evaluator.incidents.list.push(incident),
+                Item::TlsJoining(account) => *self.routing.metrics.tls_joining.account.lock() = account,
+                Item::Joining(name, account) => {
+                    if let Some(shard) = self.routing.router.shards().by_name(name.as_str()) {
+                        *self.routing.metrics.shard(shard.id).joining.account.lock() = account;
+                    }
+                }
             }
         }
     }

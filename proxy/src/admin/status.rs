@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, HashMap},
     hash::Hash,
+    sync::atomic::Ordering::Relaxed,
     time::{Duration, Instant},
 };
 
@@ -13,14 +14,15 @@ use axum::{
 use router_core::{
     shard::{ShardName, ShardState},
     shard_set::{Shard, ShardSet},
+    time::Timestamp,
 };
 use serde::{Deserialize, Serialize};
 
-use super::{AdminState, api::ApiError};
+use super::{AdminState, api::ApiError, check_view::CheckView};
 use crate::{
     clock::Clock,
-    findings::{Evaluator, Facts, ProcessFacts, ReplicaFacts, Settings, ShardFacts, Verdict},
-    metrics::{FrontRefusal, JoinOutcome, Label, Success},
+    findings::{Evaluator, Facts, Losses, ProcessFacts, ReplicaFacts, Settings, ShardFacts, Verdict},
+    metrics::{FrontRefusal, Label, Success},
     replicas::reports::Setup,
 };
 
@@ -32,7 +34,6 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(super) struct Monitor {
     pub(super) evaluator: Evaluator,
-    pub(super) joins: Window<(ShardName, JoinOutcome)>,
     pub(super) events: Window<&'static str>,
     pub(super) was_linked: bool,
     /// The series of `roompin_findings`.
@@ -77,7 +78,7 @@ impl Monitor {
         let facts = Facts {
             settings: &settings,
             process: self.process(state, now),
-            shards: shards.iter().map(|shard| self.shard(state, shard, now)).collect(),
+            shards: shards.iter().map(|shard| Self::shard(state, shard)).collect(),
             replicas: self.replicas(state, &settings, &shards),
         };
         let verdict = self.evaluator.evaluate(&facts, now);
@@ -116,30 +117,38 @@ impl Monitor {
             redirected_peer,
             snapshot_failures: recent("snapshots", metrics.snapshot.writes.get(Success::Error).get()),
             refused_records: recent("records", state.modules.refused_records()),
+            failing_tls: metrics.tls_joining.account.lock().failing(Clock::wall()),
+            refused_calls: state.modules.refused_calls(),
         }
     }
 
-    fn shard<'a>(&mut self, state: &AdminState, shard: &'a Shard, now: Instant) -> ShardFacts<'a> {
+    fn shard<'a>(state: &AdminState, shard: &'a Shard) -> ShardFacts<'a> {
         let counters = state.routing.metrics.shard(shard.id);
         let in_cluster = state.routing.cluster.as_ref().and_then(|it| it.view().tunnels.get(&shard.name).copied());
-        let mut joins =
-            |outcome| self.joins.increase((shard.name.clone(), outcome), counters.joins.get(outcome).get(), now);
-
         let assessment = state.meeting_check.assessment(&shard.name);
+        let status = counters.recent_status();
 
-        ShardFacts {
+        let facts = ShardFacts {
             shard,
             tunnels: in_cluster.map_or(counters.tunnels_open.get().unsigned_abs(), u64::from),
-            check_failure: counters.recent_status().last_failure,
+            check_failure: status.last_failure,
+            state_age: Clock::wall().since(Timestamp(status.since_ms)),
             module: state.modules.status(&shard.name),
             report: state.modules.report(&shard.name),
             is_check_overdue: assessment.as_ref().is_some_and(|it| state.meeting_check.is_overdue(it, REFRESH_TIMEOUT)),
             assessment,
-            accepted_joins: joins(JoinOutcome::Accepted),
-            failed_handshakes: joins(JoinOutcome::NoWebSocket),
-            refused_by_bridges: joins(JoinOutcome::BridgeRefused),
-            refused_tokens: joins(JoinOutcome::TokenRefused),
-        }
+            totals: Losses {
+                disconnected: counters.sessions_ended.load(Relaxed),
+                resumed: counters.sessions_resumed.load(Relaxed),
+                rejoined: state.routing.metrics.rejoin_requests.get(),
+                moved_rooms: counters.pins_moved_away.get(),
+            },
+            failing: Vec::new(),
+        };
+
+        let mut account = counters.joining.account.lock();
+        account.excuse(|subject, failure| facts.explains(&state.settings.load(), subject, failure));
+        ShardFacts { failing: account.failing(Clock::wall()), ..facts }
     }
 
     fn replicas(&mut self, state: &AdminState, settings: &Settings, shards: &ShardSet) -> Option<ReplicaFacts> {
@@ -178,18 +187,15 @@ pub(super) struct StatusView {
     ready: bool,
     /// Number of replicas that share pins, including this one.
     replicas: usize,
-    shards: Vec<CheckView>,
+    shards: Vec<ShardView>,
 }
 
-/// The results of the meeting check. `null` means "not checked".
 #[derive(Serialize)]
-struct CheckView {
+struct ShardView {
     name: ShardName,
     state: ShardState,
-    websocket: Option<bool>,
-    jicofo: Option<bool>,
-    bridges: Option<u32>,
-    login: Option<String>,
+    #[serde(flatten)]
+    check: CheckView,
 }
 
 /// `GET /v1/status`
@@ -201,24 +207,16 @@ pub(super) async fn show(
         state.meeting_check.refresh(REFRESH_TIMEOUT).await;
     }
 
-    let view = |shard: &Shard| {
-        let assessment =
-            if shard.health == ShardState::Down { None } else { state.meeting_check.assessment(&shard.name) };
-        let assessment = assessment.as_deref();
-        CheckView {
-            name: shard.name.clone(),
-            state: shard.state,
-            websocket: assessment.and_then(|it| it.websocket),
-            jicofo: assessment.and_then(|it| it.jicofo),
-            bridges: assessment.and_then(|it| it.bridges),
-            login: assessment.and_then(|it| it.access).map(|access| access.to_string()),
-        }
+    let verdict = state.monitor.lock().evaluate(&state);
+    let view = |shard: &Shard| ShardView {
+        name: shard.name.clone(),
+        state: shard.state,
+        check: CheckView::new(&state, shard),
     };
 
     let cluster = state.routing.cluster.as_ref();
     let links = cluster.map_or(0, |cluster| cluster.view().members.iter().filter(|it| it.link.is_some()).count());
     let shards = state.routing.router.shards().iter().map(view).collect();
-    let verdict = state.monitor.lock().evaluate(&state);
 
     Ok(Json(StatusView { verdict, ready: state.readiness.is_ready(), replicas: 1 + links, shards }))
 }

@@ -154,11 +154,12 @@ pub(super) fn admin_state(
 
 /// Describes the certificates for the status page.
 fn certificate_rows(tls: &Tls) -> Vec<CertificateRow> {
-    let row = |CertificateStatus { names, file, certificate, error }| CertificateRow {
+    let row = |CertificateStatus { names, file, certificate, lacks_intermediate, error }| CertificateRow {
         names,
         file,
         expires_ms: certificate.as_ref().map(|it| it.not_after.saturating_mul(1000)),
         expiring_ms: certificate.map(|it| it.expiring_from().saturating_mul(1000)),
+        lacks_intermediate,
         error,
     };
     tls.statuses().into_iter().map(row).collect()

@@ -35,8 +35,10 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
     let in_jicofo =
         group(&|it| Some(if it.assessment.as_ref()?.seen.jicofo_has_login? { "enabled" } else { "disabled" }.into()));
     if let Some(cause) = describe("the login", &logins).or_else(|| describe("Jicofo's authentication", &in_jicofo)) {
-        let cure =
-            "Configure the same login on all shards. Set jitsi.login to it, so that a more open shard gets no rooms.";
+        let mut cure = String::from("Configure the same login on all shards.");
+        if facts.settings.jitsi.as_ref().is_none_or(|jitsi| jitsi.login.is_none()) {
+            cure += " Set jitsi.login to it, so that a more open shard gets no rooms.";
+        }
         found.push(Critical.finding("login", cause, cure));
     }
 

@@ -4,13 +4,16 @@ use std::{
     collections::BTreeMap,
     net::{IpAddr, SocketAddr},
     sync::Arc,
+    time::Duration,
 };
 
 use router_core::{agent_check::AgentAdmin, shard::ShardState, shard_set::Shard};
 use serde::Serialize;
 
+use super::incidents::{Condition, DETECTION_DELAY, Losses};
 use crate::{
     config::{Config, Extensions, Jitsi, Route, RouteAction},
+    joining::{Failing, Failure, Subject},
     meeting_check::{Assessment, RejoinPolicy},
     metrics::{CheckFailure, FrontRefusal, RelayStatus},
     replicas::{
@@ -43,6 +46,7 @@ pub(crate) struct Settings {
     pub(super) has_module: bool,
     /// The index of a route that keeps all requests from the shards.
     pub(super) closing_route: Option<usize>,
+    pub(crate) terminates_tls: bool,
     pub(super) relays_turn: bool,
     pub(super) reads_room_parameter: bool,
     /// The settings that must be equal on all replicas.
@@ -73,6 +77,7 @@ impl Settings {
         Self {
             jitsi: jitsi.cloned(),
             sources: if config.shards.is_empty() { Vec::new() } else { source_names(&config.shards).collect() },
+            terminates_tls: config.tls.is_some(),
             relays_turn: config.tls.as_ref().is_some_and(|tls| tls.relays.turn.is_some()),
             reads_room_parameter: rooms.other_parameters.iter().chain([&rooms.parameter]).any(|name| name == "room"),
             shared: shared.map(|(name, value)| (name.into(), describe(value))).into(),
@@ -80,6 +85,11 @@ impl Settings {
             closing_route: closing_route(&config.routes),
             has_module: extensions.shard_module.is_some(),
         }
+    }
+
+    /// Returns whether the site is served below a path.
+    pub(super) fn has_path(&self) -> bool {
+        self.jitsi.as_ref().is_some_and(|jitsi| jitsi.path_of("/") != "/")
     }
 }
 
@@ -109,6 +119,9 @@ pub(crate) struct ProcessFacts {
     pub(crate) redirected_peer: Option<IpAddr>,
     pub(crate) snapshot_failures: u64,
     pub(crate) refused_records: u64,
+    pub(crate) failing_tls: Vec<Failing>,
+    /// Telephone calls that were refused, as long as the reason may last.
+    pub(crate) refused_calls: u64,
 }
 
 /// A certificate, as the status page lists it.
@@ -122,6 +135,7 @@ pub(crate) struct CertificateRow {
     pub(crate) expires_ms: Option<i64>,
     /// Time from which the expiry causes a warning.
     pub(crate) expiring_ms: Option<i64>,
+    pub(crate) lacks_intermediate: bool,
     /// Status text if the last attempt to replace the certificate failed.
     pub(crate) error: Option<String>,
 }
@@ -137,10 +151,12 @@ pub(crate) struct ShardFacts<'a> {
     pub(crate) assessment: Option<Arc<Assessment>>,
     /// Whether `assessment` is older than an operator's request for new results, although those should have arrived.
     pub(crate) is_check_overdue: bool,
-    pub(crate) accepted_joins: u64,
-    pub(crate) failed_handshakes: u64,
-    pub(crate) refused_tokens: u64,
-    pub(crate) refused_by_bridges: u64,
+    /// The time since the shard's state last changed.
+    pub(crate) state_age: Duration,
+    /// The running totals since this process has known the shard.
+    pub(crate) totals: Losses,
+    /// The steps of joining that fail for nearly everybody.
+    pub(crate) failing: Vec<Failing>,
 }
 
 impl ShardFacts<'_> {
@@ -158,6 +174,56 @@ impl ShardFacts<'_> {
     pub(super) fn foreign_bridge_id(&self) -> Option<&str> {
         let id = self.assessment.as_ref()?.seen.bridge_id.as_deref()?;
         (!id.eq_ignore_ascii_case(self.shard.name.as_str())).then_some(id)
+    }
+
+    pub(super) fn condition(&self) -> Condition {
+        let shard = self.shard;
+        let check = self.assessment.as_deref();
+
+        let is_being_removed = (shard.discovery == ShardState::Down || !shard.present) && self.tunnels == 0;
+        if is_being_removed || shard.operator == Some(ShardState::Down) {
+            return Condition::Other;
+        }
+
+        if shard.health == ShardState::Down {
+            Condition::Failed(shard.check_problem.clone().unwrap_or_else(|| shard.why.clone()))
+        } else if let Some(check) = check.filter(|check| check.stops_meetings() && shard.slowness().is_none()) {
+            Condition::Failed(check.describe_faults())
+        } else if shard.state == ShardState::Down {
+            Condition::Failed(shard.why.clone())
+        } else if self.tunnels > 0 || self.state_age >= DETECTION_DELAY && shard.can_start_meetings() {
+            Condition::Working
+        } else {
+            Condition::Other
+        }
+    }
+
+    /// Returns whether failed attempts to join need no finding of their own.
+    pub(crate) fn explains(&self, settings: &Settings, subject: Subject, failure: Failure) -> bool {
+        let fails_check = self.assessment.as_ref().is_some_and(|check| check.websocket == Some(false));
+        if fails_check && subject == Subject::XmppSocket && matches!(failure, Failure::Status(_)) {
+            return true;
+        }
+        if failure.suggests_outage() {
+            return fails_check || self.has_outage(subject);
+        }
+
+        // Unless the shard serves Jitsi's site at its root, a path that looks like a room need not be one.
+        let serves_site = self.assessment.as_ref().is_some_and(|check| check.seen.has_served_site);
+        subject == Subject::Page && (!serves_site || settings.has_path())
+    }
+
+    /// Returns whether another finding reports that the servers behind `subject` are stopped or overloaded.
+    fn has_outage(&self, subject: Subject) -> bool {
+        if self.shard.health == ShardState::Down || self.shard.slowness().is_some() {
+            return true;
+        }
+
+        self.assessment.as_ref().is_some_and(|check| match subject {
+            Subject::Conference => check.jicofo == Some(false),
+            Subject::BridgeSocket => check.bridges == Some(0),
+            _ => false,
+        })
     }
 
     /// Returns whether the shard was deliberately taken out of service.

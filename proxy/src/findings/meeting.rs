@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     config::{Jitsi, Login},
-    meeting_check::{Assessment, Obstacle, SiteConfig},
+    meeting_check::{Assessment, Fault, Obstacle, SiteConfig},
     shard_module::Health,
 };
 
@@ -37,7 +37,7 @@ pub(super) fn check(
             continue;
         }
 
-        let finding = Critical.finding(fault.kind(), fault.to_string(), fault.cure());
+        let finding = Critical.finding(fault.kind(), fault.to_string(), cure_for(fault, facts.health()));
         found.push(if is_slow { finding.after(OVERLOAD_DELAY) } else { finding });
     }
 
@@ -50,6 +50,23 @@ pub(super) fn check(
 
     if let Some(health) = facts.health() {
         check_prosody(settings, health, shard, found);
+    }
+}
+
+/// Returns the cure for a fault. If the shard module has found the cause, a restart alone would not help.
+fn cure_for(fault: &Fault, health: Option<&Health>) -> &'static str {
+    let has = |flag| health.is_some_and(|health| health.has(flag));
+
+    match fault {
+        Fault::Jicofo | Fault::NoBridge | Fault::BridgesUnavailable(_) if has("unreadable_key") => {
+            "Prosody cannot read the TLS key of the domain to which Jicofo and the bridges log in. Make it readable by \
+             Prosody's user, and restart Prosody."
+        }
+        Fault::Jicofo if has("jicofo_unsubscribed") => {
+            "Jicofo's roster lacks the focus component. Run 'prosodyctl mod_roster_command subscribe focus.DOMAIN \
+             focus@auth.DOMAIN' there, and restart Prosody."
+        }
+        _ => fault.cure(),
     }
 }
 
@@ -91,6 +108,13 @@ fn check_login(jitsi: &Jitsi, facts: &ShardFacts<'_>, shard: &Assessment, found:
         let severity = if access.login == Login::Jwt { Info } else { Warning };
         let cure = "Unless that is intended, enable authentication in jicofo.conf, or muc_wait_for_host in Prosody.";
         found.push(severity.finding("login", "guests can start meetings without a host", cure));
+    }
+
+    if shard.seen.refuses_guests && jitsi.guests != Some(false) {
+        let cause = "no guest can join, because the guest domain in config.js requires a login too";
+        let cure = "Give that VirtualHost the authentication jitsi-anonymous, or allow_empty_token = true. If the site \
+                    has no guests, remove hosts.anonymousdomain.";
+        found.push(Warning.finding("login", cause, cure));
     }
 
     let guests_need_password =
@@ -149,7 +173,13 @@ fn check_prosody(settings: &Settings, health: &Health, shard: &Assessment, found
         found.push(Info.finding("not_checked", cause, cure));
     }
 
-    if health.authentication == "token" && !health.has("token_verification") {
+    if health.has("jicofo_not_admin") {
+        let cause = "Jicofo's account is not an admin of the MUC component, so it cannot open rooms";
+        let cure = "Add focus@auth.DOMAIN to admins in Prosody's configuration, and restart Prosody.";
+        found.push(Warning.finding("jicofo", cause, cure));
+    }
+
+    if health.authentication == "token" && !health.has("token_verification") && !health.has("tokens_without_room") {
         let cause = "Prosody does not check which room a token is for";
         found.push(Warning.finding("login", cause, "Enable token_verification on the main MUC component."));
     }
@@ -185,10 +215,12 @@ fn check_coverage(facts: &ShardFacts<'_>, shard: &Assessment, found: &mut Vec<Fi
     }
 
     let unknown = shard.seen.site.unknown_settings();
-    if !shard.seen.site.is_known() {
+    if !shard.seen.site.is_known() && !shard.seen.has_fetched_config() {
+        add("config.js is not checked, because the proxy cannot fetch it", "Let the proxies fetch config.js.");
+    } else if !shard.seen.site.is_known() {
         add(
-            "config.js is not checked, because the proxy cannot fetch it or does not understand its code",
-            "Let the proxies fetch config.js, and assign plain values to config in it.",
+            "config.js is not checked, because the proxy does not understand its code",
+            "Assign plain values to config in it, without Object.assign or other functions.",
         );
     } else if !unknown.is_empty() {
         let cause = format!("config.js computes settings that are therefore not checked: {}", unknown.join(", "));

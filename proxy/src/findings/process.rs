@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{
     CertificateRow, Facts, Finding, ProcessFacts,
     Severity::{Critical, Info, Warning},
-    list,
+    count, joins, list,
 };
 use crate::metrics::{FrontRefusal, Label};
 
@@ -22,6 +22,8 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
     let process = &facts.process;
     check_site(facts, found);
     check_clients(process, found);
+    check_calls(process, found);
+    found.extend(process.failing_tls.iter().map(joins::finding));
     found.extend(process.certificates.iter().flat_map(|certificate| check_certificate(certificate, process.now_ms)));
 
     if let Some(why) = &process.not_ready {
@@ -146,6 +148,16 @@ fn check_clients(process: &ProcessFacts, found: &mut Vec<Finding>) {
     }
 }
 
+fn check_calls(process: &ProcessFacts, found: &mut Vec<Finding>) {
+    if process.refused_calls > 0 {
+        let calls = count(process.refused_calls, "telephone call");
+        let cause = format!("{calls} could not join, because the room may have just lost its password or lobby");
+        let cure = "This lasts for five minutes after a first start, a crash of the only proxy, or a move without the \
+                    shard module. To avoid it, install the module, run two replicas, and restart one at a time.";
+        found.push(Warning.finding("calls", cause, cure));
+    }
+}
+
 fn check_certificate(certificate: &CertificateRow, now_ms: i64) -> impl Iterator<Item = Finding> {
     let expiry = match certificate.expires_ms {
         None => Some((Critical, "the certificate is not available".into())),
@@ -164,8 +176,13 @@ fn check_certificate(certificate: &CertificateRow, now_ms: i64) -> impl Iterator
     let cure =
         "Install a valid certificate. With tls.acme, check that the domain leads to this proxy's ports 80 and 443.";
     let subject = certificate.names.first().unwrap_or(&certificate.file);
-    expiry
-        .into_iter()
-        .chain(error)
-        .map(move |(severity, cause)| severity.finding("certificate", cause, cure).about(subject))
+    let problems = expiry.into_iter().chain(error);
+    let mut found: Vec<_> = problems.map(|(severity, cause)| severity.finding("certificate", cause, cure)).collect();
+
+    if certificate.lacks_intermediate {
+        let cause = "the chain lacks the intermediate certificate, so mobile apps and other strict clients refuse it";
+        let cure = "Use fullchain.pem instead of cert.pem, or append the issuer's certificate to the file.";
+        found.push(Warning.finding("certificate", cause, cure));
+    }
+    found.into_iter().map(move |finding| finding.about(subject))
 }

@@ -28,8 +28,7 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
             members - 1
         );
         let cure = "List all proxies in cluster.peers on each of them, and open the mesh port between them.";
-        found
-            .push(Finding { is_tentative: true, ..Critical.finding("replicas_apart", cause, cure).after(SHORT_DELAY) });
+        found.push(Critical.finding("replicas_apart", cause, cure).if_it_lasts(SHORT_DELAY));
     }
 
     let Some(replicas) = &facts.replicas else { return };

@@ -7,12 +7,10 @@ use router_core::{shard::ShardState, shard_set::CheckProblem};
 use super::{
     Finding, Settings,
     Severity::{Critical, Info, Warning},
-    ShardFacts, meeting,
+    ShardFacts, joins, meeting,
 };
 use crate::{metrics::CheckFailure, shard_module::Status};
 
-/// Minimum number of failed joins for a finding. Fewer may be one client's problem.
-const MIN_FAILED_JOINS: u64 = 3;
 /// Grace period in which all replicas notice the same failure, and in which the first check results arrive.
 const SETTLING_DELAY: Duration = Duration::from_secs(5);
 /// Grace period for the findings of a shard that may be awaiting removal. A shard that the controller deletes stays
@@ -32,7 +30,8 @@ pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterato
             found.extend(facts.module.and_then(check_module));
             found.extend(check_module_version(facts));
         }
-        check_joins(facts, &mut found);
+        found.extend(joins::check_shard(facts));
+        found.extend(joins::check_misrouted(settings, facts));
 
         match (&settings.jitsi, &facts.assessment) {
             (Some(jitsi), Some(assessment)) => meeting::check(settings, jitsi, facts, assessment, &mut found),
@@ -139,11 +138,12 @@ fn cure_for(facts: &ShardFacts<'_>) -> &'static str {
             "Check nginx's error log and worker_connections, and exempt the proxies from limit_req and limit_conn."
         }
         CheckFailure::Prosody => {
-            "Start or restart Prosody, and check its log and that nginx forwards /http-bind to it."
+            "Start or restart Prosody. If it runs, check its log, that prosody.cfg.lua still has the line 'Include \
+             \"conf.d/*.cfg.lua\"', and that nginx forwards /http-bind to it."
         }
         CheckFailure::Request => {
             "Check jitsi.domain, jitsi.path and probes.http, nginx's access rules, and that Prosody has this \
-             VirtualHost with the bosh module."
+             VirtualHost with the bosh module. On Debian, prosody.cfg.lua must Include conf.d."
         }
     }
 }
@@ -189,31 +189,6 @@ fn is_older(version: &str, other: &str) -> bool {
         version.split(['.', '-', '+']).take(3).map(|number| number.parse().ok())
     }
     numbers(version).lt(numbers(other))
-}
-
-/// Reports frequent failed joins. Any client can cause them, so they are at most warnings.
-fn check_joins(facts: &ShardFacts<'_>, found: &mut Vec<Finding>) {
-    let is_frequent = |failures| failures >= MIN_FAILED_JOINS && failures > facts.accepted_joins;
-
-    if is_frequent(facts.failed_handshakes) {
-        // If the meeting check tests the WebSocket, it reports a persistent failure itself, so `Info` is enough here.
-        let is_checked = facts.assessment.as_ref().is_some_and(|it| it.websocket.is_some());
-        let severity = if is_checked { Info } else { Warning };
-
-        let cause = format!("{} recent joins failed at the WebSocket's handshake", facts.failed_handshakes);
-        found.push(severity.finding("joins", cause, "Check Prosody, and nginx's location for /xmpp-websocket."));
-    }
-    if is_frequent(facts.refused_by_bridges) {
-        let cause = format!("{} recent WebSockets to its bridges were refused", facts.refused_by_bridges);
-        let cure = "On every shard, the bridge's server-id must contain that shard's name, and match nginx's \
-                    location for /colibri-ws/.";
-        found.push(Warning.finding("joins", cause, cure));
-    }
-    if is_frequent(facts.refused_tokens) {
-        let cause = format!("{} recent joins failed, because Prosody refused their tokens", facts.refused_tokens);
-        let cure = "Compare app_id and app_secret with the issuer of the tokens. Prosody's log has the reason.";
-        found.push(Warning.finding("joins", cause, cure));
-    }
 }
 
 #[cfg(test)]

@@ -173,7 +173,7 @@ pub(super) fn assess(facts: &Facts<'_>, findings: &[Finding]) -> Option<Survival
         ("'tunnels: { rejoin: true }' in the configuration", !settings.rejoin.is_enabled()),
         ("shard_module in the configuration", !settings.has_module),
         ("the same login and settings on all shards", has_problem(&["shards_differ"]) || has_critical(&["login"])),
-        ("a way through this proxy for all clients", has_critical(&["bypass"]) || has_problem(&["closed"])),
+        ("a way through this proxy for all clients", has_critical(&["bypass"]) || has_problem(&["closed", "split"])),
     ];
     let mut missing: Vec<String> = general.iter().filter(|(_, applies)| *applies).map(|(it, _)| (*it).into()).collect();
     missing.extend(shards_by_gap(facts).iter().map(|(gap, names)| format!("{} on {}", gap.need(), list(names))));

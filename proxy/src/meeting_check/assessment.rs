@@ -79,10 +79,12 @@ pub(crate) struct Observation {
     /// Whether the check's XMPP session has ended since `access` was tested. If so, Prosody may have restarted with a
     /// different login method.
     pub(super) is_access_stale: bool,
+    /// Whether the guest domain that `config.js` names refuses a client without credentials.
+    pub(crate) refuses_guests: bool,
     /// Whether Prosody receives the client's address that the proxy forwards.
     pub(crate) sees_clients: Option<bool>,
     pub(super) jicofo: Option<bool>,
-    /// Whether Jicofo has ever responded over XMPP.
+    /// Whether Jicofo has ever responded over XMPP at its current address.
     pub(super) has_found_jicofo: bool,
     /// Whether Jicofo has responded over HTTP. Its HTTP API is optional, so a failure only counts after a success.
     pub(super) has_http_api: bool,
@@ -100,6 +102,10 @@ impl Observation {
     /// as a fault of the shard, because clients can exhaust such a limit.
     pub(crate) fn is_limited(&self) -> bool {
         matches!(self.connection_fault, Some(Fault::Handshake(429 | 503)))
+    }
+
+    pub(crate) fn has_fetched_config(&self) -> bool {
+        self.file_statuses[0] == 200
     }
 
     /// Returns whether the last inspection has timed out.
@@ -246,7 +252,7 @@ impl Assessment {
     }
 
     /// Returns whether a fault also stops the meetings that are in progress.
-    fn stops_meetings(&self) -> bool {
+    pub(crate) fn stops_meetings(&self) -> bool {
         self.faults.contains(&Fault::NoBridge) || self.faults.contains(&Fault::Jicofo) && !self.is_jicofo_alive
     }
 
@@ -342,6 +348,7 @@ mod tests {
     fn assess(login: Option<Login>, guests: Option<bool>, seen: Observation, health: Value) -> Assessment {
         let jitsi = Jitsi { domain: "meet.test".into(), login, guests, ..Jitsi::default() };
         let report = ShardReport {
+            misrouted_rooms: 0,
             boot: String::new(),
             version: None,
             proxies: 1,

@@ -74,15 +74,15 @@ impl Fault {
             Self::Stream(_) | Self::Timeout(_) => "Check Prosody's log and load, and restart it if it hangs.",
             Self::UnknownDomain(_) => {
                 "Make the hosts in config.js match Prosody's VirtualHost and Component lines. If the proxy cannot read \
-                 them from config.js, set jitsi.xmpp_domain."
+                 them from config.js, set jitsi.xmpp_domain. On Debian, prosody.cfg.lua must Include conf.d."
             }
             Self::NoMechanism(_) => {
                 "Look in Prosody's log for an authentication module that failed to load, and set \
                  consider_websocket_secure = true."
             }
             Self::Jicofo => {
-                "Start or restart Jicofo. If it runs, check its log, its XMPP password and address, and Prosody's focus \
-                 component."
+                "Start or restart Jicofo. If it runs, check its log, its XMPP password and address, that Prosody can \
+                 read its TLS key, and that the focus component is in Jicofo's roster (prosodyctl mod_roster_command)."
             }
             Self::JicofoHttp => {
                 "Start or restart Jicofo. If you have disabled its HTTP port, restart or upgrade the proxy."

@@ -256,6 +256,9 @@ impl Inspector {
             if site != *self.seen.site {
                 self.login_tested = None;
             }
+            if site.focus(target.jitsi) != self.seen.site.focus(target.jitsi) {
+                self.seen.has_found_jicofo = false;
+            }
             self.seen.site = Arc::new(site);
         }
         self.seen.guessed_domain = self.seen.site.guessed_domain(target.jitsi).map(String::from);
@@ -301,6 +304,8 @@ impl Inspector {
             }
             Err(failure) => return Err(failure),
         };
+
+        self.seen.refuses_guests = is_required && !has_guests;
 
         if is_open {
             self.open_domain = Some(domain.into());

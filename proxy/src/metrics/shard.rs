@@ -18,8 +18,11 @@ use router_core::{
 
 use serde::Serialize;
 
-use super::labels::{CloseReason, Direction, JoinOutcome, Label, ProbeResult, RequestOutcome, TunnelOutcome};
-use crate::clock::Clock;
+use super::{
+    joining::{JoinFamilies, JoinRecorder},
+    labels::{CloseReason, Direction, JoinOutcome, Label, ProbeResult, RequestOutcome, TunnelOutcome},
+};
+use crate::{clock::Clock, joining::Step};
 
 /// One counter for each value of the label `L`, indexed by that value.
 #[derive(Debug)]
@@ -59,6 +62,11 @@ pub struct ShardMetrics {
     /// Attempts to open a tunnel.
     pub tunnels: Counters<TunnelOutcome>,
     pub(crate) joins: Counters<JoinOutcome>,
+    pub(crate) joining: JoinRecorder,
+    /// Participants' XMPP WebSockets that have ended. Not exported.
+    pub(crate) sessions_ended: AtomicU64,
+    /// XMPP sessions that the shard has resumed. Not exported.
+    pub(crate) sessions_resumed: AtomicU64,
     /// Open tunnels.
     pub tunnels_open: IntGauge,
     /// Closed tunnels, by reason.
@@ -201,6 +209,7 @@ pub(super) struct ShardFamilies {
     requests: IntCounterVec,
     tunnels: IntCounterVec,
     joins: IntCounterVec,
+    pub(super) joining: JoinFamilies,
     tunnels_open: IntGaugeVec,
     tunnels_closed: IntCounterVec,
     tunnel_bytes: IntCounterVec,
@@ -246,6 +255,7 @@ impl ShardFamilies {
                  WebSockets to bridges.",
                 &["shard", "outcome"],
             ),
+            joining: JoinFamilies::new(to),
             tunnels_open: gauges(to, "roompin_tunnels_open", "Open tunnels.", &["shard"]),
             tunnels_closed: counters(
                 to,
@@ -339,6 +349,9 @@ impl ShardFamilies {
             requests: Counters::new(|outcome| self.requests.with_label_values(&[shard, outcome])),
             tunnels: Counters::new(|outcome| self.tunnels.with_label_values(&[shard, outcome])),
             joins: Counters::new(|outcome| self.joins.with_label_values(&[shard, outcome])),
+            joining: self.joining.register(shard, &Step::OF_SHARD),
+            sessions_ended: AtomicU64::new(0),
+            sessions_resumed: AtomicU64::new(0),
             tunnels_open: self.tunnels_open.with_label_values(&[shard]),
             tunnels_closed: Counters::new(|reason| self.tunnels_closed.with_label_values(&[shard, reason])),
             tunnel_bytes: Counters::new(|direction| self.tunnel_bytes.with_label_values(&[shard, direction])),
@@ -370,6 +383,7 @@ impl ShardFamilies {
         }
         remove(&self.connect_seconds, &[shard]);
         remove(&self.response_seconds, &[shard]);
+        self.joining.unregister(shard);
 
         remove_each::<RequestOutcome>(&self.requests, shard);
         remove_each::<TunnelOutcome>(&self.tunnels, shard);

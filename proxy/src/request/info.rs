@@ -60,6 +60,10 @@ impl<'a> RequestInfo<'a> {
         }
     }
 
+    pub(crate) fn is_from_browser(&self) -> bool {
+        self.user_agent.starts_with(b"Mozilla/")
+    }
+
     /// Returns the client's address; see [`limits::client_address`].
     pub(crate) fn client_address(&self, peer: IpAddr, trusted: &[IpNet]) -> Option<IpAddr> {
         limits::client_address(peer, &self.forwarded_for, trusted)

@@ -5,10 +5,11 @@ mod frames;
 #[cfg(any(fuzzing, test))]
 pub(crate) mod fuzzing;
 mod handshake;
-mod login;
+mod join;
 mod messages;
 mod observer;
 pub(crate) mod opaque;
+mod outcome;
 mod ping;
 mod rejoin;
 mod relay;
@@ -31,13 +32,14 @@ use tokio::{
 
 use self::{
     handshake::{UpgradeError, UpgradeResponse},
+    outcome::AttemptOutcome,
     relay::Relay,
     session::Session,
     xmpp::XmppSession,
 };
 use super::limits::{Reservation, TRANSFER_BYTES};
 use crate::{
-    metrics::{JoinOutcome, RequestOutcome, TunnelOutcome},
+    metrics::{RequestOutcome, TunnelOutcome},
     request::{
         ProxyState, access_log,
         access_log::{EndedRequest, Served},
@@ -115,37 +117,6 @@ fn count(shared: &ProxyState, routed: &Routed, for_shard: TunnelOutcome, for_rou
     }
 }
 
-/// Result of one attempt to open a tunnel.
-enum AttemptOutcome {
-    /// The shard sent a response, with any status.
-    Responded(ShardStream, UpgradeResponse),
-    /// The shard sent no valid response. The optional error gives details for the log.
-    Failed(Refusal, Option<UpgradeError>),
-    /// The client disconnected.
-    ClientGone,
-}
-
-impl AttemptOutcome {
-    /// Returns whether the shard has rejected the upgrade or has failed.
-    fn is_failure(&self) -> bool {
-        match self {
-            Self::Responded(_, response) => response.status != 101,
-            Self::Failed(..) => true,
-            Self::ClientGone => false,
-        }
-    }
-
-    /// Returns whether the failure may be temporary, as during a restart of the shard's web server or Prosody.
-    fn is_retryable(&self) -> bool {
-        match self {
-            Self::Responded(_, response) => matches!(response.status, 502..=504),
-            Self::Failed(_, Some(UpgradeError::Protocol)) => false,
-            Self::Failed(refusal, _) => matches!(refusal, Refusal::Unreachable | Refusal::ShardBroken),
-            Self::ClientGone => false,
-        }
-    }
-}
-
 /// Opens a tunnel and spawns its task, or sends an error response and closes the connection.
 pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut upgrade: Upgrade<'_>) {
     let time_limit = shared.settings.load().tunnels.handshake_timeout;
@@ -187,20 +158,12 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
         deadline += routing_started.elapsed();
     };
 
-    let is_shard_fault = outcome.is_retryable() || matches!(outcome, AttemptOutcome::Failed(Refusal::ShardTimeout, _));
     if let Some(arrival) = arrival
-        && is_shard_fault
+        && outcome.is_shard_fault()
     {
         arrival.fail();
     }
-
-    let is_refused = matches!(outcome, AttemptOutcome::Responded(_, UpgradeResponse { status: 200..500, .. }));
-    let is_join = upgrade.routed.room.is_some() && upgrade.request.url.path.ends_with(b"/xmpp-websocket");
-    if is_join && outcome.is_failure() {
-        shared.counters(&upgrade.routed).joins.inc(JoinOutcome::NoWebSocket);
-    } else if is_refused && upgrade.routed.may_have_bridge(upgrade.request.url.path) {
-        shared.counters(&upgrade.routed).joins.inc(JoinOutcome::BridgeRefused);
-    }
+    outcome.record_join(shared, &upgrade.routed, upgrade.request);
 
     if let AttemptOutcome::Responded(_, response) = &mut outcome {
         set_headers(&mut response.head, upgrade.routed.response_headers(&shared.settings.load().front));

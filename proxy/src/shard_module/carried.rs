@@ -7,13 +7,14 @@ use std::time::Instant;
 use router_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{Modules, TransferredRecord, gaps::Gaps};
+use super::{Modules, TransferredRecord, calls::RefusedCalls, gaps::Gaps};
 use crate::{carry::Carry, clock::Clock};
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Item {
     Gaps { pins: Option<Timestamp>, records: Timestamp },
     Record(Box<TransferredRecord>),
+    RefusedCalls(RefusedCalls),
 }
 
 impl Carry for Modules {
@@ -22,6 +23,7 @@ impl Carry for Modules {
 
     fn export(&self, clock: Clock) -> Vec<Item> {
         let Self {
+            refused_calls,
             // These two are read through methods.
             store: _,
             gaps: _,
@@ -31,7 +33,7 @@ impl Carry for Modules {
             // These influence no decision, or come from the configuration.
             routing: _,
             settings: _,
-            refused_calls: _,
+            refusal_log: _,
             metrics: _,
         } = self;
 
@@ -40,6 +42,7 @@ impl Carry for Modules {
         let to_wall = clock.to_wall();
 
         let mut items = vec![Item::Gaps { pins: pins.map(&to_wall), records: to_wall(records) }];
+        items.push(Item::RefusedCalls(*refused_calls.lock()));
         items.extend(self.export_records().into_iter().map(|record| Item::Record(Box::new(record))));
         items
     }
@@ -56,6 +59,7 @@ impl Carry for Modules {
                     gaps.records = to_own(records);
                 }
                 Item::Record(record) => transferred.push(*record),
+                Item::RefusedCalls(refused) => *self.refused_calls.lock() = refused,
             }
         }
 

@@ -103,6 +103,8 @@ struct Session {
     connection: Option<Connection>,
     /// Index of the key that the module has accepted last.
     key: usize,
+    /// The module's count of refused telephone calls.
+    refused_calls: u32,
 }
 
 impl Feed {
@@ -137,9 +139,12 @@ impl Feed {
                 result => result?,
             };
 
-            if page.boot != poll.boot {
+            if page.boot == poll.boot {
+                self.modules.count_refused_calls(page.refused_calls.saturating_sub(session.refused_calls).into());
+            } else {
                 self.modules.store.lock().disconnect(&self.shard);
             }
+            session.refused_calls = page.refused_calls;
             poll.boot.clone_from(&page.boot);
             poll.cursor = page.cursor;
 

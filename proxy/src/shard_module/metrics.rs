@@ -8,6 +8,7 @@ pub(super) struct ModuleMetrics {
     pub(super) records: IntGauge,
     pub(super) bytes: IntGauge,
     pub(super) refused: IntCounter,
+    pub(super) refused_calls: IntCounter,
 }
 
 impl ModuleMetrics {
@@ -21,6 +22,12 @@ impl ModuleMetrics {
             ),
             records: reg::gauge(to, "roompin_module_records", "Meetings whose rules this replica can restore."),
             bytes: reg::gauge(to, "roompin_module_record_bytes", "Memory used by the records of meetings."),
+            refused_calls: reg::counter(
+                to,
+                "roompin_calls_refused_total",
+                "Telephone calls that were refused, because their room may have just lost its rules. All replicas \
+                 count those that a shard module has refused.",
+            ),
             refused: reg::counter(
                 to,
                 "roompin_module_records_refused_total",

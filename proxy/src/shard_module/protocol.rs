@@ -9,7 +9,7 @@ use ring::{
 use router_core::room::{RoomKey, RoomName};
 use serde::{Deserialize, Serialize};
 
-use crate::routing::Routing;
+use crate::{joining::BridgeCounters, routing::Routing};
 
 /// Total size of the answers in one poll, beyond which further answers wait for the next poll. It keeps the request
 /// below nginx's default body limit of 1 MiB.
@@ -79,6 +79,11 @@ pub(super) struct Page {
     /// The number of processes that follow the feed and place rooms.
     #[serde(default)]
     pub(super) proxies: usize,
+    /// The telephone calls that the module has refused since it started.
+    #[serde(default)]
+    pub(super) refused_calls: u32,
+    #[serde(default)]
+    pub(super) misrouted_rooms: u32,
     /// The changed records, by JID.
     pub(super) records: BTreeMap<String, Record>,
     /// The IDs of the lookups that this replica has not answered, by JID.
@@ -93,6 +98,8 @@ pub(crate) struct Health {
     pub(crate) jicofo: Option<bool>,
     /// The number of bridges in each state, or `None` if they use another XMPP server.
     pub(crate) bridges: Option<BTreeMap<String, u32>>,
+    /// The counters of each bridge that publishes them, by its nickname.
+    pub(crate) media: BTreeMap<String, BridgeCounters>,
     /// The domain of the MUC component on which the module is enabled.
     pub(crate) muc: String,
     /// The main domain's authentication provider.

@@ -3,6 +3,7 @@
 mod benchmark;
 mod busy;
 mod init;
+mod joins;
 mod meetings;
 mod process;
 mod replicas;

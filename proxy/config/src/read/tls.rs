@@ -70,8 +70,8 @@ fn files(mut s: Section<'_>, is_only_source: bool) -> Option<CertificateFiles> {
     let (key_path, key) = key?;
     match Certificate::new(chain, key) {
         Ok(certificate) => {
-            if let Some(expiry) = describe_expiry(&certificate) {
-                s.warn("chain", format!("{} {expiry}", chain_path.display()));
+            for problem in problems(&certificate) {
+                s.warn("chain", format!("{} {problem}", chain_path.display()));
             }
         }
         Err(error) => {
@@ -130,12 +130,21 @@ fn check_listed(field: &Field<'_>, chain: &Path) {
             if secret::is_world_readable(&key) {
                 field.warn(format!("{} is world-readable; restrict it with chmod o-r", key.display()));
             }
-            if let Some(expiry) = describe_expiry(&certificate) {
-                field.warn(format!("{} {expiry}", chain.display()));
+            for problem in problems(&certificate) {
+                field.warn(format!("{} {problem}", chain.display()));
             }
         }
         Err((path, error)) => field.error(format!("{}: {error}", path.display())),
     }
+}
+
+/// Returns the reasons for which clients refuse a certificate, or soon will.
+fn problems(certificate: &Certificate) -> Vec<String> {
+    let mut problems = Vec::from_iter(describe_expiry(certificate));
+    if certificate.lacks_intermediate() {
+        problems.push("lacks the intermediate certificate, so mobile apps refuse it; use fullchain.pem".into());
+    }
+    problems
 }
 
 /// Returns a description if a certificate has expired or expires soon. `days_left` is rounded down, so it is -1 during

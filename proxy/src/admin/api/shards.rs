@@ -64,6 +64,9 @@ pub(in crate::admin) struct ShardView {
     /// Why this replica's latest evacuation of the shard has stopped early.
     #[serde(skip_serializing_if = "Option::is_none")]
     evacuation_error: Option<String>,
+    /// Why the change that this responds to has not been saved to disk. It is in effect nevertheless.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    save_error: Option<String>,
     rooms: u32,
     /// Open tunnels on this replica.
     tunnels: usize,
@@ -167,6 +170,7 @@ impl ShardView {
                 Some(Evacuation::Stopped { reason }) => Some(reason),
                 Some(Evacuation::Running { .. }) | None => None,
             },
+            save_error: None,
             rooms: state.routing.router.rooms_on(shard.id),
             tunnels,
             tunnels_in_cluster: tunnels_in_cluster(state, shard).unwrap_or(tunnels),
@@ -231,8 +235,8 @@ pub(in crate::admin) async fn order(
     };
     state.routing.events.record(Category::Order, Severity::Info, Some(&shard.name), text);
 
-    state.save_overrides().await;
-    Ok(Json(ShardView::new(shard, &state)))
+    let save_error = state.save_overrides().await;
+    Ok(Json(ShardView { save_error, ..ShardView::new(shard, &state) }))
 }
 
 #[derive(Deserialize)]
@@ -309,8 +313,8 @@ async fn set_weight(state: &AdminState, name: &str, weight: Option<u16>) -> Resu
     };
     state.routing.events.record(Category::Order, Severity::Info, Some(&shard.name), text);
 
-    state.save_overrides().await;
-    Ok(Json(ShardView::new(shard, state)))
+    let save_error = state.save_overrides().await;
+    Ok(Json(ShardView { save_error, ..ShardView::new(shard, state) }))
 }
 
 /// Returns the name of a known shard, or an error with `status` that lists the known shards.

@@ -9,7 +9,7 @@ use router_core::{
 use serde::Serialize;
 
 use crate::{
-    admin::{AdminState, RefusedReload},
+    admin::{AdminState, RefusedReload, check_view::CheckView},
     findings::{CertificateRow, Verdict},
     media::View,
     metrics::{Direction, JoinOutcome, Label as _, RecentStatus, RelayStatus, RequestOutcome, ShardMetrics},
@@ -70,6 +70,7 @@ pub(super) struct ShardRow {
     queued: i64,
     #[serde(flatten)]
     lately: RecentStatus,
+    check: CheckView,
     /// Bytes per second relayed by this replica's tunnels, summed over both directions.
     pub(super) traffic: f64,
     pub(super) rooms: u32,
@@ -125,6 +126,7 @@ impl PageView {
                 operator_weight: shard.ordered_weight,
                 queued: counters.queued.get(),
                 lately: counters.recent_status(),
+                check: CheckView::new(state, shard),
                 traffic: 0.0,
                 rooms: state.routing.router.rooms_on(shard.id),
                 people: cluster_tunnels.unwrap_or(here),

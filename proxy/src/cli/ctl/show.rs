@@ -6,6 +6,8 @@ use router_core::preference::Preference;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
+pub(super) use crate::findings::count;
+
 /// Formats a JSON value as a table cell.
 pub(super) fn cell(value: &Value) -> String {
     match value {
@@ -24,11 +26,6 @@ fn sanitize(text: &str) -> String {
 /// Formats a weight, which the API reports in hundredths.
 fn weight(hundredths: &Value) -> String {
     hundredths.as_f64().map_or_else(|| "-".into(), |hundredths| (hundredths / 100.0).to_string())
-}
-
-/// Formats a number with a noun in the singular or plural.
-pub(super) fn count(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 fn tunnels(number: &Value) -> String {

@@ -1,10 +1,12 @@
 //! `ctl status`: one screen that reports whether meetings can start, and what to do if not.
 
 use std::{
+    env,
     io::{self, IsTerminal, Write},
     time::{Duration, Instant},
 };
 
+use clap::builder::styling::AnsiColor;
 use serde_json::Value;
 
 use super::{
@@ -49,7 +51,7 @@ pub(super) async fn run(
     if !status["findings"].is_array() {
         return Err(client.invalid_response());
     }
-    writeln!(out, "{}", if json { status.to_string() } else { format(&status) })?;
+    writeln!(out, "{}", if json { status.to_string() } else { format(&status, Palette::for_stdout()) })?;
 
     match exit_code(&status) {
         0 if wait.is_some() && is_pending(&status) => Err(CtlError::Findings(1)),
@@ -71,7 +73,69 @@ fn is_pending(status: &Value) -> bool {
     list(status, "findings").any(|finding| finding["pending"] == true)
 }
 
-fn format(status: &Value) -> String {
+/// Colours for the output. They only repeat what the text says.
+#[derive(Clone, Copy)]
+struct Palette {
+    is_enabled: bool,
+}
+
+impl Palette {
+    /// Enables colours for a terminal, unless `NO_COLOR` is set.
+    fn for_stdout() -> Self {
+        let is_declined = env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+        let is_capable = io::stdout().is_terminal() && env::var_os("TERM").is_some_and(|name| name != "dumb");
+
+        Self { is_enabled: is_capable && !is_declined }
+    }
+
+    fn paint(self, text: &str, colour: AnsiColor) -> String {
+        let style = colour.on_default();
+        if self.is_enabled { format!("{style}{text}{style:#}") } else { text.into() }
+    }
+
+    /// Colours the results in a table whose columns are already aligned.
+    fn paint_table(self, table: &str) -> String {
+        let words = table.split_inclusive([' ', '\n']).map(|part| match part.trim_end() {
+            word @ ("ok" | "ready") => part.replace(word, &self.paint(word, AnsiColor::Green)),
+            word @ "draining" => part.replace(word, &self.paint(word, AnsiColor::Yellow)),
+            word @ ("FAILS" | "down") => part.replace(word, &self.paint(word, AnsiColor::Red)),
+            _ => part.into(),
+        });
+        words.collect()
+    }
+}
+
+fn colour_of(severity: &Value, otherwise: AnsiColor) -> AnsiColor {
+    match severity.as_str() {
+        Some("critical") => AnsiColor::Red,
+        Some("warning") => AnsiColor::Yellow,
+        _ => otherwise,
+    }
+}
+
+fn format(status: &Value, palette: Palette) -> String {
+    let mut shards: Vec<_> = list(status, "shards").collect();
+    if shards.len() > MAX_SHARD_ROWS {
+        shards.sort_by_key(|it| it["state"] == "ready" && list(it, "joining").all(|step| step["state"] != "failing"));
+    }
+
+    let ready = shards.iter().filter(|shard| shard["state"] == "ready").count();
+    let replicas = count(status["replicas"].as_u64().unwrap_or(1), "replica");
+    let survival = status["survival"].get("text").map_or_else(String::new, |text| cell(text) + "\n");
+    let summary = palette.paint(&cell(&status["summary"]), colour_of(&status["severity"], AnsiColor::Green));
+
+    let mut parts = vec![
+        palette.paint_table(&format_checks(&shards)),
+        palette.paint_table(&format_joining(&shards)),
+        list(status, "findings").map(|finding| format_finding(finding, palette)).collect(),
+        format!("{survival}{summary} ({ready} of {} ready, {replicas})", count(shards.len() as u64, "shard")),
+    ];
+
+    parts.retain(|part| !part.is_empty());
+    parts.join("\n")
+}
+
+fn format_checks(shards: &[&Value]) -> String {
     let result = |value: &Value| match value {
         Value::Null => "not checked".into(),
         Value::Bool(true) => "ok".into(),
@@ -82,34 +146,68 @@ fn format(status: &Value) -> String {
         ["name", "state", "websocket", "jicofo", "bridges", "login"].map(|it| result(&shard[it])).into()
     };
 
-    let mut shards: Vec<_> = list(status, "shards").collect();
-    if shards.len() > MAX_SHARD_ROWS {
-        shards.sort_by_key(|shard| shard["state"] == "ready");
-    }
     let mut rows: Vec<_> = shards.iter().copied().take(MAX_SHARD_ROWS).map(row).collect();
     if shards.len() > rows.len() {
         rows.push(vec![format!("{} more", shards.len() - rows.len())]);
     }
-
-    let ready = shards.iter().filter(|shard| shard["state"] == "ready").count();
-    let replicas = count(status["replicas"].as_u64().unwrap_or(1), "replica");
-    let survival = status["survival"].get("text").map_or_else(String::new, |text| cell(text) + "\n");
-    let summary = cell(&status["summary"]);
-
-    let mut parts = vec![
-        table(&["SHARD", "STATE", "WEBSOCKET", "JICOFO", "BRIDGES", "LOGIN"], &rows, !rows.is_empty()),
-        list(status, "findings").map(format_finding).collect(),
-        format!("{survival}{summary} ({ready} of {} ready, {replicas})", count(shards.len() as u64, "shard")),
-    ];
-
-    parts.retain(|part| !part.is_empty());
-    parts.join("\n")
+    table(&["SHARD", "STATE", "WEBSOCKET", "JICOFO", "BRIDGES", "LOGIN"], &rows, !rows.is_empty())
 }
 
-fn format_finding(finding: &Value) -> String {
+/// Formats the steps of joining, unless nobody has tried any lately.
+fn format_joining(shards: &[&Value]) -> String {
+    if shards.iter().flat_map(|shard| list(shard, "joining")).all(|step| step["attempts"] == 0) {
+        return String::new();
+    }
+
+    let row = |shard: &&Value| {
+        let name = format!("  {}", cell(&shard["name"]));
+        [name].into_iter().chain(list(shard, "joining").map(format_step)).collect()
+    };
+    let rows: Vec<_> = shards.iter().take(MAX_SHARD_ROWS).map(row).collect();
+    table(&["RECENT JOINS", "TLS", "PAGE", "WEBSOCKET", "LOGIN", "CONFERENCE", "MEDIA"], &rows, true)
+}
+
+fn format_step(step: &Value) -> String {
+    let [attempts, failures] = ["attempts", "failures"].map(|name| step[name].as_u64().unwrap_or(0));
+    let successes = attempts.saturating_sub(failures);
+
+    match (step["state"].as_str(), attempts) {
+        (None, _) => "not checked".into(),
+        (Some("failing"), _) => format!("FAILS {successes}/{attempts}"),
+        (Some("ok"), _) => format!("ok {successes}/{attempts}"),
+        (_, 0) => "-".into(),
+        _ => format!("{successes}/{attempts}"),
+    }
+}
+
+fn format_finding(finding: &Value, palette: Palette) -> String {
     let label = if finding["pending"] == true { "PENDING".into() } else { cell(&finding["severity"]).to_uppercase() };
+    let label = palette.paint(&format!("{label:10}"), colour_of(&finding["severity"], AnsiColor::Cyan));
     let subjects = findings::list(&list(finding, "subjects").map(cell).collect::<Vec<_>>());
     let separator = if subjects.is_empty() { "" } else { ": " };
 
-    format!("{label:10}{subjects}{separator}{}\n{:10}{}\n", cell(&finding["cause"]), "", cell(&finding["cure"]))
+    format!("{label}{subjects}{separator}{}\n{:10}{}\n", cell(&finding["cause"]), "", cell(&finding["cure"]))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn colours_do_not_change_the_text_and_findings_cannot_add_any() {
+        let step = json!({"state": "failing", "attempts": 4, "failures": 3});
+        let status = json!({
+            "shards": [{"name": "a", "state": "ready", "joining": [step]}],
+            "findings": [{"severity": "warning", "cause": "\x1b[5m"}],
+        });
+        let [plain, coloured] = [false, true].map(|is_enabled| format(&status, Palette { is_enabled }));
+
+        assert!(!plain.contains('\x1b') && coloured.contains("\x1b[31mFAILS\x1b[0m 1/4"), "{coloured}");
+        assert_eq!(
+            [0, 31, 32, 33].iter().fold(coloured, |text, code| text.replace(&format!("\x1b[{code}m"), "")),
+            plain
+        );
+    }
 }

@@ -7,6 +7,7 @@ use std::{
     path::Path,
 };
 
+use common::net::is_private;
 use futures_util::future::join_all;
 
 use super::{Init, InitError, args::ShardArgument, template};
@@ -91,17 +92,6 @@ async fn resolve(shard: &ShardArgument, options: &Init) -> Result<Vec<IpAddr>, I
         )));
     }
     Ok(ips)
-}
-
-fn is_private(ip: IpAddr) -> bool {
-    match ip {
-        IpAddr::V4(ip) => {
-            // VPNs use the shared address space, 100.64.0.0/10 (RFC 6598).
-            let is_shared = matches!(ip.octets(), [100, 64..=127, ..]);
-            ip.is_private() || ip.is_loopback() || ip.is_link_local() || is_shared
-        }
-        IpAddr::V6(ip) => ip.is_unique_local() || ip.is_loopback() || ip.is_unicast_link_local(),
-    }
 }
 
 async fn try_ports(shard: &ShardArgument, ips: &[IpAddr], connectors: &[Connector], jitsi: &Jitsi) -> Vec<Attempt> {

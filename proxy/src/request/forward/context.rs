@@ -13,6 +13,7 @@ use crate::{
         access_log::{self, EndedRequest, Served},
         http1::{forwarded::Origin, head::Simple, refusal::Refusal},
         info::{GeneratedId, RequestInfo},
+        join_steps,
         limits::{Reservation, ShardPermit},
         upstream::Attempts,
     },
@@ -169,6 +170,10 @@ impl RequestContext {
         match self.routed.route() {
             Some(route) => shared.metrics.routes.request(route, outcome),
             None => shared.counters(&self.routed).request_ended(outcome, self.response),
+        }
+
+        if failed.is_none() {
+            join_steps::record_file(shared, &self.routed, request, served.status);
         }
 
         let is_bosh = served.status == 200 && request.method == b"POST" && request.url.path.ends_with(b"/http-bind");

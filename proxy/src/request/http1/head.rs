@@ -55,6 +55,8 @@ pub(crate) enum HeadError {
     Connect,
     #[error("a WebSocket upgrade must be a GET request without a body")]
     UpgradeWithBody,
+    #[error("the WebSocket handshake has lost its upgrade; a proxy must forward Upgrade and Connection over HTTP/1.1")]
+    LostUpgrade,
 }
 
 /// Framing of a request body.
@@ -81,6 +83,8 @@ pub(crate) struct Head {
     pub(crate) framing: Framing,
     /// Whether this is a WebSocket upgrade, which is served as a tunnel.
     pub(crate) websocket: bool,
+    /// Whether this was a WebSocket upgrade, until an earlier proxy forwarded it as an ordinary request.
+    pub(crate) has_lost_upgrade: bool,
     /// Whether the client waits for `100 Continue` before it sends the body (RFC 9110 §10.1.1).
     pub(crate) expects_continue: bool,
     /// Whether the request has already passed through this process, which indicates a forwarding loop.
@@ -254,6 +258,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Head, HeadError> {
         is_ambiguous: !local && target != "*" && !is_url_of(target, fields.host.unwrap_or_default()),
         framing,
         websocket,
+        has_lost_upgrade: fields.has_websocket_key && !websocket,
         // HTTP/1.0 has no interim responses (RFC 9110 §10.1.1).
         expects_continue: http_11 && fields.expects_continue,
         is_loop: fields.is_loop,

@@ -6,21 +6,24 @@ use std::{
     time::{Duration, Instant},
 };
 
+use common::net::is_private;
 use router_core::room::Target;
 use tokio::time::timeout;
 
 use super::ConnectionHandler;
 use crate::{
+    joining::Failure,
     metrics::RequestOutcome,
     request::{
         bosh,
         forward::RequestContext,
         http1::{
             client::ClientStream,
-            head::{Head, Simple},
+            head::{Head, HeadError, Simple},
             refusal::Refusal,
         },
         info::RequestInfo,
+        join_steps,
         limits::{Reservation, Source},
         room_api::Api,
         routes::{Arrival, Decision, Reply},
@@ -169,6 +172,15 @@ impl ConnectionHandler {
                 return Err(NotForwarded::Reply(reply));
             }
         };
+
+        // Prosody would accept this handshake, and the client would then wait for a minute.
+        if head.has_lost_upgrade && routed.service.is_none() {
+            let peer = arrival.peer.ip().to_canonical();
+            let is_from_front = is_private(peer) || settings.trusted().iter().any(|network| network.contains(&peer));
+
+            join_steps::record_websocket(shared, &routed, request, Err(Failure::NoUpgrade { is_from_front }));
+            return Err(Refusal::from(HeadError::LostUpgrade).into());
+        }
 
         if is_post && bosh::is_call(&request.url) {
             if mem::take(&mut needs_continue) {

@@ -15,9 +15,11 @@ use tokio::{
 
 use super::{ConnectionHandler, LAST_REQUEST_TIMEOUT, client_hello::peek_hello};
 use crate::{
+    joining::{Failure, Subject},
     metrics::Handshake,
     request::{
         http1::{client::ClientStream, refusal::Refusal},
+        join_steps::party,
         limits::ConnectionPermit,
         tls::{HandshakeError, Tls, TlsStream, challenge},
         tunnel,
@@ -111,6 +113,15 @@ impl ConnectionHandler {
             Err(_) => Handshake::TimedOut,
         };
         metrics.tls.handshakes.inc(result);
+
+        // Other failures do not count as attempts to join, because scanners cause most of them.
+        match &done {
+            Ok(Ok(())) => metrics.tls_joining.succeed(Subject::Tls),
+            Ok(Err(error)) if error.is_certificate_rejection() => {
+                metrics.tls_joining.fail(Subject::Tls, Failure::Certificate, party(peer.ip()));
+            }
+            _ => {}
+        }
 
         match done {
             Ok(Ok(())) => return Some((stream, permit)),

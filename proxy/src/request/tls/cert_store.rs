@@ -53,6 +53,7 @@ pub(crate) struct CertificateStatus {
     pub(crate) file: String,
     /// `None` if the certificate has not been issued yet, or has never been usable.
     pub(crate) certificate: Option<Arc<Certificate>>,
+    pub(crate) lacks_intermediate: bool,
     /// Status text if the certificate cannot be loaded or renewed.
     pub(crate) error: Option<String>,
 }
@@ -228,6 +229,7 @@ impl State {
                 names: file.certificate.as_ref().map(|it| served_names(source, it).to_vec()).unwrap_or_default(),
                 file: file.chain.display().to_string(),
                 certificate: file.certificate.clone(),
+                lacks_intermediate: file.certificate.as_deref().is_some_and(Certificate::lacks_intermediate),
                 error: file.error.clone().or_else(|| source.error.clone()),
             }));
         }
@@ -236,6 +238,7 @@ impl State {
             names: vec![managed.domain.clone()],
             file: managed.file.display().to_string(),
             certificate: managed.certificate.clone(),
+            lacks_intermediate: false,
             error: managed.error.clone(),
         }));
         statuses

@@ -59,6 +59,19 @@ pub(crate) enum HandshakeError {
     Failed(io::Error),
 }
 
+impl HandshakeError {
+    /// Returns whether the client has sent an alert about the proxy's certificate.
+    pub(crate) fn is_certificate_rejection(&self) -> bool {
+        use rustls::AlertDescription::{BadCertificate, CertificateExpired, CertificateUnknown, UnknownCA};
+
+        let Self::Failed(error) = self else { return false };
+        matches!(
+            error.get_ref().and_then(|error| error.downcast_ref()),
+            Some(rustls::Error::AlertReceived(BadCertificate | CertificateExpired | CertificateUnknown | UnknownCA))
+        )
+    }
+}
+
 /// A client connection over TLS.
 pub(crate) struct TlsStream {
     tcp: TcpStream,

@@ -18,7 +18,7 @@ pub(super) struct Participant {
 
 impl Participant {
     pub(super) fn new(room: &RoomName, request: &RequestInfo<'_>) -> Self {
-        Self { tenant: room.tenant().replace('.', "_").into(), is_browser: request.user_agent.starts_with(b"Mozilla/") }
+        Self { tenant: room.tenant().replace('.', "_").into(), is_browser: request.is_from_browser() }
     }
 
     pub(super) fn may_rejoin(&self, policy: &RejoinPolicy) -> bool {

@@ -20,7 +20,7 @@ use super::{
     evidence::Verdict,
     frames::{FrameScanner, text_frame, text_of},
     handshake::send,
-    login::PendingLogin,
+    join::JoinWatch,
     observer::Observer,
     ping::Ping,
     rejoin::{Participant, parameter},
@@ -28,7 +28,7 @@ use super::{
 };
 use crate::{
     replicas::sessions::SessionKey,
-    request::{ProxyState, info::RequestInfo, limits::Reservation},
+    request::{ProxyState, info::RequestInfo, join_steps::party, limits::Reservation},
     routing::Routed,
     shard_module::Modules,
     tunnel_registry::HealthChange,
@@ -50,7 +50,7 @@ const ACK_REQUEST: &str = "<r xmlns='urn:xmpp:sm:3'/>";
 #[derive(Debug)]
 pub(super) struct XmppSession {
     participant: Participant,
-    login: Option<PendingLogin>,
+    join: JoinWatch,
     /// Tracks the frame boundaries in the bytes that the client sends.
     client_frames: FrameScanner,
     /// Reads the session's messages to decide whether rejoining is safe. `None` if the client will not be asked to
@@ -79,7 +79,7 @@ impl XmppSession {
 
         let mut session = Self {
             participant,
-            login: Some(PendingLogin::new(shared.counters(routed), parameter(request, b"token=").is_some())),
+            join: JoinWatch::new(shared.counters(routed), party(routed.key()), parameter(request, b"token=").is_some()),
             client_frames: FrameScanner::default(),
             observer,
             was_refused: false,
@@ -90,6 +90,10 @@ impl XmppSession {
     }
 
     pub(super) fn scan_client(&mut self, bytes: &[u8]) {
+        if self.client_frames.at_boundary() {
+            self.join.scan_client(bytes);
+        }
+
         self.client_frames.scan(bytes);
         if let Some(observer) = &mut self.observer {
             observer.scan_client(bytes);
@@ -98,7 +102,7 @@ impl XmppSession {
 
     pub(super) fn scan_shard(&mut self, bytes: &[u8]) {
         self.ping.cancel();
-        self.login.take_if(|login| login.scan(bytes));
+        self.join.scan_shard(bytes);
         if let Some(observer) = &mut self.observer {
             observer.scan_shard(bytes);
         }

@@ -176,6 +176,7 @@ async fn shard_that_only_seems_too_open_keeps_its_rooms_and_gets_new_ones_if_all
         assert!(proxy.reload(&shards.configuration(fields, true)).await);
 
         until_status(&proxy, 2, "a: guests seem able to start meetings").await;
+        until_status(&proxy, 2, "Configure the same login on all shards.\n").await;
         assert_eq!(destinations(&proxy).await, "b");
         assert_eq!(proxy.visit("board").await, "a");
         assert_eq!(run(&proxy, "ctl evacuate b").await.0, 1);
@@ -239,11 +240,15 @@ async fn failed_joins_are_reported_but_only_the_check_takes_a_shard_out_of_servi
     proxy.put("board", "a").await;
 
     assert!(!log_in_with(&proxy, &token("other", "board", &json!({"exp": 1}))).await);
-    for secret in ["right", "right", "other", "right"] {
-        assert_eq!(log_in(&proxy, secret).await, secret == "other");
+    for _ in 0..3 {
+        assert!(!log_in(&proxy, "right").await);
     }
-    until_status(&proxy, 1, "a: 3 recent joins failed, because Prosody refused their tokens").await;
+    until_status(&proxy, 1, "a: the last 4 logins with a token").await;
+    assert_eq!(proxy.metric("roompin_joins_total{outcome=\"token_refused\",shard=\"a\"}").await, 3.0);
     assert_eq!(destinations(&proxy).await, "ab");
+
+    assert!(log_in(&proxy, "other").await);
+    until_status(&proxy, 0, "ok 1/5").await;
 
     assert!(proxy.reload(&shards.configuration("", true)).await);
     until_status(&proxy, 2, "differ in Prosody's app_secret: [a], [b]").await;
@@ -271,6 +276,7 @@ async fn mistakes_in_the_configuration_are_named() {
         ("config.hosts.muc = 'muc.test'", 2, "does not serve the domain muc.test"),
         ("config.hosts.anonymousdomain = 'guest.test'", 2, "does not serve the domain guest.test"),
         ("config.p2p = { a: 1 b: 2 }", 2, "lacks a comma before line 5"),
+        ("Object.assign(config, other)", 0, "without Object.assign"),
         ("config.deploymentInfo = { shard: 'a' }", 1, "tells clients its name"),
     ] {
         shards.0.append_to_config_js(code);
@@ -283,7 +289,7 @@ async fn mistakes_in_the_configuration_are_named() {
     for _ in 0..5 {
         assert!(connect_async(format!("ws://{}/colibri-ws/b/conference/endpoint", proxy.front())).await.is_err());
     }
-    until_status(&proxy, 1, "b: 5 recent WebSockets to its bridges").await;
+    until_status(&proxy, 1, "b: the last 5 WebSockets to its bridges got status 404").await;
 
     let _without_cluster = shards.proxy("", true).await;
     until_status(&proxy, 2, "2 proxies use the shards").await;

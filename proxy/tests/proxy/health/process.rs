@@ -1,9 +1,14 @@
 //! Findings and health checks that need no Jitsi.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU16, Ordering::Relaxed},
+use std::{
+    process::Command,
+    sync::{
+        Arc,
+        atomic::{AtomicU16, Ordering::Relaxed},
+    },
 };
+
+use tokio_tungstenite::{connect_async, tungstenite::client::IntoClientRequest};
 
 use super::{run, until_status};
 use crate::support::{
@@ -83,4 +88,80 @@ async fn reload_prints_warnings_and_pin_accepts_a_short_key() {
 async fn site_that_a_route_has_closed_is_not_healthy() {
     let (proxy, _stub) = TestProxy::with_stub("routes: [{path: /a, respond: 404}, {respond: 503}]\n").await;
     until_status(&proxy, 1, "routes[1] responds to every request").await;
+}
+
+#[tokio::test]
+async fn refused_telephone_call_is_reported_and_counted() {
+    let (proxy, _stub) = TestProxy::with_stub("").await;
+    assert_eq!(run(&proxy, "ctl status").await.0, 0);
+
+    let head = "POST /http-bind?room=new&roompin=gateway HTTP/1.1\r\nHost: meet.test\r\nContent-Length: 7";
+    proxy.send_raw(format!("{head}\r\n\r\n<body/>")).await;
+
+    until_status(&proxy, 1, "1 telephone call could not join").await;
+    assert_eq!(proxy.metric("roompin_calls_refused_total").await, 1.0);
+}
+
+#[tokio::test]
+async fn browsers_whose_websockets_name_no_room_are_reported() {
+    let (proxy, _stub) = TestProxy::with_stub("").await;
+
+    for user_agent in ["curl", "Mozilla/5.0"].repeat(3) {
+        let mut request = format!("ws://{}/xmpp-websocket", proxy.front()).into_client_request().unwrap();
+        request.headers_mut().insert("user-agent", user_agent.parse().unwrap());
+        connect_async(request).await.unwrap();
+    }
+    until_status(&proxy, 1, "the last 3 XMPP WebSockets named no room").await;
+}
+
+#[tokio::test]
+async fn change_that_cannot_be_saved_takes_effect_but_fails_the_command() {
+    let stubs = [stub("a").await, stub("b").await];
+    let proxy = TestProxy::start(&(fixed(&stubs) + "snapshot: {path: pins}\n")).await;
+    std::fs::create_dir(proxy.file("pins.overrides")).unwrap();
+
+    for command in ["ctl evacuate a", "ctl weight a 5", "ctl drain a"] {
+        let (code, output) = run(&proxy, command).await;
+        assert!(code == 1 && output.contains("draining") && output.contains("a restart may lose it"), "{output}");
+    }
+
+    std::fs::remove_dir(proxy.file("pins.overrides")).unwrap();
+    assert_eq!(run(&proxy, "ctl drain a").await.0, 0);
+}
+
+#[tokio::test]
+async fn certificate_without_its_chain_is_reported_and_so_are_the_clients_that_reject_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let openssl = |arguments: String| {
+        let mut command = Command::new("openssl");
+        command.args(arguments.split_whitespace()).current_dir(&directory).output().unwrap().status.success()
+    };
+    let create = |name, more| {
+        let key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
+        assert!(openssl(format!("req -x509 {key} -subj /CN={name} -keyout {name}.key -out {name}.pem {more}")));
+        std::fs::read(directory.path().join(format!("{name}.pem"))).unwrap()
+    };
+    let issuer = create("issuer", "");
+    let leaf =
+        create("leaf", "-CA issuer.pem -CAkey issuer.key -addext authorityInfoAccess=caIssuers;URI:http://ca.invalid");
+
+    let (secure, path) = (Port::reserve(), directory.path().display());
+    let tls =
+        format!("{{listen: '{}', certificates: [{{chain: {path}/leaf.pem, key: {path}/leaf.key}}]}}", secure.address());
+    let (admin, stubs) = (Port::reserve(), [stub("a").await]);
+    let mut proxy = TestProxy::launch_at(secure.address(), admin.address(), &format!("{}tls: {tls}\n", fixed(&stubs)));
+    proxy.ready().await;
+
+    let (_, checked) = run(&proxy, &format!("check {}", proxy.file("roompin.yaml").display())).await;
+    assert!(checked.contains("lacks the intermediate certificate"), "{checked}");
+    until_status(&proxy, 1, "Use fullchain.pem").await;
+
+    std::fs::write(directory.path().join("leaf.pem"), [leaf, issuer].concat()).unwrap();
+    until_status(&proxy, 0, "No problem found").await;
+
+    // A client that closes its socket with unread data resets the connection, which can discard its alert.
+    for _ in 0..10 {
+        assert!(!openssl(format!("s_client -verify_return_error -connect {}", secure.address())));
+    }
+    until_status(&proxy, 1, "because the clients rejected the certificate").await;
 }

@@ -55,6 +55,11 @@ impl Shard {
 
     /// `site` holds nginx's directives, in which `PROSODY` stands for Prosody's address.
     pub(super) async fn with_site(name: &str, login: &str, site: &str) -> Self {
+        Self::edited(name, login, site, |configuration| configuration).await
+    }
+
+    /// Like [`Self::with_site`]. `last_edit` changes Prosody's configuration.
+    pub(super) async fn edited(name: &str, login: &str, site: &str, last_edit: impl FnOnce(String) -> String) -> Self {
         let has_guests = login == WITH_GUESTS;
         // Without a guest domain, muc_wait_for_host takes everybody for a host.
         let plugins =
@@ -69,7 +74,8 @@ impl Shard {
                 .replace("shard_name =", "--")
                 + &guests
         };
-        let prosody = Prosody::as_jitsi(name, Prosody::MODULE, Some(&"k".repeat(32)), edit).await;
+        let prosody =
+            Prosody::as_jitsi(name, Prosody::MODULE, Some(&"k".repeat(32)), |text| last_edit(edit(text))).await;
 
         let directory = tempfile::tempdir().unwrap();
         let root = directory.path().to_owned();

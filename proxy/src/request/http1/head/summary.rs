@@ -20,6 +20,7 @@ pub(super) struct HeaderSummary<'a> {
     pub(super) referer: Option<&'a [u8]>,
     pub(super) upgrade_token: bool,
     pub(super) websocket: bool,
+    pub(super) has_websocket_key: bool,
     /// `Connection: close`.
     pub(super) close: bool,
     pub(super) expects_continue: bool,
@@ -77,6 +78,7 @@ impl<'a> HeaderSummary<'a> {
                 17 if is("x-forwarded-proto") => _ = fields.forwarded_proto.get_or_insert(header.value),
                 16 if is("proxy-connection") => fields.hop_by_hop = true,
                 17 if is("transfer-encoding") => set_once(&mut fields.transfer_encoding, header.value)?,
+                17 if is("sec-websocket-key") => fields.has_websocket_key = true,
                 19 if is("proxy-authorization") => fields.hop_by_hop = true,
                 _ => {}
             }

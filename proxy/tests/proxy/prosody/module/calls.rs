@@ -48,6 +48,7 @@ async fn calls_are_refused_after_all_replicas_have_started_without_pins() {
     let site = Site::start().await;
 
     assert_eq!(site.call("new").await, REFUSED);
+    site.cluster.replicas[0].proxy.metric_reaches("roompin_calls_refused_total", 1.0).await;
 }
 
 #[tokio::test]

@@ -1,0 +1,83 @@
+//! The results of the meeting check and the steps of joining for one shard, for `/v1/status` and the status page.
+
+use router_core::{shard::ShardState, shard_set::Shard};
+use serde::Serialize;
+
+use super::AdminState;
+use crate::{
+    clock::Clock,
+    joining::{Counts, Step},
+    metrics::JoinRecorder,
+    shard_module::Status,
+};
+
+/// In all fields, `null` means "not checked".
+#[derive(Serialize)]
+pub(super) struct CheckView {
+    websocket: Option<bool>,
+    jicofo: Option<bool>,
+    bridges: Option<u32>,
+    login: Option<String>,
+    media: Option<StepState>,
+    /// Whether the shard module is connected.
+    module: Option<bool>,
+    joining: Vec<StepView>,
+}
+
+#[derive(Serialize)]
+struct StepView {
+    step: &'static str,
+    state: Option<StepState>,
+    #[serde(flatten)]
+    recent: Counts,
+}
+
+#[derive(Clone, Copy, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum StepState {
+    Ok,
+    Failing,
+    /// The step has not succeeded lately, and has failed too rarely for a verdict.
+    Untried,
+}
+
+impl CheckView {
+    pub(super) fn new(state: &AdminState, shard: &Shard) -> Self {
+        let check = if shard.health == ShardState::Down { None } else { state.meeting_check.assessment(&shard.name) };
+        let check = check.as_deref();
+        let report = state.modules.report(&shard.name);
+        let has_counters = report.is_some_and(|it| it.health.as_ref().is_some_and(|health| !health.media.is_empty()));
+
+        let metrics = &state.routing.metrics;
+        let recorder = &metrics.shard(shard.id).joining;
+        let mut joining = vec![StepView::new(&metrics.tls_joining, Step::Tls, state.settings.load().terminates_tls)];
+        joining.extend(Step::OF_SHARD.map(|step| StepView::new(recorder, step, step != Step::Media || has_counters)));
+
+        Self {
+            websocket: check.and_then(|it| it.websocket),
+            jicofo: check.and_then(|it| it.jicofo),
+            bridges: check.and_then(|it| it.bridges),
+            login: check.and_then(|it| it.access).map(|access| access.to_string()),
+            media: joining.last().and_then(|media| media.state),
+            module: state.modules.status(&shard.name).map(|status| status == Status::Connected),
+            joining,
+        }
+    }
+}
+
+impl StepView {
+    fn new(recorder: &JoinRecorder, step: Step, is_checked: bool) -> Self {
+        let now = Clock::wall();
+        let account = recorder.account.lock();
+        let recent = account.recent(step, now);
+
+        let state = if account.failing(now).iter().any(|failing| failing.subject.step() == step) {
+            StepState::Failing
+        } else if recent.attempts > recent.failures {
+            StepState::Ok
+        } else {
+            StepState::Untried
+        };
+        Self { step: step.as_str(), state: is_checked.then_some(state), recent }
+    }
+}

@@ -1,0 +1,178 @@
+//! Findings about joins that fail or reach the wrong shard. Clients can provoke them, so they are only warnings.
+
+use std::{net::SocketAddr, time::Duration};
+
+use common::net::is_private;
+
+use super::{Finding, Settings, Severity::Warning, ShardFacts, count, list};
+use crate::joining::{BridgeCounters, Failing, Failure, Step, Subject, TokenError};
+
+/// Time in which clients repeat a join that was refused while their room was being restored.
+const CONFERENCE_DELAY: Duration = Duration::from_secs(10);
+/// Time for which a room may have participants on another shard while it moves.
+const MISROUTED_DELAY: Duration = Duration::from_secs(30);
+
+const FIREWALL_CURE: &str = "Check that this is the bridge's public address, and that the firewalls and the NAT pass \
+    UDP to that port. To correct the address, set JVB_ADVERTISE_IPS with Docker, or ice4j.harvest.mapping.static-mappings \
+    in jvb.conf. Calls of two can work meanwhile, because they bypass the bridge.";
+const PRIVATE_ADDRESS_CURE: &str = "If participants cannot reach that private address, make the bridge announce one \
+    that they can: JVB_ADVERTISE_IPS with Docker, or ice4j.harvest.mapping.static-mappings in jvb.conf. Also check \
+    that the firewalls and the NAT pass UDP to that port. Calls of two can work meanwhile, because they bypass the bridge.";
+
+pub(super) fn check_shard(facts: &ShardFacts<'_>) -> impl Iterator<Item = Finding> {
+    facts.failing.iter().map(|failing| match &failing.bridge {
+        Some(bridge) => media(facts, bridge, failing.count),
+        None => finding(failing),
+    })
+}
+
+/// Reports meetings that a participant who comes through the proxy would miss.
+pub(super) fn check_misrouted(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
+    let rooms = facts.report.as_ref()?.misrouted_rooms;
+
+    // Below a path, the module and the proxy know each room by different names.
+    if rooms == 0 || settings.has_path() {
+        return None;
+    }
+
+    let meetings = count(rooms.into(), "meeting");
+    let cause =
+        format!("it hosts {meetings} that the proxies have not placed there, so participants can miss each other");
+    let cure = "Some clients bypass the proxy, or do not name their room. Check that all DNS records of the site lead to \
+                the proxies, that a proxy in front keeps the path and the query string, and that Jigasi and your own \
+                clients name the room and its tenant.";
+    Some(Warning.finding("split", cause, cure).if_it_lasts(MISROUTED_DELAY))
+}
+
+pub(super) fn finding(&Failing { subject, failure, count, .. }: &Failing) -> Finding {
+    let (result, cure) = explain(subject, failure);
+    let kind = if failure == Failure::NoRoom { "split" } else { "joins" };
+    let finding = Warning.finding(kind, format!("the last {count} {} {result}", attempts(subject)), cure);
+
+    if subject == Subject::Conference { finding.if_it_lasts(CONFERENCE_DELAY) } else { finding }
+}
+
+fn media(facts: &ShardFacts<'_>, bridge: &str, count: u64) -> Finding {
+    let counters = facts.health().and_then(|health| health.media.get(bridge));
+    let addresses = counters.map(BridgeCounters::addresses).unwrap_or_default();
+    let mut cause = format!("the bridge {bridge:.60} has received no media in the last {count} attempts to connect");
+    if addresses.is_empty() {
+        return Warning.finding("media", cause + ", and the address that it announces is unknown", FIREWALL_CURE);
+    }
+
+    cause += &format!("; it announces {}", list(&addresses.iter().map(SocketAddr::to_string).collect::<Vec<_>>()));
+    let is_all_private = addresses.iter().all(|address| is_private(address.ip()));
+    Warning.finding("media", cause, if is_all_private { PRIVATE_ADDRESS_CURE } else { FIREWALL_CURE })
+}
+
+fn attempts(subject: Subject) -> &'static str {
+    match subject {
+        Subject::Tls => "TLS handshakes",
+        Subject::Page => "requests for a meeting's page",
+        Subject::Application => "requests for libs/app.bundle.min.js",
+        Subject::Library => "requests for libs/lib-jitsi-meet.min.js",
+        Subject::XmppSocket => "XMPP WebSockets",
+        Subject::BridgeSocket => "WebSockets to its bridges",
+        Subject::AnonymousLogin => "logins without credentials",
+        Subject::TokenLogin => "logins with a token",
+        Subject::PasswordLogin => "logins with a password",
+        Subject::Conference => "attempts to enter a conference",
+        Subject::Media => "media sessions",
+    }
+}
+
+/// Returns what has happened to the attempts, as the predicate of a sentence, and the likely cure.
+fn explain(subject: Subject, failure: Failure) -> (String, &'static str) {
+    let (result, cure) = match failure {
+        Failure::Status(status) => return (format!("got status {status}"), http_cure(subject, status)),
+        Failure::Token(error) => explain_token(error),
+        Failure::Certificate => (
+            "failed, because the clients rejected the certificate",
+            "Install a certificate for the site's name from an authority that clients trust, with its whole chain.",
+        ),
+        Failure::NoUpgrade { .. } => (
+            "arrived without their Upgrade header, so a proxy in front does not forward WebSockets",
+            "In nginx, set 'proxy_http_version 1.1', 'proxy_set_header Upgrade $http_upgrade' and 'proxy_set_header \
+             Connection upgrade'. In Apache, add upgrade=websocket to ProxyPass. See docs/behind-a-proxy.md.",
+        ),
+        Failure::NoRoom => (
+            "named no room, so the participants of a meeting reach different shards",
+            "A proxy in front must forward the query string. Your own clients must add ?room=NAME to the URL.",
+        ),
+        Failure::Password => (
+            "were refused, in several rooms",
+            "Check the shard's accounts, or its connection to LDAP and saslauthd. Prosody's log has the reason. If you \
+             can log in there, somebody may be guessing passwords.",
+        ),
+        Failure::ServerError if subject.step() == Step::Login => (
+            "failed, because Prosody could not check them",
+            "Check Prosody's log, and its connection to LDAP, saslauthd or its storage.",
+        ),
+        Failure::NoResponse if subject != Subject::Conference => ("got no response", http_cure(subject, 504)),
+        Failure::NoResponse | Failure::ServerError | Failure::RoomNotCreated => (
+            "failed, because Jicofo did not open the room",
+            "Check Jicofo's log. Its account must be in the admins of Prosody's MUC component, Prosody 13 needs \
+             component_admins_as_room_owners = true, and Jicofo's conference-muc-jid must be hosts.muc of config.js.",
+        ),
+        Failure::NotAllowed => (
+            "were not allowed by Prosody",
+            "A token's room and sub must match the room and its domain or tenant, or be *. A guest domain must be in \
+             token_verification_allowlist. Prosody's log has the reason.",
+        ),
+        Failure::NoMedia => ("did not connect", FIREWALL_CURE),
+    };
+    (result.into(), cure)
+}
+
+fn http_cure(subject: Subject, status: u16) -> &'static str {
+    match (subject, status) {
+        (_, 429) => "Check nginx's limit_req, limit_conn and set_real_ip_from.",
+        (Subject::BridgeSocket, 500..) => {
+            "Check the bridge's log, that its websockets and its public HTTP port are enabled, and that nginx's \
+             location for /colibri-ws/ leads to that port."
+        }
+        (Subject::BridgeSocket, _) => {
+            "On every shard, the bridge's server-id must contain that shard's name, and match nginx's location for \
+             /colibri-ws/, which must forward the Upgrade header."
+        }
+        (Subject::XmppSocket, _) => {
+            "Check Prosody, and nginx's location for /xmpp-websocket, also for tenants. A proxy in front must keep \
+             the path and the Host header, and Prosody must allow the site's origin."
+        }
+        (Subject::Page, _) => {
+            "nginx must respond to a room's name with index.html. A proxy in front must keep the Host header."
+        }
+        _ => "Reinstall jitsi-meet-web there, and check the file's permissions and the paths in nginx's site.",
+    }
+}
+
+fn explain_token(error: TokenError) -> (&'static str, &'static str) {
+    match error {
+        TokenError::Signature => {
+            ("had an invalid signature", "Compare Prosody's app_secret or public key with the issuer of the tokens.")
+        }
+        TokenError::Key => (
+            "failed, because Prosody has no key for them",
+            "Compare the tokens' alg and kid with Prosody's signature_algorithm, app_secret and asap_key_server, and \
+             check that the shard reaches the key server.",
+        ),
+        TokenError::Issuer => {
+            ("had an issuer that is not accepted", "The tokens' iss must be app_id, or be in asap_accepted_issuers.")
+        }
+        TokenError::Audience => {
+            ("had an audience that is not accepted", "The tokens need an aud that is in asap_accepted_audiences.")
+        }
+        TokenError::MissingClaim => (
+            "lacked a required claim",
+            "Add room and sub to the tokens. For tokens without a room, set asap_require_room_claim = false.",
+        ),
+        TokenError::NotYetValid | TokenError::Expired => (
+            "were outside their period of validity",
+            "Check the clocks of the shard and of the issuer. The tokens' nbf and exp must be in seconds.",
+        ),
+        TokenError::Other => (
+            "were refused",
+            "Compare app_id and app_secret with the issuer of the tokens. Prosody's log has the reason.",
+        ),
+    }
+}

@@ -1,0 +1,122 @@
+//! Counts the attempts of one subject, and decides whether it fails for nearly everybody.
+
+use std::{ops::Add, time::Duration};
+
+use router_core::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::attempt::{Failure, Origin};
+
+/// Consecutive failures for a verdict if they point to the site. One test call with three participants is enough.
+const MIN_SITE_FAILURES: u64 = 3;
+/// Consecutive failures for a verdict if clients may have caused them. If a fifth of all logins are wrong, such a
+/// series occurs once in ten million.
+const MIN_CLIENT_FAILURES: u64 = 10;
+/// Rooms or addresses from which those failures must come, because one client can fail any number of times.
+const MIN_PARTIES: u32 = 3;
+/// Time for which a success outweighs any number of failures that clients may have caused.
+const SUCCESS_TTL: Duration = Duration::from_secs(60);
+/// Time after the last failure at which a series is forgotten.
+const FAILURE_TTL: Duration = Duration::from_secs(600);
+/// Length of a counting period in milliseconds. An attempt is recent during its own period and the next one.
+const PERIOD_MS: u64 = 300_000;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct Counts {
+    pub(crate) attempts: u64,
+    pub(crate) failures: u64,
+}
+
+impl Add for Counts {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self { attempts: self.attempts + other.attempts, failures: self.failures + other.failures }
+    }
+}
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub(super) struct Tally {
+    last_success: Option<Timestamp>,
+    series: Option<Series>,
+    /// The number of the period of the latest attempt.
+    period: u64,
+    /// The attempts of that period, and of the one before it.
+    counts: [Counts; 2],
+}
+
+/// The failures since the last success.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+struct Series {
+    /// The latest failure that points to the site, or else the latest failure.
+    failure: Failure,
+    last: Timestamp,
+    count: u64,
+    site_count: u64,
+    /// One bit for each party, chosen by its hash.
+    parties: u64,
+}
+
+impl Tally {
+    pub(super) fn succeed(&mut self, count: u64, now: Timestamp) {
+        self.count(Counts { attempts: count, failures: 0 }, now);
+        self.last_success = Some(now);
+        self.series = None;
+    }
+
+    pub(super) fn fail(&mut self, count: u64, failure: Failure, party: u64, now: Timestamp) {
+        self.count(Counts { attempts: count, failures: count }, now);
+
+        self.series.take_if(|series| now.since(series.last) >= FAILURE_TTL);
+        let series = self.series.get_or_insert(Series { failure, last: now, count: 0, site_count: 0, parties: 0 });
+        series.last = now;
+        series.count += count;
+        series.parties |= 1 << (party % u64::from(u64::BITS));
+
+        let points_to_site = match failure.origin() {
+            Origin::Site => true,
+            Origin::Either => self.last_success.is_none(),
+            Origin::Client => false,
+        };
+        if points_to_site {
+            series.site_count += count;
+        }
+        if points_to_site || series.site_count == 0 {
+            series.failure = failure;
+        }
+    }
+
+    pub(super) fn excuse(&mut self, is_explained: impl FnOnce(Failure) -> bool) {
+        self.series.take_if(|series| is_explained(series.failure));
+    }
+
+    /// Returns the failure and the length of its series, if the subject fails for nearly everybody.
+    pub(super) fn verdict(&self, now: Timestamp) -> Option<(Failure, u64)> {
+        let series = self.series.as_ref().filter(|series| now.since(series.last) < FAILURE_TTL)?;
+
+        let is_widespread = series.count >= MIN_CLIENT_FAILURES && series.parties.count_ones() >= MIN_PARTIES;
+        let has_worked_meanwhile = self.last_success.is_some_and(|time| series.last.since(time) < SUCCESS_TTL);
+
+        let is_failing = series.site_count >= MIN_SITE_FAILURES || is_widespread && !has_worked_meanwhile;
+        is_failing.then_some((series.failure, series.count))
+    }
+
+    pub(super) fn recent(&self, now: Timestamp) -> Counts {
+        let [current, previous] = self.counts_at(now);
+        current + previous
+    }
+
+    fn count(&mut self, more: Counts, now: Timestamp) {
+        let [current, previous] = self.counts_at(now);
+        self.counts = [current + more, previous];
+        self.period = now.0 / PERIOD_MS;
+    }
+
+    fn counts_at(&self, now: Timestamp) -> [Counts; 2] {
+        match (now.0 / PERIOD_MS).saturating_sub(self.period) {
+            0 => self.counts,
+            1 => [Counts::default(), self.counts[0]],
+            _ => Default::default(),
+        }
+    }
+}

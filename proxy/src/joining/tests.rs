@@ -1,0 +1,116 @@
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
+
+use super::*;
+
+const WRONG_TOKEN: Failure = Failure::Token(TokenError::Signature);
+
+fn at(seconds: u64) -> Timestamp {
+    Timestamp(seconds * 1000)
+}
+
+/// Returns the number of failures after which there is a verdict. They occur in `rooms` rooms, ten seconds apart.
+fn failures_until_verdict(failure: Failure, has_worked: bool, rooms: u64) -> Option<u64> {
+    let mut account = Account::default();
+    if has_worked {
+        account.succeed(Subject::TokenLogin, at(0));
+    }
+
+    (1..100).find(|n| {
+        account.succeed(Subject::AnonymousLogin, at(10 * n));
+        account.fail(Subject::TokenLogin, failure, n % rooms, at(10 * n));
+        !account.failing(at(10 * n)).is_empty()
+    })
+}
+
+#[test]
+fn failures_that_clients_can_cause_need_more_evidence() {
+    for (failure, has_worked, rooms, expected) in [
+        (Failure::ServerError, true, 1, Some(3)),
+        (WRONG_TOKEN, false, 1, Some(3)),
+        (WRONG_TOKEN, true, 2, None),
+        (WRONG_TOKEN, true, 3, Some(10)),
+        (Failure::Password, false, 2, None),
+        (Failure::Password, false, 3, Some(10)),
+    ] {
+        assert_eq!(failures_until_verdict(failure, has_worked, rooms), expected, "{failure:?}, {has_worked}, {rooms}");
+    }
+}
+
+#[test]
+fn verdict_ends_with_a_success_with_a_known_outage_or_with_time() {
+    let mut failing = Account::default();
+    for _ in 0..3 {
+        failing.fail(Subject::XmppSocket, Failure::Status(502), 0, at(0));
+    }
+    assert_eq!([599, 600].map(|seconds| failing.failing(at(seconds)).len()), [1, 0]);
+    assert_eq!([599, 600].map(|seconds| failing.recent(Step::WebSocket, at(seconds)).failures), [3, 0]);
+
+    let mut repaired = failing.clone();
+    repaired.succeed(Subject::XmppSocket, at(300));
+    assert_eq!(repaired.failing(at(300)), []);
+    assert_eq!(repaired.recent(Step::WebSocket, at(300)), Counts { attempts: 4, failures: 3 });
+
+    failing.excuse(|_, failure| failure.suggests_outage());
+    assert_eq!(failing.failing(at(1)), []);
+}
+
+#[test]
+fn simulation_of_wrong_passwords_and_scanners_raises_no_alarm() {
+    for (seed, pause) in (0..40).zip([1, 10, 100, 1000].into_iter().cycle()) {
+        let mut random = StdRng::seed_from_u64(seed);
+        let mut account = Account::default();
+
+        for now in (0..2000).map(|n| at(n * pause)) {
+            if random.random_bool(0.2) {
+                account.fail(Subject::PasswordLogin, Failure::Password, random.random(), now);
+            } else {
+                account.succeed(Subject::PasswordLogin, now);
+            }
+
+            let guesses = if pause == 1 && now > at(60) { 20 } else { 0 };
+            for _ in 0..guesses {
+                account.fail(Subject::PasswordLogin, Failure::Password, random.random(), now);
+            }
+            assert_eq!(account.failing(now), [], "seed {seed} at {now:?}");
+        }
+    }
+}
+
+/// Returns whether media is failing after the bridge has reported its started and connected sessions, and its silence.
+fn report(account: &mut Account, (started, connected, is_silent): (u32, u32, bool), seconds: u32) -> bool {
+    let counters = BridgeCounters { started, connected, is_silent, addresses: String::new() };
+    account.observe_bridges(&[("jvb".into(), counters)].into(), at(seconds.into()));
+
+    !account.failing(at(seconds.into())).is_empty()
+}
+
+/// Returns the time of the first verdict about a bridge that reports every five seconds.
+fn first_verdict(counters: impl Fn(u32) -> (u32, u32, bool)) -> Option<u32> {
+    let mut account = Account::default();
+    report(&mut account, (0, 0, false), 0);
+
+    (0..300).step_by(5).find(|&seconds| report(&mut account, counters(seconds), seconds))
+}
+
+#[test]
+fn media_fails_only_if_the_bridge_receives_nothing_from_anybody() {
+    assert_eq!(first_verdict(|time| (2 + 2 * (time / 19), 0, true)), Some(40), "UDP is blocked");
+    assert_eq!(first_verdict(|time| (2 + 2 * (time / 19), 2, time > 0)), Some(60), "it is blocked during a call");
+
+    assert_eq!(first_verdict(|time| (3 + time / 19, 2, false)), None, "one of three has no UDP");
+    assert_eq!(first_verdict(|_| (2, 2, true)), None, "a peer-to-peer call");
+    assert_eq!(first_verdict(|time| (50, if time < 25 { 0 } else { 50 }, time < 25)), None, "a slow start");
+    assert_eq!(first_verdict(|time| (time / 5, 0, time % 10 == 0)), None, "participants leave at once");
+}
+
+#[test]
+fn verdict_about_media_outlasts_the_call_but_not_a_success_or_a_restart() {
+    for (counters, is_failing) in [((9, 1, false), true), ((10, 2, false), false), ((0, 0, false), false)] {
+        let mut account = Account::default();
+        report(&mut account, (1, 1, false), 0);
+        report(&mut account, (9, 1, true), 0);
+
+        assert!(report(&mut account, (9, 1, true), 30));
+        assert_eq!(report(&mut account, counters, 60), is_failing, "{counters:?}");
+    }
+}

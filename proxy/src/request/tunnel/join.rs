@@ -1,0 +1,267 @@
+//! Follows an XMPP session through its login and into its conference, and records the results of these two steps.
+//!
+//! It searches each read for markup, and buffers nothing. A result that is split across two reads is not counted.
+
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::{Duration, Instant},
+};
+
+use memchr::memmem;
+
+use super::messages::{Message, MessageReader};
+use crate::{
+    joining::{Failure, Subject, TokenError},
+    metrics::{JoinOutcome, ShardMetrics},
+};
+
+/// Bytes after which the search for the login's result stops. The shard sends about 600 bytes before it.
+const MAX_LOGIN_BYTES: usize = 4096;
+/// Bytes after which the search for the conference's result stops. Both sides send about 8 KiB before it.
+const MAX_JOIN_BYTES: usize = 32 * 1024;
+/// Time for which a client must have waited for Jicofo, if its departure is to count as a failure.
+const JICOFO_TIMEOUT: Duration = Duration::from_secs(10);
+
+const FOCUS: &str = "http://jitsi.org/protocol/focus";
+const MUC_USER: &str = "http://jabber.org/protocol/muc#user";
+
+/// Texts with which Jitsi's `mod_auth_token` explains a refusal. The first match applies.
+const TOKEN_ERRORS: [(&str, TokenError); 10] = [
+    ("expired", TokenError::Expired),
+    ("by exp", TokenError::Expired),
+    ("by nbf", TokenError::NotYetValid),
+    ("Invalid signature", TokenError::Signature),
+    ("&apos;iss&apos;", TokenError::Issuer),
+    ("&apos;aud&apos;", TokenError::Audience),
+    ("&apos;kid&apos;", TokenError::Key),
+    (" key", TokenError::Key),
+    (" alg", TokenError::Key),
+    (" claim", TokenError::MissingClaim),
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Login(Subject),
+    /// The client has logged in, and has not asked Jicofo over XMPP.
+    LoggedIn,
+    AwaitsJicofo(Instant),
+    AwaitsRoom,
+    /// The client has logged in, and nothing more is searched for.
+    Finished,
+    NotLoggedIn,
+}
+
+#[derive(Debug)]
+pub(super) struct JoinWatch {
+    counters: Arc<ShardMetrics>,
+    party: u64,
+    phase: Phase,
+    scanned: usize,
+    /// Whether the conference step has failed. Clients try again, which counts only if it succeeds.
+    has_failed: bool,
+}
+
+impl JoinWatch {
+    pub(super) fn new(counters: Arc<ShardMetrics>, party: u64, has_token: bool) -> Self {
+        let subject = if has_token { Subject::TokenLogin } else { Subject::AnonymousLogin };
+        Self { counters, party, phase: Phase::Login(subject), scanned: 0, has_failed: false }
+    }
+
+    /// Scans bytes from the client that start at a message boundary.
+    pub(super) fn scan_client(&mut self, mut bytes: &[u8]) {
+        if self.phase != Phase::LoggedIn {
+            return;
+        }
+
+        let length = bytes.len();
+        while let Some(Message::Text(text)) = MessageReader::default().next(&mut bytes) {
+            if has(&text, "<conference ") && has(&text, FOCUS) {
+                self.phase = Phase::AwaitsJicofo(Instant::now());
+            }
+        }
+        self.count_scanned(length);
+    }
+
+    pub(super) fn scan_shard(&mut self, bytes: &[u8]) {
+        self.phase = match self.phase {
+            Phase::Finished | Phase::NotLoggedIn => return,
+            Phase::Login(subject) => self.scan_login(subject, bytes),
+            Phase::LoggedIn | Phase::AwaitsJicofo(_) | Phase::AwaitsRoom => self.scan_conference(bytes),
+        };
+        self.count_scanned(bytes.len());
+    }
+
+    fn count_scanned(&mut self, length: usize) {
+        self.scanned += length;
+
+        match self.phase {
+            Phase::Login(_) if self.scanned > MAX_LOGIN_BYTES => self.phase = Phase::NotLoggedIn,
+            Phase::LoggedIn | Phase::AwaitsJicofo(_) | Phase::AwaitsRoom if self.scanned > MAX_JOIN_BYTES => {
+                self.phase = Phase::Finished;
+            }
+            _ => {}
+        }
+    }
+
+    fn scan_login(&self, subject: Subject, bytes: &[u8]) -> Phase {
+        let needs_password = has(bytes, "<mechanism>") && !has(bytes, ">ANONYMOUS<");
+        let subject = if needs_password { Subject::PasswordLogin } else { subject };
+
+        if has(bytes, "<success ") {
+            self.counters.joins.inc(JoinOutcome::Accepted);
+            self.counters.joining.succeed(subject);
+            return Phase::LoggedIn;
+        }
+        if !has(bytes, "<failure ") {
+            return Phase::Login(subject);
+        }
+
+        if let Some(failure) = login_failure(subject, bytes) {
+            self.counters.joining.fail(subject, failure, self.party);
+
+            if matches!(failure, Failure::Token(error) if error != TokenError::Expired) {
+                self.counters.joins.inc(JoinOutcome::TokenRefused);
+            }
+        }
+        Phase::NotLoggedIn
+    }
+
+    fn scan_conference(&mut self, bytes: &[u8]) -> Phase {
+        if has(bytes, "<resumed ") {
+            self.counters.sessions_resumed.fetch_add(1, Relaxed);
+            return Phase::Finished;
+        }
+
+        let has_error = has(bytes, "<error ");
+        let is_from_jicofo = has(bytes, FOCUS) || has(bytes, " from='focus");
+
+        if has(bytes, "<presence ") && has_error {
+            self.scan_refusal(bytes)
+        } else if has(bytes, MUC_USER) {
+            self.counters.joining.succeed(Subject::Conference);
+            Phase::Finished
+        } else if is_from_jicofo && has_error {
+            // Other errors are decisions, such as that a guest must wait for a host.
+            if has(bytes, "<internal-server-error ") || has(bytes, "<service-unavailable ") {
+                self.fail(Failure::ServerError);
+            }
+            Phase::LoggedIn
+        } else if is_from_jicofo {
+            Phase::AwaitsRoom
+        } else {
+            self.phase
+        }
+    }
+
+    /// Handles the room's refusal. A password, a lobby and a full room are no failures.
+    fn scan_refusal(&mut self, bytes: &[u8]) -> Phase {
+        let is_missing = has(bytes, "Room creation is restricted") || has(bytes, "<item-not-found ");
+
+        if is_missing && self.phase == Phase::AwaitsRoom {
+            self.fail(Failure::RoomNotCreated);
+        } else if !is_missing && has(bytes, "<not-allowed ") {
+            self.fail(Failure::NotAllowed);
+        }
+
+        // The lobby is a room too, and entering it proves nothing about the conference.
+        if has(bytes, "<registration-required ") { Phase::Finished } else { Phase::LoggedIn }
+    }
+
+    fn fail(&mut self, failure: Failure) {
+        if !std::mem::replace(&mut self.has_failed, true) {
+            self.counters.joining.fail(Subject::Conference, failure, self.party);
+        }
+    }
+}
+
+impl Drop for JoinWatch {
+    fn drop(&mut self) {
+        // Jicofo does not respond at all if it cannot open the room.
+        if matches!(self.phase, Phase::AwaitsJicofo(since) if since.elapsed() >= JICOFO_TIMEOUT) {
+            self.fail(Failure::NoResponse);
+        }
+        if self.phase == Phase::Finished {
+            self.counters.sessions_ended.fetch_add(1, Relaxed);
+        }
+    }
+}
+
+/// Classifies a SASL failure. A client without credentials is not counted, because a site with tokens must refuse it.
+fn login_failure(subject: Subject, bytes: &[u8]) -> Option<Failure> {
+    if has(bytes, "<temporary-auth-failure") {
+        return Some(Failure::ServerError);
+    }
+
+    match subject {
+        Subject::PasswordLogin => Some(Failure::Password),
+        Subject::TokenLogin => {
+            let known = TOKEN_ERRORS.into_iter().find(|(text, _)| has(bytes, text));
+            Some(Failure::Token(known.map_or(TokenError::Other, |(_, error)| error)))
+        }
+        _ => None,
+    }
+}
+
+fn has(bytes: &[u8], text: &str) -> bool {
+    memmem::find(bytes, text.as_bytes()).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use router_core::shard::ShardId;
+
+    use super::*;
+    use crate::{clock::Clock, metrics::Metrics, request::tunnel::frames::text_frame};
+
+    /// Returns the verdict after three clients have asked Jicofo, have received `stanzas`, and have given up.
+    fn verdict(stanzas: &[&str]) -> Option<Failure> {
+        let counters = Metrics::new().shard(ShardId(0));
+
+        for _ in 0..3 {
+            let mut watch = JoinWatch::new(Arc::clone(&counters), 0, false);
+            watch.scan_shard(b"<success xmlns='sasl'/>");
+            watch.scan_client(&text_frame(&format!("<iq><conference xmlns='{FOCUS}'/></iq>")));
+            stanzas.iter().for_each(|stanza| watch.scan_shard(stanza.as_bytes()));
+
+            if let Phase::AwaitsJicofo(since) = &mut watch.phase {
+                *since -= JICOFO_TIMEOUT;
+            }
+        }
+        counters.joining.account.lock().failing(Clock::wall()).first().map(|failing| failing.failure)
+    }
+
+    #[test]
+    fn conference_fails_only_for_errors_that_are_not_decisions() {
+        let error = |condition: &str, text| format!("<error type='cancel'><{condition} xmlns='s'/>{text}</error>");
+        let jicofo = |condition| format!("<iq from='focus.test'>{}</iq>", error(condition, ""));
+        let room = |condition, text| format!("<presence from='a@muc/me'>{}</presence>", error(condition, text));
+
+        let ready = "<iq from='focus.test' type='result'/>";
+        let missing = &room("not-allowed", "Room creation is restricted");
+        let joined = &format!("<presence from='a@muc/focus'><x xmlns='{MUC_USER}'/></presence>");
+
+        assert_eq!(verdict(&[]), Some(Failure::NoResponse));
+        assert_eq!(verdict(&[&jicofo("internal-server-error")]), Some(Failure::ServerError));
+        assert_eq!(verdict(&[ready, missing]), Some(Failure::RoomNotCreated));
+        assert_eq!(verdict(&[ready, &room("not-allowed", "")]), Some(Failure::NotAllowed));
+
+        assert_eq!(verdict(&[ready, missing, ready, joined]), None);
+        assert_eq!(verdict(&[&jicofo("not-authorized")]), None);
+        for decision in ["not-authorized", "registration-required", "service-unavailable"] {
+            assert_eq!(verdict(&[ready, &room(decision, "")]), None, "{decision}");
+        }
+    }
+
+    #[test]
+    fn reason_for_a_refused_token_is_one_of_a_fixed_set() {
+        for (text, error) in [
+            ("Not acceptable by exp (5 sec since expired)", TokenError::Expired),
+            ("&apos;iss&apos; claim is missing", TokenError::Issuer),
+            ("room claim is missing", TokenError::MissingClaim),
+            ("signature verification key is missing", TokenError::Key),
+            ("\x1b[31m", TokenError::Other),
+        ] {
+            assert_eq!(login_failure(Subject::TokenLogin, text.as_bytes()), Some(Failure::Token(error)), "{text}");
+        }
+    }
+}
