@@ -73,7 +73,7 @@ FRONT_PACKAGES = nginx apache2:apache2-bin curl openssl python3 mount unshare:ut
 PACKAGING_PACKAGES = objcopy:binutils jq python3
 RELEASE_PACKAGES = docker-registry git unshare:util-linux ip:iproute2
 GATE_PACKAGES = git prosody nginx node:nodejs /usr/share/lua/5.4/cjson:lua-cjson /usr/share/lua/5.4/openssl.lua:lua-luaossl
-JITSI_PACKAGES = $(GATE_PACKAGES) chromium java:default-jre-headless curl npm mount unshare:util-linux ip:iproute2 \
+JITSI_PACKAGES = $(GATE_PACKAGES) chromium java:default-jre-headless curl npm nft:nftables mount unshare:util-linux ip:iproute2 \
 	/usr/share/lua/5.1/basexx.lua:lua-basexx /usr/share/lua/5.1/inspect.lua:lua-inspect
 TEST_PACKAGES = $(BUILD_PACKAGES) $(GATE_PACKAGES) $(BENCH_PACKAGES) $(CLOUD_PACKAGES) $(PACKAGING_PACKAGES) $(RELEASE_PACKAGES) \
 	$(FRONT_PACKAGES) \

@@ -84,6 +84,9 @@ function scenario(name, body, { tenant = "", isEmbedded = false } = {}) {
       await site.start();
       await meeting.start(isEmbedded);
       await body(meeting, meeting.ann, meeting.bob);
+
+      // No move and no lost shard may cause a finding about joining.
+      assert.doesNotMatch(site.status(), /the last \d+|have not placed/);
     } finally {
       await Promise.all(meeting.people.map((person) => person.close(label)));
     }
@@ -207,11 +210,13 @@ scenario("private message that a move interrupts reaches nobody", async (meeting
   await meeting.move();
   await bob.page.keyboard.type("is 123");
   await bob.page.keyboard.press("Enter");
+  await bob.page.locator("#chat-input-messagebox").fill("and more");
+  await bob.page.keyboard.press("Enter");
   await sleep(2000);
 
   const [host, guest] = [await ann.state(), await bob.state()];
-  assert.deepEqual([host.chat, host.isChatOpen, guest.chat, guest.isChatOpen], [[], true, [], false]);
-  assert(guest.notices.includes("The meeting has moved"), guest.notices.join());
+  assert.deepEqual([host.chat, host.isChatOpen, guest.isChatOpen], [[], true, true]);
+  assert(guest.chat.includes("and more") && guest.notices.includes("The meeting has moved"), JSON.stringify(guest));
 });
 
 scenario("long avatar and odd messages make nobody else reload", async (meeting, ann, bob) => {

@@ -25,7 +25,7 @@ export async function until(what, attempt, timeout = 45_000) {
     const result = await attempt();
     if (result) return result;
 
-    assert(Date.now() < deadline, `timed out: ${typeof what === "function" ? what() : what}`);
+    if (Date.now() >= deadline) assert.fail(`timed out: ${typeof what === "function" ? what() : what}`);
     await sleep(100);
   }
 }

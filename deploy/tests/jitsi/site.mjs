@@ -64,9 +64,12 @@ export class Site {
     const log = openSync(`${DIRECTORY}/proxy.log`, "a");
     this.proxy ??= spawn(PROXY, ["run", "--config", `${DIRECTORY}/roompin.yaml`], { stdio: ["ignore", log, log] });
 
-    let status;
-    const survives = () => (status = spawnSync(PROXY, ["ctl", "status"], { encoding: "utf8" }).stdout).includes("would survive the loss of its shard.");
-    await until(() => `the site is ready:\n${status}`, survives, 120_000);
+    const survives = () => this.status().includes("would survive the loss of its shard.");
+    await until(() => `the site is ready:\n${this.status()}`, survives, 120_000);
+  }
+
+  status() {
+    return spawnSync(PROXY, ["ctl", "status"], { encoding: "utf8" }).stdout;
   }
 
   /** Places or moves a room. `index` is that of the shard. */
