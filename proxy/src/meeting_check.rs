@@ -110,6 +110,11 @@ pub(crate) struct Checker {
 }
 
 impl MeetingCheck {
+    /// Returns whether a `Host` header names `jitsi.domain`.
+    pub(crate) fn is_domain(&self, host: &[u8]) -> bool {
+        self.settings.load().as_ref().is_some_and(|jitsi| host.eq_ignore_ascii_case(jitsi.domain.as_bytes()))
+    }
+
     /// Applies the `jitsi` section and `tunnels.rejoin`. Call this before discovery reports the configuration's shards,
     /// because it determines whether new shards start as unverified.
     pub(crate) fn configure(&self, config: &Config, extensions: &Extensions, routing: &Routing) {

@@ -140,7 +140,7 @@ fn http_cure(subject: Subject, status: u16) -> &'static str {
              the path and the Host header, and Prosody must allow the site's origin."
         }
         (Subject::Page, _) => {
-            "nginx must respond to a room's name with index.html. A proxy in front must keep the Host header."
+            "nginx must respond to a room's name with index.html. Compare its site with Jitsi's template."
         }
         _ => "Reinstall jitsi-meet-web there, and check the file's permissions and the paths in nginx's site.",
     }

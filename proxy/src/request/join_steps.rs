@@ -18,6 +18,11 @@ pub(super) fn party(value: impl Hash) -> u64 {
 pub(super) fn record_file(shared: &ProxyState, routed: &Routed, request: &RequestInfo<'_>, status: u16) {
     let Some(subject) = file_subject(routed, request) else { return };
 
+    // Scanners ask for names such as `/admin` by address, and so may reach another site on the shard.
+    if subject == Subject::Page && !(request.is_from_browser() && shared.meeting_check.is_domain(request.host)) {
+        return;
+    }
+
     // Redirects and refusals count as neither, because a site with a password sends them to everybody at first.
     let is_missing = status == 404 || status == 403 && subject != Subject::Page;
     if matches!(status, 200 | 304) {
@@ -42,6 +47,11 @@ fn file_subject(routed: &Routed, request: &RequestInfo<'_>) -> Option<Subject> {
         let is_page = routed.pin == PinOutcome::Previewed && path.iter().skip(1).all(u8::is_ascii_alphanumeric);
         is_page.then_some(Subject::Page)
     }
+}
+
+/// Returns whether a path is that of a WebSocket to Prosody or to a bridge.
+pub(super) fn is_websocket_path(path: &[u8]) -> bool {
+    path.ends_with(b"/xmpp-websocket") || path.starts_with(b"/colibri-ws/")
 }
 
 /// Records the result of a WebSocket's handshake, if it leads to Prosody or to a bridge.

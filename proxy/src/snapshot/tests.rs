@@ -318,7 +318,7 @@ async fn overrides_are_written_only_while_enabled_and_a_failed_write_is_retried(
     store.enable();
     let blocker = fixture.dir.path().join("pins.overrides.tmp");
     fs::create_dir(&blocker).unwrap();
-    store.save().await.unwrap();
+    store.save().await.unwrap_err();
     assert_eq!(fixture.metrics.snapshot.writes.get(Success::Error).get(), 1);
     fs::remove_dir(&blocker).unwrap();
     store.save().await.unwrap();

@@ -174,7 +174,7 @@ impl ConnectionHandler {
         };
 
         // Prosody would accept this handshake, and the client would then wait for a minute.
-        if head.has_lost_upgrade && routed.service.is_none() {
+        if head.has_lost_upgrade && routed.service.is_none() && join_steps::is_websocket_path(request.url.path) {
             let peer = arrival.peer.ip().to_canonical();
             let is_from_front = is_private(peer) || settings.trusted().iter().any(|network| network.contains(&peer));
 

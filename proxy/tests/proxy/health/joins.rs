@@ -69,10 +69,14 @@ async fn each_failing_step_is_named_and_survives_an_upgrade_but_does_not_affect_
         // This is the client's keep-alive request, which is no handshake.
         assert_eq!(proxy.get("/xmpp-websocket?room=room0").await.status, 200);
         assert_eq!(proxy.get("/libs/app.bundle.min.js").await.status, 404);
-        assert_eq!(proxy.get("/wp-admin/setup.php").await.status, 404);
+
+        // Only the first of these is a participant's request for a page.
+        for (host, path) in [("meet.example", "/room0"), ("192.0.2.1", "/admin"), ("meet.example", "/wp/setup.php")] {
+            proxy.send_raw(format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: Mozilla/5.0\r\n\r\n")).await;
+        }
         assert!(connect_async(format!("ws://{}/colibri-ws/a/conference/endpoint", proxy.front())).await.is_err());
     }
-    assert_eq!(join_all(["page", "websocket", "login"].map(|step| failures(&proxy, step))).await, [3.0, 6.0, 12.0]);
+    assert_eq!(join_all(["page", "websocket", "login"].map(|step| failures(&proxy, step))).await, [6.0, 6.0, 12.0]);
 
     run(&proxy, "ctl ready b").await;
     let mut upgrades = Upgrades::default();
@@ -83,7 +87,8 @@ async fn each_failing_step_is_named_and_survives_an_upgrade_but_does_not_affect_
         "a: the last 3 XMPP WebSockets arrived without their Upgrade header",
         "a: the last 3 requests for libs/app.bundle.min.js got status 404",
         "a: the last 3 WebSockets to its bridges got status 502",
-        "4 warnings",
+        "a: the last 3 requests for a meeting's page got status 404",
+        "5 warnings",
     ] {
         until_status(&proxy, 1, text).await;
     }
