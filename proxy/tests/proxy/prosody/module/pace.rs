@@ -223,7 +223,7 @@ async fn waiting_client_keeps_its_seat_whether_it_resumes_or_reloads() {
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
 async fn seat_does_not_expire_while_its_owner_waits() {
-    let site = site_with("roompin_seat_timeout = 5").await;
+    let site = site_with("roompin_seat_timeout = 12").await;
     let mut bystander = Bystander::on(&site, "b").await;
     let [mut host, mut member] = locked(&site, "large").await;
     site.pin("large", "b").await;
@@ -231,11 +231,14 @@ async fn seat_does_not_expire_while_its_owner_waits() {
     member.reconnect().await;
 
     assert_eq!(host.come_back().await, MODERATOR);
+
+    // The seat must last while the crowd lines up, which takes several seconds, but expire before all have joined.
+    let expiry = sleep(Duration::from_secs(14));
     assert!(member.ask_jicofo().await);
     bystander.command("slow").await;
     line_up_all(&mut strangers, "secret").await;
     line_up(&mut member, "").await;
-    sleep(Duration::from_secs(6)).await;
+    expiry.await;
     bystander.command("fast").await;
 
     assert_eq!(member.join_result(ROOM).await, PARTICIPANT);
