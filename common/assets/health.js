@@ -17,11 +17,14 @@
  * @typedef {object} Verdict The response of `GET /v1/status`.
  * @property {string | null} severity
  * @property {string} summary
- * @property {{severity: string, pending: boolean, subjects: string[], cause: string, cure: string}[]} findings
+ * @property {Finding[]} findings
+ * @property {Finding[]} [notes] Failed attempts to join that are too few for a finding.
  */
 
+/** @typedef {{severity: string, pending: boolean, subjects: string[], cause: string, cure: string}} Finding */
+
 /** @type {Record<string, string>} */
-const STYLES = { critical: "bad", warning: "warn", info: "info" };
+const STYLES = { critical: "bad", warning: "warn", info: "info", note: "info" };
 const MAX_SUBJECTS = 5;
 const DAY_MS = 86_400_000;
 
@@ -64,7 +67,7 @@ function element(tag, className, ...children) {
  * @param {Verdict} verdict
  * @returns {void}
  */
-export function showVerdict({ severity, summary, findings }) {
+export function showVerdict({ severity, summary, findings, notes = [] }) {
   const style = summary === "Healthy" ? "good" : STYLES[severity ?? "info"];
   const name = document.querySelector("h1")?.textContent ?? "";
   document.title = style === "bad" || style === "warn" ? `${summary} · ${name}` : name;
@@ -74,7 +77,8 @@ export function showVerdict({ severity, summary, findings }) {
   const header = document.getElementById("health");
   if (header?.textContent !== summary) header?.replaceChildren(element("span", `state ${style}`, summary));
 
-  const items = findings.map(({ severity, pending, subjects, cause, cure }) => {
+  const listed = [...findings, ...notes.map((note) => ({ ...note, severity: "note" }))];
+  const items = listed.map(({ severity, pending, subjects, cause, cure }) => {
     const more = subjects.length > MAX_SUBJECTS ? ` and ${subjects.length - MAX_SUBJECTS} more` : "";
     const about = subjects.length > 0 ? `${subjects.slice(0, MAX_SUBJECTS).join(", ")}${more}: ` : "";
     const label = element("span", `state ${STYLES[severity]}`, pending ? "pending" : severity);

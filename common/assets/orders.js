@@ -104,7 +104,9 @@ export class Orders {
       if (answer.ok) {
         if (typed) sessionStorage.setItem(KEPT, typed);
         this.mark();
-        this.dialog.close();
+        const { save_error: saveError } = shard ? await answer.json() : {};
+        if (saveError) this.refused(`The change is in effect, but could not be saved, so a restart may lose it: ${saveError}`);
+        else this.dialog.close();
         this.done();
         return;
       }

@@ -56,6 +56,7 @@ impl Severity {
             cure: cure.into(),
             pending: false,
             is_tentative: false,
+            is_note: false,
             delay: Duration::ZERO,
         }
     }
@@ -77,6 +78,9 @@ pub(crate) struct Finding {
     /// Whether the finding is hidden during `delay` instead of being shown as `Info`, because it may be a false alarm.
     #[serde(skip)]
     is_tentative: bool,
+    /// Whether it belongs in [`Verdict::notes`].
+    #[serde(skip)]
+    is_note: bool,
 }
 
 impl Finding {
@@ -101,6 +105,8 @@ pub(crate) struct Verdict {
     severity: Option<Severity>,
     pub(crate) summary: String,
     pub(crate) findings: Vec<Finding>,
+    /// Failed attempts to join that are too few for a finding. They affect neither the severity nor the metrics.
+    pub(crate) notes: Vec<Finding>,
     /// Whether a meeting would survive the loss of its shard. `None` in a process without shards.
     survival: Option<Survival>,
 }
@@ -174,13 +180,14 @@ impl Evaluator {
             groups.entry(finding).or_default().extend(subjects);
         }
 
-        let findings: Vec<_> = groups.into_iter().map(|(finding, subjects)| Finding { subjects, ..finding }).collect();
+        let merged = groups.into_iter().map(|(finding, subjects)| Finding { subjects, ..finding });
+        let (notes, findings): (Vec<_>, Vec<_>) = merged.partition(|finding| finding.is_note);
         let severity = findings.first().map(|first| first.severity);
-        Verdict { severity, summary: summary(&findings), findings, survival: None }
+        Verdict { severity, summary: summary(&findings, &notes), findings, notes, survival: None }
     }
 }
 
-fn summary(findings: &[Finding]) -> String {
+fn summary(findings: &[Finding], notes: &[Finding]) -> String {
     let describe = |(severity, noun)| match findings.iter().filter(|finding| finding.severity == severity).count() {
         0 => None,
         number => Some(count(number as u64, noun)),
@@ -192,6 +199,8 @@ fn summary(findings: &[Finding]) -> String {
         problems.join(", ")
     } else if findings.iter().any(|finding| finding.pending) {
         "Waiting for a change to complete".into()
+    } else if !notes.is_empty() {
+        "No problem found, but a recent attempt to join has failed".into()
     } else if findings.iter().any(|finding| finding.kind == "not_checked") {
         "No problem found, but not everything is checked".into()
     } else {

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::{
     attempt::{Failure, Step, Subject, TokenError},
     bridge::BridgeCounters,
-    tally::Counts,
+    tally::{Counts, Verdict},
 };
 use self::{bridge::BridgeWatch, tally::Tally};
 
@@ -31,15 +31,13 @@ pub(crate) struct Account {
     bridges: BTreeMap<String, BridgeWatch>,
 }
 
-/// A subject that fails for nearly everybody.
+/// A subject whose latest attempts have failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Failing {
     pub(crate) subject: Subject,
     /// The bridge's name, if the subject is media.
     pub(crate) bridge: Option<String>,
-    pub(crate) failure: Failure,
-    /// The number of consecutive failures.
-    pub(crate) count: u64,
+    pub(crate) verdict: Verdict,
 }
 
 impl Account {
@@ -74,8 +72,8 @@ impl Account {
 
     pub(crate) fn failing(&self, now: Timestamp) -> Vec<Failing> {
         let failing = self.tallies().filter_map(|(subject, bridge, tally)| {
-            let (failure, count) = tally.verdict(now)?;
-            Some(Failing { subject, bridge: bridge.cloned(), failure, count })
+            let verdict = tally.verdict(now)?;
+            Some(Failing { subject, bridge: bridge.cloned(), verdict })
         });
         failing.collect()
     }

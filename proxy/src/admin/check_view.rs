@@ -37,7 +37,7 @@ struct StepView {
 enum StepState {
     Ok,
     Failing,
-    /// The step has not succeeded lately, and has failed too rarely for a verdict.
+    /// The step has not succeeded lately, and has failed too rarely for a finding.
     Untried,
 }
 
@@ -71,7 +71,8 @@ impl StepView {
         let account = recorder.account.lock();
         let recent = account.recent(step, now);
 
-        let state = if account.failing(now).iter().any(|failing| failing.subject.step() == step) {
+        let is_failing = account.failing(now).iter().any(|it| it.subject.step() == step && it.verdict.is_conclusive);
+        let state = if is_failing {
             StepState::Failing
         } else if recent.attempts > recent.failures {
             StepState::Ok

@@ -155,7 +155,7 @@ pub(crate) struct ShardFacts<'a> {
     pub(crate) state_age: Duration,
     /// The running totals since this process has known the shard.
     pub(crate) totals: Losses,
-    /// The steps of joining that fail for nearly everybody.
+    /// The steps of joining whose latest attempts have failed.
     pub(crate) failing: Vec<Failing>,
 }
 

@@ -23,7 +23,7 @@ const MAX_INCIDENTS: usize = 20;
 pub(crate) struct Losses {
     pub(crate) disconnected: u64,
     pub(crate) resumed: u64,
-    /// Requests to rejoin. They concern any shard, because a returning client does not say where it has been.
+    /// Requests to rejoin, summed over all shards, because the proxy does not know a returning client's previous shard.
     pub(crate) rejoined: u64,
     pub(crate) moved_rooms: u64,
 }
@@ -65,6 +65,7 @@ pub(crate) struct Incident {
 pub(crate) struct Incidents {
     /// The oldest comes first.
     pub(crate) list: Vec<Incident>,
+    /// Not handed over, because the next process starts its counters at zero.
     watches: HashMap<ShardName, Watch>,
 }
 

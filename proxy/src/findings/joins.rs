@@ -4,8 +4,12 @@ use std::{net::SocketAddr, time::Duration};
 
 use common::net::is_private;
 
-use super::{Finding, Settings, Severity::Warning, ShardFacts, count, list};
-use crate::joining::{BridgeCounters, Failing, Failure, Step, Subject, TokenError};
+use super::{
+    Finding, Settings,
+    Severity::{Info, Warning},
+    ShardFacts, count, list,
+};
+use crate::joining::{BridgeCounters, Failing, Failure, Step, Subject, TokenError, Verdict};
 
 /// Time in which clients repeat a join that was refused while their room was being restored.
 const CONFERENCE_DELAY: Duration = Duration::from_secs(10);
@@ -21,8 +25,8 @@ const PRIVATE_ADDRESS_CURE: &str = "If participants cannot reach that private ad
 
 pub(super) fn check_shard(facts: &ShardFacts<'_>) -> impl Iterator<Item = Finding> {
     facts.failing.iter().map(|failing| match &failing.bridge {
-        Some(bridge) => media(facts, bridge, failing.count),
-        None => finding(failing),
+        Some(bridge) if failing.verdict.is_conclusive => media(facts, bridge, failing.verdict.count),
+        _ => finding(failing),
     })
 }
 
@@ -44,11 +48,19 @@ pub(super) fn check_misrouted(settings: &Settings, facts: &ShardFacts<'_>) -> Op
     Some(Warning.finding("split", cause, cure).if_it_lasts(MISROUTED_DELAY))
 }
 
-pub(super) fn finding(&Failing { subject, failure, count, .. }: &Failing) -> Finding {
+pub(super) fn finding(&Failing { subject, verdict, .. }: &Failing) -> Finding {
+    let Verdict { failure, count, is_conclusive } = verdict;
     let (result, cure) = explain(subject, failure);
-    let kind = if failure == Failure::NoRoom { "split" } else { "joins" };
-    let finding = Warning.finding(kind, format!("the last {count} {} {result}", attempts(subject)), cure);
+    let attempts = attempts(subject);
 
+    // One test call may be too little for a warning, but its operator still needs the reason.
+    if !is_conclusive {
+        let cause = format!("{attempts} {result} ({count} in a row, which can be the fault of a client)");
+        return Finding { is_note: true, ..Info.finding("joins", cause, cure) };
+    }
+
+    let kind = if failure == Failure::NoRoom { "split" } else { "joins" };
+    let finding = Warning.finding(kind, format!("the last {count} {attempts} {result}"), cure);
     if subject == Subject::Conference { finding.if_it_lasts(CONFERENCE_DELAY) } else { finding }
 }
 
@@ -100,9 +112,9 @@ fn explain(subject: Subject, failure: Failure) -> (String, &'static str) {
             "A proxy in front must forward the query string. Your own clients must add ?room=NAME to the URL.",
         ),
         Failure::Password => (
-            "were refused, in several rooms",
+            "were refused",
             "Check the shard's accounts, or its connection to LDAP and saslauthd. Prosody's log has the reason. If you \
-             can log in there, somebody may be guessing passwords.",
+             can log in there, somebody has mistyped or is guessing passwords.",
         ),
         Failure::ServerError if subject.step() == Step::Login => (
             "failed, because Prosody could not check them",

@@ -96,31 +96,14 @@ pub(crate) enum TokenError {
     Other,
 }
 
-/// Who usually causes a failure.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Origin {
-    Site,
-    /// The site if the subject has never worked, and otherwise the client.
-    Either,
-    Client,
-}
-
 impl Failure {
-    pub(super) fn origin(self) -> Origin {
+    /// Returns whether an ordinary client cannot cause this failure on a working site.
+    pub(super) fn points_to_site(self) -> bool {
         match self {
-            Self::Password | Self::Token(TokenError::Expired) | Self::Status(400 | 429 | 501) => Origin::Client,
-            Self::Certificate
-            | Self::Status(401 | 403)
-            | Self::NoUpgrade { is_from_front: false }
-            | Self::NoRoom
-            | Self::Token(_)
-            | Self::NotAllowed => Origin::Either,
-            Self::Status(_)
-            | Self::NoResponse
-            | Self::NoUpgrade { is_from_front: true }
-            | Self::ServerError
-            | Self::RoomNotCreated
-            | Self::NoMedia => Origin::Site,
+            Self::Certificate | Self::NoRoom | Self::Token(_) | Self::Password | Self::NotAllowed => false,
+            Self::NoResponse | Self::ServerError | Self::RoomNotCreated | Self::NoMedia => true,
+            Self::Status(status) => !matches!(status, 400 | 401 | 403 | 429 | 501),
+            Self::NoUpgrade { is_from_front } => is_from_front,
         }
     }
 

@@ -19,7 +19,7 @@ const MIN_SESSIONS: u32 = 6;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_ADDRESSES: usize = 8;
 
-/// What the shard module reports about one bridge.
+/// A bridge's media statistics, as the shard module reports them.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default)]
 pub(crate) struct BridgeCounters {

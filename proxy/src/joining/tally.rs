@@ -5,12 +5,12 @@ use std::{ops::Add, time::Duration};
 use router_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::attempt::{Failure, Origin};
+use super::attempt::Failure;
 
-/// Consecutive failures for a verdict if they point to the site. One test call with three participants is enough.
+/// Consecutive failures that are conclusive if they point to the site. A test call with three participants is enough.
 const MIN_SITE_FAILURES: u64 = 3;
-/// Consecutive failures for a verdict if clients may have caused them. If a fifth of all logins are wrong, such a
-/// series occurs once in ten million.
+/// Consecutive failures that are conclusive if clients may have caused them. If a fifth of all logins are wrong, such
+/// a series occurs once in ten million.
 const MIN_CLIENT_FAILURES: u64 = 10;
 /// Rooms or addresses from which those failures must come, because one client can fail any number of times.
 const MIN_PARTIES: u32 = 3;
@@ -57,6 +57,15 @@ struct Series {
     parties: u64,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Verdict {
+    pub(crate) failure: Failure,
+    /// The number of consecutive failures.
+    pub(crate) count: u64,
+    /// Whether they show that the subject fails for nearly everybody.
+    pub(crate) is_conclusive: bool,
+}
+
 impl Tally {
     pub(super) fn succeed(&mut self, count: u64, now: Timestamp) {
         self.count(Counts { attempts: count, failures: 0 }, now);
@@ -73,15 +82,10 @@ impl Tally {
         series.count += count;
         series.parties |= 1 << (party % u64::from(u64::BITS));
 
-        let points_to_site = match failure.origin() {
-            Origin::Site => true,
-            Origin::Either => self.last_success.is_none(),
-            Origin::Client => false,
-        };
-        if points_to_site {
+        if failure.points_to_site() {
             series.site_count += count;
         }
-        if points_to_site || series.site_count == 0 {
+        if failure.points_to_site() || series.site_count == 0 {
             series.failure = failure;
         }
     }
@@ -90,15 +94,18 @@ impl Tally {
         self.series.take_if(|series| is_explained(series.failure));
     }
 
-    /// Returns the failure and the length of its series, if the subject fails for nearly everybody.
-    pub(super) fn verdict(&self, now: Timestamp) -> Option<(Failure, u64)> {
+    /// Returns the latest series of failures, unless a recent success outweighs it.
+    pub(super) fn verdict(&self, now: Timestamp) -> Option<Verdict> {
         let series = self.series.as_ref().filter(|series| now.since(series.last) < FAILURE_TTL)?;
+        let has_just_worked = |at: Timestamp| self.last_success.is_some_and(|time| at.since(time) < SUCCESS_TTL);
 
         let is_widespread = series.count >= MIN_CLIENT_FAILURES && series.parties.count_ones() >= MIN_PARTIES;
-        let has_worked_meanwhile = self.last_success.is_some_and(|time| series.last.since(time) < SUCCESS_TTL);
+        let is_conclusive = series.site_count >= MIN_SITE_FAILURES || is_widespread && !has_just_worked(series.last);
+        if !is_conclusive && has_just_worked(now) {
+            return None;
+        }
 
-        let is_failing = series.site_count >= MIN_SITE_FAILURES || is_widespread && !has_worked_meanwhile;
-        is_failing.then_some((series.failure, series.count))
+        Some(Verdict { failure: series.failure, count: series.count, is_conclusive })
     }
 
     pub(super) fn recent(&self, now: Timestamp) -> Counts {

@@ -8,7 +8,11 @@ fn at(seconds: u64) -> Timestamp {
     Timestamp(seconds * 1000)
 }
 
-/// Returns the number of failures after which there is a verdict. They occur in `rooms` rooms, ten seconds apart.
+fn is_conclusive(account: &Account, now: Timestamp) -> bool {
+    account.failing(now).iter().any(|failing| failing.verdict.is_conclusive)
+}
+
+/// Returns the number of failures that are conclusive. They occur in `rooms` rooms, ten seconds apart.
 fn failures_until_verdict(failure: Failure, has_worked: bool, rooms: u64) -> Option<u64> {
     let mut account = Account::default();
     if has_worked {
@@ -18,7 +22,7 @@ fn failures_until_verdict(failure: Failure, has_worked: bool, rooms: u64) -> Opt
     (1..100).find(|n| {
         account.succeed(Subject::AnonymousLogin, at(10 * n));
         account.fail(Subject::TokenLogin, failure, n % rooms, at(10 * n));
-        !account.failing(at(10 * n)).is_empty()
+        is_conclusive(&account, at(10 * n))
     })
 }
 
@@ -26,7 +30,7 @@ fn failures_until_verdict(failure: Failure, has_worked: bool, rooms: u64) -> Opt
 fn failures_that_clients_can_cause_need_more_evidence() {
     for (failure, has_worked, rooms, expected) in [
         (Failure::ServerError, true, 1, Some(3)),
-        (WRONG_TOKEN, false, 1, Some(3)),
+        (WRONG_TOKEN, false, 1, None),
         (WRONG_TOKEN, true, 2, None),
         (WRONG_TOKEN, true, 3, Some(10)),
         (Failure::Password, false, 2, None),
@@ -34,6 +38,16 @@ fn failures_that_clients_can_cause_need_more_evidence() {
     ] {
         assert_eq!(failures_until_verdict(failure, has_worked, rooms), expected, "{failure:?}, {has_worked}, {rooms}");
     }
+}
+
+#[test]
+fn single_failure_is_noted_unless_the_step_has_just_worked() {
+    let mut account = Account::default();
+    account.succeed(Subject::TokenLogin, at(0));
+    account.fail(Subject::TokenLogin, WRONG_TOKEN, 0, at(10));
+
+    assert_eq!(account.failing(at(59)), []);
+    assert_eq!(account.failing(at(60))[0].verdict, Verdict { failure: WRONG_TOKEN, count: 1, is_conclusive: false });
 }
 
 #[test]
@@ -71,7 +85,7 @@ fn simulation_of_wrong_passwords_and_scanners_raises_no_alarm() {
             for _ in 0..guesses {
                 account.fail(Subject::PasswordLogin, Failure::Password, random.random(), now);
             }
-            assert_eq!(account.failing(now), [], "seed {seed} at {now:?}");
+            assert!(!is_conclusive(&account, now), "seed {seed} at {now:?}");
         }
     }
 }

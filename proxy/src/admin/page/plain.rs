@@ -117,7 +117,8 @@ fn findings(verdict: &Verdict) -> String {
         format!("<li>{} {}: {}. {}</li>", severity.as_str(), escape(&list(subjects)), escape(cause), escape(cure))
     };
 
-    format!("<h2>{}</h2><ul>{}</ul>", verdict.summary, verdict.findings.iter().map(item).collect::<String>())
+    let items: String = verdict.findings.iter().chain(&verdict.notes).map(item).collect();
+    format!("<h2>{}</h2><ul>{items}</ul>", verdict.summary)
 }
 
 fn escape(text: &str) -> String {

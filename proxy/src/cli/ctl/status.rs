@@ -127,7 +127,8 @@ fn format(status: &Value, palette: Palette) -> String {
     let mut parts = vec![
         palette.paint_table(&format_checks(&shards)),
         palette.paint_table(&format_joining(&shards)),
-        list(status, "findings").map(|finding| format_finding(finding, palette)).collect(),
+        list(status, "findings").map(|finding| format_finding(&label(finding), finding, palette)).collect(),
+        list(status, "notes").map(|note| format_finding("NOTE", note, palette)).collect(),
         format!("{survival}{summary} ({ready} of {} ready, {replicas})", count(shards.len() as u64, "shard")),
     ];
 
@@ -180,8 +181,11 @@ fn format_step(step: &Value) -> String {
     }
 }
 
-fn format_finding(finding: &Value, palette: Palette) -> String {
-    let label = if finding["pending"] == true { "PENDING".into() } else { cell(&finding["severity"]).to_uppercase() };
+fn label(finding: &Value) -> String {
+    if finding["pending"] == true { "PENDING".into() } else { cell(&finding["severity"]).to_uppercase() }
+}
+
+fn format_finding(label: &str, finding: &Value, palette: Palette) -> String {
     let label = palette.paint(&format!("{label:10}"), colour_of(&finding["severity"], AnsiColor::Cyan));
     let subjects = findings::list(&list(finding, "subjects").map(cell).collect::<Vec<_>>());
     let separator = if subjects.is_empty() { "" } else { ": " };

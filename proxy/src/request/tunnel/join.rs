@@ -227,7 +227,7 @@ mod tests {
                 *since -= JICOFO_TIMEOUT;
             }
         }
-        counters.joining.account.lock().failing(Clock::wall()).first().map(|failing| failing.failure)
+        counters.joining.account.lock().failing(Clock::wall()).first().map(|failing| failing.verdict.failure)
     }
 
     #[test]

@@ -243,7 +243,7 @@ async fn failed_joins_are_reported_but_only_the_check_takes_a_shard_out_of_servi
     for _ in 0..3 {
         assert!(!log_in(&proxy, "right").await);
     }
-    until_status(&proxy, 1, "a: the last 4 logins with a token").await;
+    until_status(&proxy, 0, "NOTE      a: logins with a token").await;
     assert_eq!(proxy.metric("roompin_joins_total{outcome=\"token_refused\",shard=\"a\"}").await, 3.0);
     assert_eq!(destinations(&proxy).await, "ab");
 

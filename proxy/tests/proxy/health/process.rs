@@ -111,7 +111,7 @@ async fn browsers_whose_websockets_name_no_room_are_reported() {
         request.headers_mut().insert("user-agent", user_agent.parse().unwrap());
         connect_async(request).await.unwrap();
     }
-    until_status(&proxy, 1, "the last 3 XMPP WebSockets named no room").await;
+    until_status(&proxy, 0, "named no room, so the participants of a meeting reach different shards (3 in a row").await;
 }
 
 #[tokio::test]
@@ -163,5 +163,5 @@ async fn certificate_without_its_chain_is_reported_and_so_are_the_clients_that_r
     for _ in 0..10 {
         assert!(!openssl(format!("s_client -verify_return_error -connect {}", secure.address())));
     }
-    until_status(&proxy, 1, "because the clients rejected the certificate").await;
+    until_status(&proxy, 0, "because the clients rejected the certificate").await;
 }
