@@ -1,15 +1,13 @@
 //! Verification of JSON Web Tokens. Only RS256 is supported.
 //!
-//! `ring` verifies the signature, because it is already a dependency for TLS. The `jsonwebtoken` crate would save only
-//! a few lines, and would add a second cryptography library (aws-lc, or the `rsa` crate, which has an open security
-//! advisory). Algorithm confusion is impossible: a token whose header does not specify RS256 is rejected before any
-//! other part is used.
+//! A JWT crate would not make this module smaller, because most of it is public types that must stay. Algorithm
+//! confusion is impossible: a token whose header does not specify RS256 is rejected before any other part is used.
 
 mod pem;
 
+use aws_lc_rs::signature::{RSA_PKCS1_2048_8192_SHA256, UnparsedPublicKey};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use jiff::{SignedDuration, Timestamp};
-use ring::signature::{RSA_PKCS1_2048_8192_SHA256, UnparsedPublicKey};
 use serde::Deserialize;
 
 pub use self::pem::PublicKey;
@@ -193,7 +191,7 @@ impl<'a> Token<'a> {
 /// Returns the file name of a key on a key server: the hexadecimal SHA-256 of the key ID, plus `.pem`.
 #[must_use]
 pub fn file_of(kid: &str) -> String {
-    let digest = ring::digest::digest(&ring::digest::SHA256, kid.as_bytes());
+    let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, kid.as_bytes());
     digest.as_ref().iter().fold(String::with_capacity(68), |text, byte| format!("{text}{byte:02x}")) + ".pem"
 }
 

@@ -178,7 +178,7 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<VersusRun> {
     }
     let needs_rsa =
         |workload: &Workload| matches!(workload, Workload::Requests(RequestKind { handshake: Some(KeyType::Rsa), .. }));
-    let rsa_certificate = if workloads.iter().any(needs_rsa) { Some(rsa_certificate().await?) } else { None };
+    let rsa_certificate = if workloads.iter().any(needs_rsa) { Some(rsa_certificate()?) } else { None };
     let (machine, cores) = (Machine::current(), Cores::choose(&cpu::allowed()?));
     match &cores {
         Some(cores) => cores.vacate_proxy_core().await?,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme, SupportedProtocolVersion,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-    crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature},
+    crypto::{WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls12_signature, verify_tls13_signature},
     pki_types::{CertificateDer, ServerName, UnixTime},
 };
 
@@ -80,7 +80,6 @@ impl ServerCertVerifier for Verifier {
 }
 
 /// Returns the cryptography for the TLS clients and servers of tests.
-#[expect(deprecated, reason = "ring has no post-quantum key exchange, but is otherwise supported")]
 pub fn provider() -> rustls::crypto::CryptoProvider {
-    ring::default_provider()
+    aws_lc_rs::default_provider()
 }

@@ -24,11 +24,11 @@ fn token(header: &Value, claims: &Value) -> String {
 pub(crate) fn sign(pem: &str, header: &Value, claims: &Value) -> String {
     let body: String = pem.lines().filter(|line| !line.starts_with("-----")).collect();
     let der = base64::engine::general_purpose::STANDARD.decode(body).unwrap();
-    let key = ring::signature::RsaKeyPair::from_pkcs8(&der).unwrap();
+    let key = aws_lc_rs::signature::RsaKeyPair::from_pkcs8(&der).unwrap();
     let text = format!("{}.{}", encode(header), encode(claims));
-    let mut signature = vec![0; key.public().modulus_len()];
-    let random = ring::rand::SystemRandom::new();
-    key.sign(&ring::signature::RSA_PKCS1_SHA256, &random, text.as_bytes(), &mut signature).unwrap();
+    let mut signature = vec![0; key.public_modulus_len()];
+    let random = aws_lc_rs::rand::SystemRandom::new();
+    key.sign(&aws_lc_rs::signature::RSA_PKCS1_SHA256, &random, text.as_bytes(), &mut signature).unwrap();
     format!("{text}.{}", URL_SAFE_NO_PAD.encode(signature))
 }
 
@@ -80,15 +80,16 @@ fn only_rs256_is_accepted() {
     assert_eq!(check(&none), Err(Error::Algorithm));
     // Algorithm confusion: the public key is used as an HMAC secret.
     let text = format!("{}.{}", encode(&json!({"alg": "HS256", "kid": "a"})), encode(&valid_claims()));
-    let secret = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, include_bytes!("../../tests/data/jwt/signer.pub.pem"));
-    let forged = format!("{text}.{}", URL_SAFE_NO_PAD.encode(ring::hmac::sign(&secret, text.as_bytes())));
+    let secret =
+        aws_lc_rs::hmac::Key::new(aws_lc_rs::hmac::HMAC_SHA256, include_bytes!("../../tests/data/jwt/signer.pub.pem"));
+    let forged = format!("{text}.{}", URL_SAFE_NO_PAD.encode(aws_lc_rs::hmac::sign(&secret, text.as_bytes())));
     assert_eq!(check(&forged), Err(Error::Algorithm));
     for alg in ["RS384", "PS256", "ES256", "rs256", ""] {
         assert_eq!(check(&token(&json!({"alg": alg, "kid": "a"}), &valid_claims())), Err(Error::Algorithm), "{alg}");
     }
     // The header specifies RS256, but the signature is an HMAC.
     let text = format!("{}.{}", encode(&rs256()), encode(&valid_claims()));
-    let forged = format!("{text}.{}", URL_SAFE_NO_PAD.encode(ring::hmac::sign(&secret, text.as_bytes())));
+    let forged = format!("{text}.{}", URL_SAFE_NO_PAD.encode(aws_lc_rs::hmac::sign(&secret, text.as_bytes())));
     assert_eq!(check(&forged), Err(Error::Signature));
 }
 

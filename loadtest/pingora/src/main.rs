@@ -30,7 +30,7 @@ use pingora::{
 };
 use rustls::{
     ServerConfig,
-    crypto::{CryptoProvider, ring},
+    crypto::{CryptoProvider, aws_lc_rs},
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
 };
 use serde::Deserialize;
@@ -76,9 +76,8 @@ fn acceptor(file: &Path) -> anyhow::Result<TlsAcceptor> {
     Ok(Arc::new(config).into())
 }
 
-#[expect(deprecated, reason = "ring has no post-quantum key exchange, but is otherwise supported")]
 fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+    Arc::new(aws_lc_rs::default_provider())
 }
 
 async fn serve(address: SocketAddr, tls: Option<TlsAcceptor>, shards: &[(String, SocketAddr)]) -> anyhow::Result<()> {

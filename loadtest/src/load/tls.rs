@@ -1,5 +1,5 @@
-//! TLS client for the load generators. It offers a single version, cipher suite and key exchange group, so that
-//! results are comparable between servers.
+//! TLS client for the load generators. It offers a single version and cipher suite, so that results are comparable
+//! between servers, and the key exchanges that browsers offer.
 
 use std::{
     io::{self, Read as _},
@@ -10,7 +10,10 @@ use std::{
 use anyhow::Context;
 use rustls::{
     ClientConfig, ClientConnection, RootCertStore,
-    crypto::{CryptoProvider, ring},
+    crypto::{
+        CryptoProvider,
+        aws_lc_rs::{cipher_suite, default_provider, kx_group},
+    },
     pki_types::{CertificateDer, pem::PemObject as _},
     version::TLS13,
 };
@@ -22,8 +25,8 @@ const MAX_RECORD_BYTES: usize = 5 + (16 << 10) + 256;
 pub(crate) fn client_config(file: &Path) -> anyhow::Result<ClientConfig> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(file).with_context(|| file.display().to_string())?)?;
-    let cipher_suites = vec![ring::cipher_suite::TLS13_AES_128_GCM_SHA256];
-    let kx_groups = vec![ring::kx_group::X25519];
+    let cipher_suites = vec![cipher_suite::TLS13_AES_128_GCM_SHA256];
+    let kx_groups = vec![kx_group::X25519MLKEM768, kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
     let provider = Arc::new(CryptoProvider { cipher_suites, kx_groups, ..default_provider() });
     let config = ClientConfig::builder_with_provider(provider).with_protocol_versions(&[&TLS13])?;
     Ok(config.with_root_certificates(roots).with_no_client_auth())
@@ -58,11 +61,6 @@ pub(super) fn decrypt(
             return Ok(Some(got));
         }
     }
-}
-
-#[expect(deprecated, reason = "ring has no post-quantum key exchange, but is otherwise supported")]
-fn default_provider() -> CryptoProvider {
-    ring::default_provider()
 }
 
 #[cfg(test)]

@@ -115,13 +115,10 @@ impl Options {
         if self.is_custom() && !self.rows.iter().any(|text| label_contains(text, "pingora")) {
             self.omitted_rows.push("pingora");
         }
-        if self.rows.is_empty() {
-            if self.coturn == Path::new(DEFAULT_COTURN) && is_missing(DEFAULT_COTURN, "the TURN rows").await {
-                self.omitted_rows.push("TURN");
-            }
-            if is_missing("openssl", "RSA handshakes").await {
-                self.omitted_rows.push("RSA");
-            }
+
+        let is_turn_optional = self.rows.is_empty() && self.coturn == Path::new(DEFAULT_COTURN);
+        if is_turn_optional && is_missing(DEFAULT_COTURN, "the TURN rows").await {
+            self.omitted_rows.push("TURN");
         }
         self
     }

@@ -2,12 +2,11 @@
 
 use std::{io::ErrorKind, path::Path};
 
-use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use ring::{
+use aws_lc_rs::{
     digest::{SHA256, digest},
-    rand::SystemRandom,
     signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair},
 };
+use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 
 use crate::{certificate, certificate::CertificateError, secret};
@@ -60,9 +59,8 @@ impl AccountKey {
         };
         let pkcs8 = pkcs8.ok_or(AccountKeyError::Unsupported)?;
 
-        let pair =
-            EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, pkcs8.secret_pkcs8_der(), &SystemRandom::new())
-                .map_err(|_| AccountKeyError::Unsupported)?;
+        let pair = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, pkcs8.secret_pkcs8_der())
+            .map_err(|_| AccountKeyError::Unsupported)?;
 
         // The public key is the byte 4, followed by both coordinates.
         let (x, y) = pair.public_key().as_ref()[1..].split_at(32);

@@ -9,7 +9,7 @@ use std::{
 
 use rustls::{
     Error, InconsistentKeys,
-    crypto::{CryptoProvider, ring},
+    crypto::{CryptoProvider, aws_lc_rs},
     pki_types::{
         CertificateDer, PrivateKeyDer,
         pem::{self, PemObject},
@@ -170,9 +170,8 @@ pub fn read(path: &Path) -> Result<Vec<u8>, CertificateError> {
 }
 
 /// Returns the cryptography provider for TLS.
-#[expect(deprecated, reason = "ring has no post-quantum key exchange, but is otherwise supported")]
 pub fn provider() -> CryptoProvider {
-    ring::default_provider()
+    aws_lc_rs::default_provider()
 }
 
 impl Certificate {

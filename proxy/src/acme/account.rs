@@ -1,13 +1,13 @@
 //! Finds or registers the account at the authority (RFC 8555 §7.3).
 
-use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use http::{Request, header};
-use instant_acme::{Account, BodyWrapper, BytesResponse, Error, HttpClient, Key};
-use ring::{
+use aws_lc_rs::{
     hmac,
     rand::SystemRandom,
     signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair},
 };
+use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
+use http::{Request, header};
+use instant_acme::{Account, BodyWrapper, BytesResponse, Error, HttpClient, Key};
 use serde_json::{Value, json};
 
 use super::{
@@ -67,9 +67,8 @@ async fn register(
     let contact = Vec::from_iter(email.map(|email| format!("mailto:{email}")));
     let account = json!({"termsOfServiceAgreed": true, "contact": contact, "externalAccountBinding": binding});
     let body = jws(&json!({"alg": "ES256", "jwk": jwk, "nonce": nonce, "url": url}), &account, |input| {
-        let random = SystemRandom::new();
-        let pair = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, key.pkcs8.secret_pkcs8_der(), &random);
-        pair.ok()?.sign(&random, input).ok()
+        let pair = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, key.pkcs8.secret_pkcs8_der());
+        pair.ok()?.sign(&SystemRandom::new(), input).ok()
     })?;
 
     let request = Request::post(url).header(header::CONTENT_TYPE, "application/jose+json");

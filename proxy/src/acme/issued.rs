@@ -126,8 +126,7 @@ fn verify(leaf: &CertificateDer<'_>, issuer: &CertificateDer<'_>, time: i64) -> 
     let leaf = webpki::EndEntityCert::try_from(leaf)?;
     let usage = webpki::KeyUsage::server_auth();
     match leaf.verify_for_usage(webpki::ALL_VERIFICATION_ALGS, &anchors, &[], time, usage, None, None) {
-        // An unsupported signature algorithm is accepted: clients may support algorithms that the `ring` crate lacks,
-        // such as P-521.
+        // An unsupported signature algorithm is accepted, because clients may support it.
         Ok(_)
         | Err(
             webpki::Error::UnsupportedSignatureAlgorithmContext(_)

@@ -9,9 +9,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use aws_lc_rs::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use bytes::Bytes;
 use parking_lot::Mutex;
-use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use router_core::cluster::Lane;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;

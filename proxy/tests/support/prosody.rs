@@ -11,8 +11,8 @@ use std::{
     process::Command,
 };
 
+use aws_lc_rs::hmac;
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use ring::hmac;
 use serde_json::{Value, json};
 
 use super::{Port, Process, http_status, require};

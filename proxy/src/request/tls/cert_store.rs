@@ -10,7 +10,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rustls::{
     ServerConfig,
-    crypto::ring::Ticketer,
+    crypto::aws_lc_rs::Ticketer,
     server::{NoServerSessionStorage, ProducesTickets},
     version::{TLS12, TLS13},
 };

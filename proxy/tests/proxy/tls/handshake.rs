@@ -1,10 +1,14 @@
 //! TLS handshakes: versions, ALPN, resumption, timeouts, and clients that do not use TLS.
 
-use std::time::Duration;
+use std::{process::Stdio, time::Duration};
 
-use rustls::version::{TLS12, TLS13};
+use rustls::{
+    NamedGroup,
+    version::{TLS12, TLS13},
+};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
+    process::Command,
     time::{Instant, timeout},
 };
 
@@ -34,6 +38,21 @@ async fn requests_and_upgrades_over_tls_are_forwarded_as_https() {
     }
     let response = Wire::connect(secure.plain).await.request(get("/_head?room=a")).await;
     assert_eq!(echoed_header(&response.text(), "x-forwarded-proto"), ["http"]);
+}
+
+#[tokio::test]
+async fn key_exchange_is_post_quantum_unless_the_client_lacks_it() {
+    let (secure, _stub) = TlsProxy::with_stub("", "").await;
+    let address = secure.proxy.front();
+
+    let stream = Tls::new().connect(address).await;
+    assert_eq!(stream.get_ref().1.negotiated_key_exchange_group().unwrap().name(), NamedGroup::X25519MLKEM768);
+
+    for (version, group) in [("-tls1_3", "X25519"), ("-tls1_3", "P-384"), ("-tls1_2", "P-256")] {
+        let arguments = ["s_client", "-connect", &address.to_string(), version, "-groups", group];
+        let output = Command::new("openssl").args(arguments).stdin(Stdio::null()).output().await.unwrap();
+        assert!(output.status.success(), "{arguments:?}: {output:?}");
+    }
 }
 
 #[tokio::test]

@@ -4,11 +4,11 @@ use aes::{
     Aes128, Aes192, Aes256,
     cipher::{BlockDecryptMut, KeyIvInit, block_padding::Pkcs7},
 };
+use aws_lc_rs::signature::RsaKeyPair;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cbc::Decryptor;
 use md5::{Digest, Md5};
 use pkcs8::EncryptedPrivateKeyInfo;
-use ring::signature::RsaKeyPair;
 
 /// Parses the first private key in a PEM file. Text after the key, such as the label that Oracle's console appends, is
 /// ignored.
@@ -37,7 +37,7 @@ pub(super) fn parse(text: &str, passphrase: Option<&str>) -> Result<RsaKeyPair, 
         der = decrypted.ok_or("pass_phrase is wrong, or the key is not encrypted with AES")?;
     }
 
-    parse(&der).map_err(|error| format!("expected an RSA key of 2048, 3072 or 4096 bits ({error})"))
+    parse(&der).map_err(|error| format!("expected an RSA key of 2048 to 8192 bits ({error})"))
 }
 
 fn decrypt_pkcs8(der: &[u8], passphrase: &str) -> Option<Vec<u8>> {

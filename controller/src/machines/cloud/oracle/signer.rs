@@ -1,16 +1,16 @@
 //! Oracle's request signatures: draft-cavage-http-signatures with RSA PKCS#1 v1.5 and SHA-256.
 
+use aws_lc_rs::{
+    digest::{SHA256, digest},
+    rand::SystemRandom,
+    signature::{RSA_PKCS1_SHA256, RsaKeyPair},
+};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use http::{
     HeaderValue, Method, Request,
     header::{AUTHORIZATION, DATE},
 };
 use jiff::{Timestamp, fmt::rfc2822::DateTimePrinter};
-use ring::{
-    digest::{SHA256, digest},
-    rand::SystemRandom,
-    signature::{RSA_PKCS1_SHA256, RsaKeyPair},
-};
 
 use crate::machines::cloud::api::{Credentials, sensitive};
 
@@ -53,7 +53,7 @@ impl Signer {
         };
         let text = names.iter().map(line).collect::<Option<Vec<_>>>()?.join("\n");
 
-        let mut signature = vec![0; self.key.public().modulus_len()];
+        let mut signature = vec![0; self.key.public_modulus_len()];
         self.key.sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), text.as_bytes(), &mut signature).ok()?;
 
         let authorization = format!(

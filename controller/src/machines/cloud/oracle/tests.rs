@@ -1,8 +1,8 @@
-use base64::{Engine, engine::general_purpose::STANDARD};
-use ring::{
+use aws_lc_rs::{
     digest::{SHA256, digest},
     signature::{RSA_PKCS1_2048_8192_SHA256, UnparsedPublicKey},
 };
+use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::Value;
 
 use super::*;

@@ -6,7 +6,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use ring::hmac;
+use aws_lc_rs::hmac;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -120,7 +120,7 @@ fn find(attributes: &[Attribute], kind: u16) -> Option<&[u8]> {
     attributes.iter().find(|attribute| attribute.0 == kind).map(|attribute| &attribute.1[..])
 }
 
-/// TURN derives its keys with MD5, which `ring` does not implement.
+/// TURN derives its keys with MD5, which `aws-lc-rs` does not implement.
 fn md5(text: &str) -> Vec<u8> {
     let mut command = Command::new(require("openssl", "openssl"));
     let mut child = command.args(["md5", "-binary"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();

@@ -10,11 +10,11 @@ use std::{
     process::Command,
 };
 
+use aws_lc_rs::hmac;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use jiff::Timestamp;
 use loadtest::netns::{Netns, hub};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use ring::hmac;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 

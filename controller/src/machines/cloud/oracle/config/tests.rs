@@ -10,7 +10,7 @@ fn load_files(config: &[u8], key: &[u8], profile: Option<&str>) -> Result<(Strin
     let directory = tempfile::tempdir().unwrap();
     write(&directory, "test-key.pem", key);
     load(&write(&directory, "config", config), profile)
-        .map(|signer| (signer.key_id, signer.key.public().as_ref().into()))
+        .map(|signer| (signer.key_id, aws_lc_rs::signature::KeyPair::public_key(&signer.key).as_ref().into()))
 }
 
 fn pem(label: &str, body: &str) -> String {
@@ -62,7 +62,7 @@ fn errors_name_the_line_but_no_value() {
         (config.replace("test-key.pem", "secret"), key.clone(), "line 5: key_file: No such file"),
         (config.clone(), pem("ENCRYPTED PRIVATE KEY", "secret00"), "has no pass_phrase"),
         (config.clone(), pem("OPENSSH PRIVATE KEY", "secret"), "PKCS#1 or PKCS#8"),
-        (config.clone(), pem("PRIVATE KEY", "secret00"), "2048, 3072 or 4096 bits"),
+        (config.clone(), pem("PRIVATE KEY", "secret00"), "2048 to 8192 bits"),
         (config.clone(), pem("PRIVATE KEY", "secret!"), "not valid base64"),
         (config.clone(), pem("PUBLIC KEY", "secret"), "no private key"),
         (config.clone(), key[..500].to_owned(), "truncated"),
