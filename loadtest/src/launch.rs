@@ -131,6 +131,8 @@ pub(crate) struct Fleet {
     pub(crate) access_log: bool,
     /// Whether nginx uses buffers that suit large responses.
     pub(crate) large_bodies: bool,
+    /// Whether HAProxy closes idle connections after the default of `front.http2_keepalive`.
+    pub(crate) closes_idle: bool,
     /// Address of a TURN server that expects a PROXY header. The TLS listener forwards TURN connections to it.
     pub(crate) turn: Option<SocketAddr>,
     /// A command and its arguments that limits each replica and then executes it.
@@ -164,6 +166,7 @@ impl Fleet {
             certificate,
             access_log,
             large_bodies: false,
+            closes_idle: false,
             turn: None,
             wrapper: Vec::new(),
             environment,

@@ -9,6 +9,7 @@ mod clock;
 pub(crate) mod http2;
 pub(crate) mod join;
 mod pacer;
+pub(crate) mod participants;
 mod plan;
 mod pool;
 mod reactor;

@@ -4,6 +4,10 @@ use std::{fs, thread};
 
 use serde::{Deserialize, Serialize};
 
+/// The features of x86-64 and ARM processors that decide the speed of TLS, by their names in `/proc/cpuinfo`.
+const CRYPTOGRAPHY_FEATURES: [&str; 11] =
+    ["aes", "vaes", "vpclmulqdq", "sha_ni", "adx", "avx2", "avx512f", "avx512ifma", "pmull", "sha2", "sha3"];
+
 /// Hardware and software that affect benchmark results.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Machine {
@@ -32,6 +36,14 @@ impl Machine {
             system: value(&read("/etc/os-release"), "PRETTY_NAME", '=').trim_matches('"').to_owned(),
         }
     }
+}
+
+/// Returns those features of the processor that speed up cryptography.
+pub(crate) fn cpu_features() -> Vec<String> {
+    let text = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let is_listed = |feature: &&str| text.split_whitespace().any(|word| word == *feature);
+
+    CRYPTOGRAPHY_FEATURES.into_iter().filter(is_listed).map(String::from).collect()
 }
 
 /// Returns the value of the first line with this key, or `unknown`.

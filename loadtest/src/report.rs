@@ -87,7 +87,7 @@ fn versus(run: &VersusRun) -> Markup {
         settings.split_rooms, settings.split_rooms_others, settings.shards, settings.split_delay_ms
     );
     let mut method = vec![
-        ("Machine", format!("{}, {} cores, {} MiB", machine.cpu, machine.cores, machine.memory_mib)),
+        ("Machine", format!("{}, {} cores, {} MiB", run.processor(), machine.cores, machine.memory_mib)),
         ("System", format!("{}, Linux {}", machine.system, machine.kernel)),
         ("Cores", format!("{cores}; {held}")),
         ("Rounds", format!("{}, with fresh processes", settings.rounds_summary())),
@@ -96,7 +96,7 @@ fn versus(run: &VersusRun) -> Markup {
         ("Splits", splits),
         ("Seed", settings.seed.to_string()),
     ];
-    method.extend(run.subjects.iter().map(|subject| (subject.name.as_str(), subject.version.clone())));
+    method.extend(run.subjects.iter().map(|subject| (subject.name.as_str(), subject.describe())));
     html! {
         h2 id="versus" { "Comparison with other proxies" }
         p { (run.at) }

@@ -39,7 +39,8 @@ use crate::{
     launch::{
         Coturn, Fleet, Proxy, Replica, Shard, certificate, kill_all, loopback_hosts, rsa_certificate, stub_processes,
     },
-    machine::Machine,
+    load::tls,
+    machine::{Machine, cpu_features},
     progress::Progress,
     stub::FEED_KEY,
 };
@@ -61,6 +62,10 @@ struct Setup {
     follows_feeds: bool,
     /// Whether Roompin reads the XMPP sessions, as it does for the silent rejoin.
     observes_sessions: bool,
+    /// Whether Roompin keeps idle HTTP/2 connections open for a whole measurement, as HAProxy does by default.
+    keeps_idle: bool,
+    /// Whether HAProxy closes idle connections as early as Roompin does by default.
+    closes_idle: bool,
     /// Address of the TURN server.
     turn: Option<SocketAddr>,
 }
@@ -108,6 +113,14 @@ impl Bench {
         self.rsa_certificate.as_ref().filter(|_| rsa).unwrap_or(&self.certificate).path().to_owned()
     }
 
+    async fn key_exchange(&self, subject: usize) -> anyhow::Result<String> {
+        let (_fleet, replicas) = self.start(subject, 1, Setup::default()).await?;
+        let name = tls::key_exchange(replicas[0].host.secure, &self.certificate(false)).await?;
+
+        kill_all(replicas).await?;
+        Ok(name)
+    }
+
     /// Excludes a baseline from the TURN rows if it rejects the field `tls.turn`.
     async fn check_baseline_for_turn(&mut self) {
         // The proxy connects to this address only for a TURN client.
@@ -123,10 +136,13 @@ impl Bench {
     }
 
     /// Returns the sections of Roompin's configuration that a setup needs.
-    fn sections(&self, setup: Setup) -> String {
+    fn sections(&self, setup: Setup, appended: &str) -> String {
         let mut sections = String::new();
         if setup.pingora {
             sections += "\nupstream: { fast_path: false }\n";
+        }
+        if setup.keeps_idle && !appended.contains("\nfront:") {
+            sections += "\nfront: { keepalive: 95s }\n";
         }
 
         let Some(key) = &self.feed_key else { return sections };
@@ -147,14 +163,14 @@ impl Bench {
         let needs_tunables = self.is_amd && !matches!(proxy, Proxy::Roompin(_));
         let environment = if needs_tunables { vec![AMD_TUNABLES] } else { Vec::new() };
         let core = self.cores.as_ref().map(|cores| cores.proxy);
-        let Setup { access_log, rsa, large_bodies, turn, .. } = setup;
+        let Setup { access_log, rsa, large_bodies, closes_idle, turn, .. } = setup;
         let is_roompin = matches!(proxy, Proxy::Roompin(_));
-        let sections = if is_roompin { self.sections(setup) } else { String::new() };
+        let sections = if is_roompin { self.sections(setup, extra_config) } else { String::new() };
 
         let hosts = if count == 1 { vec![host.clone()] } else { loopback_hosts(count)? };
         let fleet = Fleet::new(proxy.clone(), hosts, self.shards.clone(), &format!("{extra_config}{sections}"))?;
         let certificate = Some(self.certificate(rsa));
-        let fleet = Fleet { core, certificate, access_log, large_bodies, turn, environment, ..fleet };
+        let fleet = Fleet { core, certificate, access_log, large_bodies, closes_idle, turn, environment, ..fleet };
 
         let mut replicas = fleet.start_all().await?;
         if is_roompin && setup.follows_feeds && self.feed_key.is_some() {
@@ -220,6 +236,10 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<VersusRun> {
     if needs_coturn {
         bench.check_baseline_for_turn().await;
     }
+    for (subject, run) in runs.iter_mut().enumerate() {
+        run.key_exchange = Some(bench.key_exchange(subject).await?);
+    }
+
     if !workloads.is_empty() {
         bench.peak_load(&workloads, !options.quick && !options.train, &mut runs).await?;
     }
@@ -236,6 +256,7 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<VersusRun> {
         at: now(),
         command: env::args().collect::<Vec<_>>().join(" "),
         machine,
+        cpu_features: cpu_features(),
         settings: bench.settings,
         half,
         subjects: runs,

@@ -83,6 +83,9 @@ impl Fleet {
             (Some(file), None) => front += &format!("    bind {secure} ssl crt {file} alpn h2,http/1.1\n"),
             (None, _) => {}
         }
+        if self.closes_idle {
+            front += "    timeout http-keep-alive 10s\n";
+        }
         if self.access_log {
             let target = if haproxy::has_log_ring(template) { "ring@access" } else { "stdout format raw" };
             let _ = writeln!(front, "    log {target} local0\n    option httplog");

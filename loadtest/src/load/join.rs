@@ -6,11 +6,15 @@
 use std::{cell::RefCell, iter, sync::Arc};
 
 use anyhow::{Context, ensure};
+use bytes::Bytes;
 use futures_util::{SinkExt, StreamExt, future::try_join_all};
+use h2::client::SendRequest;
 use hyper::header::HeaderValue;
 use rustls::{ClientConfig, client::Resumption};
+use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
 use tokio_tungstenite::{
-    client_async,
+    WebSocketStream, client_async,
     tungstenite::{Message, client::IntoClientRequest},
 };
 
@@ -28,7 +32,7 @@ pub(crate) const PAGE: [(usize, usize); 4] = [(3_500_000, 1), (1_000_000, 1), (3
 /// Sizes and numbers of the queries, presences and session descriptions with which a client enters a room.
 const STANZAS: [(&str, usize, usize); 3] = [("iq", 300, 12), ("presence", 800, 6), ("iq", 8_000, 2)];
 /// Number of consecutive joins that enter the same room.
-const ROOM_SIZE: usize = 5;
+pub(super) const ROOM_SIZE: usize = 5;
 /// The smallest cache in which rustls keeps a server's session tickets.
 const SESSION_CACHE_SIZE: usize = 16;
 
@@ -39,7 +43,8 @@ pub(crate) async fn joins(plan: RequestPlan, watch: &Arc<Watch>) -> anyhow::Resu
         let next_number = RefCell::new(0..);
         let join = async |(): &mut ()| {
             let number = next_number.borrow_mut().next().unwrap_or_default();
-            browser.join(number / ROOM_SIZE % plan.rooms).await
+            let mut participant = browser.join(number / ROOM_SIZE % plan.rooms).await?;
+            Ok(participant.socket.close(None).await?)
         };
 
         let wrong_shard = || browser.placements.borrow().wrong;
@@ -50,7 +55,7 @@ pub(crate) async fn joins(plan: RequestPlan, watch: &Arc<Watch>) -> anyhow::Resu
     .await
 }
 
-struct Browser<'p> {
+pub(super) struct Browser<'p> {
     plan: &'p RequestPlan,
     tls: ClientConfig,
     login: Vec<Message>,
@@ -58,32 +63,47 @@ struct Browser<'p> {
     placements: RefCell<Placements>,
 }
 
+type Socket = WebSocketStream<TlsStream<TcpStream>>;
+
+/// A browser that has joined a meeting.
+pub(super) struct Participant {
+    pub(super) room: String,
+    /// The connection of the page.
+    pub(super) http2: SendRequest<Bytes>,
+    /// The settings of that connection, with its session tickets.
+    pub(super) http2_tls: Arc<ClientConfig>,
+    pub(super) socket: Socket,
+}
+
 impl<'p> Browser<'p> {
-    fn new(plan: &'p RequestPlan) -> anyhow::Result<Self> {
+    pub(super) fn new(plan: &'p RequestPlan) -> anyhow::Result<Self> {
         let tls = tls::client_config(plan.certificate.as_deref().context("a join needs a certificate")?)?;
         let placements = Placements::new(plan.rooms).into();
 
         Ok(Self { plan, tls, login: login(), shards: RefCell::default(), placements })
     }
 
-    async fn join(&self, room: usize) -> anyhow::Result<()> {
+    pub(super) async fn join(&self, room: usize) -> anyhow::Result<Participant> {
         // The WebSocket may resume the TLS session of its own page, but not that of another join.
         let mut tls = self.tls.clone();
         tls.resumption = Resumption::in_memory_sessions(SESSION_CACHE_SIZE);
 
-        let name = room_name(self.plan.seed, room);
-        self.load_page(&name, tls.clone()).await?;
+        let mut http2_tls = tls.clone();
+        http2_tls.alpn_protocols = vec![http2::ALPN.to_vec()];
+        let http2_tls = Arc::new(http2_tls);
 
-        let shard = self.log_in(&name, tls).await?;
+        let name = room_name(self.plan.seed, room);
+        let http2 = self.load_page(&name, &http2_tls).await?;
+
+        let (socket, shard) = self.log_in(&name, tls).await?;
         let shard = self.shards.borrow_mut().id(shard.as_bytes()).context("too many shards")?;
         self.placements.borrow_mut().record(room, shard);
-        Ok(())
+        Ok(Participant { room: name, http2, http2_tls, socket })
     }
 
-    async fn load_page(&self, room: &str, mut tls: ClientConfig) -> anyhow::Result<()> {
+    async fn load_page(&self, room: &str, tls: &Arc<ClientConfig>) -> anyhow::Result<SendRequest<Bytes>> {
         let target = self.plan.target;
-        tls.alpn_protocols = vec![http2::ALPN.to_vec()];
-        let mut connection = http2::connect(target, &Arc::new(tls)).await?;
+        let mut connection = http2::connect(target, tls).await?;
         http2::get(&mut connection, format!("https://{target}/{room}"), None).await?;
 
         let load_file = async |size| {
@@ -91,11 +111,12 @@ impl<'p> Browser<'p> {
             http2::get(&mut connection.clone(), url, Some(size)).await
         };
         let sizes = PAGE.into_iter().flat_map(|(size, count)| iter::repeat_n(size, count));
-        try_join_all(sizes.map(load_file)).await.map(drop)
+        try_join_all(sizes.map(load_file)).await?;
+        Ok(connection)
     }
 
-    /// Returns the name of the shard that has served the WebSocket.
-    async fn log_in(&self, room: &str, tls: ClientConfig) -> anyhow::Result<HeaderValue> {
+    /// Returns the WebSocket, and the name of its shard.
+    async fn log_in(&self, room: &str, tls: ClientConfig) -> anyhow::Result<(Socket, HeaderValue)> {
         let target = self.plan.target;
         let mut request = format!("ws://{target}/xmpp-websocket?room={room}").into_client_request()?;
         request.headers_mut().insert("sec-websocket-protocol", HeaderValue::from_static("xmpp"));
@@ -103,14 +124,21 @@ impl<'p> Browser<'p> {
         let (mut socket, response) = client_async(request, tasks::connect(target, &Arc::new(tls)).await?).await?;
 
         for message in &self.login {
-            socket.send(message.clone()).await?;
-            let echo = socket.next().await.context("the WebSocket was closed")??;
-            ensure!(echo == *message, "the echo differs from the message");
+            echo(&mut socket, message).await?;
         }
 
-        socket.close(None).await?;
-        response.headers().get(SHARD_HEADER).cloned().context("the response is not from a stub shard")
+        let shard = response.headers().get(SHARD_HEADER).context("the response is not from a stub shard")?;
+        Ok((socket, shard.clone()))
     }
+}
+
+/// Sends a message, and checks that the stub shard returns it.
+pub(super) async fn echo(socket: &mut Socket, message: &Message) -> anyhow::Result<()> {
+    socket.send(message.clone()).await?;
+    let echo = socket.next().await.context("the WebSocket was closed")??;
+
+    ensure!(echo == *message, "the echo differs from the message");
+    Ok(())
 }
 
 /// Returns the messages with which a client logs in and enters a room.

@@ -23,7 +23,7 @@ use super::{
 use crate::{process::memory_kib, result::IdleRun};
 
 /// Timeout for opening or using one connection of a memory measurement, which does not measure speed.
-const IDLE_STEP_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const IDLE_STEP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of connections that are established concurrently.
 const CONCURRENT_CONNECTS: usize = 16;
 /// Number of connections that are opened before the baseline of a memory measurement, to exclude one-time allocations.
@@ -37,6 +37,22 @@ pub(crate) struct IdlePlan {
     pub(crate) pid: u32,
     /// Time to wait before measuring memory.
     pub(crate) settle: Duration,
+}
+
+impl IdlePlan {
+    /// Returns the result for the proxy's resident memory in KiB, before and after the connections were opened.
+    pub(super) fn result(self, target: SocketAddr, [before, after]: [u64; 2], opening_time: Duration) -> IdleRun {
+        IdleRun {
+            target: target.to_string(),
+            tunnels: self.connections,
+            tls: true,
+            rss_before_kib: before,
+            rss_after_kib: after,
+            bytes_per_tunnel: (after as f64 - before as f64) * 1_024.0 / self.connections as f64,
+            kernel_bytes_per_tunnel: None,
+            accept_seconds: opening_time.as_secs_f64(),
+        }
+    }
 }
 
 pub(super) async fn with_timeout<T>(
@@ -115,14 +131,5 @@ pub(super) async fn idle<C>(
     let checks =
         stream::iter(&mut connections).map(|connection| with_timeout(IDLE_STEP_TIMEOUT, operation(connection)));
     checks.buffer_unordered(CONCURRENT_CONNECTS).try_collect::<()>().await?;
-    Ok(IdleRun {
-        target: target.to_string(),
-        tunnels: plan.connections,
-        tls: true,
-        rss_before_kib: before,
-        rss_after_kib: after,
-        bytes_per_tunnel: (after as f64 - before as f64) * 1_024.0 / plan.connections as f64,
-        kernel_bytes_per_tunnel: None,
-        accept_seconds: took.as_secs_f64(),
-    })
+    Ok(plan.result(target, [before, after], took))
 }

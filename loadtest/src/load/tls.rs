@@ -3,6 +3,7 @@
 
 use std::{
     io::{self, Read as _},
+    net::SocketAddr,
     path::Path,
     sync::Arc,
 };
@@ -18,6 +19,8 @@ use rustls::{
     version::TLS13,
 };
 
+use super::tasks;
+
 /// Maximum size of a TLS record including its header (RFC 8446 §5.2).
 const MAX_RECORD_BYTES: usize = 5 + (16 << 10) + 256;
 
@@ -30,6 +33,15 @@ pub(crate) fn client_config(file: &Path) -> anyhow::Result<ClientConfig> {
     let provider = Arc::new(CryptoProvider { cipher_suites, kx_groups, ..default_provider() });
     let config = ClientConfig::builder_with_provider(provider).with_protocol_versions(&[&TLS13])?;
     Ok(config.with_root_certificates(roots).with_no_client_auth())
+}
+
+/// Returns the name of the key exchange that a server chooses.
+pub(crate) async fn key_exchange(server: SocketAddr, certificate: &Path) -> anyhow::Result<String> {
+    let config = Arc::new(client_config(certificate)?);
+    let stream = tasks::with_timeout(tasks::IDLE_STEP_TIMEOUT, tasks::connect(server, &config)).await?;
+
+    let group = stream.get_ref().1.negotiated_key_exchange_group().context("the handshake had no key exchange")?;
+    Ok(format!("{:?}", group.name()))
 }
 
 /// Decrypts data from `read` into the start of `buffer` and returns the plaintext length. `None` (would block) and 0

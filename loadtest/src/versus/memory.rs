@@ -7,12 +7,14 @@ use anyhow::Context;
 use super::{Bench, Setup, result::SubjectRun, workloads::Idle};
 use crate::{
     launch::{self, Coturn},
-    load::{self, IdlePlan, RequestPlan, TunnelPlan, defaults, http2, turn},
+    load::{self, IdlePlan, RequestPlan, TunnelPlan, defaults, http2, participants, turn},
     result::IdleRun,
 };
 
 /// Time between opening the connections and measuring.
 const SETTLE_TIME: Duration = Duration::from_millis(500);
+/// The same for participants. It grows with their number, so that `--quick` stays quick.
+const MEETING_TIME_PER_PARTICIPANT: Duration = Duration::from_millis(20);
 
 /// Number and size of the files that a page load requests at once.
 const PAGE_FILES: usize = 30;
@@ -27,6 +29,7 @@ impl Bench {
                 self.next_step(&what);
                 let run = self.idle(subject, kind, count).await.context(what)?;
                 match kind {
+                    Idle::Participant => runs[subject].participant_memory.push(run),
                     Idle::Tunnel { .. } => runs[subject].memory.push(run),
                     Idle::Http2 => runs[subject].http2_memory.push(run),
                     Idle::Http2Page => runs[subject].http2_page_memory.push(run),
@@ -39,12 +42,21 @@ impl Bench {
 
     async fn idle(&self, subject: usize, kind: Idle, count: usize) -> anyhow::Result<IdleRun> {
         let coturn = if kind == Idle::Turn { Some(Coturn::start(&self.coturn).await?) } else { None };
-        let setup = Setup { turn: coturn.as_ref().map(|coturn| coturn.address), ..Setup::default() };
+        let setup = match kind {
+            Idle::Participant => Setup { closes_idle: true, observes_sessions: true, ..Setup::default() },
+            _ => Setup { keeps_idle: true, turn: coturn.as_ref().map(|coturn| coturn.address), ..Setup::default() },
+        };
+
         let (_fleet, replicas) = self.start(subject, 1, setup).await?;
         let (host, pid, seed) = (&replicas[0].host, replicas[0].process.pid(), self.settings.seed);
         let certificate = self.certificate(false);
         let idle = IdlePlan { connections: count, pid, settle: SETTLE_TIME };
         let run = match kind {
+            Idle::Participant => {
+                let plan = RequestPlan { certificate: Some(certificate), seed, ..defaults(&[host.secure]) };
+                let settle = MEETING_TIME_PER_PARTICIPANT * u32::try_from(count)?;
+                participants::memory(plan, IdlePlan { settle, ..idle }).await?
+            }
             Idle::Tunnel { tls } => {
                 let plan = TunnelPlan {
                     tunnels: count,

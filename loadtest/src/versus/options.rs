@@ -40,7 +40,7 @@ pub(crate) struct Options {
     /// Like --proxy-config, for the baseline
     #[arg(long, value_name = "FILE", requires = "baseline")]
     pub(super) baseline_config: Option<PathBuf>,
-    /// Also measure this Roompin binary, which is built without link-time and profile-guided optimisation
+    /// Also measure this Roompin binary, which is built without profile-guided optimisation
     #[arg(long, value_name = "PATH", conflicts_with_all = ["baseline", "train"])]
     pub(super) plain: Option<PathBuf>,
     /// Also measure this bare-pingora binary, which is the limit for the rows of pingora
@@ -186,16 +186,16 @@ impl Options {
     /// measurement.
     pub(super) fn idle(&self) -> Vec<(Idle, usize)> {
         let count = |kind| match kind {
-            Idle::Http2Page if self.quick => 5,
+            Idle::Participant | Idle::Http2Page if self.quick => 5,
             _ if self.quick => 50,
             Idle::Tunnel { .. } => 4_000,
             Idle::Http2 | Idle::Turn => 2_000,
-            Idle::Http2Page => 1_000,
+            Idle::Participant | Idle::Http2Page => 1_000,
         };
         let kinds = Idle::ALL.into_iter().filter(|kind| !self.train && self.selects(kind.label()));
         // The repetitions are for the kernel's memory, which varies much more than that of the process.
-        let repetitions = if self.is_complete() && !self.quick { 3 } else { 1 };
-        kinds.map(|kind| (kind, count(kind))).collect::<Vec<_>>().repeat(repetitions)
+        let is_repeated = |kind| self.is_complete() && !self.quick && matches!(kind, Idle::Tunnel { .. });
+        kinds.flat_map(|kind| vec![(kind, count(kind)); if is_repeated(kind) { 3 } else { 1 }]).collect()
     }
 }
 

@@ -17,6 +17,9 @@ pub(crate) struct VersusRun {
     pub(crate) command: String,
     /// The machine that the benchmark ran on.
     pub(crate) machine: Machine,
+    /// The processor's features that speed up cryptography. Absent in older results.
+    #[serde(default)]
+    pub(crate) cpu_features: Vec<String>,
     /// The benchmark's parameters.
     pub(crate) settings: Settings,
     /// The fixed rates of the half-load runs, if latency was measured.
@@ -82,10 +85,16 @@ pub(crate) struct SubjectRun {
     pub(crate) name: String,
     /// Version output of the binary.
     pub(crate) version: String,
+    /// The key exchange of its TLS handshakes. Absent in older results.
+    #[serde(default)]
+    pub(crate) key_exchange: Option<String>,
     /// Results of each round. This and the following lists are empty if the proxy took no part in the measurement.
     pub(crate) rounds: Vec<Round>,
     /// Memory measurements for several tunnel counts, each in a fresh process.
     pub(crate) memory: Vec<IdleRun>,
+    /// Memory measurements of participants in meetings. Absent in older results.
+    #[serde(default)]
+    pub(crate) participant_memory: Vec<IdleRun>,
     /// Memory measurements of idle HTTP/2 connections. Absent in older results.
     #[serde(default)]
     pub(crate) http2_memory: Vec<IdleRun>,

@@ -72,6 +72,7 @@ impl Bench {
             follows_feeds: true,
             pingora: kind.pingora,
             turn: coturn.as_ref().map(|coturn| coturn.address),
+            ..Setup::default()
         };
         let mut started = Vec::new();
         for &subject in &order {

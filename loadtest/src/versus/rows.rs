@@ -227,6 +227,7 @@ impl SubjectRun {
     /// Returns a memory figure of each run with the largest number of idle connections, in KiB.
     pub(super) fn idle_kib(&self, kind: Idle, bytes: fn(&IdleRun) -> Option<f64>) -> Vec<f64> {
         let (runs, tls) = match kind {
+            Idle::Participant => (&self.participant_memory, true),
             Idle::Tunnel { tls } => (&self.memory, tls),
             Idle::Http2 => (&self.http2_memory, true),
             Idle::Http2Page => (&self.http2_page_memory, true),

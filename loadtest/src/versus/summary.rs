@@ -43,7 +43,22 @@ const COMPARISONS: [Comparison; 4] = [
 /// One value for each round or run of a proxy.
 type Values<'a> = &'a dyn Fn(&SubjectRun) -> Vec<f64>;
 
+impl SubjectRun {
+    /// Returns the version and the key exchange.
+    pub(crate) fn describe(&self) -> String {
+        self.key_exchange.as_ref().map_or_else(|| self.version.clone(), |name| format!("{} with {name}", self.version))
+    }
+}
+
 impl VersusRun {
+    /// Returns the processor's name and features.
+    pub(crate) fn processor(&self) -> String {
+        if self.cpu_features.is_empty() {
+            return self.machine.cpu.clone();
+        }
+        format!("{} ({})", self.machine.cpu, self.cpu_features.join(", "))
+    }
+
     /// Renders the tables that have rows, separated by blank lines.
     pub(crate) fn summary(&self, render: impl Fn(&Table) -> String) -> String {
         let headings = self.comparisons().flat_map(|(_, columns)| columns.figure.into_iter().chain([columns.ratio]));
@@ -57,12 +72,12 @@ impl VersusRun {
     /// Renders the summary, the conditions of the run and the command line as Markdown.
     pub(crate) fn markdown(&self) -> String {
         let (machine, table) = (&self.machine, self.summary(Table::markdown));
-        let mut versions: Vec<_> = self.subjects.iter().map(|subject| subject.version.as_str()).collect();
+        let mut versions: Vec<_> = self.subjects.iter().map(SubjectRun::describe).collect();
         versions.dedup();
         format!(
             "{table}\n\n{}\n\nMachine: {}, {} cores, Linux {}, {}.\nPrograms: {}.\n\n```sh\n{}\n```\n",
             self.notes(),
-            machine.cpu,
+            self.processor(),
             machine.cores,
             machine.kernel,
             machine.system,

@@ -99,6 +99,8 @@ impl RequestKind {
 /// A kind of connection whose memory is measured while it is idle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Idle {
+    /// All connections of a browser in a meeting.
+    Participant,
     Tunnel {
         tls: bool,
     },
@@ -109,11 +111,18 @@ pub(super) enum Idle {
 }
 
 impl Idle {
-    pub(super) const ALL: [Self; 5] =
-        [Self::Tunnel { tls: false }, Self::Tunnel { tls: true }, Self::Http2, Self::Http2Page, Self::Turn];
+    pub(super) const ALL: [Self; 6] = [
+        Self::Participant,
+        Self::Tunnel { tls: false },
+        Self::Tunnel { tls: true },
+        Self::Http2,
+        Self::Http2Page,
+        Self::Turn,
+    ];
 
     pub(super) fn label(self) -> &'static str {
         match self {
+            Self::Participant => "Participant in a meeting, TLS",
             Self::Tunnel { tls: false } => "Idle WebSocket",
             Self::Tunnel { tls: true } => "Idle WebSocket, TLS",
             Self::Http2 => "Idle HTTP/2 connection",

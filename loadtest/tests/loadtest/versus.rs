@@ -42,9 +42,9 @@ fn quick_comparison_is_complete_and_shows_haproxy_splits() {
         assert!(round["presence_peak"]["run"]["round_trips"].as_u64() > Some(0), "{id}");
     }
     for subject in [ours, tuned, large] {
-        let counts = ["memory", "http2_memory", "http2_page_memory", "turn_memory"]
+        let counts = ["memory", "participant_memory", "http2_memory", "http2_page_memory", "turn_memory"]
             .map(|field| subject[field].as_array().unwrap().len());
-        assert_eq!(counts, [2, 1, 1, 1], "{}", subject["id"]);
+        assert_eq!(counts, [2, 1, 1, 1, 1], "{}", subject["id"]);
         assert!(subject["memory"][0]["kernel_bytes_per_tunnel"].is_f64());
         assert!(subject["rounds"][0]["turn_peak"]["run"]["round_trips"].as_u64() > Some(0), "{}", subject["id"]);
     }
@@ -67,7 +67,7 @@ fn quick_comparison_is_complete_and_shows_haproxy_splits() {
     for text in [&output_text(&output), &markdown] {
         assert!(text.contains("HTTP/2, 20 KB response, TLS") && text.contains("0 of 240"), "{text}");
     }
-    assert!(markdown.contains("versus haproxy --quick"), "{markdown}");
+    assert!(markdown.contains("versus haproxy --quick") && markdown.contains("with X25519MLKEM768;"), "{markdown}");
     let output = super::run("report", &[&json, &"--out", &page]);
     assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
     assert!(fs::read_to_string(page).unwrap().contains("one process, 0 ms apart"));
