@@ -141,4 +141,6 @@ pub struct Extensions {
     pub is_rejoin_automatic: bool,
     /// `front.request_headers`: headers to set on every request to a shard. An empty value removes the header.
     pub request_headers: Vec<(http::HeaderName, http::HeaderValue)>,
+    /// `front.http2_keepalive`: maximum idle time of an HTTP/2 connection. `None` means `front.keepalive`.
+    pub http2_keepalive: Option<std::time::Duration>,
 }

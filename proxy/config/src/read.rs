@@ -61,6 +61,7 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
     let routes = routes::read(root, &listen, &admin, tls.as_ref());
     let mut front_section = root.section("front");
     let request_headers = front::request_headers(&mut front_section);
+    let http2_keepalive = front::http2_keepalive(&mut front_section);
     let front = front::read(front_section, &listen, &routes);
 
     let jitsi = Jitsi::read(root);
@@ -111,7 +112,7 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
     warnings::cluster(root, &config);
 
     let shard_module = ShardModule::read(root);
-    (config, Extensions { jitsi, shard_module, probe_ports, is_rejoin_automatic, request_headers })
+    (config, Extensions { jitsi, shard_module, probe_ports, is_rejoin_automatic, request_headers, http2_keepalive })
 }
 
 fn rooms(mut s: Section<'_>) -> Rooms {

@@ -29,6 +29,7 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct Settings {
     pub(crate) front: Front,
+    pub(crate) http2_keepalive: Duration,
     /// `front.request_headers`
     shard_headers: Vec<(HeaderName, HeaderValue)>,
     pub(crate) room_parameters: Vec<String>,
@@ -59,6 +60,7 @@ impl Settings {
 
         Ok(Self {
             front: config.front.clone(),
+            http2_keepalive: extensions.http2_keepalive.unwrap_or(config.front.keepalive),
             shard_headers: extensions.request_headers.clone(),
             room_parameters: [&config.rooms.parameter]
                 .into_iter()

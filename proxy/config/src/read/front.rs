@@ -7,7 +7,7 @@ use http::{HeaderName, HeaderValue};
 
 use super::listen::listen_references;
 use crate::{
-    Front, Route, list_file,
+    Front, Route, defaults, list_file,
     section::{Field, Section},
     text,
     units::{HOUR, MILLISECOND, MINUTE, SECOND, parse_switch},
@@ -112,6 +112,16 @@ fn redirect(field: &Field<'_>) -> Result<Option<u16>, String> {
         Some(is_on) => Ok(is_on.then_some(443)),
         None => field.number(1, u16::MAX).map(Some).map_err(|_| "must be true, off, or the HTTPS port".into()),
     }
+}
+
+/// Reads `http2_keepalive`. Without it, an explicit `keepalive` applies to HTTP/2 too.
+pub(super) fn http2_keepalive(s: &mut Section<'_>) -> Option<Duration> {
+    let is_inherited = s.field("http2_keepalive").is_none() && s.field("keepalive").is_some();
+    if is_inherited {
+        return None;
+    }
+
+    Some(s.duration("http2_keepalive", defaults::HTTP2_KEEPALIVE, SECOND, HOUR))
 }
 
 /// Reads `request_headers`, which the public [`Front`] has no field for.

@@ -389,7 +389,7 @@ impl Connection<'_, '_> {
             None if self.accepted == 0 => Some(self.first_deadline),
             Some(sent) if self.is_denied => Some(sent + GOAWAY_TIMEOUT),
             _ if !self.requests.is_empty() => None,
-            None => Some(self.idle_since + front.keepalive),
+            None => Some(self.idle_since + self.settings.http2_keepalive),
             // The end of a response is still queued.
             Some(sent) if self.h2.has_streams() => Some(sent.max(self.idle_since) + front.write_timeout),
             Some(sent) => Some(sent.max(self.idle_since) + GOAWAY_TIMEOUT),

@@ -253,6 +253,21 @@ async fn streams_are_bounded_and_idle_connections_end() {
 }
 
 #[tokio::test]
+async fn idle_connection_ends_early_unless_a_longer_time_is_configured() {
+    let stays_open = async |front: &str| {
+        let (secure, _stub) = TlsProxy::with_stub("", &format!("front: {{{front}}}\n")).await;
+        let connection = Http2::connect(secure.proxy.front()).await;
+        assert_eq!(connection.get("/http-bind?room=a").await.status(), 200);
+
+        sleep(Duration::from_secs(14)).await;
+        secure.proxy.metric("roompin_http2_connections_open").await > 0.0
+    };
+
+    let cases = ["", "keepalive: 1m", "http2_keepalive: 1m", "keepalive: 1m, http2_keepalive: 1s"];
+    assert_eq!(futures_util::future::join_all(cases.map(stays_open)).await, [false, true, true, false]);
+}
+
+#[tokio::test]
 async fn shutdown_sends_goaway_and_completes_in_flight_requests() {
     let shard = RawShard::start(|mut wire, _| async move {
         sleep(Duration::from_millis(1500)).await;
