@@ -70,7 +70,7 @@ local shard_health;
 
 local feed = {};
 -- Numbers for the status of the proxies, which each page repeats.
-feed.counts = { refused_calls = 0, misrouted_rooms = 0 };
+feed.counts = { refused_calls = 0, misrouted_rooms = 0, rooms_without_bridge = 0 };
 
 --- Returns the seconds since the start, without those in which Prosody was stalled. The replicas' timeouts use this
 --- clock, because their requests wait unread during a stall.
@@ -297,8 +297,7 @@ local function handle_poll(body, supported)
 
     return page:next(function(content)
         content.version = VERSION;
-        content.refused_calls = feed.counts.refused_calls;
-        content.misrouted_rooms = feed.counts.misrouted_rooms;
+        for name, count in pairs(feed.counts) do content[name] = count; end
         content.supported = supported();
         content.proxies = count_followers("is_active");
         return response(200, crypto.seal_response(response_key, json.encode(content)));

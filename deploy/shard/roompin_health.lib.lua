@@ -181,6 +181,14 @@ local function diagnose_jicofo(flags)
     end
 end
 
+--- Returns whether a MUC component can look up a room. Otherwise, it refuses every new one.
+---@param context table
+---@return boolean
+local function has_room_storage(context)
+    local is_ok, _, err = pcall(function() return context:open_store("config"):get(ping_id); end);
+    return is_ok and not err;
+end
+
 ---@return table
 local function read_configuration()
     local site = module:context(domain);
@@ -220,6 +228,7 @@ local function read_configuration()
         local provider = context:get_option_string("authentication", "");
         local is_open = OPEN_PROVIDERS[provider] or provider == "token" and context:get_option("allow_empty_token");
         if host.type == "local" and is_open then flags.guests = true; end
+        if host.modules.muc and not has_room_storage(context) then flags.no_room_storage = true; end
     end
 
     for _, service in ipairs(site:get_option_array("external_services", {})) do

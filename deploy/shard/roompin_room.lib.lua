@@ -120,6 +120,17 @@ function rooms.focus(room)
     return occupant and rooms.is_admin(occupant.bare_jid) and occupant or nil;
 end
 
+--- Returns whether Jicofo tells the participants that it has found no bridge for them.
+---@param room table
+---@return boolean
+function rooms.lacks_bridge(room)
+    local focus = room._occupants[room.jid .. "/focus"];
+    local presence = focus and focus:get_presence();
+    if not presence or not presence:child_with_name("bridgeNotAvailable") then return false; end
+
+    return rooms.is_admin(focus.bare_jid) and rooms.is_occupied(room);
+end
+
 --- Returns the occupants other than Jicofo. They must not be modified.
 ---@param room table?
 ---@return table[]

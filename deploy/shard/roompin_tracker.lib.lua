@@ -296,7 +296,9 @@ local function sweep()
     end
 
     feed.counts.misrouted_rooms = 0;
+    feed.counts.rooms_without_bridge = 0;
     for room_jid, room in pairs(live) do
+        if rooms.lacks_bridge(room) then feed.counts.rooms_without_bridge = feed.counts.rooms_without_bridge + 1; end
         if not meetings[room_jid] and room._data.roompin_misrouted and rooms.is_occupied(room) then
             feed.counts.misrouted_rooms = feed.counts.misrouted_rooms + 1;
         end

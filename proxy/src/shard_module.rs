@@ -55,6 +55,8 @@ pub(crate) struct ShardReport {
     pub(crate) proxies: usize,
     /// The rooms with participants that no proxy has pinned to the shard.
     pub(crate) misrouted_rooms: u32,
+    /// The rooms with participants for which Jicofo has found no bridge.
+    pub(crate) rooms_without_bridge: u32,
     pub(crate) health: Option<Health>,
 }
 
@@ -189,6 +191,7 @@ impl Modules {
             version: page.version,
             proxies: page.proxies,
             misrouted_rooms: page.misrouted_rooms,
+            rooms_without_bridge: page.rooms_without_bridge,
             health: page.health,
         };
         self.reports.lock().insert(shard.clone(), Arc::new(report));

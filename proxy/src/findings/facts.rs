@@ -220,7 +220,7 @@ impl ShardFacts<'_> {
         }
 
         self.assessment.as_ref().is_some_and(|check| match subject {
-            Subject::Conference => check.jicofo == Some(false),
+            Subject::Conference | Subject::AnonymousConference => check.jicofo == Some(false),
             Subject::BridgeSocket => check.bridges == Some(0),
             _ => false,
         })

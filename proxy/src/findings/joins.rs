@@ -18,16 +18,31 @@ const MISROUTED_DELAY: Duration = Duration::from_secs(30);
 
 const FIREWALL_CURE: &str = "Check that this is the bridge's public address, and that the firewalls and the NAT pass \
     UDP to that port. To correct the address, set JVB_ADVERTISE_IPS with Docker, or ice4j.harvest.mapping.static-mappings \
-    in jvb.conf. Calls of two can work meanwhile, because they bypass the bridge.";
+    in jvb.conf. If calls of three work for others, these participants have no UDP, and need TURN (docs/media.md).";
 const PRIVATE_ADDRESS_CURE: &str = "If participants cannot reach that private address, make the bridge announce one \
     that they can: JVB_ADVERTISE_IPS with Docker, or ice4j.harvest.mapping.static-mappings in jvb.conf. Also check \
-    that the firewalls and the NAT pass UDP to that port. Calls of two can work meanwhile, because they bypass the bridge.";
+    that the firewalls and the NAT pass UDP to that port. If calls of three work for others, these participants have \
+    no UDP, and need TURN (docs/media.md).";
 
 pub(super) fn check_shard(facts: &ShardFacts<'_>) -> impl Iterator<Item = Finding> {
     facts.failing.iter().map(|failing| match &failing.bridge {
         Some(bridge) if failing.verdict.is_conclusive => media(facts, bridge, failing.verdict.count),
         _ => finding(failing),
     })
+}
+
+/// Reports meetings for which Jicofo finds no bridge, although the check counts a bridge as working.
+pub(super) fn check_allocation(facts: &ShardFacts<'_>) -> Option<Finding> {
+    let rooms = facts.report.as_ref()?.rooms_without_bridge;
+    let is_reported = facts.assessment.as_ref().is_some_and(|check| check.bridges == Some(0));
+    if rooms == 0 || is_reported {
+        return None;
+    }
+
+    let cause = format!("Jicofo has found no bridge for {}", count(rooms.into(), "meeting"));
+    let cure = "Check Jicofo's log and the bridges' load. Jicofo avoids a bridge for a minute after a request to it has \
+                failed. The participants may have to reload.";
+    Some(Warning.finding("bridges", cause, cure))
 }
 
 /// Reports meetings that a participant who comes through the proxy would miss.
@@ -55,13 +70,13 @@ pub(super) fn finding(&Failing { subject, verdict, .. }: &Failing) -> Finding {
 
     // One test call may be too little for a warning, but its operator still needs the reason.
     if !is_conclusive {
-        let cause = format!("{attempts} {result} ({count} in a row, which can be the fault of a client)");
+        let cause = format!("{attempts} {result} ({count} in a row, too few for a warning)");
         return Finding { is_note: true, ..Info.finding("joins", cause, cure) };
     }
 
     let kind = if failure == Failure::NoRoom { "split" } else { "joins" };
     let finding = Warning.finding(kind, format!("the last {count} {attempts} {result}"), cure);
-    if subject == Subject::Conference { finding.if_it_lasts(CONFERENCE_DELAY) } else { finding }
+    if subject.step() == Step::Conference { finding.if_it_lasts(CONFERENCE_DELAY) } else { finding }
 }
 
 fn media(facts: &ShardFacts<'_>, bridge: &str, count: u64) -> Finding {
@@ -88,7 +103,8 @@ fn attempts(subject: Subject) -> &'static str {
         Subject::AnonymousLogin => "logins without credentials",
         Subject::TokenLogin => "logins with a token",
         Subject::PasswordLogin => "logins with a password",
-        Subject::Conference => "attempts to enter a conference",
+        Subject::Conference => "attempts to enter a conference with credentials",
+        Subject::AnonymousConference => "attempts to enter a conference without credentials",
         Subject::Media => "media sessions",
     }
 }
@@ -102,13 +118,17 @@ fn explain(subject: Subject, failure: Failure) -> (String, &'static str) {
             "failed, because the clients rejected the certificate",
             "Install a certificate for the site's name from an authority that clients trust, with its whole chain.",
         ),
+        Failure::PlainHttp => (
+            "came from pages at http://, for which browsers allow no microphone or camera",
+            "Serve the site with TLS, and redirect to it: set front.redirect_https, or do so in the proxy in front.",
+        ),
         Failure::NoUpgrade { .. } => (
             "arrived without their Upgrade header, so a proxy in front does not forward WebSockets",
             "In nginx, set 'proxy_http_version 1.1', 'proxy_set_header Upgrade $http_upgrade' and 'proxy_set_header \
              Connection upgrade'. In Apache, add upgrade=websocket to ProxyPass. See docs/behind-a-proxy.md.",
         ),
         Failure::NoRoom => (
-            "named no room, so the participants of a meeting reach different shards",
+            "named no room, which splits meetings unless they come from a monitor",
             "A proxy in front must forward the query string. Your own clients must add ?room=NAME to the URL.",
         ),
         Failure::Password => (
@@ -120,16 +140,20 @@ fn explain(subject: Subject, failure: Failure) -> (String, &'static str) {
             "failed, because Prosody could not check them",
             "Check Prosody's log, and its connection to LDAP, saslauthd or its storage.",
         ),
-        Failure::NoResponse if subject != Subject::Conference => ("got no response", http_cure(subject, 504)),
+        Failure::NoResponse if subject.step() != Step::Conference => ("got no response", http_cure(subject, 504)),
         Failure::NoResponse | Failure::ServerError | Failure::RoomNotCreated => (
-            "failed, because Jicofo did not open the room",
-            "Check Jicofo's log. Its account must be in the admins of Prosody's MUC component, Prosody 13 needs \
+            "failed, because Jicofo and Prosody did not open the room",
+            "Check both logs. Jicofo's account must be in the admins of Prosody's MUC component, Prosody 13 needs \
              component_admins_as_room_owners = true, and Jicofo's conference-muc-jid must be hosts.muc of config.js.",
+        ),
+        Failure::NotAllowed if subject == Subject::AnonymousConference => (
+            "were not allowed by Prosody",
+            "Add the guest domain to token_verification_allowlist on the MUC component. Prosody's log has the reason.",
         ),
         Failure::NotAllowed => (
             "were not allowed by Prosody",
-            "A token's room and sub must match the room and its domain or tenant, or be *. A guest domain must be in \
-             token_verification_allowlist. Prosody's log has the reason.",
+            "A token's room and sub must match the room and its domain or tenant, or be *. Prosody's log \
+             has the reason.",
         ),
         Failure::NoMedia => ("did not connect", FIREWALL_CURE),
     };

@@ -117,10 +117,8 @@ fn check_login(jitsi: &Jitsi, facts: &ShardFacts<'_>, shard: &Assessment, found:
         found.push(Warning.finding("login", cause, cure));
     }
 
-    let guests_need_password =
-        access.login == Login::Password && access.guests && shard.seen.site.is_unset("hosts.anonymousdomain");
-    if guests_need_password {
-        let cause = "Prosody has a guest domain that config.js does not name, so browsers ask everybody for a password";
+    if shard.seen.needs_guest_domain && shard.seen.site.is_unset("hosts.anonymousdomain") {
+        let cause = "Prosody has a guest domain that config.js does not name, so browsers ask everybody to log in";
         found.push(Warning.finding("login", cause, "Set hosts.anonymousdomain, or remove that VirtualHost."));
     }
 }
@@ -173,13 +171,22 @@ fn check_prosody(settings: &Settings, health: &Health, shard: &Assessment, found
         found.push(Info.finding("not_checked", cause, cure));
     }
 
+    if health.has("no_room_storage") {
+        let cause = "Prosody cannot read the storage of a MUC component, so it cannot open rooms there";
+        let cure = "Set storage = \"memory\" on each MUC component, and restart Prosody and then Jicofo.";
+        found.push(Warning.finding("configuration", cause, cure));
+    }
+
     if health.has("jicofo_not_admin") {
         let cause = "Jicofo's account is not an admin of the MUC component, so it cannot open rooms";
         let cure = "Add focus@auth.DOMAIN to admins in Prosody's configuration, and restart Prosody.";
         found.push(Warning.finding("jicofo", cause, cure));
     }
 
-    if health.authentication == "token" && !health.has("token_verification") && !health.has("tokens_without_room") {
+    // Whatever keeps the authentication module from loading also stops token_verification.
+    let lacks_login = shard.faults.iter().any(|fault| matches!(fault, Fault::NoMechanism(_)));
+    let checks_room = health.has("token_verification") || health.has("tokens_without_room");
+    if health.authentication == "token" && !checks_room && !lacks_login {
         let cause = "Prosody does not check which room a token is for";
         found.push(Warning.finding("login", cause, "Enable token_verification on the main MUC component."));
     }

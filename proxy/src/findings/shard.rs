@@ -31,6 +31,7 @@ pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterato
             found.extend(check_module_version(facts));
         }
         found.extend(joins::check_shard(facts));
+        found.extend(joins::check_allocation(facts));
         found.extend(joins::check_misrouted(settings, facts));
 
         match (&settings.jitsi, &facts.assessment) {
@@ -127,7 +128,7 @@ fn cure_for(facts: &ShardFacts<'_>) -> &'static str {
     let is_diagnosed = facts.shard.check_problem_kind() == Some(CheckProblem::Diagnosed);
     let failure = facts.check_failure.unwrap_or(CheckFailure::Prosody);
     if is_diagnosed && failure != CheckFailure::Request {
-        return "Change that setting, and reload.";
+        return "Change that setting, and reload. If it is correct, check the location in the shard's nginx.";
     }
 
     match failure {

@@ -42,7 +42,9 @@ pub(crate) enum Subject {
     AnonymousLogin,
     TokenLogin,
     PasswordLogin,
+    /// Entering the conference after a login with credentials.
     Conference,
+    AnonymousConference,
     Media,
 }
 
@@ -53,7 +55,7 @@ impl Subject {
             Self::Page | Self::Application | Self::Library => Step::Page,
             Self::XmppSocket | Self::BridgeSocket => Step::WebSocket,
             Self::AnonymousLogin | Self::TokenLogin | Self::PasswordLogin => Step::Login,
-            Self::Conference => Step::Conference,
+            Self::Conference | Self::AnonymousConference => Step::Conference,
             Self::Media => Step::Media,
         }
     }
@@ -63,6 +65,8 @@ impl Subject {
 pub(crate) enum Failure {
     /// The client has rejected the proxy's certificate.
     Certificate,
+    /// A browser has loaded the page without TLS, and so allows no microphone.
+    PlainHttp,
     /// The shard has responded with this HTTP status.
     Status(u16),
     NoResponse,
@@ -100,7 +104,9 @@ impl Failure {
     /// Returns whether an ordinary client cannot cause this failure on a working site.
     pub(super) fn points_to_site(self) -> bool {
         match self {
-            Self::Certificate | Self::NoRoom | Self::Token(_) | Self::Password | Self::NotAllowed => false,
+            Self::Certificate | Self::PlainHttp | Self::NoRoom | Self::Token(_) | Self::Password | Self::NotAllowed => {
+                false
+            }
             Self::NoResponse | Self::ServerError | Self::RoomNotCreated | Self::NoMedia => true,
             Self::Status(status) => !matches!(status, 400 | 401 | 403 | 429 | 501),
             Self::NoUpgrade { is_from_front } => is_from_front,

@@ -81,6 +81,8 @@ pub(crate) struct Observation {
     pub(super) is_access_stale: bool,
     /// Whether the guest domain that `config.js` names refuses a client without credentials.
     pub(crate) refuses_guests: bool,
+    /// Whether only a guest domain admits a client without credentials.
+    pub(crate) needs_guest_domain: bool,
     /// Whether Prosody receives the client's address that the proxy forwards.
     pub(crate) sees_clients: Option<bool>,
     pub(super) jicofo: Option<bool>,
@@ -349,6 +351,7 @@ mod tests {
         let jitsi = Jitsi { domain: "meet.test".into(), login, guests, ..Jitsi::default() };
         let report = ShardReport {
             misrouted_rooms: 0,
+            rooms_without_bridge: 0,
             boot: String::new(),
             version: None,
             proxies: 1,

@@ -11,7 +11,7 @@ pub(crate) enum Fault {
     MissingFile(String, u16),
     #[error("the web server does not insert config.js into the page")]
     NoIncludes,
-    #[error("config.js lacks a comma before line {0}")]
+    #[error("config.js lacks a comma after the value in line {0}")]
     MissingComma(usize),
     #[error("the XMPP WebSocket's handshake gets status {0} instead of 101")]
     Handshake(u16),

@@ -306,6 +306,7 @@ impl Inspector {
         };
 
         self.seen.refuses_guests = is_required && !has_guests;
+        self.seen.needs_guest_domain = has_guests && !is_open;
 
         if is_open {
             self.open_domain = Some(domain.into());

@@ -29,7 +29,7 @@ pub(crate) struct SiteConfig {
     /// The settings whose values are known. Only values that need no escaping in a URL or in XML are stored. An empty
     /// string means that the setting is known to be unset.
     values: BTreeMap<String, String>,
-    /// The line of the first property that follows another without a comma.
+    /// The line in which the first property ends that lacks its comma.
     pub(super) missing_comma: Option<usize>,
     /// Whether `config.js` contains Roompin's `roompin-e2ee` script.
     pub(crate) has_script: bool,

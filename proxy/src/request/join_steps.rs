@@ -19,17 +19,33 @@ pub(super) fn record_file(shared: &ProxyState, routed: &Routed, request: &Reques
     let Some(subject) = file_subject(routed, request) else { return };
 
     // Scanners ask for names such as `/admin` by address, and so may reach another site on the shard.
-    if subject == Subject::Page && !(request.is_from_browser() && shared.meeting_check.is_domain(request.host)) {
+    if subject == Subject::Page && !(is_from_person(request) && shared.meeting_check.is_domain(request.host)) {
         return;
     }
 
     // Redirects and refusals count as neither, because a site with a password sends them to everybody at first.
     let is_missing = status == 404 || status == 403 && subject != Subject::Page;
-    if matches!(status, 200 | 304) {
+    if subject == Subject::Application && is_insecure_page(request.url.referer.unwrap_or_default()) {
+        shared.counters(routed).joining.fail(subject, Failure::PlainHttp, party(routed.key()));
+    } else if matches!(status, 200 | 304) {
         shared.counters(routed).joining.succeed(subject);
     } else if is_missing || status >= 500 {
         shared.counters(routed).joining.fail(subject, Failure::Status(status), party(routed.key()));
     }
+}
+
+/// Returns whether a request is from a browser. By convention, crawlers and monitors call themselves compatible.
+fn is_from_person(request: &RequestInfo<'_>) -> bool {
+    request.is_from_browser() && memchr::memmem::find(request.user_agent, b"compatible;").is_none()
+}
+
+/// Returns whether a page's URL is no secure context. Unlike the connection, it also shows TLS that ends at another proxy.
+fn is_insecure_page(url: &[u8]) -> bool {
+    let Some(rest) = url.strip_prefix(b"http://") else { return false };
+    let host = rest.split(|byte| b":/".contains(byte)).next().unwrap_or_default();
+
+    let is_loopback = host.ends_with(b"localhost") || host.starts_with(b"127.") || rest.starts_with(b"[::1]");
+    !is_loopback
 }
 
 fn file_subject(routed: &Routed, request: &RequestInfo<'_>) -> Option<Subject> {
@@ -67,7 +83,7 @@ pub(super) fn record_websocket(
 
     let (subject, result) = if is_xmpp && routed.room.is_some() {
         (Subject::XmppSocket, result)
-    } else if is_xmpp && result.is_ok() && request.is_from_browser() {
+    } else if is_xmpp && result.is_ok() && is_from_person(request) {
         (Subject::XmppSocket, Err(Failure::NoRoom))
     } else if routed.may_have_bridge(path) {
         (Subject::BridgeSocket, result)

@@ -84,6 +84,8 @@ pub(super) struct Page {
     pub(super) refused_calls: u32,
     #[serde(default)]
     pub(super) misrouted_rooms: u32,
+    #[serde(default)]
+    pub(super) rooms_without_bridge: u32,
     /// The changed records, by JID.
     pub(super) records: BTreeMap<String, Record>,
     /// The IDs of the lookups that this replica has not answered, by JID.

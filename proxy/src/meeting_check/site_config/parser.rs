@@ -32,6 +32,7 @@ pub(super) fn read<'a>(source: &'a str, tokens: Tokens<'a>) -> SiteConfig {
     let mut parser = Parser {
         source,
         tokens,
+        last_offset: 0,
         runs: Runs::Always,
         empty_variables: TENANT_VARIABLES.into_iter().filter(|name| stays_empty(name, tokens)).collect(),
         unknown: Vec::new(),
@@ -98,6 +99,8 @@ struct Parser<'a> {
     source: &'a str,
     /// The tokens that follow the part of the current statement that has been read.
     tokens: Tokens<'a>,
+    /// The offset of the last token that has been read.
+    last_offset: usize,
     runs: Runs,
     empty_variables: Vec<&'static str>,
     /// The settings that no later assignment can make known.
@@ -111,6 +114,9 @@ impl<'a> Parser<'a> {
     }
 
     fn skip(&mut self, count: usize) {
+        if let Some(&(_, offset)) = self.tokens.iter().take(count).next_back() {
+            self.last_offset = offset;
+        }
         self.tokens = self.tokens.get(count..).unwrap_or_default();
     }
 
@@ -219,11 +225,12 @@ impl<'a> Parser<'a> {
     fn skip_expression(&mut self, mut allows_colon: bool) {
         let mut depth = 0_usize;
 
-        while let Some(&(_, offset)) = self.tokens.first() {
+        while !self.tokens.is_empty() {
             match self.peek() {
                 [Symbol(',' | '}'), _] if depth == 0 => return,
                 [Word(_) | Text(_), Symbol(':')] if depth == 0 && !allows_colon => {
-                    self.site.missing_comma.get_or_insert_with(|| self.source[..offset].matches('\n').count() + 1);
+                    let before = &self.source[..self.last_offset];
+                    self.site.missing_comma.get_or_insert_with(|| before.matches('\n').count() + 1);
                     return;
                 }
                 [Symbol('?'), _] => allows_colon = true,

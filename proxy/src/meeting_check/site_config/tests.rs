@@ -94,7 +94,7 @@ fn code_that_is_not_understood_yields_neither_a_value_nor_a_fault() {
 
 #[test]
 fn missing_comma_is_found() {
-    for (with, without, line) in [("\",", "\"", 3), ("},", "}", 5), ("9,", "9", 6)] {
+    for (with, without, line) in [("\",", "\"", 3), ("},", "}", 4), ("9,", "9", 5)] {
         assert_eq!(SiteConfig::parse(&FILE.replace(with, without)).missing_comma, Some(line), "{with}");
     }
 }

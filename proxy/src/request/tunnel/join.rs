@@ -19,7 +19,7 @@ use crate::{
 const MAX_LOGIN_BYTES: usize = 4096;
 /// Bytes after which the search for the conference's result stops. Both sides send about 8 KiB before it.
 const MAX_JOIN_BYTES: usize = 32 * 1024;
-/// Time for which a client must have waited for Jicofo, if its departure is to count as a failure.
+/// Time after which a request without a response from Jicofo counts as a failure.
 const JICOFO_TIMEOUT: Duration = Duration::from_secs(10);
 
 const FOCUS: &str = "http://jitsi.org/protocol/focus";
@@ -56,6 +56,8 @@ pub(super) struct JoinWatch {
     counters: Arc<ShardMetrics>,
     party: u64,
     phase: Phase,
+    /// The subject of the conference step, which depends on the login.
+    conference: Subject,
     scanned: usize,
     /// Whether the conference step has failed. Clients try again, which counts only if it succeeds.
     has_failed: bool,
@@ -64,7 +66,14 @@ pub(super) struct JoinWatch {
 impl JoinWatch {
     pub(super) fn new(counters: Arc<ShardMetrics>, party: u64, has_token: bool) -> Self {
         let subject = if has_token { Subject::TokenLogin } else { Subject::AnonymousLogin };
-        Self { counters, party, phase: Phase::Login(subject), scanned: 0, has_failed: false }
+        Self {
+            counters,
+            party,
+            phase: Phase::Login(subject),
+            conference: Subject::Conference,
+            scanned: 0,
+            has_failed: false,
+        }
     }
 
     /// Scans bytes from the client that start at a message boundary.
@@ -103,13 +112,17 @@ impl JoinWatch {
         }
     }
 
-    fn scan_login(&self, subject: Subject, bytes: &[u8]) -> Phase {
+    fn scan_login(&mut self, subject: Subject, bytes: &[u8]) -> Phase {
         let needs_password = has(bytes, "<mechanism>") && !has(bytes, ">ANONYMOUS<");
         let subject = if needs_password { Subject::PasswordLogin } else { subject };
 
         if has(bytes, "<success ") {
             self.counters.joins.inc(JoinOutcome::Accepted);
             self.counters.joining.succeed(subject);
+
+            if subject == Subject::AnonymousLogin {
+                self.conference = Subject::AnonymousConference;
+            }
             return Phase::LoggedIn;
         }
         if !has(bytes, "<failure ") {
@@ -138,7 +151,7 @@ impl JoinWatch {
         if has(bytes, "<presence ") && has_error {
             self.scan_refusal(bytes)
         } else if has(bytes, MUC_USER) {
-            self.counters.joining.succeed(Subject::Conference);
+            self.counters.joining.succeed(self.conference);
             Phase::Finished
         } else if is_from_jicofo && has_error {
             // Other errors are decisions, such as that a guest must wait for a host.
@@ -149,7 +162,15 @@ impl JoinWatch {
         } else if is_from_jicofo {
             Phase::AwaitsRoom
         } else {
+            self.check_wait();
             self.phase
+        }
+    }
+
+    /// Jicofo does not respond at all if it cannot open the room. This needs no timer, because clients keep pinging.
+    fn check_wait(&mut self) {
+        if matches!(self.phase, Phase::AwaitsJicofo(since) if since.elapsed() >= JICOFO_TIMEOUT) {
+            self.fail(Failure::NoResponse);
         }
     }
 
@@ -161,6 +182,8 @@ impl JoinWatch {
             self.fail(Failure::RoomNotCreated);
         } else if !is_missing && has(bytes, "<not-allowed ") {
             self.fail(Failure::NotAllowed);
+        } else if has(bytes, "<internal-server-error ") {
+            self.fail(Failure::ServerError);
         }
 
         // The lobby is a room too, and entering it proves nothing about the conference.
@@ -169,17 +192,15 @@ impl JoinWatch {
 
     fn fail(&mut self, failure: Failure) {
         if !std::mem::replace(&mut self.has_failed, true) {
-            self.counters.joining.fail(Subject::Conference, failure, self.party);
+            self.counters.joining.fail(self.conference, failure, self.party);
         }
     }
 }
 
 impl Drop for JoinWatch {
     fn drop(&mut self) {
-        // Jicofo does not respond at all if it cannot open the room.
-        if matches!(self.phase, Phase::AwaitsJicofo(since) if since.elapsed() >= JICOFO_TIMEOUT) {
-            self.fail(Failure::NoResponse);
-        }
+        self.check_wait();
+
         if self.phase == Phase::Finished {
             self.counters.sessions_ended.fetch_add(1, Relaxed);
         }
@@ -213,7 +234,8 @@ mod tests {
     use super::*;
     use crate::{clock::Clock, metrics::Metrics, request::tunnel::frames::text_frame};
 
-    /// Returns the verdict after three clients have asked Jicofo, have received `stanzas`, and have given up.
+    /// Returns the verdict after three guests have asked Jicofo, have received `stanzas`, and have given up. A host
+    /// joins after each.
     fn verdict(stanzas: &[&str]) -> Option<Failure> {
         let counters = Metrics::new().shard(ShardId(0));
 
@@ -226,6 +248,10 @@ mod tests {
             if let Phase::AwaitsJicofo(since) = &mut watch.phase {
                 *since -= JICOFO_TIMEOUT;
             }
+
+            let mut host = JoinWatch::new(Arc::clone(&counters), 0, true);
+            host.scan_shard(b"<success xmlns='sasl'/>");
+            host.scan_shard(MUC_USER.as_bytes());
         }
         counters.joining.account.lock().failing(Clock::wall()).first().map(|failing| failing.verdict.failure)
     }
@@ -242,6 +268,7 @@ mod tests {
 
         assert_eq!(verdict(&[]), Some(Failure::NoResponse));
         assert_eq!(verdict(&[&jicofo("internal-server-error")]), Some(Failure::ServerError));
+        assert_eq!(verdict(&[ready, &room("internal-server-error", "")]), Some(Failure::ServerError));
         assert_eq!(verdict(&[ready, missing]), Some(Failure::RoomNotCreated));
         assert_eq!(verdict(&[ready, &room("not-allowed", "")]), Some(Failure::NotAllowed));
 
@@ -250,6 +277,16 @@ mod tests {
         for decision in ["not-authorized", "registration-required", "service-unavailable"] {
             assert_eq!(verdict(&[ready, &room(decision, "")]), None, "{decision}");
         }
+    }
+
+    #[test]
+    fn client_that_still_waits_for_jicofo_counts_as_failed() {
+        let counters = Metrics::new().shard(ShardId(0));
+        let mut watch = JoinWatch::new(Arc::clone(&counters), 0, false);
+        watch.phase = Phase::AwaitsJicofo(Instant::now() - JICOFO_TIMEOUT);
+
+        watch.scan_shard(b"<iq type='result' id='ping'/>");
+        assert_eq!(counters.joining.account.lock().failing(Clock::wall()).len(), 1);
     }
 
     #[test]

@@ -114,7 +114,10 @@ async fn missing_media_and_a_split_meeting_are_reported_while_they_last() {
     until_status(&proxy, 1, "b: it hosts 1 meeting that the proxies have not placed there").await;
     assert_eq!(destinations(&proxy).await, "ab");
 
-    shards.0.set_fault("media-works");
+    shards.0.set_fault("allocation-fails");
+    until_status(&proxy, 1, "a: Jicofo has found no bridge for 1 meeting").await;
+
+    shards.0.set_fault("media-works allocation-works");
     drop(bypassing);
     until_status(&proxy, 0, "Healthy").await;
 }
@@ -147,7 +150,7 @@ async fn mistakes_in_prosody_are_named_with_their_own_cures() {
         let account = "'client_proxy'\ntarget_address = 'focus@auth.meet.test'";
         let hosts = format!(
             "VirtualHost 'auth.meet.test'\nauthentication = 'anybody'\nssl = {{ key = 'missing.key' }}\n\
-             VirtualHost 'guest.meet.test'\napp_id = 'test'\n{TOKEN}"
+             VirtualHost 'guest.meet.test'\napp_id = 'test'\n{TOKEN}\nComponent 'old.meet.test' 'muc'\nstorage = 'null'"
         );
         configuration.replace("'client_proxy'", account) + &hosts
     };
@@ -166,11 +169,23 @@ async fn mistakes_in_prosody_are_named_with_their_own_cures() {
     let proxy = shards.proxy("", true).await;
     until_status(&proxy, 1, "a, b: no guest can join").await;
     until_status(&proxy, 1, "a, b: Jicofo's account is not an admin").await;
+    until_status(&proxy, 1, "a, b: Prosody cannot read the storage").await;
 
     shards.0.set_fault("jicofo-stopped");
     shards.1.set_fault("jicofo-stopped");
     until_status(&proxy, 2, "a: Jicofo does not respond\n          Prosody cannot read the TLS key").await;
     until_status(&proxy, 2, "b: Jicofo does not respond\n          Jicofo's roster lacks").await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn guest_domain_that_config_js_lacks_is_reported_for_each_login() {
+    let edit = |configuration: String| configuration + "VirtualHost 'guest.meet.test'\nauthentication = 'anonymous'";
+    let (a, b) = tokio::join!(Shard::edited("a", TOKEN, SITE, edit), Shard::edited("b", PASSWORD, SITE, edit));
+
+    let shards = Shards(a, b);
+    let proxy = shards.proxy("", false).await;
+    until_status(&proxy, 2, "a, b: Prosody has a guest domain that config.js does not name").await;
 }
 
 #[tokio::test]

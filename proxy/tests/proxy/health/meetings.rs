@@ -275,7 +275,7 @@ async fn mistakes_in_the_configuration_are_named() {
         ("config.websocket = 'wss://ws.example/xmpp-websocket'", 0, "Healthy"),
         ("config.hosts.muc = 'muc.test'", 2, "does not serve the domain muc.test"),
         ("config.hosts.anonymousdomain = 'guest.test'", 2, "does not serve the domain guest.test"),
-        ("config.p2p = { a: 1 b: 2 }", 2, "lacks a comma before line 5"),
+        ("config.p2p = { a: 1 b: 2 }", 2, "lacks a comma after the value in line 5"),
         ("Object.assign(config, other)", 0, "without Object.assign"),
         ("config.deploymentInfo = { shard: 'a' }", 1, "tells clients its name"),
     ] {

@@ -106,12 +106,29 @@ async fn refused_telephone_call_is_reported_and_counted() {
 async fn browsers_whose_websockets_name_no_room_are_reported() {
     let (proxy, _stub) = TestProxy::with_stub("").await;
 
-    for user_agent in ["curl", "Mozilla/5.0"].repeat(3) {
+    for user_agent in ["curl", "Mozilla/5.0 (compatible; monitor)", "Mozilla/5.0"].repeat(3) {
         let mut request = format!("ws://{}/xmpp-websocket", proxy.front()).into_client_request().unwrap();
         request.headers_mut().insert("user-agent", user_agent.parse().unwrap());
         connect_async(request).await.unwrap();
     }
-    until_status(&proxy, 0, "named no room, so the participants of a meeting reach different shards (3 in a row").await;
+    until_status(&proxy, 0, "named no room, which splits meetings unless they come from a monitor (3 in a row").await;
+}
+
+#[tokio::test]
+async fn pages_without_tls_are_reported_unless_they_are_local() {
+    let (proxy, _stub) = TestProxy::with_stub("").await;
+    let load_application = async |page: &str| {
+        proxy.send_raw(format!("GET /libs/app.bundle.min.js HTTP/1.1\r\nHost: a\r\nReferer: {page}/a\r\n\r\n")).await
+    };
+
+    load_application("http://meet.example").await;
+    until_status(&proxy, 0, "came from pages at http://").await;
+
+    for page in ["https://meet.example", "http://localhost:8000", "http://127.0.0.1", "http://[::1]"] {
+        load_application(page).await;
+        let (_, status) = run(&proxy, "ctl status").await;
+        assert!(!status.contains("http://"), "{page}: {status}");
+    }
 }
 
 #[tokio::test]

@@ -12,9 +12,10 @@ local function has(fault)
     return text:find(fault, 1, true) ~= nil;
 end
 
-local function presence(name, is_stopped)
+local function presence(name, is_stopped, room)
     local from = name .. "@" .. module.host .. "/service";
-    return st.presence({ from = from, to = BREWERY .. "/" .. name, type = is_stopped and "unavailable" or nil })
+    local to = (room or BREWERY) .. "/" .. name;
+    return st.presence({ from = from, to = to, type = is_stopped and "unavailable" or nil })
         :tag("x", { xmlns = "http://jabber.org/protocol/muc" }):up();
 end
 
@@ -49,6 +50,10 @@ module:add_timer(0, function()
     end
 
     module:send(presence("focus", has("jicofo-stopped") or has("jicofo-absent")));
+    if has("allocation-") then
+        local name = has("allocation-fails") and "bridgeNotAvailable" or "conference-properties";
+        module:send(presence("focus", false, "board@conference.meet.test"):tag(name));
+    end
     module:send(presence("bridge", has("bridge-stopped")):add_child(stats));
     return 0.5;
 end);
