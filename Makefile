@@ -260,7 +260,7 @@ package: build-tools package-tools sbom-tool ## Build the Debian packages, the a
 	$(WITH_COMMIT) $(CARGO) build --release --locked --package proxy --package controller
 	.ci/package
 
-dist: pgo package-tools sbom-tool ## Like package, with the link-time and profile-guided optimisation of published releases (60 minutes of CPU time)
+dist: pgo package-tools sbom-tool ## Like package, with the profile-guided optimisation of published releases (60 minutes of CPU time)
 	$(WITH_COMMIT) $(CARGO) build --profile dist --locked --package controller
 	.ci/package dist
 
