@@ -1,10 +1,10 @@
 -- Reports whether a meeting can start on this shard. It only pings Jicofo and the bridges, and reads the configuration.
 
+local certmanager = require "core.certmanager";
 local hashes = require "util.hashes";
 local id = require "util.id";
 local jid = require "util.jid";
 local now = require "util.time".monotonic;
-local resolve_path = require "util.paths".resolve_relative_path;
 local rostermanager = require "core.rostermanager";
 local st = require "util.stanza";
 local usermanager = require "core.usermanager";
@@ -162,6 +162,18 @@ local function fingerprint(value)
     return hashes.sha256(table.concat(parts, "\0"), true):sub(1, 6);
 end
 
+--- Returns whether a domain cannot offer the TLS that it needs. Prosody also finds keys that no option names.
+---@param host string
+---@return boolean
+local function lacks_key(host)
+    local site = module:context(host);
+    local options = site:get_option("c2s_ssl") or site:get_option("ssl");
+    local context, _, used = certmanager.create_context(host, "server", options);
+
+    local needs_tls = options ~= nil or site:get_option_boolean("c2s_require_encryption", true);
+    return needs_tls and not (context and used.key);
+end
+
 --- Adds a flag for each mistake in Prosody's setup that keeps Jicofo from working.
 ---@param flags table<string, boolean?>
 local function diagnose_jicofo(flags)
@@ -174,11 +186,7 @@ local function diagnose_jicofo(flags)
     local is_connected = prosody.bare_sessions[jid.join(user, host)];
     flags.jicofo_unsubscribed = is_connected and not rostermanager.is_contact_subscribed(user, host, focus) or nil;
 
-    local ssl = module:context(host):get_option("ssl");
-    if not is_connected and type(ssl) == "table" and type(ssl.key) == "string" then
-        local file = io.open(resolve_path(prosody.paths.config, ssl.key));
-        if file then file:close(); else flags.unreadable_key = true; end
-    end
+    flags.unreadable_key = not is_connected and lacks_key(host) or nil;
 end
 
 --- Returns whether a MUC component can look up a room. Otherwise, it refuses every new one.

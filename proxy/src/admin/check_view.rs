@@ -51,7 +51,8 @@ impl CheckView {
         let metrics = &state.routing.metrics;
         let recorder = &metrics.shard(shard.id).joining;
         let mut joining = vec![StepView::new(&metrics.tls_joining, Step::Tls, state.settings.load().terminates_tls)];
-        joining.extend(Step::OF_SHARD.map(|step| StepView::new(recorder, step, step != Step::Media || has_counters)));
+        let is_checked = |step| shard.health != ShardState::Down && (step != Step::Media || has_counters);
+        joining.extend(Step::OF_SHARD.map(|step| StepView::new(recorder, step, is_checked(step))));
 
         Self {
             websocket: check.and_then(|it| it.websocket),

@@ -139,6 +139,7 @@ impl Monitor {
             assessment,
             totals: Losses {
                 disconnected: counters.sessions_ended.load(Relaxed),
+                left: counters.sessions_left.load(Relaxed),
                 resumed: counters.sessions_resumed.load(Relaxed),
                 rejoined: state.routing.metrics.rejoin_requests.get(),
                 moved_rooms: counters.pins_moved_away.get(),

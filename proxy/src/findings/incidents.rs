@@ -22,6 +22,9 @@ const MAX_INCIDENTS: usize = 20;
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Losses {
     pub(crate) disconnected: u64,
+    /// The part of `disconnected` that the clients have closed themselves.
+    #[serde(skip)]
+    pub(crate) left: u64,
     pub(crate) resumed: u64,
     /// Requests to rejoin, summed over all shards, because the proxy does not know a returning client's previous shard.
     pub(crate) rejoined: u64,
@@ -32,6 +35,7 @@ impl Losses {
     fn combine(self, other: Self, operation: fn(u64, u64) -> u64) -> Self {
         Self {
             disconnected: operation(self.disconnected, other.disconnected),
+            left: operation(self.left, other.left),
             resumed: operation(self.resumed, other.resumed),
             rejoined: operation(self.rejoined, other.rejoined),
             moved_rooms: operation(self.moved_rooms, other.moved_rooms),
@@ -73,7 +77,7 @@ pub(crate) struct Incidents {
 struct Watch {
     totals: Losses,
     last_working: Option<Timestamp>,
-    /// The disconnections within `DETECTION_DELAY`, which are ordinary departures unless a failure follows.
+    /// The disconnections within `DETECTION_DELAY`, which count only if a failure follows.
     recent: VecDeque<(Timestamp, u64)>,
 }
 
@@ -83,12 +87,17 @@ impl Incidents {
         let watch = self.watches.entry(shard.clone()).or_default();
         let mut added = totals.combine(std::mem::replace(&mut watch.totals, totals), u64::saturating_sub);
 
+        // Clients also leave because of a failure, for example to reload, but not within its first seconds.
+        let has_failed = matches!(condition, Condition::Failed(_));
+        if !has_failed {
+            added.disconnected = added.disconnected.saturating_sub(added.left);
+        }
+
         watch.recent.retain(|(time, _)| now.since(*time) <= DETECTION_DELAY);
         if added.disconnected > 0 {
             watch.recent.push_back((now, added.disconnected));
         }
 
-        let has_failed = matches!(condition, Condition::Failed(_));
         added.disconnected = if has_failed { watch.recent.drain(..).map(|(_, count)| count).sum() } else { 0 };
 
         match condition {
@@ -179,7 +188,7 @@ impl Incident {
     }
 
     fn describe_losses(&self, is_standalone: bool) -> String {
-        let Losses { disconnected, resumed, rejoined, moved_rooms } = self.losses;
+        let Losses { disconnected, resumed, rejoined, moved_rooms, .. } = self.losses;
         let text = format!(
             "{} moved, and {} lost the connection",
             count(moved_rooms, "room"),
@@ -213,7 +222,7 @@ mod tests {
             let now = Timestamp(seconds * 1000);
             let condition = if is_working { Condition::Working } else { Condition::Failed("refused".into()) };
 
-            incidents.observe(&shard, condition, Losses { disconnected, resumed, rejoined, moved_rooms }, now);
+            incidents.observe(&shard, condition, Losses { disconnected, resumed, left: 0, rejoined, moved_rooms }, now);
             incidents.expire(|_| true, now);
             incidents.findings(true).map(|finding| finding.cause).collect::<String>()
         };

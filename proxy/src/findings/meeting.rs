@@ -59,8 +59,8 @@ fn cure_for(fault: &Fault, health: Option<&Health>) -> &'static str {
 
     match fault {
         Fault::Jicofo | Fault::NoBridge | Fault::BridgesUnavailable(_) if has("unreadable_key") => {
-            "Prosody cannot read the TLS key of the domain to which Jicofo and the bridges log in. Make it readable by \
-             Prosody's user, and restart Prosody."
+            "Prosody cannot read the TLS key of the domain to which Jicofo and the bridges log in. Restore it, make it \
+             readable by Prosody's user, and restart Prosody."
         }
         Fault::Jicofo if has("jicofo_unsubscribed") => {
             "Jicofo's roster lacks the focus component. Run 'prosodyctl mod_roster_command subscribe focus.DOMAIN \
@@ -90,11 +90,16 @@ fn check_login(jitsi: &Jitsi, facts: &ShardFacts<'_>, shard: &Assessment, found:
     if let Some(stated) = jitsi.login.filter(|stated| *stated != access.login || lacks_guests) {
         let guests = if lacks_guests { " with guests" } else { "" };
         let cause = format!("its login is {access}, but the jitsi section says {}{guests}", stated.as_str());
-        let cure = format!(
-            "Correct Prosody's authentication. If the login has changed on purpose, set jitsi.login to {} in the \
-             proxy's configuration, check jitsi.guests, and reload.",
-            access.login.as_str()
-        );
+        let cure = if stated == access.login {
+            "Give Prosody a guest domain, and name it as hosts.anonymousdomain in config.js. If the site has no guests, \
+             set jitsi.guests to false.".into()
+        } else {
+            format!(
+                "Correct Prosody's authentication. If the login has changed on purpose, set jitsi.login to {} in the \
+                 proxy's configuration, check jitsi.guests, and reload.",
+                access.login.as_str()
+            )
+        };
         found.push(Critical.finding("login", cause, cure));
     }
 

@@ -162,7 +162,7 @@ pub(super) fn assess(facts: &Facts<'_>, findings: &[Finding]) -> Option<Survival
         return None;
     }
 
-    let destinations = facts.shards.iter().filter(|it| it.shard.can_start_meetings());
+    let destinations = facts.shards.iter().filter(|it| it.shard.can_start_meetings() || is_only_slow(it));
     let servers: BTreeSet<_> = destinations.map(ShardFacts::server).collect();
 
     let has_problem = |kinds: &[&str]| findings.iter().any(|it| it.severity != Info && kinds.contains(&it.kind));
@@ -188,6 +188,14 @@ pub(super) fn assess(facts: &Facts<'_>, findings: &[Finding]) -> Option<Survival
         (None, format!("Whether a meeting would survive the loss of its shard is unknown without {need}."))
     };
     Some(Survival { survives, missing, text })
+}
+
+/// Returns whether a shard gets no new rooms only as long as a faster one works.
+fn is_only_slow(facts: &ShardFacts<'_>) -> bool {
+    let shard = facts.shard;
+    let is_working = shard.state != ShardState::Down && shard.fitness.allows_meetings() && !shard.is_silent();
+
+    shard.slowness().is_some() && is_working && !facts.is_withdrawn()
 }
 
 fn shards_by_gap<'a>(facts: &Facts<'a>) -> BTreeMap<Gap, Vec<&'a str>> {

@@ -65,6 +65,8 @@ pub struct ShardMetrics {
     pub(crate) joining: JoinRecorder,
     /// Participants' XMPP WebSockets that have ended. Not exported.
     pub(crate) sessions_ended: AtomicU64,
+    /// Those of them that the client closed first. Not exported.
+    pub(crate) sessions_left: AtomicU64,
     /// XMPP sessions that the shard has resumed. Not exported.
     pub(crate) sessions_resumed: AtomicU64,
     /// Open tunnels.
@@ -351,6 +353,7 @@ impl ShardFamilies {
             joins: Counters::new(|outcome| self.joins.with_label_values(&[shard, outcome])),
             joining: self.joining.register(shard, &Step::OF_SHARD),
             sessions_ended: AtomicU64::new(0),
+            sessions_left: AtomicU64::new(0),
             sessions_resumed: AtomicU64::new(0),
             tunnels_open: self.tunnels_open.with_label_values(&[shard]),
             tunnels_closed: Counters::new(|reason| self.tunnels_closed.with_label_values(&[shard, reason])),

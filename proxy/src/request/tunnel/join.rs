@@ -61,6 +61,8 @@ pub(super) struct JoinWatch {
     scanned: usize,
     /// Whether the conference step has failed. Clients try again, which counts only if it succeeds.
     has_failed: bool,
+    /// Whether the client was the first to close.
+    pub(super) has_left: bool,
 }
 
 impl JoinWatch {
@@ -73,6 +75,7 @@ impl JoinWatch {
             conference: Subject::Conference,
             scanned: 0,
             has_failed: false,
+            has_left: false,
         }
     }
 
@@ -203,6 +206,7 @@ impl Drop for JoinWatch {
 
         if self.phase == Phase::Finished {
             self.counters.sessions_ended.fetch_add(1, Relaxed);
+            self.counters.sessions_left.fetch_add(self.has_left.into(), Relaxed);
         }
     }
 }

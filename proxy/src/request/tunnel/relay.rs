@@ -126,6 +126,11 @@ impl<C, S> Relay<C, S> {
         self.first_end == Some(TunnelEnd::Shard) && !self.frames.closing()
     }
 
+    /// Returns whether the client has begun to close, and neither the shard nor the proxy has.
+    pub(super) fn is_left_by_client(&self, has_sent_close: bool) -> bool {
+        !self.frames.closing() && self.first_end.map_or(has_sent_close, |end| end == TunnelEnd::Client)
+    }
+
     /// Returns whether the client or the shard has stopped sending.
     pub(super) fn is_half_closed(&self) -> bool {
         self.up_finished || self.down_finished

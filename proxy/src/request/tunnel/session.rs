@@ -211,6 +211,7 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
             // the client may resume through another tunnel long before this one ends.
             if polled.is_ready() || xmpp.is_closing() || this.relay.is_half_closed() {
                 xmpp.suspend(&bookkeeping.shared, this.relay.tunnel().shard());
+                xmpp.join.has_left |= this.relay.is_left_by_client(xmpp.is_closing());
             }
         }
 

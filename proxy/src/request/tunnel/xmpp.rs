@@ -50,7 +50,7 @@ const ACK_REQUEST: &str = "<r xmlns='urn:xmpp:sm:3'/>";
 #[derive(Debug)]
 pub(super) struct XmppSession {
     participant: Participant,
-    join: JoinWatch,
+    pub(super) join: JoinWatch,
     /// Tracks the frame boundaries in the bytes that the client sends.
     client_frames: FrameScanner,
     /// Reads the session's messages to decide whether rejoining is safe. `None` if the client will not be asked to

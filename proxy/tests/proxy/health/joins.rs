@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     prosody::session::{Session, Transport},
-    support::{CONFERENCE, Port, nginx::nginx_with, proxy::TestProxy},
+    support::{CONFERENCE, Port, nginx::nginx_with, proxy::TestProxy, until},
     upgrade::upgrades::{UPGRADE_SOCKET, Upgrades},
 };
 
@@ -131,9 +131,14 @@ async fn failure_of_a_shard_is_remembered_with_the_calls_that_it_cut() {
     let calls = [enter(proxy.front(), "ann").await, enter(proxy.front(), "bob").await];
     until_status(&proxy, 0, "ok 2/2").await;
 
+    // This participant hangs up just before the failure.
+    drop(enter(proxy.front(), "cy").await);
+    until("the tunnel has closed", async || proxy.metric("roompin_tunnels_open{shard=\"a\"}").await == 2.0).await;
+    until_status(&proxy, 0, "ok 3/3").await;
+
     shards.0.prosody.process.kill();
-    drop(calls);
     proxy.until_state("a", "down").await;
+    drop(calls);
     until_status(&proxy, 2, "Include").await;
     assert_eq!(proxy.visit("board").await, "b");
 
