@@ -58,8 +58,8 @@ pub const HEAD_MAX_BYTES: usize = 16 * 1024;
 /// The keep-alive timeout is longer than the idle timeout of load balancers (ingress-nginx and ALB 60 s, Traefik 90 s).
 /// The client should close first; otherwise a request can race with the close.
 pub const KEEPALIVE: Duration = secs(95);
-/// An idle HTTP/2 connection holds many times the memory of its participant's WebSocket, and carries only one request
-/// in one to two minutes. Closing it loses no request, because GOAWAY tells the client first.
+/// The HTTP/2 idle timeout is short, because an idle connection needs far more memory than a WebSocket, and a browser in
+/// a meeting sends a request only every one to two minutes. No request is lost, because the proxy sends GOAWAY first.
 pub(crate) const HTTP2_KEEPALIVE: Duration = secs(10);
 /// The body timeout matches nginx's `client_body_timeout` and is long enough for a short loss of mobile coverage.
 pub const BODY_TIMEOUT: Duration = secs(60);

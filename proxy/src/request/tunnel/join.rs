@@ -238,8 +238,8 @@ mod tests {
     use super::*;
     use crate::{clock::Clock, metrics::Metrics, request::tunnel::frames::text_frame};
 
-    /// Returns the verdict after three guests have asked Jicofo, have received `stanzas`, and have given up. A host
-    /// joins after each.
+    /// Returns the verdict after three guests have each sent a conference request, received `stanzas` and
+    /// disconnected. A host joins after each guest.
     fn verdict(stanzas: &[&str]) -> Option<Failure> {
         let counters = Metrics::new().shard(ShardId(0));
 
