@@ -12,6 +12,7 @@ use clap::{Args, ValueEnum};
 use futures_util::future::{join_all, try_join_all};
 use serde::Serialize;
 use tokio::{
+    sync::mpsc,
     task::JoinSet,
     time::{sleep, timeout},
 };
@@ -40,6 +41,8 @@ const FLOOD_ROOMS: u64 = 1_100_000;
 const FLOOD_DURATION_FACTOR: u32 = 10;
 /// Time in which a participant must have joined or have received a response.
 const PARTICIPANT_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum time to wait for the greedy clients to connect. A proxy at its connection limit may never accept them.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 const RECONNECT_DELAY: Duration = Duration::from_secs(2);
 
 /// The tuned configuration, with the connection limit that HAProxy derives from the open file limit.
@@ -146,7 +149,7 @@ async fn trial(greed: Greed, addresses: usize, proxy: &Proxy, host: Host, durati
     let open = async |room| in_time(Call::open(&target, hub::ADDRESS, &format!("call-{room}"))).await;
     let mut calls = try_join_all((0..CALLS).map(open)).await?;
 
-    let mut attackers = attack(greed, addresses, &target)?;
+    let mut attackers = attack(greed, addresses, &target).await?;
     for _ in 0..if greed == Greed::Rooms { FLOOD_DURATION_FACTOR } else { 1 } {
         if target.rooms.load(Relaxed) < FLOOD_ROOMS {
             sleep(duration).await;
@@ -180,17 +183,31 @@ async fn trial(greed: Greed, addresses: usize, proxy: &Proxy, host: Host, durati
 }
 
 /// Starts the greedy clients, which reconnect until the returned tasks are stopped.
-fn attack(greed: Greed, addresses: usize, target: &Arc<Target>) -> anyhow::Result<JoinSet<()>> {
+///
+/// Returns once each client has connected or failed. Their handshakes are a fixed amount of work, so on a slow machine
+/// the participant would otherwise wait behind those, before any resource is exhausted.
+async fn attack(greed: Greed, addresses: usize, target: &Arc<Target>) -> anyhow::Result<JoinSet<()>> {
+    let (connecting, mut all_connected) = mpsc::channel::<()>(1);
     let mut tasks = JoinSet::new();
+
     for number in 0..CONNECTIONS {
         let (target, from) = (Arc::clone(target), Ipv4Addr::new(198, 18, 8, u8::try_from(number % addresses + 1)?));
+        let mut connecting = Some(connecting.clone());
         tasks.spawn(async move {
             loop {
-                drop(greed.run(&target, from).await);
+                let opened = greed.open(&target, from).await;
+                drop(connecting.take());
+
+                if let Ok(load) = opened {
+                    drop(load.await);
+                }
                 sleep(RECONNECT_DELAY).await;
             }
         });
     }
+
+    drop(connecting);
+    let _ = timeout(CONNECT_TIMEOUT, all_connected.recv()).await;
     Ok(tasks)
 }
 

@@ -9,6 +9,7 @@ use std::{
 
 use anyhow::ensure;
 use clap::ValueEnum;
+use futures_util::future::BoxFuture;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpSocket, TcpStream},
@@ -28,6 +29,8 @@ pub(super) const SHARED_ROOM: &str = "call-0";
 const STREAMS: u32 = 100;
 /// Interval between the messages of a WebSocket. Without it, the shard would run out of CPU time.
 const MESSAGE_INTERVAL: Duration = Duration::from_millis(150);
+
+type Load<'a> = BoxFuture<'a, anyhow::Result<()>>;
 
 /// A way to use up a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -66,18 +69,26 @@ pub(super) async fn connect(from: Ipv4Addr, to: SocketAddr) -> anyhow::Result<Tc
 }
 
 impl Greed {
-    /// Opens one connection, and uses it until it fails.
-    pub(super) async fn run(self, target: &Target, from: Ipv4Addr) -> anyhow::Result<()> {
+    /// Opens one connection. The returned future uses it until it fails.
+    pub(super) async fn open(self, target: &Target, from: Ipv4Addr) -> anyhow::Result<Load<'_>> {
+        let plain = || connect(from, target.host.serve);
         let (method, path) = match self {
             Self::Downloads => ("GET", format!("/_unlock?room={SHARED_ROOM}&{RESPONSE_SIZE_PARAM}=4000000")),
             Self::Ports | Self::Files => ("POST", format!("/http-bind?room={SHARED_ROOM}&{HOLD_PARAM}=45")),
-            Self::Tunnels => return write_without_reading(connect(from, target.host.serve).await?).await,
-            Self::Rooms => return request_new_rooms(connect(from, target.host.serve).await?, &target.rooms).await,
+            Self::Tunnels => return Ok(Box::pin(write_without_reading(plain().await?))),
+            Self::Rooms => return Ok(Box::pin(request_new_rooms(plain().await?, &target.rooms))),
         };
+
         let mut tls = target.connect_http2(from).await?;
         tls.write_all(&http2_requests(method, &path)?).await?;
         tls.flush().await?;
-        pending().await
+
+        // The first byte of the server's settings shows that it has begun to serve the connection.
+        tls.read_u8().await?;
+        Ok(Box::pin(async move {
+            let _open = tls;
+            pending().await
+        }))
     }
 }
 
