@@ -178,7 +178,6 @@ async fn execute(options: &Options, network: Network) -> anyhow::Result<ChaosRun
         rooms: (1..=options.rooms).map(|number| format!("Café {number}")).collect(),
         participants: options.participants..=options.participants,
         transports: &[Transport::Websocket, Transport::Websocket, Transport::Websocket, Transport::Bosh],
-        new_rooms: true,
         seed: options.seed,
     });
     // Use a temporary observer during startup, so that the real observer's clock starts when everything is ready.

@@ -53,7 +53,7 @@ enum Command {
     },
     /// Run conferences while replicas and shards fail, and report invariant violations
     Chaos(chaos::ChaosArgs),
-    /// Run shards, two proxies and conferences locally, with a live table of rooms and their shards
+    /// Run simulated meetings locally, and show what a killed shard or proxy costs their participants
     Demo(demo::Options),
     /// Run a stub shard that serves pages, BOSH and a WebSocket echo, and names itself in each response
     Stub(StubArgs),

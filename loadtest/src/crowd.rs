@@ -1,4 +1,4 @@
-//! Simulated conferences that keep running through failures: long-lived rooms and, optionally, a stream of short ones.
+//! Simulated conferences that keep running through failures: long-lived rooms and a stream of short ones.
 
 mod participant;
 mod rooms;
@@ -40,8 +40,6 @@ pub(crate) struct Crowd {
     pub(crate) participants: RangeInclusive<usize>,
     /// Transports from which each participant picks one at random.
     pub(crate) transports: &'static [Transport],
-    /// Whether short-lived rooms are started in addition to the long-lived ones.
-    pub(crate) new_rooms: bool,
     /// Random seed for the participants' behaviour.
     pub(crate) seed: u64,
 }
@@ -80,7 +78,7 @@ impl Crowd {
                 break;
             }
             let room = room(number, format!("new-{number}"));
-            for _ in 0..if self.new_rooms { NEW_ROOM_SIZE } else { 0 } {
+            for _ in 0..NEW_ROOM_SIZE {
                 let mut participant = participant(&room, &stop, &mut rng);
                 let after = Duration::from_millis(rng.random_range(JOIN_WINDOW_MS));
                 let stay = Duration::from_millis(rng.random_range(NEW_ROOM_STAY_MS));

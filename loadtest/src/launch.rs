@@ -30,7 +30,7 @@ pub(crate) use network::{Host, Network, loopback_hosts};
 pub(crate) use ports::pick as reserve_port;
 pub(crate) use reconfigure::set_state;
 use serde_json::Value;
-pub(crate) use stubs::{stub_processes, stub_processes_at, stubs};
+pub(crate) use stubs::{stub_process, stub_processes, stub_processes_at, stubs};
 use tempfile::TempDir;
 use tokio::{
     process::Command,
@@ -133,6 +133,8 @@ pub(crate) struct Fleet {
     pub(crate) large_bodies: bool,
     /// Whether HAProxy closes idle connections after the default of `front.http2_keepalive`.
     pub(crate) closes_idle: bool,
+    /// Whether Roompin's status page shows the names of rooms.
+    pub(crate) lists_room_names: bool,
     /// Address of a TURN server that expects a PROXY header. The TLS listener forwards TURN connections to it.
     pub(crate) turn: Option<SocketAddr>,
     /// A command and its arguments that limits each replica and then executes it.
@@ -167,6 +169,7 @@ impl Fleet {
             access_log,
             large_bodies: false,
             closes_idle: false,
+            lists_room_names: false,
             turn: None,
             wrapper: Vec::new(),
             environment,
@@ -212,7 +215,7 @@ impl Fleet {
             Proxy::Roompin(_) | Proxy::Random => format!("http://{}/readyz", host.admin),
         };
         let http = reqwest::Client::builder().no_proxy().timeout(ADMIN_TIMEOUT).build()?;
-        Ok(Replica { name, host, config, process: process??, ready, http })
+        Ok(Replica { name, host, process: process??, ready, http })
     }
 
     /// Starts all replicas and waits until they are ready.
@@ -298,8 +301,6 @@ impl Fleet {
 pub(crate) struct Replica {
     pub(crate) name: String,
     pub(crate) host: Host,
-    /// Path of the configuration file.
-    pub(crate) config: PathBuf,
     pub(crate) process: Child,
     /// URL of the readiness check.
     ready: String,

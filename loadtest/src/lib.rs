@@ -27,7 +27,6 @@ mod report;
 #[doc(hidden)]
 pub mod result;
 mod runtime;
-mod screen;
 mod stats;
 pub mod stub;
 mod table;

@@ -12,32 +12,24 @@ mod room;
 #[cfg(test)]
 mod tests;
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 pub(crate) use input::{Rules, ScriptEvent};
-pub(crate) use room::RoomView;
 
 use crate::{
     participant::Failure,
-    result::{
-        Transport,
-        chaos::{ChaosPoint, ChaosTotals, Violation},
-    },
+    result::chaos::{ChaosPoint, ChaosTotals, Violation},
 };
 use checker::InvariantChecker;
 use input::ShardResponse;
-
-/// Number of recent error messages that are kept.
-const MAX_RECENT_ERRORS: usize = 6;
 
 /// An [`InvariantChecker`] with a clock, shared by the participants and the script.
 #[derive(Clone, Debug)]
 pub(crate) struct Observer {
     checker: Arc<Mutex<InvariantChecker>>,
-    recent_errors: Arc<Mutex<VecDeque<String>>>,
     start: Instant,
 }
 
@@ -45,7 +37,7 @@ impl Observer {
     /// Creates an observer and starts its clock.
     pub(crate) fn new(rules: Rules) -> Self {
         let checker = Arc::new(Mutex::new(InvariantChecker::new(rules)));
-        Self { checker, recent_errors: Arc::default(), start: Instant::now() }
+        Self { checker, start: Instant::now() }
     }
 
     /// Returns the milliseconds since the observer was created.
@@ -74,36 +66,16 @@ impl Observer {
     pub(crate) fn record_failure(&self, room: &str, error: &Failure, replica: usize, sent: u64) {
         let end = self.now();
         self.checker().record_failure(room, error.status, replica, sent, end);
-        self.log_error(format!("{room}: {error}"));
+        tracing::debug!(room, %error, "request failed");
     }
 
     /// Records a new session on `shard`, whose opening request was sent at `sent`.
-    pub(crate) fn open_session(
-        &self,
-        room: &str,
-        by: Transport,
-        shard: &str,
-        replica: usize,
-        sent: u64,
-    ) -> SessionGuard {
+    pub(crate) fn open_session(&self, room: &str, shard: &str, replica: usize, sent: u64) -> SessionGuard {
         self.record_response(room, shard, replica, sent);
         let now = self.now();
-        let id = self.checker().opened(room, by, shard, replica, now);
+        let id = self.checker().opened(room, shard, now);
         let (room, shard) = (room.to_owned(), shard.to_owned());
         SessionGuard { observer: self.clone(), room, shard, replica, id, lost: true }
-    }
-
-    /// Stores an error message for display, discarding the oldest beyond [`MAX_RECENT_ERRORS`].
-    pub(crate) fn log_error(&self, message: String) {
-        let mut recent_errors = self.recent_errors.lock();
-        recent_errors.push_back(message);
-        let surplus = recent_errors.len().saturating_sub(MAX_RECENT_ERRORS);
-        recent_errors.drain(..surplus);
-    }
-
-    /// Returns the most recent error messages.
-    pub(crate) fn recent_errors(&self) -> Vec<String> {
-        self.recent_errors.lock().iter().cloned().collect()
     }
 
     /// Returns the next point of the time series. Also clears violations that have been resolved, so that they can
@@ -116,12 +88,6 @@ impl Observer {
     /// Returns the totals so far.
     pub(crate) fn totals(&self) -> ChaosTotals {
         self.checker().totals
-    }
-
-    /// Returns the current state of the named rooms.
-    pub(crate) fn rooms<'n>(&self, names: impl IntoIterator<Item = &'n str>) -> Vec<RoomView> {
-        let checker = self.checker();
-        names.into_iter().map(|name| checker.view(name)).collect()
     }
 
     /// Returns the recorded violations after the first `skip`, and the total number of violations.

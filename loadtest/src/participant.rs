@@ -11,7 +11,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-use crate::{frame::EchoMessage, result::Transport, stub::attribute};
+use crate::{
+    frame::{EchoMessage, FIN, TEXT, frame},
+    result::Transport,
+    stub::attribute,
+};
 
 /// Timeout for closing a tunnel.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -53,6 +57,12 @@ impl Session {
         let message = EchoMessage::new(1 + self.sent * 37 % MAX_MESSAGE_BYTES, self.sent as u64);
         self.connection.echo("echo", &message.masked_frame, &message.expected).await?;
         Ok(self.shard.clone())
+    }
+
+    /// Makes the stub send `text` through the session's tunnel.
+    pub(crate) async fn echo(&mut self, text: &str) -> Result<(), Failure> {
+        let [sent, expected] = [Some([0; 4]), None].map(|mask| frame(FIN | TEXT, text.as_bytes(), mask));
+        self.connection.echo("echo", &sent, &expected).await
     }
 
     /// Keeps the session idle up to the time `until`. Fails if the session's tunnel breaks meanwhile.

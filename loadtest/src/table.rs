@@ -5,9 +5,6 @@ use comfy_table::{
 };
 use maud::{Markup, html};
 
-/// Colours for categories, which are reused cyclically.
-const COLOURS: [Color; 4] = [Color::Cyan, Color::Yellow, Color::Magenta, Color::Blue];
-
 /// The meaning of a cell, which determines its colour.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Tone {
@@ -15,11 +12,6 @@ pub(crate) enum Tone {
     Plain,
     Good,
     Bad,
-    /// The cell is unimportant and is shown dimmed.
-    Quiet,
-    /// The cell has the colour of the category with this index. For example, each shard can be a category with its own
-    /// colour.
-    Category(usize),
 }
 
 #[derive(Clone, Debug, Default)]
@@ -56,8 +48,6 @@ impl Cell {
             Tone::Plain => cell,
             Tone::Good => cell.fg(Color::Green),
             Tone::Bad => cell.fg(Color::Red).add_attribute(Attribute::Bold),
-            Tone::Quiet => cell.add_attribute(Attribute::Dim),
-            Tone::Category(index) => cell.fg(COLOURS[index % COLOURS.len()]),
         }
     }
 

@@ -90,7 +90,7 @@ const LOADTEST: &[&[&str]] = &[
     &["observer"],
     &["launch", "load", "participant"],
     &["http"],
-    &["haproxy", "machine", "netns", "process", "progress", "result", "runtime", "screen", "stats", "stub", "table"],
+    &["haproxy", "machine", "netns", "process", "progress", "result", "runtime", "stats", "stub", "table"],
     &["frame", "xmpp"],
 ];
 

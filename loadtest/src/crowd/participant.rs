@@ -128,7 +128,7 @@ impl Participant {
         let (room, sent) = (&self.room.name, self.observer.now());
         match async { Session::join(Connection::open(address).await?, by, spelling).await }.await {
             Ok(session) => {
-                let guard = self.observer.open_session(room, by, &session.shard, replica, sent);
+                let guard = self.observer.open_session(room, &session.shard, replica, sent);
                 Some((session, guard))
             }
             Err(error) => {
@@ -180,7 +180,6 @@ impl Participant {
                 }
                 Err(error) => {
                     tracing::debug!(room = self.room.name, %error, "session lost");
-                    self.observer.log_error(format!("{}: {error}", self.room.name));
                     return SessionEnd::Lost;
                 }
             }

@@ -3,7 +3,7 @@
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use unicode_normalization::UnicodeNormalization;
 
-/// Rooms of the demo. The curl examples use the first one.
+/// Rooms of the demo.
 pub const ROOMS: [&str; 8] = ["Café", "Stand-up", "Großküche", "会議室", "All-Hands", "Señorío", "Команда", "retro_42"];
 
 /// Characters to percent-encode, similar to `encodeURIComponent`.

@@ -1,6 +1,12 @@
 //! Child processes: readiness checks, output capture and termination.
 
-use std::{collections::VecDeque, io, process::Stdio, sync::Arc, time::Duration};
+use std::{
+    collections::VecDeque,
+    io,
+    process::{ExitStatus, Stdio},
+    sync::Arc,
+    time::Duration,
+};
 
 use anyhow::{Context, anyhow};
 use futures_util::future::join_all;
@@ -79,6 +85,11 @@ impl Child {
         }
     }
 
+    /// Returns the exit status, unless the process is still running.
+    pub(crate) fn exit_status(&mut self) -> Option<ExitStatus> {
+        self.process.try_wait().ok()?
+    }
+
     /// Fails if the process has exited. The error includes its last output.
     pub(crate) async fn ensure_running(&mut self) -> anyhow::Result<()> {
         let Some(status) = self.process.try_wait()? else { return Ok(()) };
@@ -119,7 +130,7 @@ impl Child {
         // A paused process would not handle the signal.
         self.signal(Signal::SIGCONT)?;
         match timeout(limit, self.process.wait()).await {
-            Ok(status) if status.as_ref().is_ok_and(std::process::ExitStatus::success) => Ok(()),
+            Ok(status) if status.as_ref().is_ok_and(ExitStatus::success) => Ok(()),
             Ok(status) => Err(self.failed(&status?.to_string())),
             Err(_) => {
                 let error = self.failed(&format!("still running {} s after {signal}", limit.as_secs()));

@@ -44,7 +44,8 @@ impl Fleet {
             let _ = writeln!(text, "    - {{ name: {}, address: \"{}\"{state} }}", shard.name(), shard.address);
         }
         let token = if admin.ip().is_loopback() { String::new() } else { format!(", token_file: \"{dir}/token\"") };
-        let _ = writeln!(text, "admin: {{ address: \"{admin}\"{token} }}");
+        let names = if self.lists_room_names { ", room_names: true" } else { "" };
+        let _ = writeln!(text, "admin: {{ address: \"{admin}\"{token}{names} }}");
         if self.peers {
             let all: Vec<_> = self.hosts.iter().map(|replica_host| format!("\"{}\"", replica_host.peer)).collect();
             let all = all.join(", ");

@@ -36,19 +36,29 @@ pub(crate) async fn stub_processes_at(
 ) -> anyhow::Result<(Vec<Child>, Vec<Shard>)> {
     let (mut processes, mut shards) = (Vec::new(), Vec::new());
     for number in 1..=count {
-        let name = format!("shard-{number}");
-        let mut command = Command::new(env::current_exe()?);
-        // Omit the `X-Jitsi-Shard` header, so that every proxy under test incurs the cost of adding it.
-        command.args(["stub", "--no-jitsi-header", "--feed", "--name", &name, "--listen", &format!("{ip}:0")]);
-        if !delay.is_zero() {
-            command.arg("--delay").arg(format!("{}ms", delay.as_millis()));
-        }
-        let mut process = Child::start(&name, command)?;
-        let address = process.ready(READY_TIMEOUT, async |output| address(output)).await?;
+        let (process, address) = stub_process(&format!("shard-{number}"), (ip, 0).into(), delay).await?;
         shards.push(Shard { number, address, state: ShardState::Ready });
         processes.push(process);
     }
     Ok((processes, shards))
+}
+
+/// Starts one stub shard as a child process, and returns it with its address.
+pub(crate) async fn stub_process(
+    name: &str,
+    listen: SocketAddr,
+    delay: Duration,
+) -> anyhow::Result<(Child, SocketAddr)> {
+    let mut command = Command::new(env::current_exe()?);
+    // Omit the `X-Jitsi-Shard` header, so that every proxy under test incurs the cost of adding it.
+    command.args(["stub", "--no-jitsi-header", "--feed", "--name", name, "--listen", &listen.to_string()]);
+    if !delay.is_zero() {
+        command.arg("--delay").arg(format!("{}ms", delay.as_millis()));
+    }
+
+    let mut process = Child::start(name, command)?;
+    let address = process.ready(READY_TIMEOUT, async |output| address(output)).await?;
+    Ok((process, address))
 }
 
 /// Parses the address from the startup line of `roompin-loadtest stub`.

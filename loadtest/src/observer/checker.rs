@@ -5,12 +5,9 @@ use std::collections::BTreeMap;
 use super::{
     history::{ShardHistory, Spans},
     input::{Rules, ScriptEvent, ShardResponse},
-    room::{Room, RoomView, Session},
+    room::{Room, Session},
 };
-use crate::result::{
-    Transport,
-    chaos::{ChaosPoint, ChaosRun, ChaosTotals, Violation},
-};
+use crate::result::chaos::{ChaosPoint, ChaosRun, ChaosTotals, Violation};
 
 /// A violation within this time after a replica's crash or restart is attributed to that event.
 const RESTART_EFFECT_MS: u64 = 10_000;
@@ -91,11 +88,11 @@ impl InvariantChecker {
     }
 
     /// Records a new session on `shard` and returns its ID.
-    pub(super) fn opened(&mut self, room: &str, by: Transport, shard: &str, replica: usize, now: u64) -> u64 {
+    pub(super) fn opened(&mut self, room: &str, shard: &str, now: u64) -> u64 {
         self.next_session += 1;
         self.totals.sessions += 1;
         let room = self.rooms.entry(room.to_owned()).or_default();
-        room.sessions.insert(self.next_session, Session { by, replica, shard: shard.to_owned(), seen: now });
+        room.sessions.insert(self.next_session, Session { shard: shard.to_owned(), seen: now });
         let was_split = std::mem::replace(&mut room.split, false);
         room.split = room.is_split(now);
         self.totals.splits += u64::from(room.split && !was_split);
@@ -106,7 +103,6 @@ impl InvariantChecker {
     pub(super) fn closed(&mut self, room: &str, session: u64, lost: bool, now: u64) {
         self.totals.disconnects += u64::from(lost);
         if let Some(room) = self.rooms.get_mut(room) {
-            room.errors += u64::from(lost);
             room.sessions.remove(&session);
             room.split = room.is_split(now);
         }
@@ -122,9 +118,7 @@ impl InvariantChecker {
         if let Some(session) = session.and_then(|id| room.sessions.get_mut(&id)) {
             session.seen = end;
         }
-        let before = self.violations_total;
         self.check(&mut room, response);
-        room.violations += self.violations_total - before;
         room.record_response(shard, end);
         self.rooms.insert(response.room.to_owned(), room);
     }
@@ -243,9 +237,6 @@ impl InvariantChecker {
     pub(super) fn record_failure(&mut self, name: &str, status: Option<u16>, replica: usize, start: u64, end: u64) {
         self.totals.errors += 1;
         self.totals.refused += u64::from(status == Some(503));
-        if let Some(room) = self.rooms.get_mut(name) {
-            room.errors += 1;
-        }
         let Some(status) = status else { return };
         if self.rules.max_pins.is_none() || !self.is_full(end) {
             return;
@@ -283,10 +274,6 @@ impl InvariantChecker {
             moves: totals.moves - before.moves,
             errors: totals.errors - before.errors,
         }
-    }
-
-    pub(super) fn view(&self, name: &str) -> RoomView {
-        self.rooms.get(name).map_or_else(|| Room::default().view(name), |room| room.view(name))
     }
 
     fn record_violation(&mut self, invariant: u8, t_ms: u64, room: &str, text: String) {

@@ -1,8 +1,6 @@
 //! The observer's state for one room.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use crate::result::Transport;
+use std::collections::BTreeMap;
 
 /// A session counts as active for this long after its last response.
 const ACTIVE_SESSION_MS: u64 = 3_000;
@@ -29,53 +27,17 @@ pub(super) struct Room {
     pub(super) sessions: BTreeMap<u64, Session>,
     /// Whether the room was split at the last check.
     pub(super) split: bool,
-    /// Number of invariant violations for this room.
-    pub(super) violations: u64,
-    pub(super) errors: u64,
 }
 
 /// An open session.
 #[derive(Debug)]
 pub(super) struct Session {
-    pub(super) by: Transport,
-    pub(super) replica: usize,
     pub(super) shard: String,
     /// Time of the last response.
     pub(super) seen: u64,
 }
 
-/// A snapshot of one room, for display.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RoomView {
-    pub(crate) name: String,
-    /// Replicas that participants are connected to.
-    pub(crate) replicas: BTreeSet<usize>,
-    /// Shards that have sessions of the room. More than one means that it is currently split.
-    pub(crate) shards: BTreeSet<String>,
-    /// The room's expected shard, which is shown when the room is empty.
-    pub(crate) home: Option<String>,
-    pub(crate) session_counts: BTreeMap<Transport, usize>,
-    pub(crate) splits: u64,
-    pub(crate) errors: u64,
-}
-
 impl Room {
-    pub(super) fn view(&self, name: &str) -> RoomView {
-        let mut view = RoomView {
-            name: name.to_owned(),
-            home: self.home.clone(),
-            splits: self.violations,
-            errors: self.errors,
-            ..RoomView::default()
-        };
-        for Session { by, replica, shard, .. } in self.sessions.values() {
-            view.replicas.insert(*replica);
-            view.shards.insert(shard.clone());
-            *view.session_counts.entry(*by).or_default() += 1;
-        }
-        view
-    }
-
     /// Records a response from `shard`.
     pub(super) fn record_response(&mut self, shard: &str, now: u64) {
         self.last_seen = self.last_seen.max(now);

@@ -17,7 +17,7 @@ fn replay(rules: Rules, history: &str) -> InvariantChecker {
             [room, "gets", status] => checker.record_failure(room, status.parse().ok(), 1, start, end),
             [who, "sits", shard] => {
                 checker.record_response(&response("r", shard, None));
-                sessions.insert(who, (checker.opened("r", Transport::Websocket, shard, 1, end), shard));
+                sessions.insert(who, (checker.opened("r", shard, end), shard));
             }
             // The sessions exchange messages while the checker is sampled.
             ["alive", ref who @ ..] => {
@@ -189,20 +189,10 @@ fn samples_count_deltas_and_stored_violations_are_limited() {
 #[tokio::test]
 async fn dropping_session_without_leave_counts_as_disconnect() {
     let observer = Observer::new(Rules::default());
-    let open_session = |by, shard, replica| observer.open_session("r", by, shard, replica, 0);
-    drop(open_session(Transport::Websocket, "x", 1));
-    open_session(Transport::Websocket, "x", 1).leave();
-    let (kept, _other) = (open_session(Transport::Get, "x", 1), open_session(Transport::Get, "y", 2));
+    let open_session = |shard, replica| observer.open_session("r", shard, replica, 0);
+    drop(open_session("x", 1));
+    open_session("x", 1).leave();
+    let (kept, _other) = (open_session("x", 1), open_session("y", 2));
     kept.confirmed(observer.now());
     assert_eq!((observer.totals().sessions, observer.totals().disconnects), (4, 1));
-    let view = RoomView {
-        name: "r".to_owned(),
-        replicas: [1, 2].into(),
-        shards: ["x".to_owned(), "y".to_owned()].into(),
-        home: Some("x".to_owned()),
-        session_counts: [(Transport::Get, 2)].into(),
-        splits: 1,
-        errors: 1,
-    };
-    assert_eq!(observer.rooms(["r"]), [view]);
 }

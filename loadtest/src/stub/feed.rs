@@ -61,7 +61,14 @@ fn page(shard: &str, cursor: u64) -> Value {
     let room = format!("{shard}-{}@conference.localhost", cursor % MEETINGS);
     let record = json!({"generation": 1, "revision": cursor, "occupied": true, "state": "x".repeat(STATE_BYTES)});
 
-    json!({"boot": shard, "cursor": cursor, "supported": {}, "records": {room: record}, "lookups": {}})
+    json!({
+        "version": env!("CARGO_PKG_VERSION"),
+        "boot": shard,
+        "cursor": cursor,
+        "supported": {},
+        "records": {room: record},
+        "lookups": {},
+    })
 }
 
 fn derive(purpose: &[u8]) -> Option<LessSafeKey> {

@@ -1,11 +1,9 @@
-//! Tests the demo's JSON output and its detection of split rooms.
+//! Tests the demo's steps, its JSON output and its detection of split rooms.
 
 use std::{
-    fs,
-    io::{BufRead, BufReader, Read},
+    io::{BufRead, BufReader, Write},
     path::Path,
     process::{Child, ChildStdout, Command, Output, Stdio},
-    time::{Duration, Instant},
 };
 
 use parking_lot::Mutex;
@@ -34,7 +32,7 @@ fn demo_passes_with_roompin() {
     assert_eq!((rooms, splits, errors, output.status.code()), (8, 0, 0, Some(0)), "{}", output_text(&output));
     assert!(participants >= 16, "{participants}");
     let text = output_text(&output);
-    assert!(text.contains("│ Café") && text.contains("/http-bind?room=caf%25c3%25a9'"), "{text}");
+    assert!(text.contains("│ Café") && text.contains("participants are simulated"), "{text}");
 }
 
 #[test]
@@ -57,32 +55,60 @@ fn demo_reports_splits_and_startup_failures() {
     );
 }
 
-/// Starts a demo and waits for a table that counts participants. Returns the demo, its stdout, and the proxies' process
-/// IDs.
-fn start_demo(args: &str) -> (Child, BufReader<ChildStdout>, Vec<u32>) {
-    let mut command = Command::new(LOADTEST);
-    let mut demo = command.args(args.split(' ')).arg(proxy()).stdout(Stdio::piped()).spawn().unwrap();
-    let mut stdout = BufReader::new(demo.stdout.take().unwrap());
-    let mut line = String::new();
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while line.rsplit_once("  participants ").is_none_or(|(_, count)| count.starts_with('0')) {
-        assert!(stdout.read_line(&mut line).unwrap() > 0 && Instant::now() < deadline, "{line}");
-    }
-    let children = children_of(demo.id());
-    assert_eq!(children.len(), 2, "two proxies run");
-    (demo, stdout, children)
+/// A running demo.
+struct Demo {
+    process: Child,
+    stdout: BufReader<ChildStdout>,
+    /// The lines that list the processes.
+    introduction: String,
 }
 
-fn children_of(parent: u32) -> Vec<u32> {
-    let processes = fs::read_dir("/proc").unwrap().filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
-    let is_child = |pid: &u32| {
-        // The format is `pid (name) state ppid …`. The name may contain any character, so split at the last
-        // parenthesis.
-        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-        let after_name = stat.rsplit(')').next().unwrap_or_default();
-        after_name.split_ascii_whitespace().nth(1) == Some(&parent.to_string())
-    };
-    processes.filter(is_child).collect()
+impl Demo {
+    /// Starts a demo, and waits until its participants have joined.
+    fn start() -> Self {
+        let mut command = Command::new("timeout");
+        command.args(["240", LOADTEST, "demo", "--proxy"]).arg(proxy());
+        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+
+        let stdout = BufReader::new(process.stdout.take().unwrap());
+        let mut demo = Self { process, stdout, introduction: String::new() };
+        demo.introduction = demo.read_until("Café");
+        demo
+    }
+
+    fn read_until(&mut self, expected: &str) -> String {
+        let mut text = String::new();
+        while !text.contains(expected) {
+            assert!(self.stdout.read_line(&mut text).unwrap() > 0, "expected {expected:?}: {text}");
+        }
+        text
+    }
+
+    fn enter(&mut self, commands: &str, expected: &str) -> String {
+        writeln!(self.process.stdin.as_mut().unwrap(), "{commands}").unwrap();
+        self.read_until(expected)
+    }
+
+    /// Returns the IDs of the processes at the start, beginning with the proxies.
+    fn children(&self) -> Vec<u32> {
+        let rests = self.introduction.split("  process ").skip(1);
+        rests.map(|rest| rest.split(' ').next().unwrap().parse().unwrap()).collect()
+    }
+
+    fn ctl(&self, arguments: &[&str]) -> String {
+        let address = self.introduction.split("status page ").nth(1).unwrap().lines().next().unwrap();
+        output_text(&Command::new(proxy()).args(["ctl", "--address", address]).args(arguments).output().unwrap())
+    }
+
+    /// Waits for the exit code, and checks that no process is left.
+    fn exit_code(mut self) -> Option<i32> {
+        let code = self.process.wait().unwrap().code();
+        let children = self.children();
+
+        assert_eq!(children.len(), 5);
+        assert!(!children.iter().any(|pid| Path::new(&format!("/proc/{pid}")).exists()), "{children:?}");
+        code
+    }
 }
 
 fn kill(signal: &str, pid: u32) {
@@ -90,15 +116,40 @@ fn kill(signal: &str, pid: u32) {
 }
 
 #[test]
-fn demo_stops_all_processes_on_proxy_exit_or_interrupt() {
+fn meetings_survive_the_three_steps_and_the_actions_of_a_visitor() {
     let _ports = PREFERRED_PORTS.lock();
-    for (signal, code, expected) in [("-KILL", 1, "exited (signal: 9 (SIGKILL))"), ("-INT", 0, "splits 0  errors 0")] {
-        let (mut demo, mut stdout, children) = start_demo("demo --proxy");
-        kill(signal, if signal == "-KILL" { children[0] } else { demo.id() });
-        let mut rest = String::new();
-        stdout.read_to_string(&mut rest).unwrap();
-        assert_eq!(demo.wait().unwrap().code(), Some(code), "{rest}");
-        assert!(rest.contains(expected), "{rest}");
-        assert!(!children.iter().any(|pid| Path::new(&format!("/proc/{pid}")).exists()), "{children:?}");
+    let mut demo = Demo::start();
+
+    for (next, expected) in [("2 of 3", "continues on"), ("3 of 3", "No room moved"), ("Your turn", "continues on")] {
+        let step = demo.read_until(next);
+        assert!(step.contains("All are back") && step.contains(expected), "{step}");
+    }
+
+    let status = demo.ctl(&["status", "--wait"]);
+    assert!(status.contains("No problem found") && !status.contains("would not survive"), "{status}");
+
+    let rooms = demo.ctl(&["rooms"]);
+    let shard = rooms.lines().find(|line| line.ends_with("café")).expect(&rooms).split_whitespace().nth(1).unwrap();
+    demo.ctl(&["down", shard]);
+    demo.read_until("Café continues on");
+
+    demo.enter("kill shard-9", "is not among the running processes");
+    demo.enter("kill proxy-1\nKill Proxy-2", "They retry until you start one");
+    demo.enter("start proxy-1", "All are back");
+    demo.enter("quit", "splits 0  errors 0");
+    assert_eq!(demo.exit_code(), Some(0));
+}
+
+#[test]
+fn crashed_proxy_is_an_error_but_a_killed_one_is_not() {
+    let _ports = PREFERRED_PORTS.lock();
+
+    for (signal, code, expected) in [("-KILL", 0, "proxy-1 was stopped"), ("-VTALRM", 1, "proxy-1 has crashed")] {
+        let mut demo = Demo::start();
+        kill(signal, demo.children()[0]);
+        demo.read_until(expected);
+
+        kill("-INT", demo.process.id());
+        assert_eq!(demo.exit_code(), Some(code));
     }
 }
