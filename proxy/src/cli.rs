@@ -59,7 +59,7 @@ enum Command {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Replace the running process with a new one, and wait for the handover (docs/operations.md).
+    /// Replace the running process with a new one, and wait for the handover.
     #[command(after_help = help::MAIN)]
     Upgrade {
         #[command(flatten)]

@@ -180,11 +180,19 @@ impl Evaluator {
             groups.entry(finding).or_default().extend(subjects);
         }
 
-        let merged = groups.into_iter().map(|(finding, subjects)| Finding { subjects, ..finding });
+        let merged = groups.into_iter().map(|(finding, subjects)| with_subjects(finding, subjects));
         let (notes, findings): (Vec<_>, Vec<_>) = merged.partition(|finding| finding.is_note);
         let severity = findings.first().map(|first| first.severity);
         Verdict { severity, summary: summary(&findings, &notes), findings, notes, survival: None }
     }
+}
+
+/// Sets a finding's subjects. If there is only one, it replaces the placeholder `SHARD` in the cure's commands.
+fn with_subjects(mut finding: Finding, subjects: Vec<String>) -> Finding {
+    if let [shard] = &subjects[..] {
+        finding.cure = finding.cure.replace(" SHARD", &format!(" {shard}"));
+    }
+    Finding { subjects, ..finding }
 }
 
 fn summary(findings: &[Finding], notes: &[Finding]) -> String {
@@ -198,7 +206,7 @@ fn summary(findings: &[Finding], notes: &[Finding]) -> String {
     if !problems.is_empty() {
         problems.join(", ")
     } else if findings.iter().any(|finding| finding.pending) {
-        "Waiting for a change to complete".into()
+        "A possible problem is not confirmed yet".into()
     } else if !notes.is_empty() {
         "No problem found, but a recent attempt to join has failed".into()
     } else if findings.iter().any(|finding| finding.kind == "not_checked") {

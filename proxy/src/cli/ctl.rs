@@ -6,6 +6,7 @@ mod args;
 mod client;
 mod commands;
 mod connection;
+mod drain;
 mod show;
 mod status;
 #[cfg(test)]
@@ -29,7 +30,9 @@ const EXIT_NOPERM: u8 = 77;
 
 /// Executes one `ctl` command and returns its exit code.
 pub(crate) fn run(args: Ctl, out: &mut impl Write, err: &mut impl Write) -> ExitCode {
+    let args = args.resolve_short_option();
     let target = args.connection.target(Prefer::DefaultAddress);
+
     with_client(target, err, async |client, err| {
         let is_change = args.command.is_change();
         commands::execute(client, args, out).await?;

@@ -24,7 +24,7 @@ Exit codes:
   69  a configured resource is unavailable, for example a port that is in use
 
 Configuration reference: docs/reference/configuration.md
-Example files: deploy/examples/";
+The package installs the contents of docs/ in /usr/share/doc/roompin/.";
 
 pub(super) const INIT: &str = "\
 Examples:
@@ -48,7 +48,7 @@ Examples:
 
 Variables such as \"${HOSTNAME}\" are taken from the environment. The result is
 written to stdout or --out, and a report on every line to stderr.
-See docs/migrate-haproxy.md for the complete migration.
+See /usr/share/doc/roompin/migrate-haproxy.md for the complete migration.
 
 Exit codes:
   0   success, and the result passes 'roompin-proxy check'
@@ -60,15 +60,16 @@ Examples:
   roompin-proxy ctl status --wait 30s
   roompin-proxy ctl shards
   roompin-proxy ctl explain acme/standup
-  roompin-proxy ctl --config roompin.yaml drain shard-1
+  roompin-proxy ctl move acme/standup shard-2
+  roompin-proxy ctl -c roompin.yaml drain shard-1 --wait
   roompin-proxy ctl --token-file admin.token weight shard-1 50
   roompin-proxy ctl --json rooms --shard shard-1
   roompin-proxy ctl --address 10.0.0.21:9090 top
 
 Exit codes:
   0   success
-  1   the proxy rejected the request, or you did not confirm it; or status
-      has found a warning
+  1   the proxy rejected the request, you did not confirm it, a shard is not
+      empty after --wait, or status has found a warning
   2   status has found a critical problem
   64  the command line or the file in --config is invalid
   69  the admin port is unreachable, or its response is invalid

@@ -1,6 +1,6 @@
 //! Arguments and subcommands of `ctl`.
 
-use std::{num::NonZeroU32, time::Duration};
+use std::{num::NonZeroU32, path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand};
 use router_core::agent_check::MAX_WEIGHT;
@@ -23,6 +23,19 @@ pub(crate) struct Ctl {
     pub(super) command: Command,
 }
 
+impl Ctl {
+    /// Interprets the `-c` of `top`. A number is the count, because scripts for earlier releases use it that way.
+    pub(super) fn resolve_short_option(mut self) -> Self {
+        let Command::Top { count, config_or_count: Some(value), .. } = &mut self.command else { return self };
+
+        match value.parse() {
+            Ok(number) => *count = Some(number),
+            Err(_) => self.connection = self.connection.with_file(Some(value.as_str().into())),
+        }
+        self
+    }
+}
+
 /// A weight override. `None` restores the configured weight.
 type Weight = Option<u16>;
 
@@ -35,9 +48,14 @@ fn weight(text: &str) -> Result<Weight, String> {
 }
 
 /// Parses a number of seconds or a duration.
+fn duration(text: &str) -> Result<Duration, String> {
+    let duration = text.parse().map(Duration::from_secs).ok().or_else(|| parse_duration(text));
+    duration.ok_or_else(|| "must be a duration, such as 90s or 2h".into())
+}
+
 fn interval(text: &str) -> Result<Duration, String> {
-    let interval = text.parse().map(Duration::from_secs).ok().or_else(|| parse_duration(text));
-    let interval = interval.filter(|interval| (Duration::from_secs(1)..=Duration::from_secs(3600)).contains(interval));
+    let interval =
+        duration(text).ok().filter(|interval| (Duration::from_secs(1)..=Duration::from_secs(3600)).contains(interval));
     interval.ok_or_else(|| "must be 1s to 1h".into())
 }
 
@@ -57,10 +75,11 @@ pub(super) enum Command {
     Rooms(Rooms),
     /// Show a room's key, its current or prospective shard, why that shard is chosen, and the room's owner replica.
     Explain(Room),
-    /// Pin or move a room to a shard. Its participants on other shards are disconnected and reconnect to that shard.
+    /// Move a room to a shard, or pin a new room there. Its participants are disconnected and reconnect to that shard.
     ///
     /// A move ends recordings. Without the shard module, a room also loses its password, lobby and roles.
-    Pin {
+    #[command(visible_alias = "pin")]
+    Move {
         #[command(flatten)]
         room: Room,
         /// Name of the shard.
@@ -71,7 +90,17 @@ pub(super) enum Command {
     /// A move ends recordings. Without the shard module, a room also loses its password, lobby and roles.
     Unpin(Room),
     /// Drain a shard: it keeps its rooms but receives no new rooms.
-    Drain(Shard),
+    Drain {
+        /// Name of the shard.
+        shard: String,
+        /// Wait until the shard has no rooms and no tunnels. With a limit, such as --wait=2h, exit with 1 after it.
+        #[arg(short, long, value_name = "DURATION", num_args = 0..=1, require_equals = true, value_parser = duration)]
+        #[expect(clippy::option_option, reason = "this is how clap represents an optional value")]
+        wait: Option<Option<Duration>>,
+        /// The limit in `drain SHARD --wait 2h`. The option cannot take it, or `drain --wait SHARD` would fail.
+        #[arg(hide = true, requires = "wait", value_name = "DURATION", value_parser = duration)]
+        limit: Option<Duration>,
+    },
     /// Mark a shard as down, which moves all its rooms to other shards.
     ///
     /// A move ends recordings. Without the shard module, a room also loses its password, lobby and roles.
@@ -116,16 +145,23 @@ pub(super) enum Command {
         #[arg(short = 'n', long, value_name = "SECONDS", default_value = "2", value_parser = interval)]
         interval: Duration,
         /// Exit after this many refreshes.
-        #[arg(short, long, value_name = "COUNT")]
+        #[arg(long, value_name = "COUNT")]
         count: Option<u64>,
+        /// Configuration file that provides the address and the token.
+        // This replaces the global option, whose short name would conflict. clap passes its value up.
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
+        /// The same as --config, or as --count if the value is a number.
+        #[arg(short = 'c', value_name = "FILE")]
+        config_or_count: Option<String>,
     },
 }
 
 impl Command {
     /// Returns whether the command changes state that all replicas must share.
     pub(super) fn is_change(&self) -> bool {
-        use Command::{Down, Drain, Evacuate, Pin, Ready, Unpin, Weight};
-        matches!(self, Pin { .. } | Unpin(_) | Drain(_) | Down(_) | Evacuate { .. } | Ready(_) | Weight { .. })
+        use Command::{Down, Drain, Evacuate, Move, Ready, Unpin, Weight};
+        matches!(self, Move { .. } | Unpin(_) | Drain { .. } | Down(_) | Evacuate { .. } | Ready(_) | Weight { .. })
     }
 }
 

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{
     args::{Command, Ctl, Room, Rooms, Shard},
     client::{Client, CtlError, percent_encode},
-    show, status, top,
+    drain, show, status, top,
 };
 
 /// Number of rooms per request.
@@ -37,7 +37,7 @@ pub(super) async fn execute(client: &Client, args: Ctl, out: &mut impl Write) ->
             let response = client.get(&format!("/v1/explain?room={}", percent_encode(&room, false))).await?;
             print(&response, json, out, show::explain)
         }
-        Command::Pin { room: Room { room }, shard } => {
+        Command::Move { room: Room { room }, shard } => {
             confirm_change(client, confirm, "move", Some(&room), Some((&shard, None))).await?;
             let path = format!("/v1/rooms/{}", room_path(&room)?);
             print(&client.send(Method::PUT, &path, Some(json!({ "shard": shard }))).await?, json, out, show::pinned)
@@ -47,9 +47,20 @@ pub(super) async fn execute(client: &Client, args: Ctl, out: &mut impl Write) ->
             let path = format!("/v1/rooms/{}", room_path(&room)?);
             print(&client.send(Method::DELETE, &path, None).await?, json, out, show::unpinned)
         }
-        Command::Drain(Shard { shard }) => set_state(client, confirm, &shard, "drain", json, out).await,
-        Command::Down(Shard { shard }) => set_state(client, confirm, &shard, "down", json, out).await,
-        Command::Ready(Shard { shard }) => set_state(client, confirm, &shard, "ready", json, out).await,
+        Command::Drain { shard, wait, limit } => {
+            let mut response = set_state(client, confirm, &shard, "drain").await?;
+            // A drain that could not be saved is reported at once.
+            if let (Some(wait), None) = (wait, response.get("save_error")) {
+                response = drain::wait_until_empty(client, &shard, wait.or(limit)).await?;
+            }
+            print_changed_shard(&response, json, out)
+        }
+        Command::Down(Shard { shard }) => {
+            print_changed_shard(&set_state(client, confirm, &shard, "down").await?, json, out)
+        }
+        Command::Ready(Shard { shard }) => {
+            print_changed_shard(&set_state(client, false, &shard, "ready").await?, json, out)
+        }
         Command::Evacuate { shard, rate } => {
             confirm_change(client, confirm, "evacuate", None, Some((&shard, None))).await?;
             print_changed_shard(&evacuate(client, &shard, rate).await?, json, out)
@@ -64,7 +75,7 @@ pub(super) async fn execute(client: &Client, args: Ctl, out: &mut impl Write) ->
             print_changed_shard(&response, json, out)
         }
         Command::Events { follow } => events(client, follow, json, out).await,
-        Command::Top { interval, count } => top::run(client, interval, count, json, out).await,
+        Command::Top { interval, count, .. } => top::run(client, interval, count, json, out).await,
     }
 }
 
@@ -145,18 +156,9 @@ fn print_changed_shard(response: &Value, json: bool, out: &mut impl Write) -> Re
     Err(CtlError::Refused { status: 507, message })
 }
 
-async fn set_state(
-    client: &Client,
-    confirm: bool,
-    shard: &str,
-    action: &str,
-    json: bool,
-    out: &mut impl Write,
-) -> Result<(), CtlError> {
-    confirm_change(client, confirm && action != "ready", action, None, Some((shard, None))).await?;
-    let response =
-        client.send(Method::POST, &format!("/v1/shards/{}/{action}", percent_encode(shard, false)), None).await?;
-    print_changed_shard(&response, json, out)
+async fn set_state(client: &Client, confirm: bool, shard: &str, action: &str) -> Result<Value, CtlError> {
+    confirm_change(client, confirm, action, None, Some((shard, None))).await?;
+    client.send(Method::POST, &format!("/v1/shards/{}/{action}", percent_encode(shard, false)), None).await
 }
 
 /// Evacuates a shard, and returns its state once no room is pinned to it.

@@ -27,7 +27,7 @@ pub(crate) struct Connection {
     token_file: Option<PathBuf>,
     /// Configuration file that provides the address and the token. If no address is given, it defaults to the file in
     /// ROOMPIN_CONFIG, or else to /etc/roompin/roompin.yaml.
-    #[arg(long, value_name = "FILE", global = true)]
+    #[arg(short, long, value_name = "FILE", global = true)]
     config: Option<PathBuf>,
 }
 

@@ -176,7 +176,7 @@ fn reload_uses_the_configuration_file_and_prints_the_result() {
     let file = directory.path().join("roompin.yaml");
     std::fs::write(&file, format!("admin: {{address: {port}, token_file: token}}\nthreads: many\n")).unwrap();
     std::fs::write(directory.path().join("token"), "secret\n").unwrap();
-    let reload = || roompin(&["reload", "--config", file.to_str().unwrap()]);
+    let reload = || roompin(&["reload", "-c", file.to_str().unwrap()]);
     assert_eq!(reload(), (true, "configuration reloaded\n".into(), String::new()));
     let errors = "first\nsecond\nreload failed; the proxy keeps its current configuration\n";
     assert_eq!(reload(), (false, String::new(), errors.into()));
@@ -186,4 +186,50 @@ fn reload_uses_the_configuration_file_and_prints_the_result() {
     }
     let request = &requests.join().unwrap()[0];
     assert!(request.starts_with("POST /v1/reload ") && request.contains("Bearer secret\r\n"), "{request}");
+}
+
+// Uses real sockets.
+#[test]
+fn short_option_names_the_configuration_unless_it_is_the_count_of_top() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let lines = [
+        "-c FILE top -c 1",
+        "top -c FILE --count 1",
+        "top --config FILE -c1",
+        "move room a -yc FILE",
+        "-c FILE -y pin room a",
+    ];
+
+    for line in lines {
+        let (port, _) = port([(200, json!({})), (200, json!({}))]);
+        std::fs::write(&file, format!("admin: {{address: {port}}}")).unwrap();
+
+        let words = line.split(' ').map(|word| if word == "FILE" { file.path().to_str().unwrap() } else { word });
+        let (ok, _, err) = roompin(&["ctl"].into_iter().chain(words).collect::<Vec<_>>());
+        assert!(ok, "{line}: {err}");
+    }
+}
+
+// Uses real sockets.
+#[test]
+fn drain_waits_until_the_shard_is_known_to_be_empty() {
+    let ok = || (200, json!({}));
+    let shards = |operator: Option<&str>, rooms: u32, tunnels: u32| {
+        (200, json!({"shards": [{"name": "a", "operator": operator, "rooms": rooms, "tunnels_in_cluster": tunnels}]}))
+    };
+    let draining = |rooms, tunnels| shards(Some("draining"), rooms, tunnels);
+
+    let (address, _) = port([ok(), ok(), draining(1, 0), ok(), draining(0, 0), ok()]);
+    let (is_empty, out, err) = ctl(&address, &["--json", "drain", "--wait", "a"]);
+    assert!(is_empty && out.contains(r#""rooms":0"#), "{out}{err}");
+
+    for (line, members, shards, expected) in [
+        ("drain a --wait=1s", ok(), draining(0, 2), "a is still draining: it has 0 rooms and 2 tunnels"),
+        ("drain a --wait 1s", (200, json!({"unreachable": ["b:7946"]})), draining(0, 0), "b:7946 is unreachable"),
+        ("drain a --wait", ok(), shards(None, 0, 0), "a has been returned to service"),
+    ] {
+        let (address, _) = port([ok(), members, shards]);
+        let (is_empty, _, err) = ctl(&address, &line.split(' ').collect::<Vec<_>>());
+        assert!(!is_empty && err.contains(expected), "{line}: {err}");
+    }
 }

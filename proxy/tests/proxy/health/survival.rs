@@ -66,6 +66,7 @@ async fn status_names_what_a_meeting_lacks_to_survive() {
 
     run(&proxy, "ctl drain a").await;
     until_status(&proxy, 0, "Missing: two shards on which meetings can start.\n").await;
+    until_status(&proxy, 0, "run 'ctl ready a'").await;
     run(&proxy, "ctl ready a").await;
 
     let [a, b] = [&shards.0, &shards.1].map(|shard| shard.port.address().to_string());
