@@ -192,7 +192,7 @@ def proxy():
                                f"(min(roompin_tls_certificate_expiry_timestamp_seconds{{{p}}}) - time()) / 86400",
                                "The certificate that expires first. There is no data if the proxies do not terminate TLS."),
                           thresholds("red", (1, "orange"), (14, "green")), "RoompinCertificateExpiring"),
-                area("Participant connections by shard", "short", (f"sum by (shard) (roompin_tunnels_open{{{p}}})", "{{shard}}"),
+                area("Tunnels (open WebSockets) by shard", "short", (f"sum by (shard) (roompin_tunnels_open{{{p}}})", "{{shard}}"),
                      note="Open WebSockets (tunnels). BOSH clients are not included."),
                 area("Rooms by shard", "short", (f"max by (shard) (roompin_pins{{{p}}})", "{{shard}}"),
                      note="Pinned rooms, including empty rooms whose pin has not expired."),

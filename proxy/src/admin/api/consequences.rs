@@ -149,24 +149,22 @@ fn describe_shard_override(
         Action::Drain => {
             text.push(format!("{name} gets no new rooms."));
             let rooms_text = pluralize(rooms as usize, "room", "rooms");
-            let participants = pluralize(people, "participant", "participants");
+            let tunnels = pluralize(people, "tunnel", "tunnels");
             let stay = if rooms == 1 { "stays there until it ends" } else { "stay there until they end" };
-            text.push(format!("{rooms_text} with {participants} connected {stay}."));
+            text.push(format!("{rooms_text} with {tunnels} {stay}."));
         }
         Action::Evacuate if others == 0 => return "This will be refused: no other shard accepts new rooms.".into(),
         Action::Evacuate => {
-            let participants = pluralize(people, "participant", "participants");
-            text.push(format!(
-                "{name} gets no new rooms, and {rooms_move} off it gradually, with {participants}. {effect}"
-            ));
+            let tunnels = pluralize(people, "tunnel", "tunnels");
+            text.push(format!("{name} gets no new rooms, and {rooms_move} off it gradually, with {tunnels}. {effect}"));
         }
         Action::Down => {
             text.push(format!("{name} serves no more requests."));
             match people {
                 0 => text.push(format!("{rooms_move} off this shard on the next request.")),
                 _ => text.push(format!(
-                    "{} disconnected within 3 seconds; {rooms_move} off this shard. {effect}",
-                    pluralize(people, "participant is", "participants are")
+                    "{} closed within 3 seconds; {rooms_move} off this shard. {effect}",
+                    pluralize(people, "tunnel is", "tunnels are")
                 )),
             }
         }
@@ -209,8 +207,8 @@ fn describe_room_change(
     let participants_text = match (people, state.routing.cluster.is_some()) {
         (0, false) => "It has no open WebSocket now.".into(),
         (_, false) => {
-            let participants = pluralize(people, "participant is", "participants are");
-            format!("{participants} disconnected. {effect}")
+            let tunnels = pluralize(people, "tunnel is", "tunnels are");
+            format!("{tunnels} closed. {effect}")
         }
         (_, true) => format!("Its participants are disconnected, on all replicas. {effect}"),
     };

@@ -21,7 +21,7 @@ pub(super) fn tables(view: &PageView) -> String {
     let _ = write!(
         html,
         "<p>Rooms: {} (limit {}). {}</p><section class=\"card\"><table><thead><tr><th>Shard</th><th>State</th>\
-         <th class=\"n\">Rooms</th><th class=\"n\">Participants</th></tr></thead><tbody>",
+         <th class=\"n\">Rooms</th><th class=\"n\">Tunnels</th></tr></thead><tbody>",
         view.shards.iter().map(|shard| shard.rooms).sum::<u32>(),
         view.own.max_rooms,
         escape(view.own.not_ready.as_deref().unwrap_or("This proxy is ready.")),

@@ -18,10 +18,10 @@ async fn consequences_preview_operator_actions() {
     let (status, drain) = preview("order=drain&shard=a").await;
     let text = drain["text"].as_str().unwrap();
     assert_eq!((status, &drain["rooms"], &drain["people"]), (200, &json!(2), &json!(3)), "{drain}");
-    assert!(text.contains("2 rooms with 3 participants connected stay there until they end"), "{text}");
+    assert!(text.contains("2 rooms with 3 tunnels stay there until they end"), "{text}");
     assert!(!text.contains("refused"), "{text}");
     let down = preview("order=down&shard=a").await.1;
-    assert!(down["text"].as_str().unwrap().contains("3 participants are disconnected"), "{down}");
+    assert!(down["text"].as_str().unwrap().contains("3 tunnels are closed"), "{down}");
     let empty = preview("order=drain&shard=c").await.1;
     assert!(empty["text"].as_str().unwrap().contains("It is empty now"), "{empty}");
     for shard in ["b", "c"] {
@@ -35,10 +35,7 @@ async fn consequences_preview_operator_actions() {
     assert!(refused["text"].as_str().unwrap().contains("will be refused"), "{refused}");
     admin.post("/v1/shards/b/ready").await;
     let moved = preview("order=move&room=StandUp&shard=b").await.1;
-    assert!(
-        moved["text"].as_str().unwrap().starts_with("The room moves from a to b. 3 participants are disconnected"),
-        "{moved}"
-    );
+    assert!(moved["text"].as_str().unwrap().starts_with("The room moves from a to b. 3 tunnels are closed"), "{moved}");
     for preview in [moved, preview("order=evacuate&shard=a").await.1, preview("order=down&shard=a").await.1] {
         assert!(preview["text"].as_str().unwrap().contains("loses its password"), "{preview}");
     }

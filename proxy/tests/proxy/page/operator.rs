@@ -57,10 +57,7 @@ async fn operator_sees_shard_failure_finds_room_and_drains_shard() {
     assert!(there > 1 && connected > 1, "rooms are spread by hash: {placements:?}");
     browser.click("button[aria-label='Drain a…']").await;
     browser
-        .until_text(
-            "#order-will",
-            &format!("{there} rooms with {connected} participants connected stay there until they end"),
-        )
+        .until_text("#order-will", &format!("{there} rooms with {connected} tunnels stay there until they end"))
         .await;
     browser.click("#order-go").await;
     browser.until_text("#order-refused", "need a token").await;
