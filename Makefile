@@ -73,7 +73,7 @@ FRONT_PACKAGES = nginx apache2:apache2-bin curl openssl python3 mount unshare:ut
 PACKAGING_PACKAGES = objcopy:binutils jq python3
 RELEASE_PACKAGES = docker-registry git unshare:util-linux ip:iproute2
 GATE_PACKAGES = git prosody nginx node:nodejs /usr/share/lua/5.4/cjson:lua-cjson /usr/share/lua/5.4/openssl.lua:lua-luaossl
-JITSI_PACKAGES = $(GATE_PACKAGES) chromium java:default-jre-headless curl npm nft:nftables mount unshare:util-linux ip:iproute2 \
+JITSI_PACKAGES = $(GATE_PACKAGES) chromium ffmpeg java:default-jre-headless curl npm nft:nftables mount unshare:util-linux ip:iproute2 \
 	/usr/share/lua/5.1/basexx.lua:lua-basexx /usr/share/lua/5.1/inspect.lua:lua-inspect
 TEST_PACKAGES = $(BUILD_PACKAGES) $(GATE_PACKAGES) $(BENCH_PACKAGES) $(CLOUD_PACKAGES) $(PACKAGING_PACKAGES) $(RELEASE_PACKAGES) \
 	$(FRONT_PACKAGES) \
@@ -85,7 +85,7 @@ TEST_PACKAGES = $(BUILD_PACKAGES) $(GATE_PACKAGES) $(BENCH_PACKAGES) $(CLOUD_PAC
 help: ## List the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## /  make \1\t/' | expand -t 27
 
-demo: build-tools ## Run two proxies, two stub shards and a few conferences, and show each room's shard
+demo: build-tools ## Show simulated meetings that survive a killed shard, a killed proxy and maintenance
 	@echo 'Building the proxy and the demo. The first build takes 5 to 10 minutes.' >&2
 	@$(CARGO) build --package proxy --package loadtest
 	@$(TARGET)/debug/roompin-loadtest demo $(ARGS)
@@ -254,14 +254,14 @@ bench-all: bench ## Like bench, followed by the benchmarks of joining, abuse, me
 	$(LOADTEST) report target/report/*.json --out target/report/index.html && \
 	echo "The full report is in target/report/index.html" && exit $$failed
 
-pgo: build-tools ## Build target/pgo/roompin-proxy with profile-guided optimisation (40 minutes of CPU time)
+pgo: build-tools ## Build target/pgo/roompin-proxy with profile-guided optimisation
 	.ci/pgo
 
-package: build-tools package-tools sbom-tool ## Build the Debian packages, the archive and the image's build context in target/package (10 minutes)
+package: build-tools package-tools sbom-tool ## Build the Debian packages, the archive and the image's build context in target/package
 	$(WITH_COMMIT) $(CARGO) build --release --locked --package proxy --package controller
 	.ci/package
 
-dist: pgo package-tools sbom-tool ## Like package, with the profile-guided optimisation of published releases (60 minutes of CPU time)
+dist: pgo package-tools sbom-tool ## Like package, with the profile-guided optimisation of published releases
 	$(WITH_COMMIT) $(CARGO) build --profile dist --locked --package controller
 	.ci/package dist
 

@@ -36,7 +36,7 @@ export function launchBrowser() {
       "--use-fake-device-for-media-stream", "--use-fake-ui-for-media-stream", `--use-file-for-fake-audio-capture=${DIRECTORY}/tone.wav`,
       "--autoplay-policy=no-user-gesture-required", "--ignore-certificate-errors", "--disable-gpu", "--no-proxy-server",
       "--disable-features=WebRtcHideLocalIpsWithMdns,LocalNetworkAccessChecks",
-      `--host-resolver-rules=MAP ${DOMAIN} 10.0.0.1, MAP * ~NOTFOUND`,
+      `--host-resolver-rules=MAP ${DOMAIN} 10.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1`,
     ],
   });
 }
@@ -44,11 +44,11 @@ export function launchBrowser() {
 export class Person {
   log = [];
 
-  /** Opens an empty page in a new profile. */
-  static async create(browser, name) {
+  /** Opens an empty page in a new profile. `settings` override those of config.js. */
+  static async create(browser, name, settings = {}) {
     const context = await browser.newContext({ permissions: ["camera", "microphone"], viewport: { width: 800, height: 500 } });
     const page = await context.newPage();
-    const person = Object.assign(new Person(), { name, page, frame: page });
+    const person = Object.assign(new Person(), { name, page, frame: page, settings: { ...SETTINGS, ...settings } });
 
     page.on("console", (message) => person.log.push(message.text().slice(0, 500)));
     await page.addInitScript({ path: fileURLToPath(new URL("observer.js", import.meta.url)) });
@@ -57,7 +57,7 @@ export class Person {
 
   /** Opens the room's page, and clicks on Join. */
   async open(room, isHost) {
-    const settings = Object.entries(SETTINGS).map(([name, value]) => `&config.${name}=${value}`).join("");
+    const settings = Object.entries(this.settings).map(([name, value]) => `&config.${name}=${JSON.stringify(value)}`).join("");
     const query = isHost ? `?jwt=${token(this.name)}` : "";
 
     await this.page.goto(`https://${DOMAIN}/${room}${query}#userInfo.displayName=%22${this.name}%22${settings}`, { timeout: 90_000 });
@@ -69,7 +69,7 @@ export class Person {
     await this.page.goto(`https://${DOMAIN}/static/404.html`);
     await this.page.addScriptTag({ url: "/external_api.js" });
 
-    const options = { roomName, configOverwrite: SETTINGS, userInfo: { displayName: this.name }, height: 450 };
+    const options = { roomName, configOverwrite: this.settings, userInfo: { displayName: this.name }, height: 450 };
     await this.page.evaluate(`window.api = new JitsiMeetExternalAPI("${DOMAIN}", ${JSON.stringify(options)}), 0`);
     this.frame = await until("the iframe", () => this.page.frames().find((frame) => frame.url().includes(roomName)));
     await this.clickJoin();
@@ -111,4 +111,15 @@ export class Person {
     writeFileSync(`${DIRECTORY}/${label}-${this.name}.log`, this.log.join("\n"));
     await this.page.context().close();
   }
+}
+
+/** Holds a short call on the shard with this index, because a new bridge needs several seconds for its first call. */
+export async function warmUp(browser, site, index) {
+  const people = [await Person.create(browser, "x"), await Person.create(browser, "y")];
+  const room = `warm${Date.now()}`;
+
+  site.pin(room, index);
+  for (const person of people) await person.open(room, true);
+  await people[0].until((state) => state.hears === "y");
+  await Promise.all(people.map((person) => person.close("warm")));
 }

@@ -1,7 +1,7 @@
 // Measures how long two participants do not hear each other, when their room is moved and when its shard is killed.
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Person, launchBrowser } from "./person.mjs";
+import { Person, launchBrowser, warmUp } from "./person.mjs";
 import { Site } from "./site.mjs";
 
 const RUNS = Number(process.env.RUNS ?? 10);
@@ -35,31 +35,20 @@ async function measure(event) {
   return Math.max(...states.flatMap((state) => Object.values(state.silences))) / 1000;
 }
 
-/** A new bridge needs several seconds for its first call, so each shard has one before it is measured. */
-async function warmUp() {
-  const people = [await Person.create(browser, "x"), await Person.create(browser, "y")];
-  const room = `warm${Date.now()}`;
-
-  site.pin(room, 1 - current);
-  for (const person of people) await person.open(room, true);
-  await people[0].until((state) => state.hears === "y");
-  await Promise.all(people.map((person) => person.close("warm")));
-}
-
 function report(name, seconds) {
   const sorted = seconds.toSorted((a, b) => a - b);
   const median = (sorted[(RUNS - 1) >> 1] + sorted[RUNS >> 1]) / 2;
   console.log(`${name}: median ${median.toFixed(1)} s of ${sorted.map((it) => it.toFixed(1)).join(", ")}`);
 }
 
-await warmUp();
+await warmUp(browser, site, 1);
 const moves = [];
 while (moves.length < RUNS) moves.push(await measure(() => site.pin("board", 1 - current)));
 report("move", moves);
 
 const kills = [];
 while (kills.length < RUNS) {
-  if (kills.length > 0) await site.start().then(warmUp);
+  if (kills.length > 0) await site.start().then(() => warmUp(browser, site, 1 - current));
   kills.push(await measure(() => site.shards[current].kill()));
 }
 report("killed shard", kills);

@@ -51,6 +51,7 @@ export class Site {
         tls: { verify: false, sni: DOMAIN },
       },
       jitsi: { domain: DOMAIN, login: "jwt", guests: true },
+      admin: { room_names: true },
       tunnels: { rejoin: true },
       shard_module: { key_file: "shard.key" },
       log: { level: "info,proxy::request::tunnel=debug", access: "off" },
