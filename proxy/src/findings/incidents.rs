@@ -187,7 +187,24 @@ impl Incident {
         )
     }
 
+    /// Describes what one replica of a cluster has seen. Any replica can move a room or take a participant back, so a
+    /// count of 0 does not show a loss, and is omitted.
+    fn describe_own_share(&self) -> String {
+        let Losses { disconnected, resumed, rejoined, moved_rooms, .. } = self.losses;
+        let text = format!("{} of this replica lost the connection", count(disconnected, "participant"));
+
+        let counts = [("rooms moved", moved_rooms), ("resumed", resumed), ("rejoined on another shard", rejoined)];
+        let counts = counts.into_iter().filter(|(_, number)| *number > 0);
+        let counts: Vec<_> = counts.map(|(name, number)| format!("{name} through this replica: {number}")).collect();
+
+        if counts.is_empty() { text } else { format!("{text} ({})", counts.join(", ")) }
+    }
+
     fn describe_losses(&self, is_standalone: bool) -> String {
+        if !is_standalone {
+            return self.describe_own_share();
+        }
+
         let Losses { disconnected, resumed, rejoined, moved_rooms, .. } = self.losses;
         let text = format!(
             "{} moved, and {} lost the connection",
@@ -195,10 +212,6 @@ impl Incident {
             count(disconnected, "participant")
         );
 
-        // In a cluster, a participant can return through another replica, so the numbers do not add up.
-        if !is_standalone {
-            return format!("on this replica, {text}; {resumed} resumed here, and {rejoined} rejoined another shard");
-        }
         if disconnected == 0 {
             return text;
         }
