@@ -107,12 +107,12 @@ pub(crate) async fn run(options: &Options, interrupted: impl Future<Output = ()>
 
 async fn present(presenter: &mut Presenter, options: &Options) -> anyhow::Result<()> {
     presenter.introduce().await?;
+    if options.time_limit().is_none() {
+        return presenter.interact(command::read_stdin()).await;
+    }
+
     if !options.once {
         presenter.show_failures().await?;
     }
-
-    match options.time_limit() {
-        Some(_) => presenter.watch(Duration::MAX, |_| false).await,
-        None => presenter.follow(command::read_stdin()).await,
-    }
+    presenter.watch(Duration::MAX, |_| false).await
 }

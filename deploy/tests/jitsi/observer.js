@@ -24,7 +24,7 @@
 
   // Animations would take most of the processor's time.
   addEventListener("DOMContentLoaded", () => {
-    const textContent = "* { animation: none !important; transition: none !important }";
+    const textContent = "* { animation-duration: 0s !important; transition: none !important }";
     document.head.append(Object.assign(document.createElement("style"), { textContent }));
   });
 

@@ -42,6 +42,16 @@ impl<'a> Command<'a> {
     }
 }
 
+/// Returns the next line that changes something. Other lines are skipped, such as keys pressed during the build.
+pub(super) async fn next_action(lines: &mut mpsc::Receiver<String>) -> Option<String> {
+    loop {
+        let line = lines.recv().await?;
+        if !matches!(Command::parse(&line), Command::Rooms | Command::Status | Command::Help) {
+            return Some(line);
+        }
+    }
+}
+
 /// Returns the lines of stdin in lower case. A thread reads them, because a pending read of Tokio's stdin would block
 /// the runtime's shutdown.
 pub(super) fn read_stdin() -> mpsc::Receiver<String> {

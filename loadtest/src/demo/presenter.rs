@@ -15,7 +15,7 @@ use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 
 use super::{
     Verdict,
-    command::{Command, HELP},
+    command::{Command, HELP, next_action},
     meetings::{MOVE_TIMEOUT, Meetings},
     participant,
     site::{PROXIES, Site},
@@ -30,15 +30,16 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 const READING_DELAY: Duration = Duration::from_secs(3);
 
 const INTRODUCTION: &str = "\
-Two Roompin proxies run in front of three shards. The shards are stubs, and the
-participants are simulated: each keeps a WebSocket to its room's shard, and waits
-1.5 to 3 s before it reconnects. Every figure below is measured in this run.
+Two Roompin proxies run in front of three stub shards. All participants are
+simulated: each keeps a WebSocket to its room's shard, and waits 1.5 to 3 s
+before it reconnects. Every figure below is measured in this run.
 ";
 
 const CONCLUSION: &str = "
-With real Jitsi, browsers need a few more seconds to restore sound and video. They
-do so without a reload, and a module on the shards keeps each room's password and
-lobby. The README has a recording.";
+Real browsers need a few more seconds to restore sound and video. They do so
+without a reload, and a module on the shards keeps each room's password and
+lobby. The README has a recording. The stubs are not Jitsi, so the status shows
+its checks of Jitsi as \"not checked\".";
 
 pub(super) struct Presenter {
     site: Site,
@@ -91,19 +92,24 @@ impl Presenter {
         Ok(self.print(CONCLUSION)?)
     }
 
-    /// Performs the visitor's commands until `quit`. The end of the input does not end the demo.
-    pub(super) async fn follow(&mut self, mut lines: mpsc::Receiver<String>) -> anyhow::Result<()> {
-        let shard = self.busiest_shard();
-        let ctl = self.site.ctl_command();
-        self.print(&format!("\nYour turn. Type a command, for example: kill {shard}\n{HELP}"))?;
-        self.print(&format!("Or use the status page, or run in another terminal: {ctl} status\n"))?;
+    /// Shows the failures, and then performs the visitor's commands until `quit`. An earlier action of the visitor
+    /// skips the remaining failures. The end of the input does not end the demo.
+    pub(super) async fn interact(&mut self, mut lines: mpsc::Receiver<String>) -> anyhow::Result<()> {
+        let mut line = tokio::select! {
+            result = self.show_failures() => result.map(|()| None)?,
+            Some(line) = next_action(&mut lines) => Some(line),
+        };
+        if line.as_deref().map(Command::parse) != Some(Command::Quit) {
+            self.invite()?;
+        }
 
         loop {
-            match lines.try_recv().as_deref().map(Command::parse) {
-                Ok(Command::Quit) => return Ok(()),
-                Ok(command) => self.perform(command).await?,
-                Err(_) => self.watch(POLL_INTERVAL, |_| false).await?,
+            match line.as_deref().map(Command::parse) {
+                Some(Command::Quit) => return Ok(()),
+                Some(command) => self.perform(command).await?,
+                None => self.watch(POLL_INTERVAL, |_| false).await?,
             }
+            line = lines.try_recv().ok();
         }
     }
 
@@ -142,9 +148,22 @@ impl Presenter {
         Ok(Verdict { rooms, participants, splits, errors })
     }
 
+    fn invite(&self) -> io::Result<()> {
+        let shard = self.busiest_shard();
+        let ctl = self.site.ctl_command();
+
+        self.print(&format!("\nYour turn. Type a command, for example: kill {shard}\n{HELP}"))?;
+        self.print(&format!("You can also use the status page, or run in another terminal:\n  {ctl} status\n"))
+    }
+
     async fn show(&mut self, title: &str, command: Command<'_>) -> anyhow::Result<()> {
         self.watch(READING_DELAY, |_| false).await?;
         self.print(&format!("\n{title}"))?;
+
+        // The visitor may have killed the process that has to take over in this step.
+        for name in self.site.stopped() {
+            self.perform(Command::Start(&name)).await?;
+        }
 
         self.perform(command).await?;
         self.watch(RECOVERY_TIMEOUT, |meetings| !meetings.has_incident()).await
@@ -164,7 +183,7 @@ impl Presenter {
                 format!("Emptied {name}: roompin-proxy ctl evacuate {name}")
             }
             Command::Start(name) => {
-                return self.site.restart(name).await.map(|()| format!("Put {name} back in service."));
+                return self.site.restart(name).await.map(|()| format!("{name} is running and in service."));
             }
             Command::Rooms => return Ok(self.meetings.lock().table().text(None)),
             Command::Status => return self.site.ctl(&["status"]).await,
@@ -207,7 +226,7 @@ impl Presenter {
 
         match recoverable_since {
             None if previous.recoverable_since.is_some() => {
-                self.print_indented("The participants need a proxy and a ready shard. They retry until you start one.")
+                self.print_indented("No proxy or no shard is available. Participants retry until you start one.")
             }
             Some(since) if now >= since + RECOVERY_TIMEOUT => {
                 self.outage = None;

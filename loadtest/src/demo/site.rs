@@ -89,6 +89,12 @@ impl Site {
         }
     }
 
+    /// Returns the names of the proxies and shards that are not running.
+    pub(super) fn stopped(&self) -> Vec<String> {
+        let names = PROXIES.into_iter().map(String::from).chain(self.fleet.shards.iter().map(Shard::name));
+        names.filter(|name| !self.processes.contains_key(name)).collect()
+    }
+
     /// Kills a process, and returns its ID.
     pub(super) async fn kill(&mut self, name: &str) -> anyhow::Result<u32> {
         let Some(process) = self.processes.remove(name) else {

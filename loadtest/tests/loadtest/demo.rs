@@ -32,7 +32,7 @@ fn demo_passes_with_roompin() {
     assert_eq!((rooms, splits, errors, output.status.code()), (8, 0, 0, Some(0)), "{}", output_text(&output));
     assert!(participants >= 16, "{participants}");
     let text = output_text(&output);
-    assert!(text.contains("│ Café") && text.contains("participants are simulated"), "{text}");
+    assert!(text.contains("│ Café") && text.contains("simulated"), "{text}");
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn meetings_survive_the_three_steps_and_the_actions_of_a_visitor() {
     demo.read_until("Café continues on");
 
     demo.enter("kill shard-9", "is not among the running processes");
-    demo.enter("kill proxy-1\nKill Proxy-2", "They retry until you start one");
+    demo.enter("kill proxy-1\nKill Proxy-2", "retry until you start one");
     demo.enter("start proxy-1", "All are back");
     demo.enter("quit", "splits 0  errors 0");
     assert_eq!(demo.exit_code(), Some(0));
@@ -148,6 +148,9 @@ fn crashed_proxy_is_an_error_but_a_killed_one_is_not() {
         let mut demo = Demo::start();
         kill(signal, demo.children()[0]);
         demo.read_until(expected);
+
+        let skipped = demo.enter("start proxy-1", "Your turn");
+        assert!(!skipped.contains("3 of 3"), "{skipped}");
 
         kill("-INT", demo.process.id());
         assert_eq!(demo.exit_code(), Some(code));
