@@ -8,6 +8,8 @@ use crate::{
     shard_module::{Loss, Status},
 };
 
+const LOSSES: &str = "Screen shares, recordings and end-to-end encryption end. The chat stays only in pages that \
+                      rejoin with Roompin's script.";
 const RULES: &str = "password, lobby, moderation and moderator roles";
 
 /// The predicted effect of a move.
@@ -33,8 +35,8 @@ pub(super) fn describe_move(
 
     let rejoin = match (state.meeting_check.rejoin().asks_clients(), keeps_protection) {
         (true, true) => {
-            "Browsers rejoin by themselves within seconds, but reload if they share a screen, are in a breakout room, \
-             or use BOSH or end-to-end encryption."
+            "Browsers rejoin by themselves within seconds, but reload if they are in a breakout room, or use BOSH or \
+             end-to-end encryption. Without Roompin's script in config.js, others may reload too."
         }
         (true, false) => {
             "Browsers in open rooms rejoin by themselves within seconds. With a password, a lobby, moderation or \
@@ -47,7 +49,7 @@ pub(super) fn describe_move(
         false => "Participants must log in again if their token has expired, or if they logged in with a password.",
     };
 
-    let text = format!("{protection} {rejoin} Chat, screen shares, recordings and end-to-end encryption end. {login}");
+    let text = format!("{protection} {rejoin} {LOSSES} {login}");
     Effect { keeps_protection, text }
 }
 
