@@ -9,17 +9,17 @@ use nix::sys::signal::{SigSet, Signal};
 use tokio::sync::mpsc;
 
 pub(super) const HELP: &str = "  \
-  kill NAME    kill a shard or a proxy, such as shard-1 or proxy-2
-  empty NAME   move all meetings off a shard
-  start NAME   start it again, or return an emptied shard to service
-  rooms        show where the meetings are
-  status       run roompin-proxy ctl status
-  quit         stop the demo, as Ctrl-C does";
+  kill NAME       kill a shard or a proxy, such as shard-1 or proxy-2
+  evacuate NAME   move all meetings off a shard
+  start NAME      start it again, or return an evacuated shard to service
+  rooms           show where the meetings are
+  status          run roompin-proxy ctl status, which calls a proxy a replica
+  quit            stop the demo, as Ctrl-C does";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Command<'a> {
     Kill(&'a str),
-    Empty(&'a str),
+    Evacuate(&'a str),
     Start(&'a str),
     Rooms,
     Status,
@@ -32,7 +32,7 @@ impl<'a> Command<'a> {
     pub(super) fn parse(line: &'a str) -> Self {
         match line.split_whitespace().collect::<Vec<_>>()[..] {
             ["kill", name] => Self::Kill(name),
-            ["empty" | "evacuate", name] => Self::Empty(name),
+            ["evacuate" | "empty", name] => Self::Evacuate(name),
             ["start" | "ready", name] => Self::Start(name),
             ["rooms"] | [] => Self::Rooms,
             ["status"] | ["ctl", "status"] => Self::Status,

@@ -86,7 +86,7 @@ impl Presenter {
         self.perform(Command::Start(PROXIES[1])).await?;
 
         let shard = self.busiest_shard();
-        self.show("3 of 3: An operator empties a shard to patch it", Command::Empty(&shard)).await?;
+        self.show("3 of 3: An operator empties a shard to patch it", Command::Evacuate(&shard)).await?;
         self.perform(Command::Start(&shard)).await?;
 
         Ok(self.print(CONCLUSION)?)
@@ -153,7 +153,9 @@ impl Presenter {
         let ctl = self.site.ctl_command();
 
         self.print(&format!("\nYour turn. Type a command, for example: kill {shard}\n{HELP}"))?;
-        self.print(&format!("You can also use the status page, or run in another terminal:\n  {ctl} status\n"))
+        self.print(&format!(
+            "While proxy-1 runs, you can also use its status page, or another terminal:\n  {ctl} status\n"
+        ))
     }
 
     async fn show(&mut self, title: &str, command: Command<'_>) -> anyhow::Result<()> {
@@ -178,7 +180,7 @@ impl Presenter {
     async fn execute(&mut self, command: Command<'_>) -> anyhow::Result<String> {
         let action = match command {
             Command::Kill(name) => format!("Killed {name}: kill -9 {}", self.site.kill(name).await?),
-            Command::Empty(name) => {
+            Command::Evacuate(name) => {
                 self.site.ctl(&["evacuate", "--", name]).await?;
                 format!("Emptied {name}: roompin-proxy ctl evacuate {name}")
             }
@@ -187,7 +189,7 @@ impl Presenter {
             }
             Command::Rooms => return Ok(self.meetings.lock().table().text(None)),
             Command::Status => return self.site.ctl(&["status"]).await,
-            Command::Help | Command::Quit => return Ok(format!("The commands are:\n{HELP}")),
+            Command::Help | Command::Quit => return Ok(format!("Type one of these commands:\n{HELP}")),
         };
 
         self.meetings.lock().begin_incident(Instant::now());
@@ -226,8 +228,10 @@ impl Presenter {
 
         match recoverable_since {
             None if previous.recoverable_since.is_some() => {
-                self.print_indented("No proxy or no shard is available. Participants retry until you start one.")
+                let missing = if self.site.has_proxy() { "No shard is in service" } else { "No proxy is running" };
+                self.print_indented(&format!("{missing}. Participants retry until you start one."))
             }
+            Some(_) if previous.recoverable_since.is_none() => self.print_indented("Participants are reconnecting."),
             Some(since) if now >= since + RECOVERY_TIMEOUT => {
                 self.outage = None;
                 self.report_error(&format!("{disconnected} participants cannot reconnect, although a shard is ready"))

@@ -89,6 +89,10 @@ impl Site {
         }
     }
 
+    pub(super) fn has_proxy(&self) -> bool {
+        self.admin_address().is_some()
+    }
+
     /// Returns the names of the proxies and shards that are not running.
     pub(super) fn stopped(&self) -> Vec<String> {
         let names = PROXIES.into_iter().map(String::from).chain(self.fleet.shards.iter().map(Shard::name));
@@ -125,7 +129,7 @@ impl Site {
         if !is_running {
             self.processes.insert(name.into(), start_shard(shard).await?);
         }
-        if self.admin_address().is_some() {
+        if self.has_proxy() {
             self.ctl(&["ready", name]).await?;
         }
         Ok(())

@@ -134,7 +134,7 @@ fn meetings_survive_the_three_steps_and_the_actions_of_a_visitor() {
     demo.read_until("Café continues on");
 
     demo.enter("kill shard-9", "is not among the running processes");
-    demo.enter("kill proxy-1\nKill Proxy-2", "retry until you start one");
+    demo.enter("kill proxy-1\nKill Proxy-2", "No proxy is running");
     demo.enter("start proxy-1", "All are back");
     demo.enter("quit", "splits 0  errors 0");
     assert_eq!(demo.exit_code(), Some(0));
