@@ -18,8 +18,9 @@ use super::{
 
 /// Maximum number of concurrent connections. Further ones wait in the listen backlog.
 const MAX_CONNECTIONS: usize = 65_536;
-/// Timeout for reading a request head.
-const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for reading a request head, as in nginx. It must exceed the timeout of a benchmark's operations, because a
+/// proxy that gets little CPU time can take that long between connecting and sending.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// Delay after a failed accept, such as when file descriptors run out, so that the loop does not spin.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 

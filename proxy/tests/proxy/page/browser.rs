@@ -50,8 +50,12 @@ impl Browser {
             "--hide-scrollbars",
             &format!("--user-data-dir={}", profile.display()),
         ];
-        let wanted =
-            json!({"acceptInsecureCerts": true, "goog:chromeOptions": {"binary": chromium, "args": arguments}});
+        let wanted = json!({
+            "acceptInsecureCerts": true,
+            "goog:chromeOptions": {"binary": chromium, "args": arguments},
+            // On a busy machine, the accessibility check takes longer than the default of 30 s.
+            "timeouts": {"script": 3 * TEST_TIMEOUT.as_millis()},
+        });
         let client = ClientBuilder::new(HttpConnector::new())
             .capabilities(wanted.as_object().unwrap().clone())
             .connect(&format!("http://127.0.0.1:{number}"))
