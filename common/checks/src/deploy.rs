@@ -38,7 +38,7 @@ fn shard_module_uses_the_crate_version() {
 fn changelog_starts_with_the_crate_version() {
     let changelog = read("CHANGELOG.md");
     let heading = changelog.lines().find_map(|line| line.strip_prefix("## ")).unwrap();
-    assert_eq!(heading.trim_end_matches(" (unreleased)"), VERSION);
+    assert_eq!(heading.split(' ').next(), Some(VERSION));
 }
 
 #[test]

@@ -190,9 +190,9 @@ def main():
             set_version(origin / name, old)
         set_changelog_heading(origin, f"{VERSION} (unreleased)")
         commit(origin, tag)
-        expect_refusal(origin, tag, directory / "unreleased", "CHANGELOG.md")
+        expect_refusal(origin, tag, directory / "unreleased", "CHANGELOG.md", "release date")
 
-        set_changelog_heading(origin, VERSION)
+        set_changelog_heading(origin, f"{VERSION} (2020-01-02)")
         # A commit can have several tags. Only the one that was pushed counts.
         commit(origin, tag, "v1.0.0")
         expect_refusal(origin, "v1.0.0", directory / "wrong-tag", "Cargo.toml")
