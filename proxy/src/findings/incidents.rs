@@ -258,4 +258,20 @@ mod tests {
         at(3101, true, [200, 9, 9, 9]);
         assert_eq!(at(6701, true, [200, 9, 9, 9]), "");
     }
+
+    #[test]
+    fn replica_of_a_cluster_does_not_report_participants_as_cut_off() {
+        let shard = ShardName::new("a").unwrap();
+        let losses = Losses { disconnected: 7, rejoined: 4, ..Losses::default() };
+
+        let mut incidents = Incidents::default();
+        incidents.observe(&shard, Condition::Working, Losses::default(), Timestamp(0));
+        incidents.observe(&shard, Condition::Failed("refused".into()), losses, Timestamp(1000));
+
+        assert_eq!(
+            incidents.findings(false).map(|finding| finding.cause).collect::<String>(),
+            "the shard failed at 00:00:01 UTC (refused); 7 participants of this replica lost the connection \
+             (rejoined on another shard through this replica: 4)"
+        );
+    }
 }

@@ -17,7 +17,7 @@ use tokio::process::Command;
 use crate::support::{poll_until, proxy::TestProxy};
 
 /// Returns the exit code and the output of a command for a running proxy.
-async fn run(proxy: &TestProxy, command: &str) -> (i32, String) {
+pub(crate) async fn run(proxy: &TestProxy, command: &str) -> (i32, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_roompin-proxy"))
         .args(command.split(' '))
         .env("ROOMPIN_ADMIN", proxy.admin().to_string())

@@ -6,7 +6,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::upgrades::{NO_HEALTH_CHECKS, UPGRADE_SOCKET, Upgrades};
-use crate::support::{TestProxy, fixed, proxy::TEST_TIMEOUT, stub};
+use crate::{
+    health::run,
+    support::{TestProxy, fixed, proxy::TEST_TIMEOUT, stub},
+};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_tunnels_keep_pins_alive_and_follow_room_moves() {
@@ -27,6 +30,25 @@ async fn old_tunnels_keep_pins_alive_and_follow_room_moves() {
     assert_eq!(proxy.visit("moved").await, other);
     assert!(stays.is_open().await);
     stays.leave().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn drain_waits_for_the_tunnels_of_the_old_process() {
+    let (a, b) = (stub("a").await, stub("b").await);
+    let body = format!("{}{NO_HEALTH_CHECKS}{UPGRADE_SOCKET}rooms: {{ttl: 2s}}\n", fixed([&a, &b]));
+    let proxy = TestProxy::start(&body).await;
+    let mut tunnel = proxy.tunnel("room").await;
+    let shard = tunnel.shard_name().await;
+
+    let mut upgrades = Upgrades::default();
+    upgrades.upgrade(&proxy).await;
+
+    let (code, output) = run(&proxy, &format!("ctl drain {shard} --wait=6s")).await;
+    assert!(code == 1 && output.contains("still draining"), "{output}");
+
+    tunnel.leave().await;
+    let (code, output) = run(&proxy, &format!("ctl drain {shard} --wait=60s")).await;
+    assert_eq!(code, 0, "{output}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
