@@ -188,12 +188,12 @@ released-module: build-tools ## Test the shard module of each release with the c
 	ROOMPIN_RELEASED=$$PWD/target/release-$$commit/debug/roompin-proxy ROOMPIN_RELEASED_TREE=$$PWD/target/release-$$commit/tree \
 	$(TEST) --test proxy -- --ignored prosody::module::released || exit; done
 
-released-upgrade: build-tools package-tools ## Test in-place upgrades from each release to the current code, and back
+released-upgrade: package-tools test-build ## Test in-place upgrades from each release to the current code, and back
 	for commit in $(RELEASES); do \
 	.ci/build-release $$commit && \
 	ROOMPIN_RELEASED=$$PWD/target/release-$$commit/debug/roompin-proxy \
 	$(TEST) --test proxy -- --ignored upgrade::released || exit; done
-	$(CARGO) build --workspace && .ci/test-package target/release-$(FIRST_RELEASE)/debug/roompin-proxy
+	.ci/test-package target/release-$(FIRST_RELEASE)/debug/roompin-proxy
 
 # `testkit` is left out: it is only a dev-dependency of this workspace's tests. `page` has a compile test instead.
 released-api: released-paths ## Check that the crates keep the public API of the last release
@@ -242,7 +242,7 @@ bench: build-tools bench-tools ## Compare both builds with HAProxy and write tar
 	--pingora $(TARGET)/release/bare-pingora $(VERSUS) --json target/report/versus.json --markdown target/report/versus.md || failed=$$?; \
 	$(LOADTEST) report target/report/*.json --out target/report/index.html && exit $$failed
 
-bench-all: bench ## Like bench, followed by the benchmarks of joining, abuse, media, many shards and failures (over 30 minutes more)
+bench-all: bench ## Like bench, followed by the benchmarks of joining, abuse, media, many shards and failures (30 minutes more)
 	$(CARGO) run --quiet --release --package router-core --example decision_time
 	@ulimit -n "$$(ulimit -Hn)"; failed=0; \
 	$(LOADTEST) join || failed=$$?; \
