@@ -235,9 +235,7 @@ fn execute(
         Task::Check => {
             let _ = write!(out, "{}: ok\n{}", file.display(), config.summary());
             let _ = summarise_meetings(&config, &extensions, out);
-            if !systemd_defaults.is_empty() {
-                let _ = writeln!(out, "  systemd  enables by default: {}", systemd_defaults.join(", "));
-            }
+            let _ = summarise_systemd(&systemd_defaults, out);
             ExitCode::SUCCESS
         }
         Task::Upgrade { if_needed } => match upgrade(&config, if_needed) {
@@ -284,6 +282,19 @@ fn summarise_meetings(config: &Config, extensions: &Extensions, out: &mut impl W
         }
         None => writeln!(out, "  module   off, so a room that moves loses its password and lobby (shard_module)"),
     }
+}
+
+/// Prints how the service differs from the summary, if `check` itself does not run under systemd.
+fn summarise_systemd(settings: &[&str], out: &mut impl Write) -> io::Result<()> {
+    let (relocated, enabled): (Vec<&str>, Vec<&str>) = settings.iter().partition(|it| **it == "snapshot.path");
+
+    if !relocated.is_empty() {
+        writeln!(out, "  systemd  keeps the pins in its StateDirectory instead, usually /var/lib/roompin")?;
+    }
+    if !enabled.is_empty() {
+        writeln!(out, "  systemd  enables by default: {}", enabled.join(", "))?;
+    }
+    Ok(())
 }
 
 fn upgrade(config: &Config, if_needed: bool) -> Result<Option<u32>, String> {

@@ -32,7 +32,7 @@ pub struct Checked {
     pub loaded: Loaded,
     /// The settings that `Config` has no fields for.
     pub extensions: Extensions,
-    /// Settings that are off in this process, but would have a default under systemd.
+    /// Omitted settings that would have another default under systemd.
     pub systemd_defaults: Vec<&'static str>,
 }
 

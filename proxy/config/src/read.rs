@@ -25,7 +25,7 @@ use tracing_subscriber::EnvFilter;
 use self::{
     listen::{conflict_message, conflicts, listen},
     prefer::parameter,
-    systemd::{systemd_default, systemd_dir},
+    systemd::systemd_default,
 };
 use crate::{
     AccessLog, Admin, Config, Extensions, Jitsi, Log, LogFormat, Rooms, ShardModule, Shards, Shutdown, Snapshot,
@@ -261,7 +261,7 @@ fn snapshot(root: &mut Section<'_>) -> Option<Snapshot> {
 
     // The same configuration must work with and without systemd. Under systemd, the snapshot goes into the state
     // directory, because the sandbox makes the configuration's directory read-only.
-    let directory = systemd_dir("STATE_DIRECTORY").unwrap_or_else(|| s.context.base.into());
+    let directory = systemd_default(&s, "snapshot.path", "STATE_DIRECTORY").unwrap_or_else(|| s.context.base.into());
     Some(Snapshot { path: directory.join(SNAPSHOT_FILE), interval })
 }
 

@@ -93,7 +93,7 @@ pub(crate) struct Report {
     warnings: RefCell<Vec<Finding>>,
     unknown: RefCell<Vec<UnknownField>>,
     known: RefCell<BTreeSet<String>>,
-    /// Settings that are absent and off, but would have a default under systemd.
+    /// Omitted settings that would have another default under systemd.
     pub(crate) systemd_defaults: RefCell<Vec<&'static str>>,
     /// Whether the configuration is for another machine, so that the files that it names must not be opened.
     pub(crate) without_files: bool,

@@ -35,4 +35,7 @@ fn sections_without_a_path_use_the_directories_of_systemd() {
     let output = command.env("STATE_DIRECTORY", "/state").env("RUNTIME_DIRECTORY", "/runtime").output().unwrap();
     let stdout = String::from_utf8_lossy(&output.stdout);
     assert!(stdout.contains("/state/pins every 5s") && stdout.contains("/runtime/upgrade.sock"), "{output:?}");
+
+    let by_hand = command.env_remove("STATE_DIRECTORY").output().unwrap();
+    assert!(String::from_utf8_lossy(&by_hand.stdout).contains("pins in its StateDirectory instead"), "{by_hand:?}");
 }
