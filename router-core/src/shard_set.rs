@@ -115,6 +115,19 @@ impl Shard {
         self.takes_rooms() && self.fitness.allows_meetings() && !self.is_lost()
     }
 
+    /// Returns whether the shard was deliberately taken out of service.
+    #[must_use]
+    pub fn is_withdrawn(&self) -> bool {
+        let is_listed_as_ready = self.present && self.discovery == ShardState::Ready;
+        self.operator.is_some() || self.weight == 0 || !is_listed_as_ready || self.is_withdrawn_by_agent()
+    }
+
+    /// Returns whether the shard's agent reports `drain` or `maint`.
+    #[must_use]
+    pub fn is_withdrawn_by_agent(&self) -> bool {
+        self.agent.as_ref().and_then(|agent| agent.admin).is_some_and(|admin| admin != AgentAdmin::Ready)
+    }
+
     /// Returns the origin of `check_problem`.
     #[must_use]
     pub fn check_problem_kind(&self) -> Option<CheckProblem> {

@@ -22,7 +22,7 @@ type Groups<'a> = BTreeMap<String, Vec<&'a str>>;
 
 pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
     // Compare only shards that are in service, because a shard that is being replaced may differ.
-    let in_service = || facts.shards.iter().filter(|it| !it.is_withdrawn() && it.shard.state != ShardState::Down);
+    let in_service = || facts.shards.iter().filter(|it| !it.shard.is_withdrawn() && it.shard.state != ShardState::Down);
     let group = |value: &dyn Fn(&ShardFacts<'_>) -> Option<String>| {
         let mut groups = Groups::new();
         for (value, it) in in_service().filter_map(|it| Some((value(it)?, it))) {

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use router_core::{agent_check::AgentAdmin, shard::ShardState, shard_set::Shard};
+use router_core::{shard::ShardState, shard_set::Shard};
 use serde::Serialize;
 
 use super::incidents::{Condition, DETECTION_DELAY, Losses};
@@ -224,14 +224,6 @@ impl ShardFacts<'_> {
             Subject::BridgeSocket => check.bridges == Some(0),
             _ => false,
         })
-    }
-
-    /// Returns whether the shard was deliberately taken out of service.
-    pub(super) fn is_withdrawn(&self) -> bool {
-        let Shard { operator, discovery, weight, agent, .. } = self.shard;
-        let by_agent = agent.as_ref().and_then(|agent| agent.admin).is_some_and(|admin| admin != AgentAdmin::Ready);
-
-        operator.is_some() || *discovery != ShardState::Ready || *weight == 0 || by_agent || !self.shard.present
     }
 }
 

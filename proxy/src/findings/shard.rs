@@ -48,7 +48,7 @@ pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterato
         }
     }
 
-    let is_in_maintenance = facts.is_withdrawn() && (facts.tunnels == 0 || shard.operator == Some(ShardState::Down));
+    let is_in_maintenance = shard.is_withdrawn() && (facts.tunnels == 0 || shard.operator == Some(ShardState::Down));
     // When discovery marks a previously working shard as down, it need not be maintenance: the controller also does so
     // when the shard fails, and briefly before deleting it. Such findings are delayed instead of being downgraded.
     let has_passed = facts.assessment.as_ref().is_some_and(|it| it.has_passed);
@@ -84,7 +84,7 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
             let cure = "Check the shard's DNS record or Service, or move its rooms with 'ctl down SHARD'.";
             Warning.finding("not_listed", cause, cure).after(SETTLING_DELAY)
         }
-        _ if facts.is_withdrawn() => {
+        _ if shard.is_withdrawn() => {
             let cure = match shard.operator.is_some() || shard.ordered_weight == Some(0) {
                 true => "To give it new rooms again, run 'ctl ready SHARD' or 'ctl weight SHARD configured'.",
                 false => "It gets no new rooms until its configuration, its agent or the controller changes that.",
@@ -178,7 +178,7 @@ fn check_module_version(facts: &ShardFacts<'_>) -> Option<Finding> {
     }
 
     // A shard that is draining is usually being replaced already.
-    let severity = if facts.is_withdrawn() { Info } else { Warning };
+    let severity = if facts.shard.is_withdrawn() { Info } else { Warning };
     let cause = format!("the shard module has version {version:.20}, which is older than this proxy's {own}");
     let cure = "Drain the shard, install the new module, and restart Prosody. The changelog lists security fixes.";
     Some(severity.finding("module", cause, cure))

@@ -163,7 +163,7 @@ pub(super) fn assess(facts: &Facts<'_>, findings: &[Finding]) -> Option<Survival
     }
 
     let destinations = facts.shards.iter().filter(|it| it.shard.can_start_meetings() || is_only_slow(it));
-    let servers: BTreeSet<_> = destinations.map(ShardFacts::server).collect();
+    let servers: BTreeSet<_> = destinations.clone().map(ShardFacts::server).collect();
 
     let has_problem = |kinds: &[&str]| findings.iter().any(|it| it.severity != Info && kinds.contains(&it.kind));
     let has_critical = |kinds: &[&str]| findings.iter().any(|it| it.severity == Critical && kinds.contains(&it.kind));
@@ -180,7 +180,14 @@ pub(super) fn assess(facts: &Facts<'_>, findings: &[Finding]) -> Option<Survival
 
     let is_checked = facts.shards.iter().all(|it| it.shard.state == ShardState::Down || it.assessment.is_some());
     let (survives, text) = if !missing.is_empty() {
-        (Some(false), format!("A meeting would not survive the loss of its shard. Missing: {}.", missing.join("; ")))
+        // If only a second destination is missing, the meetings on a draining shard can still move to the first.
+        let subject = if servers.len() == 1 && missing.len() == 1 {
+            let names: Vec<_> = destinations.map(|it| it.shard.name.as_str()).collect();
+            format!("A meeting on {}", list(&names))
+        } else {
+            "A meeting".into()
+        };
+        (Some(false), format!("{subject} would not survive the loss of its shard. Missing: {}.", missing.join("; ")))
     } else if is_checked {
         (Some(true), "A meeting would survive the loss of its shard.".into())
     } else {
@@ -195,7 +202,7 @@ fn is_only_slow(facts: &ShardFacts<'_>) -> bool {
     let shard = facts.shard;
     let is_working = shard.state != ShardState::Down && shard.fitness.allows_meetings() && !shard.is_silent();
 
-    shard.slowness().is_some() && is_working && !facts.is_withdrawn()
+    shard.slowness().is_some() && is_working && !shard.is_withdrawn()
 }
 
 fn shards_by_gap<'a>(facts: &Facts<'a>) -> BTreeMap<Gap, Vec<&'a str>> {

@@ -65,7 +65,8 @@ async fn status_names_what_a_meeting_lacks_to_survive() {
     until_status(&proxy, 0, &format!("{SURVIVES}Healthy")).await;
 
     run(&proxy, "ctl drain a").await;
-    until_status(&proxy, 0, "Missing: two shards on which meetings can start.\n").await;
+    let only_on_b = "A meeting on b would not survive the loss of its shard.";
+    until_status(&proxy, 0, &format!("{only_on_b} Missing: two shards on which meetings can start.\n")).await;
     until_status(&proxy, 0, "run 'ctl ready a'").await;
     run(&proxy, "ctl ready a").await;
 
