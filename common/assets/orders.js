@@ -79,7 +79,7 @@ export class Orders {
       const said = await answer.json();
       if (turn !== this.asked) return;
       text($("order-will"), said.text ?? said.error);
-      $("order-go").disabled = !answer.ok;
+      $("order-go").disabled = !answer.ok || "refusal" in said;
     } catch {
       if (turn === this.asked) text($("order-will"), "The proxy is not responding.");
     }

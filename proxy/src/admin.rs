@@ -39,7 +39,10 @@ use tokio::{
     sync::{Semaphore, mpsc},
 };
 
-pub(crate) use self::api::reload::{RefusedReload, ReloadRequest};
+pub(crate) use self::api::{
+    explain::path_of,
+    reload::{RefusedReload, ReloadRequest},
+};
 use self::{
     api::ApiError,
     auth::Token,

@@ -120,9 +120,15 @@ pub(super) fn check_destination(routing: &Routing, shard: &ShardName) -> Result<
         Some(source) => other.can_start_meetings() && (is_suspect(source) || !is_suspect(other)),
         None => true,
     };
-    let exists = shards.destinations(source.map(|source| source.id)).any(is_suitable);
+    let mut destinations = shards.destinations(source.map(|source| source.id)).peekable();
 
-    if exists { Ok(()) } else { Err("no other shard accepts new rooms") }
+    if destinations.peek().is_none() {
+        return Err("no other shard accepts new rooms");
+    }
+    if !destinations.any(is_suitable) {
+        return Err("no other shard accepts new rooms and passes the meeting check");
+    }
+    Ok(())
 }
 
 async fn evacuate(routing: &Routing, connector: &Connector, shard: &ShardName, rate: u32) -> Result<(), &'static str> {

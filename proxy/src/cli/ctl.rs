@@ -35,7 +35,7 @@ pub(crate) fn run(args: Ctl, out: &mut impl Write, err: &mut impl Write) -> Exit
 
     with_client(target, err, async |client, err| {
         let is_change = args.command.is_change();
-        commands::execute(client, args, out).await?;
+        commands::execute(client, args, out, err).await?;
 
         if is_change { commands::warn_if_incomplete(client, err).await } else { Ok(()) }
     })

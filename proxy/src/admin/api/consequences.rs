@@ -11,13 +11,17 @@ use axum::{
 };
 use router_core::{
     shard::{ShardName, ShardState},
-    shard_set::{Shard, ShardSet},
+    shard_set::{Fitness, Shard, ShardSet},
 };
 use serde::{Deserialize, Serialize};
 
 use self::protection::describe_move;
-use super::{ApiError, rooms::Room, shards};
-use crate::admin::AdminState;
+use super::{
+    ApiError,
+    rooms::{Room, check_move},
+    shards,
+};
+use crate::admin::{AdminState, evacuation};
 
 /// An operator action that can be previewed.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
@@ -59,8 +63,18 @@ pub(in crate::admin) struct Consequences {
     /// Whether the rooms that move keep their password, lobby, moderation and roles. It is absent if none would move.
     #[serde(skip_serializing_if = "Option::is_none")]
     keeps_protection: Option<bool>,
+    /// The reason why the action would be refused.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refusal: Option<String>,
     /// Human-readable description of the effect.
     text: String,
+}
+
+impl Consequences {
+    fn refuse(&mut self, reason: String) {
+        self.text = format!("This will be refused, because {reason}.");
+        self.refusal = Some(reason);
+    }
 }
 
 /// `GET /v1/consequences?order=&shard=&room=`
@@ -79,7 +93,6 @@ pub(in crate::admin) async fn show(
             let shard = set.by_name(name.as_str()).ok_or_else(|| missing("shard=NAME"))?;
             let rooms = state.routing.router.rooms_on(shard.id);
             let participants = shards::participants_on(&state, shard);
-            let others = set.destinations(Some(shard.id)).count();
 
             let effect = describe_move(&state, None, &name, None);
             let moves_rooms = matches!(order, Action::Down | Action::Evacuate) && rooms > 0;
@@ -87,9 +100,17 @@ pub(in crate::admin) async fn show(
 
             let text = match order {
                 Action::Weight => describe_weight_change(shard, weight),
-                _ => describe_shard_override(order, shard, (rooms, participants), others, &effect.text),
+                Action::Ready => describe_return(shard),
+                _ => describe_withdrawal(order, shard, (rooms, participants), &set, &effect.text),
             };
-            Ok(Json(Consequences { rooms, people: participants, keeps_protection, text }))
+            let mut preview = Consequences { rooms, people: participants, keeps_protection, refusal: None, text };
+
+            if order == Action::Evacuate
+                && let Err(reason) = evacuation::check_destination(&state.routing, &name)
+            {
+                preview.refuse(reason.into());
+            }
+            Ok(Json(preview))
         }
         Action::Move | Action::Unpin => {
             let text = room.ok_or_else(|| missing("room=ROOM"))?;
@@ -113,8 +134,15 @@ pub(in crate::admin) async fn show(
             let keeps_protection = effect.as_ref().map(|effect| effect.keeps_protection);
 
             let effect = effect.map(|effect| effect.text).unwrap_or_default();
-            let text = describe_room_change(at, to.as_ref(), participants, &effect, &state, &set);
-            Ok(Json(Consequences { rooms: 1, people: participants, keeps_protection, text }))
+            let text = describe_room_change(at, to.as_ref(), participants, &effect, &state);
+            let mut preview = Consequences { rooms: 1, people: participants, keeps_protection, refusal: None, text };
+
+            if let Some(to) = &to
+                && let Err(reason) = check_move(&set, at, to)
+            {
+                preview.refuse(reason);
+            }
+            Ok(Json(preview))
         }
     }
 }
@@ -130,16 +158,16 @@ fn describe_weight_change(shard: &Shard, weight: Option<u16>) -> String {
     }
 }
 
-fn describe_shard_override(
+/// Describes `drain`, `evacuate` or `down`.
+fn describe_withdrawal(
     action: Action,
     shard: &Shard,
     (rooms, people): (u32, usize),
-    others: usize,
+    set: &ShardSet,
     effect: &str,
 ) -> String {
     let name = &shard.name;
     let rooms_move = pluralize(rooms as usize, "room moves", "rooms move");
-    let no_shard_left = "No other shard accepts new rooms: until one does, new conferences are refused.";
 
     let mut text = Vec::new();
     match action {
@@ -153,12 +181,11 @@ fn describe_shard_override(
             let stay = if rooms == 1 { "stays there until it ends" } else { "stay there until they end" };
             text.push(format!("{rooms_text} with {tunnels} {stay}."));
         }
-        Action::Evacuate if others == 0 => return "This will be refused: no other shard accepts new rooms.".into(),
         Action::Evacuate => {
             let tunnels = pluralize(people, "tunnel", "tunnels");
             text.push(format!("{name} gets no new rooms, and {rooms_move} off it gradually, with {tunnels}. {effect}"));
         }
-        Action::Down => {
+        _ => {
             text.push(format!("{name} serves no more requests."));
             match people {
                 0 => text.push(format!("{rooms_move} off this shard on the next request.")),
@@ -168,32 +195,46 @@ fn describe_shard_override(
                 )),
             }
         }
-        _ => {
-            match shard.operator {
-                Some(state) => text.push(format!("The override for {name} ({}) is cleared.", state.as_str())),
-                None => text.push(format!("{name} has no override to clear; nothing changes.")),
-            }
-
-            let blocker = match (shard.health, shard.discovery) {
-                (ShardState::Down, _) => Some("its health checks are failing"),
-                (_, ShardState::Down) => Some("discovery reports it as down"),
-                (_, ShardState::Draining) => Some("discovery reports it as draining"),
-                _ => None,
-            };
-            match blocker {
-                Some(why) => text.push(format!("It still accepts no new rooms: {why}.")),
-                None if shard.operator.is_some() => {
-                    text.push("It accepts new rooms again; no conference is moved.".into());
-                }
-                None => {}
-            }
-        }
     }
 
-    if action != Action::Ready && others == 0 {
-        text.push(no_shard_left.into());
+    if set.destinations(Some(shard.id)).next().is_none() {
+        // A shard that drains only because this one is in a better condition takes its place.
+        let is_fallback = |other: &Shard| other.state == ShardState::Draining && !other.is_withdrawn();
+        text.push(if set.iter().any(|other| other.id != shard.id && is_fallback(other)) {
+            "Each shard that stays in service is slow or has another problem, so new conferences may fail.".into()
+        } else {
+            "No other shard accepts new rooms: until one does, new conferences are refused.".into()
+        });
     }
     text.join(" ")
+}
+
+/// Describes `ready`.
+fn describe_return(shard: &Shard) -> String {
+    let name = &shard.name;
+    let Some(state) = shard.operator else {
+        return format!("{name} has no override to clear; nothing changes.");
+    };
+
+    let is_down_by_agent = shard.agent.as_ref().is_some_and(|agent| agent.down.is_some());
+    let obstacles = [
+        (shard.health == ShardState::Down, "its health checks are failing"),
+        (shard.discovery == ShardState::Down, "discovery reports it as down"),
+        (shard.discovery == ShardState::Draining, "discovery reports it as draining"),
+        (shard.weight == 0, "its weight is 0"),
+        (is_down_by_agent || shard.is_withdrawn_by_agent(), "its agent has taken it out of service"),
+    ];
+
+    let result = if let Some((_, why)) = obstacles.iter().find(|(applies, _)| *applies) {
+        format!("It still accepts no new rooms: {why}.")
+    } else if shard.slowness().is_some() {
+        "New rooms prefer other shards as long as it is slow.".into()
+    } else if shard.fitness != Fitness::Fit {
+        "New rooms avoid it until it passes the meeting check.".into()
+    } else {
+        "It accepts new rooms again; no conference is moved.".into()
+    };
+    format!("The override for {name} ({}) is cleared. {result}", state.as_str())
 }
 
 fn describe_room_change(
@@ -202,7 +243,6 @@ fn describe_room_change(
     people: usize,
     effect: &str,
     state: &AdminState,
-    set: &ShardSet,
 ) -> String {
     let participants_text = match (people, state.routing.cluster.is_some()) {
         (0, false) => "It has no open WebSocket now.".into(),
@@ -213,14 +253,10 @@ fn describe_room_change(
         (_, true) => format!("Its participants are disconnected, on all replicas. {effect}"),
     };
 
-    let target = to.and_then(|to| set.by_name(to.as_str()));
     match (at, to) {
         (Some(at), Some(to)) if at == to => format!("The room is on {to} already; nothing changes."),
-        (_, Some(to)) if target.is_some_and(|target| !target.takes_rooms()) => {
-            format!("This will be refused: {to} accepts no new rooms ({}).", target.map_or("", |target| &target.why))
-        }
         (Some(at), Some(to)) => format!("The room moves from {at} to {to}. {participants_text}"),
-        (None, Some(to)) => format!("The room is pinned to {to} before anyone has joined."),
+        (None, Some(to)) => format!("No meeting is known in this room, so none moves. The room is pinned to {to}."),
         (at, None) => format!(
             "The room's pin to {} is deleted, and its next request places it again, possibly on the same shard. \
              {participants_text}",

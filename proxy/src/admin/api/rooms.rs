@@ -14,6 +14,7 @@ use router_core::{
     room::{MAX_RAW_NAME, RoomKey, RoomName},
     router::{Decision, Outcome, PinView},
     shard::ShardName,
+    shard_set::ShardSet,
 };
 use serde::{Deserialize, Serialize};
 
@@ -98,22 +99,8 @@ pub(in crate::admin) async fn put(
 
     let now = state.routing.clock.now();
     let before = state.routing.router.lookup(room.key, now);
-    let is_there = before.is_some_and(|before| before.pin.shard == shard);
-    // Pinning a room to its current shard is allowed even if that shard is draining, because the shard does not gain a
-    // room.
-    if let Some(target) = shards.by_name(shard.as_str())
-        && !target.takes_rooms()
-        && !is_there
-    {
-        let message = format!(
-            "shard {shard} is {} with weight {} ({}), so it accepts no new rooms; choose another one, or make \
-             it ready first",
-            target.state.as_str(),
-            f64::from(target.weight) / 100.0,
-            target.why
-        );
-        return Err(ApiError::new(StatusCode::CONFLICT, message));
-    }
+    check_move(&shards, before.as_ref().map(|before| &before.pin.shard), &shard)
+        .map_err(|why| ApiError::new(StatusCode::CONFLICT, why))?;
 
     let outcome = state.routing.pin(room.key, &shard).await?;
     let after = state.routing.router.shards();
@@ -143,6 +130,27 @@ pub(in crate::admin) async fn put(
 
     let view = state.routing.router.lookup(room.key, now).ok_or_else(|| room.not_pinned())?;
     Ok(Json(PutResponse { outcome, from, tunnels_closing, room: RoomView::new(room.key, view, &state) }))
+}
+
+/// Fails with the reason and the cure if a room on the shard `from` must not be pinned to the shard `to`.
+pub(super) fn check_move(shards: &ShardSet, from: Option<&ShardName>, to: &ShardName) -> Result<(), String> {
+    let Some(target) = shards.by_name(to.as_str()) else { return Ok(()) };
+
+    // A draining shard gains no room if one of its own rooms is pinned to it again.
+    if target.takes_rooms() || from == Some(to) {
+        return Ok(());
+    }
+
+    let cure = if target.operator.is_some() {
+        format!("clear the override with 'ctl ready {to}'")
+    } else if target.ordered_weight == Some(0) {
+        format!("restore its weight with 'ctl weight {to} configured'")
+    } else if target.slowness().is_some() && !target.is_withdrawn() {
+        "wait until its checks have passed for 20 s".into()
+    } else {
+        "see what 'ctl status' advises".into()
+    };
+    Err(format!("shard {to} accepts no new rooms: {}; choose another shard, or {cure}", target.why))
 }
 
 /// Response body of a `DELETE`.

@@ -1,6 +1,6 @@
 //! Tests of operator actions, their previews and events, and placement explanations.
 
-use router_core::preference::Rules;
+use router_core::{preference::Rules, shard_set::Fitness};
 use serde_json::json;
 
 use super::*;
@@ -49,6 +49,47 @@ async fn consequences_preview_operator_actions() {
     assert_error(&preview("order=explode").await, 400, "drain");
     assert_eq!(admin.router.shards().by_name("a").unwrap().state, ShardState::Ready, "a preview changes nothing");
     assert_eq!(admin.router.len(), 2, "a preview pins nothing");
+}
+
+#[tokio::test]
+async fn previews_and_refusals_tell_slowness_from_overrides() {
+    let admin = start().await;
+    admin.post("/v1/shards/c/drain").await;
+    admin.router.set_fitness(vec![(name("b"), Fitness::Slow("a timeout".into()))], admin.clock.now());
+
+    let preview = async |query: &str| admin.get(&format!("/v1/consequences?order={query}")).await.1;
+    let assert_previews = async |query: &str, expected: &str| {
+        let preview = preview(query).await;
+        assert!(preview["text"].as_str().unwrap().contains(expected) && preview["refusal"].is_null(), "{preview}");
+    };
+    let assert_move_needs = async |cure: &str| {
+        let response = admin.put("/v1/rooms/x", r#"{"shard": "b"}"#).await;
+        assert_error(&response, 409, cure);
+        assert_eq!(preview("move&room=x&shard=b").await["refusal"], response.1["error"]);
+    };
+
+    assert_move_needs("wait until its checks have passed").await;
+    assert_previews("drain&shard=a", "stays in service is slow").await;
+
+    admin.post("/v1/shards/b/drain").await;
+    assert_move_needs("'ctl ready b'").await;
+    assert_previews("ready&shard=b", "as long as it is slow").await;
+
+    admin.put("/v1/shards/b/weight", r#"{"weight": 0}"#).await;
+    assert_previews("ready&shard=b", "its weight is 0").await;
+    admin.post("/v1/shards/b/ready").await;
+    assert_move_needs("'ctl weight b configured'").await;
+}
+
+#[tokio::test]
+async fn preview_refuses_an_evacuation_to_a_shard_without_meetings() {
+    let admin = start().await;
+    admin.post("/v1/shards/a/drain").await;
+    let unfit = ["b", "c"].map(|shard| (name(shard), Fitness::Unfit("no Jicofo".into())));
+    admin.router.set_fitness(unfit.into(), admin.clock.now());
+
+    let preview = admin.get("/v1/consequences?order=evacuate&shard=a").await.1;
+    assert_error(&admin.post("/v1/shards/a/evacuate").await, 409, preview["refusal"].as_str().unwrap());
 }
 
 #[tokio::test]

@@ -180,7 +180,7 @@ pub(super) struct Rooms {
 
 #[derive(Args, Debug)]
 pub(super) struct Room {
-    /// Room name as in the page's URL (room or tenant/room, in any case or encoding), or the room's key or its first 8 digits.
+    /// The meeting's URL, its room or tenant/room in any case or encoding, or the room's key or its first 8 digits.
     pub(super) room: String,
 }
 

@@ -14,6 +14,7 @@ use super::{
     client::{Client, CtlError, percent_encode},
     drain, show, status, top,
 };
+use crate::admin::path_of;
 
 /// Number of rooms per request.
 const PAGE_SIZE: usize = 1_000;
@@ -21,7 +22,12 @@ const PAGE_SIZE: usize = 1_000;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Executes a command and prints its result.
-pub(super) async fn execute(client: &Client, args: Ctl, out: &mut impl Write) -> Result<(), CtlError> {
+pub(super) async fn execute(
+    client: &Client,
+    args: Ctl,
+    out: &mut impl Write,
+    err: &mut impl Write,
+) -> Result<(), CtlError> {
     let Ctl { json, yes, command, .. } = args;
     let confirm = !yes && io::stdin().is_terminal();
 
@@ -38,14 +44,21 @@ pub(super) async fn execute(client: &Client, args: Ctl, out: &mut impl Write) ->
             print(&response, json, out, show::explain)
         }
         Command::Move { room: Room { room }, shard } => {
-            confirm_change(client, confirm, "move", Some(&room), Some((&shard, None))).await?;
-            let path = format!("/v1/rooms/{}", room_path(&room)?);
-            print(&client.send(Method::PUT, &path, Some(json!({ "shard": shard }))).await?, json, out, show::pinned)
+            let room = room_name(&room)?;
+            confirm_change(client, confirm, "move", Some(room), Some((&shard, None))).await?;
+
+            let response = client.send(Method::PUT, &room_path(room), Some(json!({ "shard": shard }))).await?;
+            print(&response, json, out, show::pinned)?;
+
+            if response["outcome"] == "made" && !json {
+                writeln!(err, "note: no meeting was moved, because none is known in the room {room:?}")?;
+            }
+            Ok(())
         }
         Command::Unpin(Room { room }) => {
-            confirm_change(client, confirm, "unpin", Some(&room), None).await?;
-            let path = format!("/v1/rooms/{}", room_path(&room)?);
-            print(&client.send(Method::DELETE, &path, None).await?, json, out, show::unpinned)
+            let room = room_name(&room)?;
+            confirm_change(client, confirm, "unpin", Some(room), None).await?;
+            print(&client.send(Method::DELETE, &room_path(room), None).await?, json, out, show::unpinned)
         }
         Command::Drain { shard, wait, limit } => {
             let mut response = set_state(client, confirm, &shard, "drain").await?;
@@ -119,15 +132,18 @@ pub(super) async fn reload(client: &Client, out: &mut impl Write, err: &mut impl
     Ok(writeln!(out, "configuration reloaded")?)
 }
 
-/// Percent-encodes a room name for a URL path. Existing escapes are kept, because the API accepts a room name in any
-/// encoding.
-fn room_path(room: &str) -> Result<String, CtlError> {
-    let room = room.trim_matches('/');
-    if room.is_empty() {
-        return Err(CtlError::Usage("the room name is empty".into()));
+/// Returns the room that an argument names, which may be a meeting's URL.
+fn room_name(argument: &str) -> Result<&str, CtlError> {
+    match path_of(argument).trim_matches('/') {
+        "" => Err(CtlError::Usage("the room name is empty".into())),
+        room => Ok(room),
     }
-    // As in a URL, a percent sign starts an existing escape, so it is not encoded again.
-    Ok(room.split('%').map(|part| percent_encode(part, true)).collect::<Vec<_>>().join("%"))
+}
+
+/// Returns a room's path in the API. Existing escapes are kept, because the API accepts a room name in any encoding.
+fn room_path(room: &str) -> String {
+    let parts: Vec<_> = room.split('%').map(|part| percent_encode(part, true)).collect();
+    format!("/v1/rooms/{}", parts.join("%"))
 }
 
 fn print(
@@ -217,6 +233,9 @@ async fn confirm_change(
         }
     }
     let consequences = client.get(&path).await?;
+    if let Some(reason) = consequences.get("refusal") {
+        return Err(CtlError::Refused { status: 409, message: show::cell(reason) });
+    }
 
     let mut terminal = io::stderr();
     write!(terminal, "{} [y/N] ", consequences["text"].as_str().unwrap_or("Continue?"))?;

@@ -162,3 +162,21 @@ async fn commands_find_the_configuration_through_the_environment() {
     assert_eq!(line(&table, name).split_whitespace().nth(3), Some("50"), "{table}");
     assert_eq!(proxy.shard(name).await["weight"], 5000);
 }
+
+#[tokio::test]
+async fn terminal_is_asked_only_about_a_change_that_can_succeed() {
+    let proxy = TestProxy::start("shards: {static: [{name: a, address: '127.0.0.1:9'}]}").await;
+
+    for (action, expected, asks) in [("drain", "gets no new rooms", true), ("evacuate", "no other shard", false)] {
+        // `script` provides the terminal, whose input ends without an answer.
+        let mut terminal = Command::new("script");
+        terminal.args(["--quiet", "--return", "--command", &format!("\"$PROXY\" ctl {action} a"), "/dev/null"]);
+        terminal.env("PROXY", env!("CARGO_BIN_EXE_roompin-proxy")).env("ROOMPIN_ADMIN", proxy.admin().to_string());
+        let output = terminal.stdin(Stdio::null()).output().unwrap();
+
+        let screen = String::from_utf8_lossy(&output.stdout);
+        assert!(screen.contains(expected), "{output:?}");
+        assert_eq!((output.status.code(), screen.contains("[y/N]")), (Some(1), asks), "{screen}");
+    }
+    assert!(proxy.shard("a").await["operator"].is_null());
+}

@@ -111,6 +111,7 @@ async fn operator_sees_shard_failure_finds_room_and_drains_shard() {
     browser.until_text("button[aria-label='Weight 50 of c…']", "Weight 50").await;
 
     move_and_unpin_room(&browser, &proxy).await;
+    assert_refused_change_cannot_be_confirmed(&browser).await;
     assert_self_contained(&browser, &proxy).await;
     browser.close().await;
 }
@@ -137,6 +138,22 @@ async fn move_and_unpin_room(browser: &Browser, proxy: &TestProxy) {
     browser.click("#order-go").await;
     browser.until_text("#no-rooms", "No room matches").await;
     assert_eq!(proxy.admin_request("GET", "/v1/rooms/standup").await.status, 404);
+}
+
+/// Shard `b` is down, so the rooms of `a` have nowhere to go once `c` drains.
+async fn assert_refused_change_cannot_be_confirmed(browser: &Browser) {
+    until_dialog_closes(browser).await;
+    for shard in ["a", "c"] {
+        browser.click(&format!("button[aria-label='Drain {shard}…']")).await;
+        browser.until_text("#order-will", &format!("{shard} gets no new rooms")).await;
+        browser.click("#order-go").await;
+        until_dialog_closes(browser).await;
+    }
+
+    browser.click("button[aria-label='Evacuate a…']").await;
+    browser.until_text("#order-will", "This will be refused").await;
+    assert_eq!(browser.run("return document.querySelector('#order-go').disabled").await, json!(true));
+    browser.click("#order-cancel").await;
 }
 
 /// Asserts that the page loads nothing from other origins and runs no inline scripts. `src/admin/tests/page.rs` tests
