@@ -201,7 +201,11 @@ fn log_event(event: &ShardEvent) {
         ShardEvent::Gone(shard) => tracing::warn!(%shard, "shard removed"),
         ShardEvent::Refused { shard, why } => tracing::warn!(%shard, why, "shard update rejected"),
         ShardEvent::Added(shard) => tracing::info!(%shard, "shard added"),
-        other => tracing::info!("{other:?}"),
+        ShardEvent::Readdressed(shard) => tracing::info!(%shard, "shard changed its addresses"),
+        ShardEvent::Reweighted { shard, from, to } => {
+            let [from, to] = [from, to].map(|hundredths| f64::from(*hundredths) / 100.0);
+            tracing::info!(%shard, from, to, "shard changed weight");
+        }
     }
 }
 
