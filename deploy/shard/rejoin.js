@@ -126,8 +126,10 @@ if (typeof window === 'object' && window.document) (function () {
     const notice = message.querySelector('interrupted');
     if (!notice || /[@/]/.test(message.getAttribute('from') || '@')) return;
 
+    // Zero means that the meeting has resumed.
+    const seconds = Number(notice.getAttribute('seconds'));
     waits.lockedFrom = Date.now() + NOTICE_DELAY;
-    waits.lockedUntil = Date.now() + 1000 * Number(notice.getAttribute('seconds'));
+    waits.lockedUntil = seconds > 0 ? Date.now() + 1000 * seconds : 0;
   }
 
   /** @param {number} duration @returns {void} */

@@ -57,7 +57,7 @@ class Page {
 
     const setTimeout = (callback, _delay, ...values) => this.timers.push(() => callback(...values));
     const setInterval = (callback) => this.intervals.push(callback);
-    const Date = Object.assign(function () {}, { now: () => this.now });
+    const Date = Object.assign(class extends globalThis.Date {}, { now: () => this.now });
     runInNewContext(SCRIPT, { window: this.window, setTimeout, setInterval, Date, console: { debug() {} } });
 
     this.runTimers();
@@ -294,6 +294,20 @@ test("page whose token has expired does not claim to reconnect", () => {
   page.expireToken();
   page.wait(10_000);
   assert.deepEqual(page.notices(), ["You were disconnected and your link has expired. Join with a new link"]);
+});
+
+test("notice of an interrupted meeting outlasts the lock, but ends when a participant returns", () => {
+  const page = new Page();
+  const handlers = [];
+  page.state["features/base/conference"] = { membersOnly: {} };
+  page.state["features/base/connection"].connection = { xmpp: { connection: { addHandler: (it) => handlers.push(it) } } };
+  page.listeners.forEach((listener) => listener());
+
+  for (const [seconds, expected] of [["5", ["The meeting in this room was interrupted"]], ["0", []]]) {
+    handlers[0]({ getAttribute: () => "conference.example.org", querySelector: () => ({ getAttribute: () => seconds }) });
+    page.wait(10_000);
+    assert.deepEqual(page.notices(), expected);
+  }
 });
 
 test("notice of a move gives way to the application's own screens", () => {
