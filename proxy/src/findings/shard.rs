@@ -85,9 +85,13 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
             Warning.finding("not_listed", cause, cure).after(SETTLING_DELAY)
         }
         _ if shard.is_withdrawn() => {
-            let cure = match shard.operator.is_some() || shard.ordered_weight == Some(0) {
-                true => "To give it new rooms again, run 'ctl ready SHARD' or 'ctl weight SHARD configured'.",
-                false => "It gets no new rooms until its configuration, its agent or the controller changes that.",
+            let cure = match (shard.operator, shard.ordered_weight) {
+                (Some(_), Some(0)) => {
+                    "To give it new rooms again, run 'ctl ready SHARD' and 'ctl weight SHARD configured'."
+                }
+                (Some(_), _) => "To give it new rooms again, run 'ctl ready SHARD'.",
+                (None, Some(0)) => "To give it new rooms again, run 'ctl weight SHARD configured'.",
+                (None, _) => "It gets no new rooms until its configuration, its agent or the controller changes that.",
             };
             Info.finding("out_of_service", state(), cure)
         }
@@ -116,9 +120,10 @@ fn check_speed(facts: &ShardFacts<'_>) -> Option<Finding> {
     Some(if shard.is_lost() {
         Critical.finding("shard_down", slowness, cure_for(facts))
     } else {
-        let cure = "New rooms prefer other shards, and its own stay unless Prosody is silent for 30 s. This ends 20 s \
-                    after its checks pass again, as after a restart. If it lasts, check Prosody's load and the \
-                    network. If requests are rejected, raise nginx's worker_connections, and exempt the proxies from limit_req and limit_conn.";
+        let cure = "New rooms prefer other shards, and its own stay unless Prosody is silent for 30 s. This ends 20 to \
+                    30 s after it has recovered, as after a restart. If it lasts, check Prosody's load and the \
+                    network. If requests are rejected, raise nginx's worker_connections, and exempt the proxies from \
+                    limit_req and limit_conn.";
         Warning.finding("slow", slowness, cure)
     })
 }

@@ -13,7 +13,7 @@ use router_core::{
     cluster::ReplicaId,
     room::{MAX_RAW_NAME, RoomKey, RoomName},
     router::{Decision, Outcome, PinView},
-    shard::ShardName,
+    shard::{ShardName, ShardState},
     shard_set::ShardSet,
 };
 use serde::{Deserialize, Serialize};
@@ -141,12 +141,14 @@ pub(super) fn check_move(shards: &ShardSet, from: Option<&ShardName>, to: &Shard
         return Ok(());
     }
 
-    let cure = if target.operator.is_some() {
+    // Clearing an override would not help a shard that fails, and would end its maintenance.
+    let works = target.health != ShardState::Down && target.fitness.allows_meetings() && !target.is_lost();
+    let cure = if works && target.operator.is_some() {
         format!("clear the override with 'ctl ready {to}'")
-    } else if target.ordered_weight == Some(0) {
+    } else if works && target.ordered_weight == Some(0) {
         format!("restore its weight with 'ctl weight {to} configured'")
-    } else if target.slowness().is_some() && !target.is_withdrawn() {
-        "wait until its checks have passed for 20 s".into()
+    } else if works && target.slowness().is_some() && !target.is_withdrawn() {
+        "wait until it is no longer slow".into()
     } else {
         "see what 'ctl status' advises".into()
     };

@@ -14,7 +14,7 @@ use router_core::{
     agent_check::{AgentAdmin, AgentWeight, MAX_WEIGHT},
     registry::ShardInput,
     shard::{Label, ShardName, ShardState},
-    shard_set::{ReportedAgentState, Shard, ShardSet},
+    shard_set::{Fitness, ReportedAgentState, Shard, ShardSet},
 };
 use serde::{Deserialize, Serialize};
 
@@ -255,8 +255,7 @@ pub(in crate::admin) async fn evacuate(
     let rate = query?.rate.map_or(evacuation::DEFAULT_RATE, NonZeroU32::get);
     let shards = state.routing.router.shards();
     let shard = shards.by_name(&name).ok_or_else(|| unknown_shard(&shards, &name, StatusCode::NOT_FOUND))?;
-    evacuation::check_destination(&state.routing, &shard.name)
-        .map_err(|why| ApiError::new(StatusCode::CONFLICT, format!("{name} cannot be evacuated: {why}")))?;
+    check_evacuation(&state, &shards, shard).map_err(|why| ApiError::new(StatusCode::CONFLICT, why))?;
 
     // Add a drain override only if neither an operator nor discovery has taken the shard out of service. If discovery
     // is draining the shard, an override would outlive the shard and affect the next one with the same name.
@@ -267,6 +266,33 @@ pub(in crate::admin) async fn evacuate(
 
     state.evacuations.start(&state.routing, shard.name.clone(), rate);
     Ok(Json(ShardView { evacuating: true, evacuation_error: None, ..view }))
+}
+
+/// Fails with the reason and the cure if the shard's rooms have nowhere to go.
+pub(super) fn check_evacuation(state: &AdminState, shards: &ShardSet, shard: &Shard) -> Result<(), String> {
+    let name = &shard.name;
+    let Err(why) = evacuation::check_destination(&state.routing, name) else { return Ok(()) };
+
+    let is_only_slow = |other: &Shard| {
+        other.slowness().is_some() && !other.is_lost() && matches!(other.fitness, Fitness::Fit | Fitness::Slow(_))
+    };
+    let cure = match successors(shards, shard).into_iter().find(|other| is_only_slow(other)) {
+        Some(slow) => format!("{} is slow, so wait, or run 'ctl drain {name}' first to use it anyway", slow.name),
+        None => "'ctl status' shows how to return one to service".into(),
+    };
+    Err(format!("{name} cannot be evacuated: {why}; {cure}"))
+}
+
+/// Returns the shards that may get the rooms once `shard` is out of service.
+pub(super) fn successors<'a>(shards: &'a ShardSet, shard: &Shard) -> Vec<&'a Shard> {
+    let ready: Vec<_> = shards.destinations(Some(shard.id)).collect();
+    if !ready.is_empty() {
+        return ready;
+    }
+
+    // These drain only because `shard` is in a better condition.
+    let draining = shards.iter().filter(|other| other.id != shard.id && other.state == ShardState::Draining);
+    draining.filter(|other| !other.is_withdrawn() && other.fitness != Fitness::Unverified).collect()
 }
 
 /// Request body for setting a weight.

@@ -54,6 +54,7 @@ async fn consequences_preview_operator_actions() {
 #[tokio::test]
 async fn previews_and_refusals_tell_slowness_from_overrides() {
     let admin = start().await;
+    admin.pin("", "standup", "a");
     admin.post("/v1/shards/c/drain").await;
     admin.router.set_fitness(vec![(name("b"), Fitness::Slow("a timeout".into()))], admin.clock.now());
 
@@ -68,8 +69,15 @@ async fn previews_and_refusals_tell_slowness_from_overrides() {
         assert_eq!(preview("move&room=x&shard=b").await["refusal"], response.1["error"]);
     };
 
-    assert_move_needs("wait until its checks have passed").await;
+    assert_move_needs("wait until it is no longer slow").await;
     assert_previews("drain&shard=a", "stays in service is slow").await;
+    assert_previews("down&shard=a", "b is slow, so joining it takes longer").await;
+    assert_previews("unpin&room=standup", "reconnect to the same shard").await;
+    assert_error(&admin.post("/v1/shards/a/evacuate").await, 409, "b is slow, so wait, or run 'ctl drain a' first");
+
+    admin.post("/v1/shards/a/drain").await;
+    assert_previews("evacuate&shard=a", "b is slow, so joining it takes longer").await;
+    assert_previews("unpin&room=standup", "places it on another shard").await;
 
     admin.post("/v1/shards/b/drain").await;
     assert_move_needs("'ctl ready b'").await;
@@ -79,6 +87,28 @@ async fn previews_and_refusals_tell_slowness_from_overrides() {
     assert_previews("ready&shard=b", "its weight is 0").await;
     admin.post("/v1/shards/b/ready").await;
     assert_move_needs("'ctl weight b configured'").await;
+
+    admin.router.set_fitness(vec![(name("b"), Fitness::Unfit("no Jicofo".into()))], admin.clock.now());
+    assert_move_needs("'ctl status'").await;
+}
+
+#[tokio::test]
+async fn previews_warn_if_no_shard_is_left() {
+    let admin = start().await;
+    admin.pin("", "standup", "a");
+    for shard in ["a", "b", "c"] {
+        admin.post(&format!("/v1/shards/{shard}/drain")).await;
+    }
+
+    for (query, expected) in [
+        ("unpin&room=standup", "its meeting ends"),
+        ("down&shard=a", "Its meetings end"),
+        ("weight&shard=a&weight=0", "new conferences are refused"),
+    ] {
+        let preview = admin.get(&format!("/v1/consequences?order={query}")).await.1;
+        assert!(preview["text"].as_str().unwrap().contains(expected), "{preview}");
+        assert!(preview["keeps_protection"].is_null(), "no room moves: {preview}");
+    }
 }
 
 #[tokio::test]

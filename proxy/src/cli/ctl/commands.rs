@@ -51,7 +51,7 @@ pub(super) async fn execute(
             print(&response, json, out, show::pinned)?;
 
             if response["outcome"] == "made" && !json {
-                writeln!(err, "note: no meeting was moved, because none is known in the room {room:?}")?;
+                writeln!(err, "note: no meeting was moved, because the room {room:?} was not in use")?;
             }
             Ok(())
         }

@@ -238,7 +238,7 @@ fn drain_waits_until_the_shard_is_known_to_be_empty() {
 #[test]
 fn move_takes_a_url_and_says_if_the_room_had_no_meeting() {
     for (outcome, expected) in
-        [("moved", ""), ("made", "note: no meeting was moved, because none is known in the room \"acme/typo\"\n")]
+        [("moved", ""), ("made", "note: no meeting was moved, because the room \"acme/typo\" was not in use\n")]
     {
         let (address, requests) = port([(200, json!({"outcome": outcome})), (200, json!({}))]);
         let (ok, _, err) = ctl(&address, &["move", "https://meet.example.org/acme/typo?jwt=secret#config", "b"]);

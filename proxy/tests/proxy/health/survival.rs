@@ -67,7 +67,7 @@ async fn status_names_what_a_meeting_lacks_to_survive() {
     run(&proxy, "ctl drain a").await;
     let only_on_b = "A meeting on b would not survive the loss of its shard.";
     until_status(&proxy, 0, &format!("{only_on_b} Missing: two shards on which meetings can start.\n")).await;
-    until_status(&proxy, 0, "run 'ctl ready a'").await;
+    until_status(&proxy, 0, "run 'ctl ready a'.").await;
     run(&proxy, "ctl ready a").await;
 
     let [a, b] = [&shards.0, &shards.1].map(|shard| shard.port.address().to_string());

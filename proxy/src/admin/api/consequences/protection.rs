@@ -1,7 +1,7 @@
 //! Describes the effect of moving meetings to another shard: whether they keep their protection (password, lobby,
 //! moderation and roles), and how their participants rejoin.
 
-use router_core::{room::RoomKey, shard::ShardName};
+use router_core::{room::RoomKey, shard::ShardName, shard_set::Shard};
 
 use crate::{
     admin::AdminState,
@@ -18,17 +18,9 @@ pub(super) struct Effect {
     pub(super) text: String,
 }
 
-/// Describes the move of one room, or of all rooms of `from`. Without `to`, any other shard may receive them.
-pub(super) fn describe_move(
-    state: &AdminState,
-    room: Option<RoomKey>,
-    from: &ShardName,
-    to: Option<&ShardName>,
-) -> Effect {
-    let shards = state.routing.router.shards();
-    let others = shards.destinations(shards.by_name(from.as_str()).map(|shard| shard.id));
-    let destinations = to.map_or_else(|| others.map(|shard| shard.name.clone()).collect(), |to| vec![to.clone()]);
-
+/// Describes the move of one room, or of all rooms of `from`, to any of the shards in `to`.
+pub(super) fn describe_move(state: &AdminState, room: Option<RoomKey>, from: &ShardName, to: &[&Shard]) -> Effect {
+    let destinations: Vec<_> = to.iter().map(|shard| shard.name.clone()).collect();
     let prediction = predict(state, room, from, &destinations);
     let keeps_protection = prediction.is_ok();
     let protection = prediction.unwrap_or_else(|reason| format!("A room that moves loses its {RULES}: {reason}."));
@@ -49,7 +41,10 @@ pub(super) fn describe_move(
         false => "Participants must log in again if their token has expired, or if they logged in with a password.",
     };
 
-    let text = format!("{protection} {rejoin} {LOSSES} {login}");
+    let slow = to.iter().find(|shard| shard.slowness().is_some());
+    let delay = slow.map(|shard| format!("{} is slow, so joining it takes longer. ", shard.name)).unwrap_or_default();
+
+    let text = format!("{delay}{protection} {rejoin} {LOSSES} {login}");
     Effect { keeps_protection, text }
 }
 
@@ -58,9 +53,6 @@ fn predict(state: &AdminState, room: Option<RoomKey>, from: &ShardName, to: &[Sh
     let modules = &state.modules;
     if !modules.is_enabled() {
         return Err("shard_module is not configured".into());
-    }
-    if to.is_empty() {
-        return Err("no other shard can take it".into());
     }
 
     let status = |shard| modules.status(shard).unwrap_or(Status::Unreachable);

@@ -1,0 +1,75 @@
+//! Previews of moving and unpinning a room.
+
+use router_core::{
+    router::PinView,
+    shard_set::{Shard, ShardSet},
+};
+
+use super::{Consequences, pluralize, protection::describe_move};
+use crate::admin::{
+    AdminState,
+    api::rooms::{Room, check_move},
+};
+
+pub(super) fn preview_move(
+    state: &AdminState,
+    set: &ShardSet,
+    room: &Room,
+    view: Option<&PinView>,
+    to: &Shard,
+) -> Consequences {
+    let name = &to.name;
+    let mut preview = match view {
+        None => without_move(
+            0,
+            format!("The room {:?} is not in use, so no meeting moves. It is pinned to {name}.", room.text),
+        ),
+        Some(view) if view.pin.shard == *name => {
+            without_move(view.tunnels, format!("The room is on {name} already; nothing changes."))
+        }
+        Some(view) => {
+            with_move(state, room, view, &[to], &format!("The room moves from {} to {name}.", view.pin.shard))
+        }
+    };
+
+    if let Err(reason) = check_move(set, view.map(|view| &view.pin.shard), name) {
+        preview.refuse(reason);
+    }
+    preview
+}
+
+pub(super) fn preview_unpin(state: &AdminState, set: &ShardSet, room: &Room, view: &PinView) -> Consequences {
+    let from = &view.pin.shard;
+    let deletion = format!("The room's pin to {from} is deleted");
+    let (own, others): (Vec<_>, Vec<_>) = set.destinations(None).partition(|shard| shard.name == *from);
+
+    if others.is_empty() {
+        let result = if own.is_empty() {
+            "No shard accepts new rooms, so its meeting ends, and nobody can join until one does."
+        } else {
+            "No other shard accepts new rooms, so its participants reconnect to the same shard."
+        };
+        return without_move(view.tunnels, format!("{deletion}. {result}"));
+    }
+
+    let place = if own.is_empty() { "on another shard" } else { "again, possibly on the same shard" };
+    with_move(state, room, view, &others, &format!("{deletion}, and its next request places it {place}."))
+}
+
+fn without_move(tunnels: u32, text: String) -> Consequences {
+    Consequences { rooms: 1, people: tunnels as usize, keeps_protection: None, refusal: None, text }
+}
+
+fn with_move(state: &AdminState, room: &Room, view: &PinView, to: &[&Shard], summary: &str) -> Consequences {
+    let effect = describe_move(state, Some(room.key), &view.pin.shard, to);
+    let people = view.tunnels as usize;
+
+    let text = if state.routing.cluster.is_some() {
+        format!("{summary} Its participants are disconnected, on all replicas. {}", effect.text)
+    } else if people == 0 {
+        format!("{summary} It has no open WebSocket now.")
+    } else {
+        format!("{summary} {} closed. {}", pluralize(people, "tunnel is", "tunnels are"), effect.text)
+    };
+    Consequences { rooms: 1, people, keeps_protection: Some(effect.keeps_protection), refusal: None, text }
+}
