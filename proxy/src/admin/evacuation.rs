@@ -5,7 +5,7 @@
 
 mod backpressure;
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use rand::seq::SliceRandom;
@@ -14,14 +14,14 @@ use router_core::{
     shard_set::{Fitness, Shard},
 };
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use self::backpressure::Backpressure;
 use crate::{
     events::{Category, Severity},
     replicas::ClusterHandle,
     routing::Routing,
-    shards::connect::Connector,
+    shards::{connect::Connector, updates::ShardUpdates},
 };
 
 /// Participants per second that an evacuation moves by default.
@@ -33,6 +33,7 @@ const MAX_BURST: Duration = Duration::from_millis(100);
 const SCAN_DELAY: Duration = Duration::from_secs(2);
 /// Time for the tunnels to close after the last room has moved.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
+const CANCELLED: &str = "the shard is no longer draining";
 
 /// The evacuations of this process.
 #[derive(Default)]
@@ -57,21 +58,31 @@ impl Evacuations {
         self.states.lock().get(shard).cloned()
     }
 
+    pub(super) fn is_running(&self, shard: &ShardName) -> bool {
+        matches!(self.state(shard), Some(Evacuation::Running { .. }))
+    }
+
     pub(super) fn all(&self) -> HashMap<ShardName, Evacuation> {
         let Self { states, connector: _ } = self;
         states.lock().clone()
     }
 
     /// Takes over an evacuation from the previous process.
-    pub(super) fn resume(self: &Arc<Self>, routing: &Arc<Routing>, shard: ShardName, state: Evacuation) {
+    pub(super) fn resume(
+        self: &Arc<Self>,
+        routing: &Arc<Routing>,
+        updates: &ShardUpdates,
+        shard: ShardName,
+        state: Evacuation,
+    ) {
         match state {
-            Evacuation::Running { rate } => self.start(routing, shard, rate),
+            Evacuation::Running { rate } => self.start(routing, updates, shard, rate),
             Evacuation::Stopped { .. } => _ = self.states.lock().insert(shard, state),
         }
     }
 
     /// Starts an evacuation, unless one is in progress.
-    pub(super) fn start(self: &Arc<Self>, routing: &Arc<Routing>, shard: ShardName, rate: u32) {
+    pub(super) fn start(self: &Arc<Self>, routing: &Arc<Routing>, updates: &ShardUpdates, shard: ShardName, rate: u32) {
         let mut states = self.states.lock();
         if matches!(states.get(&shard), Some(Evacuation::Running { .. })) {
             return;
@@ -80,6 +91,7 @@ impl Evacuations {
 
         let this = Arc::clone(self);
         let routing = Arc::clone(routing);
+        let updates = updates.clone();
         tokio::spawn(async move {
             let report = |severity, text: String| {
                 tracing::info!(%shard, "{text}");
@@ -87,7 +99,7 @@ impl Evacuations {
             };
             report(Severity::Info, format!("evacuating {shard} at up to {rate} participants per second"));
 
-            if let Err(why) = evacuate(&routing, &this.connector, &shard, rate).await {
+            if let Err(why) = evacuate(&routing, &updates, &this.connector, &shard, rate).await {
                 this.states.lock().insert(shard.clone(), Evacuation::Stopped { reason: why.into() });
                 report(Severity::Warn, format!("the evacuation of {shard} has stopped: {why}"));
             } else {
@@ -131,14 +143,44 @@ pub(super) fn check_destination(routing: &Routing, shard: &ShardName) -> Result<
     Ok(())
 }
 
-async fn evacuate(routing: &Routing, connector: &Connector, shard: &ShardName, rate: u32) -> Result<(), &'static str> {
+/// Returns whether neither an operator nor discovery has taken the shard out of service.
+fn is_in_service(shard: &Shard) -> bool {
+    shard.operator.is_none() && shard.discovery == ShardState::Ready
+}
+
+/// Completes when the shard returns to service. A check before each room would miss a `ready` that a `drain` follows.
+async fn return_to_service(routing: &Routing, updates: &ShardUpdates, shard: &ShardName) {
+    let mut changes = updates.watch();
+
+    // After an in-place upgrade, discovery may not have reported the drain yet.
+    for expected in [false, true] {
+        while routing.router.shards().by_name(shard.as_str()).map(is_in_service) != Some(expected) {
+            // This cannot fail, because `updates` is a sender.
+            _ = changes.changed().await;
+        }
+    }
+}
+
+async fn evacuate(
+    routing: &Routing,
+    updates: &ShardUpdates,
+    connector: &Connector,
+    shard: &ShardName,
+    rate: u32,
+) -> Result<(), &'static str> {
     let mut max_replicas = replicas_and_tunnels(routing, shard).0;
     let mut backpressure = Backpressure::new(routing, connector);
     let mut next = Instant::now();
     let mut mean_size = None;
 
+    // Only the waits are cancelled, because a room that has been unpinned must also have its tunnels closed.
+    let mut cancelled = pin!(return_to_service(routing, updates, shard));
+
     loop {
-        tokio::time::sleep(SCAN_DELAY).await;
+        if timeout(SCAN_DELAY, &mut cancelled).await.is_ok() {
+            return Err(CANCELLED);
+        }
+
         let (replicas, participants) = replicas_and_tunnels(routing, shard);
         max_replicas = max_replicas.max(replicas);
 
@@ -169,14 +211,21 @@ async fn evacuate(routing: &Routing, connector: &Connector, shard: &ShardName, r
         rooms.shuffle(&mut rand::rng());
 
         for room in rooms {
-            sleep_until(next).await;
-            check_destination(routing, shard)?;
-            backpressure.ready().await?;
+            let turn = async {
+                sleep_until(next).await;
+                check_destination(routing, shard)?;
+                backpressure.ready().await
+            };
+            tokio::select! {
+                biased;
+                () = &mut cancelled => return Err(CANCELLED),
+                result = turn => result?,
+            }
 
             let shards = routing.router.shards();
             let source = shards.by_name(shard.as_str()).ok_or("the shard was removed")?;
-            if source.operator.is_none() && source.discovery == ShardState::Ready {
-                return Err("the shard is no longer draining");
+            if is_in_service(source) {
+                return Err(CANCELLED);
             }
 
             let view = routing.router.lookup(room, routing.clock.now());

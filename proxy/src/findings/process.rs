@@ -78,7 +78,7 @@ fn check_site(facts: &Facts<'_>, found: &mut Vec<Finding>) {
     }
 
     if !facts.shards.iter().any(|it| it.shard.takes_rooms()) {
-        let cure = "Add or repair a shard, or return one to service with 'ctl ready SHARD'.";
+        let cure = "Add or repair a shard, or return one to service, as the finding about that shard describes.";
         let delay = if facts.process.not_ready.is_some() { READINESS_DELAY } else { Duration::ZERO };
         found.push(Critical.finding("no_shard", "no shard accepts new rooms", cure).after(delay));
     } else if !facts.shards.iter().any(|it| it.shard.can_start_meetings()) {

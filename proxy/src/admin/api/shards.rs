@@ -264,7 +264,7 @@ pub(in crate::admin) async fn evacuate(
         _ => Json(ShardView::new(shard, &state)),
     };
 
-    state.evacuations.start(&state.routing, shard.name.clone(), rate);
+    state.evacuations.start(&state.routing, &state.updates, shard.name.clone(), rate);
     Ok(Json(ShardView { evacuating: true, evacuation_error: None, ..view }))
 }
 

@@ -76,6 +76,8 @@ pub(super) fn shards(response: &Value) -> String {
         // A standalone replica has no cluster-wide count, and its own count is the total.
         let tunnels =
             if shard["tunnels_in_cluster"].is_null() { &shard["tunnels"] } else { &shard["tunnels_in_cluster"] };
+        let evacuation = if shard["evacuating"] == true { "; it is being evacuated" } else { "" };
+
         vec![
             cell(&shard["name"]),
             cell(&shard["state"]),
@@ -83,7 +85,7 @@ pub(super) fn shards(response: &Value) -> String {
             cell(tunnels),
             weight(&shard["weight"]),
             cell(&shard["addresses"]),
-            cell(&shard["why"]),
+            cell(&shard["why"]) + evacuation,
         ]
     };
 

@@ -16,12 +16,13 @@ fn table_columns_fit_their_content() {
     let shards = json!({"shards": [
         {"name": "alpha", "state": "ready", "rooms": 12, "tunnels": 3, "tunnels_in_cluster": 7, "weight": 10000,
          "addresses": ["10.0.0.1:80", "10.0.0.2:80"], "why": "no problem found"},
-        {"name": "b", "state": "draining", "rooms": 0, "tunnels": 3, "weight": 1250, "why": "set to draining by an operator"},
+        {"name": "b", "state": "draining", "rooms": 0, "tunnels": 3, "weight": 1250, "why": "set to draining by an operator",
+         "evacuating": true},
     ]});
     let expected = "\
 SHARD  STATE     ROOMS  TUNNELS  WEIGHT  ADDRESSES                REASON
 alpha  ready     12     7        100     10.0.0.1:80,10.0.0.2:80  no problem found
-b      draining  0      3        12.5    -                        set to draining by an operator
+b      draining  0      3        12.5    -                        set to draining by an operator; it is being evacuated
 ";
     assert_eq!(show::shards(&shards), expected);
     assert_eq!(

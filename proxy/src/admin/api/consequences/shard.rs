@@ -23,6 +23,12 @@ pub(super) fn preview(
     let successors = successors(set, shard);
 
     let mut text = vec![match action {
+        Action::Drain | Action::Evacuate if state.evacuations.is_running(&shard.name) => {
+            format!(
+                "{0} is already being evacuated, and its rooms keep moving until you run 'ctl ready {0}'.",
+                shard.name
+            )
+        }
         Action::Weight => describe_weight_change(shard, weight),
         Action::Ready => describe_return(shard),
         Action::Down => describe_down(shard, rooms as usize, people, !successors.is_empty()),
@@ -81,7 +87,10 @@ fn describe_drain(shard: &Shard, rooms: usize, people: usize, action: Action) ->
     let tunnels = pluralize(people, "tunnel", "tunnels");
     if action == Action::Evacuate {
         let rooms_move = pluralize(rooms, "room moves", "rooms move");
-        return format!("{name} gets no new rooms, and {rooms_move} off it gradually, with {tunnels}.");
+        return format!(
+            "{name} gets no new rooms, and {rooms_move} off it gradually, with {tunnels}. A room without a meeting is \
+             only unpinned."
+        );
     }
 
     let stay = if rooms == 1 { "stays there until it ends" } else { "stay there until they end" };
