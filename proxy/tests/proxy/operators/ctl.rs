@@ -164,6 +164,7 @@ async fn commands_find_the_configuration_through_the_environment() {
 }
 
 #[tokio::test]
+#[ignore = "needs script from util-linux: make test-all"]
 async fn terminal_is_asked_only_about_a_change_that_can_succeed() {
     let proxy = TestProxy::start("shards: {static: [{name: a, address: '127.0.0.1:9'}]}").await;
 
