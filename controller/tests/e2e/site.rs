@@ -55,6 +55,11 @@ pub(crate) fn name(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap()
 }
 
+/// The resources of a stub's container. A pod without a CPU request can take over a minute to start on a busy node.
+pub(crate) fn resources() -> Value {
+    json!({ "requests": { "cpu": "50m", "memory": "32Mi" } })
+}
+
 impl Site {
     /// Prepares a site without installing anything.
     pub(crate) async fn new(namespace: &str, domain: &str, tree: &Path) -> Self {
@@ -91,7 +96,7 @@ impl Site {
         spec["image"] = json!({ "registry": "stubs.invalid", "tag": "1" });
         let routers = (spec["jvb"]["exposure"] == "router").then_some("media");
         for component in ["web", "prosody", "jicofo", "jvb", "proxy"].into_iter().chain(routers) {
-            spec[component]["resources"] = json!({ "requests": { "cpu": "50m", "memory": "32Mi" } });
+            spec[component]["resources"] = resources();
         }
         let jitsi = json!({ "apiVersion": "apps.jit.si/v1alpha1", "kind": "Jitsi", "metadata": { "name": "meet" }, "spec": spec });
         site.kubectl(&format!("apply -f - <<<'{jitsi}'")).await;

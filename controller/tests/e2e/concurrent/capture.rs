@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::site::{Site, name};
+use crate::site::{Site, name, resources};
 
 async fn exec(site: &Site, pod: &str, script: &str) -> String {
     site.kubectl(&format!("exec {pod} -- sh -c '{script}'")).await
@@ -21,14 +21,14 @@ async fn record() {
     let site = Site::install("record", super::exposure("podIP", 10_000)).await;
     let bucket = json!({"spec": {
         "securityContext": {"runAsUser": 1000}, "volumes": [{"name": "tmp", "emptyDir": {}}],
-        "containers": [{"name": "bucket", "image": "stubs.invalid/web:1", "command": ["bucket"],
+        "containers": [{"name": "bucket", "image": "stubs.invalid/web:1", "command": ["bucket"], "resources": resources(),
             "volumeMounts": [{"name": "tmp", "mountPath": "/tmp"}]}],
     }});
     site.kubectl(&format!("run bucket --image unused --overrides '{bucket}'")).await;
     site.kubectl("expose pod bucket --port 9000").await;
     site.kubectl("create secret generic s3 --from-literal ACCESS_KEY=a --from-literal SECRET_KEY=b").await;
     let patch = json!({"spec": {"disableGracefulUpgrade": true, "jibri": {
-        "enabled": true, "replicas": 5, "maxReplicas": 5, "resources": {},
+        "enabled": true, "replicas": 5, "maxReplicas": 5, "resources": resources(),
         "bucket": {"host": "http://bucket:9000", "name": "talks", "secret": {"name": "s3"}},
         // Nothing listens here.
         "env": [{"name": "PUBLIC_URL", "value": "https://localhost:1"}],
