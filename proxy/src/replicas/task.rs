@@ -214,6 +214,9 @@ impl Task {
             self.apply_output(output);
         }
 
+        // An override causes no event if it leaves the shard's state as it is, but it can still stop an evacuation.
+        self.parts.updates.publish(&[]);
+
         self.linked.store(self.cluster.reaches_expected(), Ordering::Relaxed);
         if std::mem::take(&mut self.members_changed) {
             self.publish_view();

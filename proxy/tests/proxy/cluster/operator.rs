@@ -1,6 +1,8 @@
 //! An operator's command to one replica takes effect on all replicas.
 
-use crate::support::{TestProxy, cluster::TestCluster, proxy::rooms, until};
+use loadtest::stub::{StubOptions, StubShard};
+
+use crate::support::{TestProxy, cluster::TestCluster, proxy::rooms, stub, until};
 
 #[tokio::test]
 async fn drain_and_down_overrides_reach_all_replicas() {
@@ -33,6 +35,44 @@ async fn drain_and_down_overrides_reach_all_replicas() {
     for n in 0..3 {
         cluster.proxy(n).until_state("s0", "ready").await;
     }
+}
+
+/// The agent keeps the shard draining, so neither command changes its state.
+#[tokio::test]
+async fn ready_on_another_replica_stops_an_evacuation_even_if_a_drain_follows() {
+    let any = "127.0.0.1:0".parse().unwrap();
+    let a = StubShard::start_with("a", any, StubOptions { agent: Some(any), ..StubOptions::default() }).await.unwrap();
+    let b = stub("b").await;
+    let shards = format!(
+        "shards: {{static: [{{name: a, address: '{}', agent_port: {}}}, {{name: b, address: '{}'}}]}}\n",
+        a.addr,
+        a.agent_addr().unwrap().port(),
+        b.addr
+    );
+    let probes = "probes: {tcp: {interval: 1s, timeout: 1s, rise: 1, fall: 3}, agent: {interval: 1s, timeout: 1s}}\n";
+
+    let mut cluster = TestCluster::with(vec![a, b]);
+    cluster.start_replicas(2, |_, config| (config.shards, config.probes) = (shards.clone(), probes)).await;
+    let [evacuating, other] = [0, 1].map(|n| cluster.proxy(n));
+
+    let mut tunnels = Vec::new();
+    for room in rooms("room", 60) {
+        tunnels.push(evacuating.tunnel(&room).await);
+    }
+
+    cluster.shards[0].set_agent("drain");
+    for proxy in [evacuating, other] {
+        proxy.until_state("a", "draining").await;
+    }
+    assert_eq!(evacuating.admin_request("POST", "/v1/shards/a/evacuate?rate=1").await.status, 200);
+    other.until_shard("a", "has an override", |shard| shard["operator"] == "draining").await;
+
+    other.admin_request("POST", "/v1/shards/a/ready").await;
+    evacuating.until_shard("a", "has no override", |shard| shard["operator"].is_null()).await;
+    other.admin_request("POST", "/v1/shards/a/drain").await;
+
+    let reason = "the shard is no longer draining";
+    evacuating.until_shard("a", "is not evacuated", |shard| shard["evacuation_error"] == reason).await;
 }
 
 #[tokio::test]
