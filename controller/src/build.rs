@@ -15,6 +15,11 @@ mod secrets;
 mod shard;
 pub(crate) mod templates;
 
+pub(crate) use self::{
+    groups::enabling_variable,
+    mounts::{check_jitsi_pods, check_shard_pods},
+    shard::without_module,
+};
 pub use self::{
     groups::{brewery_address, bridge, bridge_revision, jigasi_pod, jigasi_revision, recorder, recorder_revision},
     jitsi::{jitsi, routers},
@@ -22,10 +27,6 @@ pub use self::{
     objects::{JitsiObjects, ShardObjects},
     secrets::Secrets,
     shard::{ShardInput, shard, shared_env, signalling_revision},
-};
-pub(crate) use self::{
-    mounts::{check_jitsi_pods, check_shard_pods},
-    shard::without_module,
 };
 pub(crate) use crate::components::{
     jvb::{

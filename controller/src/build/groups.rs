@@ -31,6 +31,16 @@ pub fn brewery_address(model: &ShardModel, pod: &str) -> String {
     jvb::objects::brewery_address(&wire(model), pod)
 }
 
+/// Returns a variable that enabling the group adds to the shared environment. Bridges are always enabled.
+pub(crate) fn enabling_variable(kind: GroupKind) -> Option<&'static str> {
+    match kind {
+        GroupKind::Jvb => None,
+        GroupKind::Jibri => Some(jibri::objects::BREWERY_MUC),
+        GroupKind::SipJibri => Some(jibri::objects::SIP_BREWERY_MUC),
+        GroupKind::Jigasi => Some(jigasi::BREWERY_MUC),
+    }
+}
+
 /// Builds the pod of one recorder, or returns `None` if recorders of this kind are disabled.
 pub fn recorder(model: &ShardModel, kind: GroupKind, settings: &RecorderSettings<'_>) -> Option<Pod> {
     jibri::objects::recorder(&wire(model), kind, settings)

@@ -113,7 +113,7 @@ impl Definition for Jibri {
         let mut shared_variables = vec![("ENABLE_RECORDING", "1".to_owned())];
         match self {
             Self::Recorder => shared_variables.extend([
-                ("JIBRI_BREWERY_MUC", "jibribrewery".to_owned()),
+                (objects::BREWERY_MUC, "jibribrewery".to_owned()),
                 // Jicofo reads a number without a unit as milliseconds.
                 ("JIBRI_PENDING_TIMEOUT", "90 seconds".to_owned()),
             ]),

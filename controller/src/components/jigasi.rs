@@ -37,6 +37,8 @@ use crate::{
 const VARIABLE_PREFIXES: &[&str] = &["GC_", "JIGASI_", "SHUTDOWN_REST_ENABLED"];
 
 const SIP_URI: &str = "JIGASI_SIP_URI";
+/// The variable that names the room in which Jicofo discovers Jigasi instances.
+pub(crate) const BREWERY_MUC: &str = "JIGASI_BREWERY_MUC";
 
 pub(super) struct Jigasi;
 
@@ -83,7 +85,7 @@ impl Definition for Jigasi {
             // All UDP ports are open, because audio arrives from any address of the SIP provider, on ports that are
             // negotiated per call.
             listeners: vec![Listener::public_udp(), Listener::tcp(objects::HTTP_PORT, &[Client::Controller])],
-            shared_variables: vec![("JIGASI_BREWERY_MUC", "jigasibrewery".to_owned())],
+            shared_variables: vec![(BREWERY_MUC, "jigasibrewery".to_owned())],
             exports: sip_uri.collect(),
             ..Wiring::default()
         })

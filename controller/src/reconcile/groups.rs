@@ -98,7 +98,8 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         return Ok(Action::requeue(Duration::from_secs(1)));
     }
 
-    let env_current = env.is_some_and(|map| map.data.unwrap_or_default() == build::shared_env(&model))
+    let env = env.and_then(|map| map.data).unwrap_or_default();
+    let env_current = env == build::shared_env(&model)
         && passwords.as_ref().is_none_or(|copy| build::passwords::is_current(copy, &model));
     let now = context.now();
     let ctx = GroupContext {
@@ -106,6 +107,7 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         shard: &shard,
         model: &model,
         pods: &pods,
+        env: &env,
         env_current,
         passwords: passwords.as_ref(),
         now,

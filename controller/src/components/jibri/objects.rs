@@ -46,10 +46,12 @@ const HEALTH_CHECK: &str = "{ [ -e /run/roompin/used ] && ! flock -n /run/roompi
     curl -sf -m 4 http://localhost:2222/jibri/api/v1.0/health | \
     grep '\"healthStatus\":\"HEALTHY\"' | grep -vq '\"busyStatus\":\"EXPIRED\"'";
 
+/// The variable that names the room in which Jicofo discovers recorders.
+pub(crate) const BREWERY_MUC: &str = "JIBRI_BREWERY_MUC";
 /// The room in which Jicofo discovers Jibri instances that dial out by SIP.
 pub(super) const SIP_BREWERY: &str = "sipjibribrewery";
 /// The variable with the full XMPP address of [`SIP_BREWERY`].
-pub(super) const SIP_BREWERY_MUC: &str = "JIBRI_SIP_BREWERY_MUC";
+pub(crate) const SIP_BREWERY_MUC: &str = "JIBRI_SIP_BREWERY_MUC";
 
 pub(super) const HTTP_PORT: i32 = 2222;
 pub(super) const PASSWORDS: &[&str] = &["JIBRI_XMPP_PASSWORD", "JIBRI_RECORDER_PASSWORD"];
@@ -158,7 +160,7 @@ pub(super) fn template(shard: &WiredShard<'_>, kind: GroupKind) -> Option<PodTem
     if kind == GroupKind::SipJibri {
         // SIP Jibri instances join their own brewery room, so override `JIBRI_BREWERY_MUC` from the shared environment.
         let room = shard.shared_env.get(SIP_BREWERY_MUC).and_then(|room| room.split('@').next()).unwrap_or(SIP_BREWERY);
-        env.push(env::value("JIBRI_BREWERY_MUC", &env::with_references(room)));
+        env.push(env::value(BREWERY_MUC, &env::with_references(room)));
     }
 
     env.extend(env::passwords(model, PASSWORDS));

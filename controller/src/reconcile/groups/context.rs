@@ -1,5 +1,7 @@
 //! The inputs of one reconcile of a shard's groups.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt;
@@ -21,6 +23,8 @@ pub(super) struct GroupContext<'a> {
     pub(super) model: &'a ShardModel,
     /// All pods with the shard's label.
     pub(super) pods: &'a [Pod],
+    /// The shared environment as it is in the cluster.
+    pub(super) env: &'a BTreeMap<String, String>,
     /// Whether the shared environment ConfigMap, which pods read at startup, matches the model. It does not match while
     /// its update is deferred to protect conferences. New pods then load the old environment, so they must not be
     /// annotated with the desired revision.
@@ -34,6 +38,17 @@ impl<'a> GroupContext<'a> {
     /// Returns the status of a group from before this reconcile.
     pub(super) fn previous_status(&self, kind: GroupKind) -> Option<&'a GroupStatus> {
         self.shard.status.as_ref()?.groups.iter().find(|group| group.kind == kind)
+    }
+
+    /// Returns whether the group has not started, and the shard still runs with an environment from before the group
+    /// was enabled. Prosody and Jicofo could not use its pods, which would only be replaced later.
+    pub(super) fn awaits_env(&self, kind: GroupKind) -> bool {
+        let has_started = self.previous_status(kind).is_some() || self.pods_of(kind).next().is_some();
+        if has_started || self.env_current {
+            return false;
+        }
+
+        build::enabling_variable(kind).is_some_and(|name| !self.env.contains_key(name))
     }
 
     /// Increments the metric for a group's transitions between schedule periods. Call this after the transition has

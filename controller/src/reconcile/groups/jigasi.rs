@@ -18,8 +18,12 @@ use crate::{
 /// Time allowed for the remaining Jigasi pods to finish their calls after Jigasi is removed from the spec.
 const DISABLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4 * 3600);
 
-/// Returns the Jigasi group, or `None` if Jigasi is disabled and has no pods.
+/// Returns the Jigasi group, or `None` if it cannot start yet, or is disabled and has no pods.
 pub(super) fn group<'a>(ctx: &GroupContext<'a>) -> Option<Group<'a>> {
+    if ctx.awaits_env(GroupKind::Jigasi) {
+        return None;
+    }
+
     let Some(jigasi) = &ctx.model.gateways else { return disabled_group(ctx) };
     let scaling = jigasi.group.clone();
     Some(Group {

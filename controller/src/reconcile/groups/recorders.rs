@@ -49,9 +49,13 @@ pub(super) struct RecorderPlan {
     pub(super) period_changed: bool,
 }
 
-/// Polls and plans one recorder group, without modifying the cluster. Returns `None` if the group is disabled, has no
-/// pods, and has no recording whose outcome is still to be reported.
+/// Polls and plans one recorder group, without modifying the cluster. Returns `None` if the group cannot start yet, or
+/// if it is disabled, has no pods, and has no recording whose outcome is still to be reported.
 pub(super) async fn plan_group(ctx: &GroupContext<'_>, kind: GroupKind) -> Option<RecorderPlan> {
+    if ctx.awaits_env(kind) {
+        return None;
+    }
+
     let wanted = build::recorders_of(ctx.model, kind);
     let found = observe(ctx, kind).await;
     let pending_before = ctx.previous_status(kind).map(|before| before.recordings.clone()).unwrap_or_default();

@@ -1,5 +1,6 @@
 //! The normal lifecycle of a recorder group. `crash.rs` covers this lifecycle without webhook reports.
 
+use controller::{api::Phase, validate::Defaults};
 use kube::{
     ResourceExt,
     api::{ListParams, Patch, PatchParams},
@@ -103,4 +104,28 @@ async fn template_change_replaces_only_idle_recorders() {
     .await;
     kit.wait_for_states("busy idle idle").await;
     assert_eq!(kit.interrupted(), Vec::<String>::new());
+}
+
+#[tokio::test(start_paused = true)]
+async fn newly_enabled_groups_wait_until_the_shard_can_use_them() {
+    let kit = RecorderFixture::with_leader(Defaults::default()).await;
+    kit.apply_shard(json!({"enabled": false})).await;
+    kit.wait_for_phase("x-0", Phase::Ready).await;
+    let selector = ListParams::default().labels("app.kubernetes.io/component in (jibri,sip-jibri,jigasi)");
+    let count_pods = async || kit.pods().list_metadata(&selector).await.unwrap().items.len();
+
+    // The conference defers the restart of Prosody and Jicofo.
+    kit.set_conferences("x-0", 1);
+    let enabled = json!({"enabled": true});
+    let patch = json!({"spec": {"jibri": enabled, "sipJibri": enabled, "jigasi": enabled}});
+    kit.shards().patch("x-0", &PatchParams::default(), &Patch::Merge(patch)).await.unwrap();
+    tokio::time::sleep(MINUTE).await;
+
+    assert_eq!(count_pods().await, 0);
+    let groups = kit.shards().get("x-0").await.unwrap().status.unwrap().groups;
+    assert_eq!(groups.len(), 1, "a group without its pods would raise an alert: {groups:?}");
+
+    kit.set_conferences("x-0", 0);
+    kit.wait_for_states("idle idle").await;
+    assert_eq!(count_pods().await, 3);
 }
