@@ -5,7 +5,7 @@
 
 mod backpressure;
 
-use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use rand::seq::SliceRandom;
@@ -14,14 +14,20 @@ use router_core::{
     shard_set::{Fitness, Shard},
 };
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::{
+    sync::oneshot,
+    time::{Instant, sleep_until, timeout},
+};
 
 use self::backpressure::Backpressure;
 use crate::{
     events::{Category, Severity},
     replicas::ClusterHandle,
     routing::Routing,
-    shards::{connect::Connector, updates::ShardUpdates},
+    shards::{
+        connect::Connector,
+        updates::{ShardUpdates, is_in_service},
+    },
 };
 
 /// Participants per second that an evacuation moves by default.
@@ -33,7 +39,7 @@ const MAX_BURST: Duration = Duration::from_millis(100);
 const SCAN_DELAY: Duration = Duration::from_secs(2);
 /// Time for the tunnels to close after the last room has moved.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
-const CANCELLED: &str = "the shard is no longer draining";
+const CANCELLED: &str = "the shard was returned to service";
 
 /// The evacuations of this process.
 #[derive(Default)]
@@ -58,8 +64,16 @@ impl Evacuations {
         self.states.lock().get(shard).cloned()
     }
 
+    /// Returns the rate of the shard's evacuation, if this process runs one.
+    pub(super) fn rate(&self, shard: &ShardName) -> Option<u32> {
+        match self.state(shard)? {
+            Evacuation::Running { rate } => Some(rate),
+            Evacuation::Stopped { .. } => None,
+        }
+    }
+
     pub(super) fn is_running(&self, shard: &ShardName) -> bool {
-        matches!(self.state(shard), Some(Evacuation::Running { .. }))
+        self.rate(shard).is_some()
     }
 
     pub(super) fn all(&self) -> HashMap<ShardName, Evacuation> {
@@ -91,7 +105,7 @@ impl Evacuations {
 
         let this = Arc::clone(self);
         let routing = Arc::clone(routing);
-        let updates = updates.clone();
+        let cancelled = updates.return_to_service(shard.clone());
         tokio::spawn(async move {
             let report = |severity, text: String| {
                 tracing::info!(%shard, "{text}");
@@ -99,7 +113,7 @@ impl Evacuations {
             };
             report(Severity::Info, format!("evacuating {shard} at up to {rate} participants per second"));
 
-            if let Err(why) = evacuate(&routing, &updates, &this.connector, &shard, rate).await {
+            if let Err(why) = evacuate(&routing, &this.connector, &shard, rate, cancelled).await {
                 this.states.lock().insert(shard.clone(), Evacuation::Stopped { reason: why.into() });
                 report(Severity::Warn, format!("the evacuation of {shard} has stopped: {why}"));
             } else {
@@ -108,6 +122,13 @@ impl Evacuations {
             }
         });
     }
+}
+
+/// Returns whether another replica reports that it is evacuating the shard. A report can be two seconds old, so it does
+/// not count for a shard that is in service.
+pub(super) fn runs_elsewhere(routing: &Routing, shard: &Shard) -> bool {
+    let Some(cluster) = &routing.cluster else { return false };
+    !is_in_service(shard) && cluster.reports().another_evacuates(&shard.name)
 }
 
 /// Returns the number of connected replicas, and the number of their tunnels to the shard.
@@ -143,38 +164,19 @@ pub(super) fn check_destination(routing: &Routing, shard: &ShardName) -> Result<
     Ok(())
 }
 
-/// Returns whether neither an operator nor discovery has taken the shard out of service.
-fn is_in_service(shard: &Shard) -> bool {
-    shard.operator.is_none() && shard.discovery == ShardState::Ready
-}
-
-/// Completes when the shard returns to service. A check before each room would miss a `ready` that a `drain` follows.
-async fn return_to_service(routing: &Routing, updates: &ShardUpdates, shard: &ShardName) {
-    let mut changes = updates.watch();
-
-    // After an in-place upgrade, discovery may not have reported the drain yet.
-    for expected in [false, true] {
-        while routing.router.shards().by_name(shard.as_str()).map(is_in_service) != Some(expected) {
-            // This cannot fail, because `updates` is a sender.
-            _ = changes.changed().await;
-        }
-    }
-}
-
+/// Moves the rooms. `cancelled` interrupts only the waits, because a room that has been unpinned must also have its
+/// tunnels closed.
 async fn evacuate(
     routing: &Routing,
-    updates: &ShardUpdates,
     connector: &Connector,
     shard: &ShardName,
     rate: u32,
+    mut cancelled: oneshot::Receiver<()>,
 ) -> Result<(), &'static str> {
     let mut max_replicas = replicas_and_tunnels(routing, shard).0;
     let mut backpressure = Backpressure::new(routing, connector);
     let mut next = Instant::now();
     let mut mean_size = None;
-
-    // Only the waits are cancelled, because a room that has been unpinned must also have its tunnels closed.
-    let mut cancelled = pin!(return_to_service(routing, updates, shard));
 
     loop {
         if timeout(SCAN_DELAY, &mut cancelled).await.is_ok() {
@@ -218,7 +220,7 @@ async fn evacuate(
             };
             tokio::select! {
                 biased;
-                () = &mut cancelled => return Err(CANCELLED),
+                _ = &mut cancelled => return Err(CANCELLED),
                 result = turn => result?,
             }
 

@@ -18,7 +18,7 @@ use router_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{AdminState, api::ApiError, check_view::CheckView};
+use super::{AdminState, api::ApiError, check_view::CheckView, evacuation::runs_elsewhere};
 use crate::{
     clock::Clock,
     findings::{Evaluator, Facts, Losses, ProcessFacts, ReplicaFacts, Settings, ShardFacts, Verdict},
@@ -131,6 +131,7 @@ impl Monitor {
         let facts = ShardFacts {
             shard,
             tunnels: in_cluster.map_or(counters.tunnels_open.get().unsigned_abs(), u64::from),
+            is_being_evacuated: state.evacuations.is_running(&shard.name) || runs_elsewhere(&state.routing, shard),
             check_failure: status.last_failure,
             state_age: Clock::wall().since(Timestamp(status.since_ms)),
             module: state.modules.status(&shard.name),
@@ -161,8 +162,11 @@ impl Monitor {
             Some(format!("{:.16}", state.modules.report(&it.name)?.boot))
         });
         reports.set_own(&own);
-        self.was_linked |= view.members.iter().any(|member| member.link.is_some());
 
+        let names = shards.iter().map(|shard| &shard.name);
+        reports.set_evacuating(names.filter(|name| state.evacuations.is_running(name)).cloned().collect());
+
+        self.was_linked |= view.members.iter().any(|member| member.link.is_some());
         let peers =
             view.members.iter().filter(|member| !member.own).map(|it| (it.node.address, reports.of(it.node.id)));
         Some(ReplicaFacts {

@@ -144,6 +144,8 @@ pub(crate) struct ShardFacts<'a> {
     pub(crate) shard: &'a Shard,
     /// Open tunnels on all replicas.
     pub(crate) tunnels: u64,
+    /// Whether any replica is moving the shard's rooms.
+    pub(crate) is_being_evacuated: bool,
     /// The latest failure of a health check.
     pub(crate) check_failure: Option<CheckFailure>,
     pub(crate) module: Option<Status>,

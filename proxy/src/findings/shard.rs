@@ -93,7 +93,8 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
                 (None, Some(0)) => "To give it new rooms again, run 'ctl weight SHARD configured'.",
                 (None, _) => "It gets no new rooms until its configuration, its agent or the controller changes that.",
             };
-            Info.finding("out_of_service", state(), cure)
+            let evacuation = if facts.is_being_evacuated { "; it is being evacuated" } else { "" };
+            Info.finding("out_of_service", state() + evacuation, cure)
         }
         _ if shard.state == ShardState::Down && shard.fitness.allows_meetings() && !shard.is_lost() => Critical
             .finding("shard_down", state(), "Check the shard's agent, and run 'ctl status' on the other replicas."),

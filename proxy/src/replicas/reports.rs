@@ -1,4 +1,5 @@
-//! Status reports that replicas exchange to detect differing configurations and clocks.
+//! Status reports that replicas exchange to detect differing configurations and clocks, and to show each other's
+//! evacuations.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use router_core::{
     cluster::{Lane, ReplicaId},
+    shard::ShardName,
     shard_set::{Shard, ShardSet},
     time::Timestamp,
 };
@@ -86,6 +88,9 @@ struct Report {
     /// The sender's settings and shards. They are included only in the first report after a link is established or they
     /// have changed. `None` means that the previous ones still apply.
     setup: Option<Setup>,
+    /// The shards that the sender is evacuating.
+    #[serde(default)]
+    evacuating: Vec<ShardName>,
 }
 
 /// The latest report of another replica.
@@ -96,6 +101,7 @@ pub(crate) struct PeerReport {
     /// The absolute difference between that replica's clock and the local one, including the report's transit time.
     pub(crate) clock_offset: Duration,
     pub(crate) setup: Option<Setup>,
+    evacuating: Vec<ShardName>,
 }
 
 /// The reports of all replicas.
@@ -107,6 +113,8 @@ struct State {
     own: Option<Setup>,
     /// The replicas to which the current value of `own` has been sent.
     informed: Vec<ReplicaId>,
+    /// The shards that this replica is evacuating.
+    evacuating: Vec<ShardName>,
     peers: HashMap<ReplicaId, PeerReport>,
 }
 
@@ -117,6 +125,15 @@ impl Reports {
             state.own = Some(setup.clone());
             state.informed.clear();
         }
+    }
+
+    pub(crate) fn set_evacuating(&self, mut shards: Vec<ShardName>) {
+        shards.truncate(MAX_LISTED_SHARDS);
+        self.0.lock().evacuating = shards;
+    }
+
+    pub(crate) fn another_evacuates(&self, shard: &ShardName) -> bool {
+        self.0.lock().peers.values().any(|peer| peer.evacuating.contains(shard))
     }
 
     pub(crate) fn of(&self, replica: ReplicaId) -> Option<PeerReport> {
@@ -131,7 +148,8 @@ impl Reports {
             let setup = state.own.as_ref().filter(|_| !state.informed.contains(&peer)).cloned();
             state.informed.extend(setup.is_some().then_some(peer));
 
-            let Ok(json) = serde_json::to_vec(&Report { time_ms: now.0, condition, setup }) else {
+            let report = Report { time_ms: now.0, condition, setup, evacuating: state.evacuating.clone() };
+            let Ok(json) = serde_json::to_vec(&report) else {
                 continue;
             };
             let _ = mesh.send(peer, Lane::Urgent, Bytes::from([&[FRAME_TYPE], &json[..]].concat()));
@@ -156,12 +174,12 @@ impl Reports {
     }
 
     fn store(&self, from: ReplicaId, report: Report, now: Timestamp) {
-        let Report { time_ms, condition, setup } = report;
+        let Report { time_ms, condition, setup, evacuating } = report;
         let mut state = self.0.lock();
 
         let setup = setup.or_else(|| state.peers.remove(&from)?.setup);
         let clock_offset = Duration::from_millis(time_ms.abs_diff(now.0));
-        state.peers.insert(from, PeerReport { received: Instant::now(), condition, clock_offset, setup });
+        state.peers.insert(from, PeerReport { received: Instant::now(), condition, clock_offset, setup, evacuating });
     }
 
     /// Returns whether another replica is ready and reaches a shard.

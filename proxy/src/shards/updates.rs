@@ -12,10 +12,10 @@ use router_core::{
     replica::ReplicaId,
     router::{Carried, Router},
     shard::{ShardName, ShardState},
-    shard_set::ShardSet,
+    shard_set::{Shard, ShardSet},
 };
 use tokio::{
-    sync::{mpsc, watch},
+    sync::{mpsc, oneshot, watch},
     time::{Instant, MissedTickBehavior, timeout_at},
 };
 
@@ -54,17 +54,45 @@ pub(crate) struct ShardUpdates {
     published: watch::Sender<Arc<ShardSet>>,
     /// The discovery sources whose last result may have been incomplete.
     failing_sources: Arc<Mutex<HashSet<Arc<str>>>>,
+    return_waiters: Arc<Mutex<Vec<ReturnWaiter>>>,
+}
+
+/// A task that waits for a shard's return to service.
+struct ReturnWaiter {
+    shard: ShardName,
+    notify: oneshot::Sender<()>,
+}
+
+/// Returns whether neither an operator nor discovery has taken the shard out of service.
+pub(crate) fn is_in_service(shard: &Shard) -> bool {
+    shard.operator.is_none() && shard.discovery == ShardState::Ready
 }
 
 impl ShardUpdates {
     pub(crate) fn new(router: Arc<Router>, metrics: Arc<Metrics>, events: Events, tunnels: Arc<Tunnels>) -> Self {
         let published = watch::Sender::new(router.shards());
-        Self { router, metrics, events, tunnels, published, failing_sources: Arc::default() }
+        Self {
+            router,
+            metrics,
+            events,
+            tunnels,
+            published,
+            failing_sources: Arc::default(),
+            return_waiters: Arc::default(),
+        }
     }
 
     /// Subscribes to changes of the shard set, for the health checks.
     pub(crate) fn watch(&self) -> watch::Receiver<Arc<ShardSet>> {
         self.published.subscribe()
+    }
+
+    /// Completes when the shard next returns to service, however briefly. [`Self::watch`] would show only the latest of
+    /// several changes.
+    pub(crate) fn return_to_service(&self, shard: ShardName) -> oneshot::Receiver<()> {
+        let (notify, returned) = oneshot::channel();
+        self.return_waiters.lock().push(ReturnWaiter { shard, notify });
+        returned
     }
 
     /// Processes inputs until all senders have been dropped. The first change is applied immediately. Health check
@@ -129,9 +157,23 @@ impl ShardUpdates {
         // Read the shard set while holding the channel's lock. The admin API publishes concurrently, and the last
         // publisher must not store an older shard set.
         self.published.send_modify(|published| {
-            *published = self.router.shards();
+            let before = std::mem::replace(published, self.router.shards());
+            self.notify_returns(&before, published);
             self.metrics.sync_shards(published);
         });
+    }
+
+    fn notify_returns(&self, before: &ShardSet, after: &ShardSet) {
+        let has_returned = |shard: &str| {
+            before.by_name(shard).is_some_and(|shard| !is_in_service(shard))
+                && after.by_name(shard).is_some_and(is_in_service)
+        };
+
+        let mut waiters = self.return_waiters.lock();
+        waiters.retain(|waiter| !waiter.notify.is_closed());
+        for waiter in waiters.extract_if(.., |waiter| has_returned(waiter.shard.as_str())) {
+            _ = waiter.notify.send(());
+        }
     }
 
     /// Notifies the tunnels when a shard goes down or recovers. Otherwise tunnels to an unresponsive host would stay
@@ -169,8 +211,9 @@ impl Carry for ShardUpdates {
     type Item = Carried;
 
     fn export(&self, clock: Clock) -> Vec<Carried> {
-        // The next process has its own discovery, and the other fields are only handles.
-        let Self { router, metrics: _, events: _, tunnels: _, published: _, failing_sources: _ } = self;
+        // The next process has its own discovery and waiters, and the other fields are only handles.
+        let Self { router, metrics: _, events: _, tunnels: _, published: _, failing_sources: _, return_waiters: _ } =
+            self;
         router.export(clock.to_wall())
     }
 

@@ -61,6 +61,12 @@ pub(in crate::admin) struct ShardView {
     /// Whether this replica is evacuating the shard.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     evacuating: bool,
+    /// The maximum number of participants that this replica's evacuation moves per second.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    evacuation_rate: Option<u32>,
+    /// Whether another replica is evacuating the shard.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    evacuating_elsewhere: bool,
     /// Why this replica's latest evacuation of the shard has stopped early.
     #[serde(skip_serializing_if = "Option::is_none")]
     evacuation_error: Option<String>,
@@ -166,6 +172,8 @@ impl ShardView {
             module: state.modules.status(&shard.name),
             meeting_check: state.meeting_check.is_enabled().then(|| CheckView::new(&state.meeting_check, &shard.name)),
             evacuating: matches!(evacuation, Some(Evacuation::Running { .. })),
+            evacuation_rate: state.evacuations.rate(&shard.name),
+            evacuating_elsewhere: evacuation::runs_elsewhere(&state.routing, shard),
             evacuation_error: match evacuation {
                 Some(Evacuation::Stopped { reason }) => Some(reason),
                 Some(Evacuation::Running { .. }) | None => None,
@@ -265,7 +273,8 @@ pub(in crate::admin) async fn evacuate(
     };
 
     state.evacuations.start(&state.routing, &state.updates, shard.name.clone(), rate);
-    Ok(Json(ShardView { evacuating: true, evacuation_error: None, ..view }))
+    let evacuation_rate = state.evacuations.rate(&shard.name);
+    Ok(Json(ShardView { evacuating: true, evacuation_rate, evacuation_error: None, ..view }))
 }
 
 /// Fails with the reason and the cure if the shard's rooms have nowhere to go.

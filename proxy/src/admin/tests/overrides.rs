@@ -207,12 +207,13 @@ async fn ready_stops_an_evacuation_even_if_a_drain_follows_at_once() {
     let admin = start().await;
     admin.pin("", "standup", "a");
     admin.post("/v1/shards/a/evacuate").await;
+    assert_eq!(admin.post("/v1/shards/a/evacuate?rate=1").await.1["evacuation_rate"], 20);
 
     let preview = admin.get("/v1/consequences?order=drain&shard=a").await.1;
     assert!(preview["text"].as_str().unwrap().contains("its rooms keep moving"), "{preview}");
 
     admin.post("/v1/shards/a/ready").await;
     let shard = admin.post("/v1/shards/a/drain").await.1;
-    assert_eq!(shard["evacuation_error"], "the shard is no longer draining", "{shard}");
+    assert_eq!(shard["evacuation_error"], "the shard was returned to service", "{shard}");
     assert_eq!((&shard["state"], &shard["rooms"]), (&json!("draining"), &json!(1)));
 }

@@ -76,7 +76,7 @@ pub(super) async fn execute(
         }
         Command::Evacuate { shard, rate } => {
             confirm_change(client, confirm, "evacuate", None, Some((&shard, None))).await?;
-            print_changed_shard(&evacuate(client, &shard, rate).await?, json, out)
+            print_changed_shard(&evacuate(client, &shard, rate, err).await?, json, out)
         }
         Command::Weight { shard, weight } => {
             confirm_change(client, confirm, "weight", None, Some((&shard, weight))).await?;
@@ -178,15 +178,29 @@ async fn set_state(client: &Client, confirm: bool, shard: &str, action: &str) ->
 }
 
 /// Evacuates a shard, and returns its state once no room is pinned to it.
-async fn evacuate(client: &Client, shard: &str, rate: Option<NonZeroU32>) -> Result<Value, CtlError> {
+async fn evacuate(
+    client: &Client,
+    shard: &str,
+    rate: Option<NonZeroU32>,
+    err: &mut impl Write,
+) -> Result<Value, CtlError> {
     let name = percent_encode(shard, false);
     let query = rate.map(|rate| format!("?rate={rate}")).unwrap_or_default();
     let mut view = client.send(Method::POST, &format!("/v1/shards/{name}/evacuate{query}"), None).await?;
     let save_error = view.get("save_error").cloned();
 
+    if let (Some(wanted), Some(actual)) = (rate, view["evacuation_rate"].as_u64())
+        && u64::from(wanted.get()) != actual
+    {
+        writeln!(err, "note: the running evacuation keeps its rate of {actual}; 'ctl ready {shard}' stops it")?;
+    }
+    if view["evacuating_elsewhere"] == true {
+        writeln!(err, "note: another replica is evacuating {shard} too, and the rates add up")?;
+    }
+
     while view["evacuating"] == true {
         if io::stderr().is_terminal() {
-            writeln!(io::stderr(), "rooms left: {}", view["rooms"])?;
+            writeln!(err, "rooms left: {}", view["rooms"])?;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
         let all = client.get("/v1/shards").await?;

@@ -248,3 +248,18 @@ fn move_takes_a_url_and_says_if_the_room_had_no_meeting() {
         assert!(requests.join().unwrap()[0].starts_with("PUT /v1/rooms/acme/typo HTTP/1.1"));
     }
 }
+
+// Uses real sockets.
+#[test]
+fn evacuate_says_if_rooms_move_at_another_rate() {
+    for (shard, expected) in [
+        (json!({"evacuation_rate": 1}), ""),
+        (json!({"evacuation_rate": 3}), "note: the running evacuation keeps its rate of 3; 'ctl ready a' stops it\n"),
+        (json!({"evacuating_elsewhere": true}), "note: another replica is evacuating a too, and the rates add up\n"),
+    ] {
+        let (address, _) = port([(200, shard), (200, json!({})), (200, json!({}))]);
+        let (ok, _, err) = ctl(&address, &["evacuate", "a", "--rate", "1"]);
+
+        assert_eq!((ok, err.as_str()), (true, expected));
+    }
+}

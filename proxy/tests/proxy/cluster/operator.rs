@@ -2,7 +2,10 @@
 
 use loadtest::stub::{StubOptions, StubShard};
 
-use crate::support::{TestProxy, cluster::TestCluster, proxy::rooms, stub, until};
+use crate::{
+    health::run,
+    support::{TestProxy, cluster::TestCluster, proxy::rooms, stub, until},
+};
 
 #[tokio::test]
 async fn drain_and_down_overrides_reach_all_replicas() {
@@ -39,7 +42,7 @@ async fn drain_and_down_overrides_reach_all_replicas() {
 
 /// The agent keeps the shard draining, so neither command changes its state.
 #[tokio::test]
-async fn ready_on_another_replica_stops_an_evacuation_even_if_a_drain_follows() {
+async fn another_replica_shows_an_evacuation_and_stops_it_even_if_a_drain_follows() {
     let any = "127.0.0.1:0".parse().unwrap();
     let a = StubShard::start_with("a", any, StubOptions { agent: Some(any), ..StubOptions::default() }).await.unwrap();
     let b = stub("b").await;
@@ -65,14 +68,24 @@ async fn ready_on_another_replica_stops_an_evacuation_even_if_a_drain_follows() 
         proxy.until_state("a", "draining").await;
     }
     assert_eq!(evacuating.admin_request("POST", "/v1/shards/a/evacuate?rate=1").await.status, 200);
-    other.until_shard("a", "has an override", |shard| shard["operator"] == "draining").await;
+    other.until_shard("a", "is being evacuated", |shard| shard["evacuating_elsewhere"] == true).await;
 
+    for command in ["ctl shards", "ctl status"] {
+        let (_, output) = run(other, command).await;
+        assert!(output.contains("it is being evacuated"), "{output}");
+    }
+    let preview = other.admin_request("GET", "/v1/consequences?order=drain&shard=a").await.body;
+    assert!(preview.contains("its rooms keep moving"), "{preview}");
+
+    // Both overrides arrive together.
+    evacuating.process.signal("STOP");
     other.admin_request("POST", "/v1/shards/a/ready").await;
-    evacuating.until_shard("a", "has no override", |shard| shard["operator"].is_null()).await;
     other.admin_request("POST", "/v1/shards/a/drain").await;
+    evacuating.process.signal("CONT");
 
-    let reason = "the shard is no longer draining";
+    let reason = "the shard was returned to service";
     evacuating.until_shard("a", "is not evacuated", |shard| shard["evacuation_error"] == reason).await;
+    other.until_shard("a", "is not evacuated", |shard| shard["evacuating_elsewhere"].is_null()).await;
 }
 
 #[tokio::test]

@@ -285,7 +285,7 @@ async fn making_the_shard_ready_on_any_replica_stops_its_evacuation() {
     assert_eq!(proxy.admin_request("POST", "/v1/shards/s0/evacuate?rate=1").await.status, 200);
     cluster.proxy(1).until_state("s0", "draining").await;
     assert_eq!(cluster.proxy(1).admin_request("POST", "/v1/shards/s0/ready").await.status, 200);
-    proxy.until_logged(&["has stopped: the shard is no longer draining"]).await;
+    proxy.until_logged(&["has stopped: the shard was returned to service"]).await;
     assert!(proxy.pins().await.values().any(|shard| shard == "s0"));
 }
 

@@ -9,6 +9,7 @@ use super::{Action, Consequences, pluralize, protection::describe_move};
 use crate::admin::{
     AdminState,
     api::shards::{check_evacuation, participants_on, successors},
+    evacuation::runs_elsewhere,
 };
 
 pub(super) fn preview(
@@ -21,9 +22,10 @@ pub(super) fn preview(
     let rooms = state.routing.router.rooms_on(shard.id);
     let people = participants_on(state, shard);
     let successors = successors(set, shard);
+    let is_being_evacuated = state.evacuations.is_running(&shard.name) || runs_elsewhere(&state.routing, shard);
 
     let mut text = vec![match action {
-        Action::Drain | Action::Evacuate if state.evacuations.is_running(&shard.name) => {
+        Action::Drain | Action::Evacuate if is_being_evacuated => {
             format!(
                 "{0} is already being evacuated, and its rooms keep moving until you run 'ctl ready {0}'.",
                 shard.name
@@ -34,6 +36,10 @@ pub(super) fn preview(
         Action::Down => describe_down(shard, rooms as usize, people, !successors.is_empty()),
         _ => describe_drain(shard, rooms as usize, people, action),
     }];
+
+    if action == Action::Evacuate && runs_elsewhere(&state.routing, shard) {
+        text.push("Another replica moves them, and the rates of the replicas add up.".into());
+    }
 
     let mut keeps_protection = None;
     if matches!(action, Action::Down | Action::Evacuate) && rooms > 0 && !successors.is_empty() {
