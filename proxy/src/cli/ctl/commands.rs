@@ -195,7 +195,7 @@ async fn evacuate(
         writeln!(err, "note: the running evacuation keeps its rate of {actual}; 'ctl ready {shard}' stops it")?;
     }
     if view["evacuating_elsewhere"] == true {
-        writeln!(err, "note: another replica is evacuating {shard} too, and the rates add up")?;
+        writeln!(err, "note: if another replica is still evacuating {shard}, the rates add up")?;
     }
 
     while view["evacuating"] == true {

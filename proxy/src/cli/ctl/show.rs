@@ -76,8 +76,14 @@ pub(super) fn shards(response: &Value) -> String {
         // A standalone replica has no cluster-wide count, and its own count is the total.
         let tunnels =
             if shard["tunnels_in_cluster"].is_null() { &shard["tunnels"] } else { &shard["tunnels_in_cluster"] };
-        let is_being_evacuated = shard["evacuating"] == true || shard["evacuating_elsewhere"] == true;
-        let evacuation = if is_being_evacuated { "; it is being evacuated" } else { "" };
+
+        let evacuation = if shard["evacuating"] == true {
+            "; it is being evacuated"
+        } else if shard["evacuating_elsewhere"] == true {
+            "; it was being evacuated within the last 2 s"
+        } else {
+            ""
+        };
 
         vec![
             cell(&shard["name"]),

@@ -255,7 +255,7 @@ fn evacuate_says_if_rooms_move_at_another_rate() {
     for (shard, expected) in [
         (json!({"evacuation_rate": 1}), ""),
         (json!({"evacuation_rate": 3}), "note: the running evacuation keeps its rate of 3; 'ctl ready a' stops it\n"),
-        (json!({"evacuating_elsewhere": true}), "note: another replica is evacuating a too, and the rates add up\n"),
+        (json!({"evacuating_elsewhere": true}), "note: if another replica is still evacuating a, the rates add up\n"),
     ] {
         let (address, _) = port([(200, shard), (200, json!({})), (200, json!({}))]);
         let (ok, _, err) = ctl(&address, &["evacuate", "a", "--rate", "1"]);

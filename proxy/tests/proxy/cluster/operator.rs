@@ -72,7 +72,7 @@ async fn another_replica_shows_an_evacuation_and_stops_it_even_if_a_drain_follow
 
     for command in ["ctl shards", "ctl status"] {
         let (_, output) = run(other, command).await;
-        assert!(output.contains("it is being evacuated"), "{output}");
+        assert!(output.contains("being evacuated"), "{output}");
     }
     let preview = other.admin_request("GET", "/v1/consequences?order=drain&shard=a").await.body;
     assert!(preview.contains("its rooms keep moving"), "{preview}");

@@ -27,7 +27,8 @@ pub(super) fn preview(
     let mut text = vec![match action {
         Action::Drain | Action::Evacuate if is_being_evacuated => {
             format!(
-                "{0} is already being evacuated, and its rooms keep moving until you run 'ctl ready {0}'.",
+                "{0} is already being evacuated. Whether or not you confirm, its rooms keep moving until you run \
+                 'ctl ready {0}'.",
                 shard.name
             )
         }
