@@ -7,6 +7,10 @@ if (typeof window === 'object' && window.document) (function () {
   const DESTROYED_EVENT = 'xmpp.muc_destroyed';
   // Prefix for the sender IDs of kept chat messages. It is random, so that no participant can take such an ID.
   const FORMER_SENDER_PREFIX = Math.random().toString(36).slice(2);
+  // The fields of a chat message that are safe to replay. Any other may hide the message, or limit who sees it.
+  const MESSAGE_FIELDS = ['displayName', 'editedAt', 'error', 'fileMetadata', 'isEdited', 'isFromGuest', 'isFromVisitor',
+    'isReaction', 'message', 'messageId', 'messageType', 'participantId', 'privateMessage', 'reactions', 'recipient',
+    'recipientId', 'replyToMessageId', 'sentToVisitor', 'timestamp'];
   /** @type {Record<string, 'audio' | 'video' | undefined>} */
   const SHORTCUTS = { Space: 'audio', KeyM: 'audio', KeyV: 'video' };
   // Milliseconds within which a participant must be back, and the longest pause within a typed message.
@@ -185,10 +189,22 @@ if (typeof window === 'object' && window.document) (function () {
     return last.conference.room.roomjid + '/' + FORMER_SENDER_PREFIX + String(id).slice(-8);
   }
 
+  /** @param {any} message @returns {boolean} */
+  function isUnderstood(message) {
+    return Object.keys(message).every(function (field) { return !message[field] || MESSAGE_FIELDS.indexOf(field) >= 0; });
+  }
+
   // The application asks before it sends an answer to a private message to everybody, but only if the sender is present
   // or a visitor.
   /** @param {any} message @param {boolean} isRead @returns {void} */
   function addMessage(message, isRead) {
+    // The application keeps the text of a message that a moderator has deleted.
+    if (message.lobbyChat || message.isModerated || message.isDeleted) return;
+
+    if (!isUnderstood(message)) {
+      return show('roompin-messages', { title: 'The meeting has moved, and some chat messages could not be kept' });
+    }
+
     dispatch(Object.assign({}, message, {
       type: 'ADD_MESSAGE',
       participantId: formerAddress(message.participantId),
@@ -199,7 +215,7 @@ if (typeof window === 'object' && window.document) (function () {
 
   /** @param {any} chat @returns {void} */
   function restoreChat(chat) {
-    const messages = chat.messages.filter(function (/** @type {any} */ message) { return !message.lobbyChat; });
+    const messages = chat.messages.slice();
     const unread = chat.isOpen ? [] : messages.splice(Math.max(messages.length - (chat.unreadMessagesCount || 0), 0));
 
     // Selecting the tab of the chat marks its messages as read.

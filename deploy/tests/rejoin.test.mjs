@@ -346,6 +346,21 @@ test("chat returns only to the same room, without the old IDs and the lobby's me
   }
 });
 
+test("deleted message stays deleted, and one with an unknown mark is left out with a notice", () => {
+  for (const [marks, kept, notices] of [
+    [{ isEdited: true, editedAt: 1, isHidden: false }, ["a true", "b false"], []],
+    [{ isModerated: true, moderationReason: "secret" }, ["a true"], []],
+    [{ isDeleted: true, retractedBy: "x" }, ["a true"], []],
+    [{ isHidden: true }, ["a true"], ["The meeting has moved, and some chat messages could not be kept"]],
+  ]) {
+    const page = new Page();
+    page.state["features/chat"] = { messages: [{ message: "a" }, { message: "b", ...marks }], unreadMessagesCount: 1 };
+    page.leave();
+    page.join();
+    assert.deepEqual([page.messages().map((it) => `${it.message} ${it.hasRead}`), page.notices()], [kept, notices]);
+  }
+});
+
 test("open private chat stays private, with a recipient whom no message reaches", () => {
   const ann = { id: "a", name: "Ann" };
 
