@@ -152,11 +152,10 @@ if (typeof window === 'object' && window.document) (function () {
     page.interfaceConfig.DISABLE_JOIN_LEAVE_NOTIFICATIONS = quiet.setting;
   }
 
-  // The application takes the restored password for a new one.
-  /** @returns {void} */
-  function hidePasswordNotice() {
+  /** @param {string} titleKey @returns {void} */
+  function hideByTitle(titleKey) {
     feature('notifications').notifications.forEach(function (/** @type {any} */ it) {
-      if (it.props.titleKey === 'notify.passwordSetRemotely') dispatch({ type: 'HIDE_NOTIFICATION', uid: it.uid });
+      if (it.props.titleKey === titleKey) dispatch({ type: 'HIDE_NOTIFICATION', uid: it.uid });
     });
   }
 
@@ -425,6 +424,13 @@ if (typeof window === 'object' && window.document) (function () {
     wanted.until = Date.now() + 2000;
   }
 
+  // If everyone starts muted, the application says "You're muted!" at a rejoin too.
+  /** @returns {void} */
+  function hideMutedNotice() {
+    const isComingOn = wanted.audio && Date.now() < wanted.until;
+    if (isComingOn || !page.APP.conference.isLocalAudioMuted()) hideByTitle('notify.mutedTitle');
+  }
+
   // The course of a move
 
   // Waiting guests knock again with new IDs.
@@ -513,7 +519,10 @@ if (typeof window === 'object' && window.document) (function () {
       setTimeout(guarded(dispatch), 0, { type: 'HIDE_NOTIFICATION', uid: 'roompin' });
     }
 
-    if (quiet.until && quiet.wasLocked) guarded(hidePasswordNotice)();
+    // The application takes the restored password for a new one.
+    if (quiet.until && quiet.wasLocked) guarded(hideByTitle)('notify.passwordSetRemotely');
+    if (quiet.until) guarded(hideMutedNotice)();
+
     if (link.connection && link.connection !== last.connection) guarded(watchConnection)(link.connection);
     if (conference && conference.room && conference !== last.conference) watchConference(conference);
 

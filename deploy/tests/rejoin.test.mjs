@@ -434,3 +434,24 @@ test("page reloads if it cannot stop a track that the application would keep", (
     }
   }
 });
+
+test("participant is told of being muted only if the microphone stays off", () => {
+  const announce = (page) => {
+    page.dispatch({ type: "SHOW_NOTIFICATION", uid: "start-muted", props: { titleKey: "notify.mutedTitle" } });
+    page.listeners.forEach((listener) => listener());
+  };
+
+  for (const isMuted of [false, true]) {
+    const page = new Page();
+    page.own.muteAudio(isMuted);
+    page.leave();
+    announce(page);
+    assert.equal(page.notices().length, Number(isMuted));
+
+    // The room's policy can also arrive after the microphone is back on.
+    page.join();
+    page.wait(3000);
+    announce(page);
+    assert.equal(page.notices().length, Number(isMuted));
+  }
+});
