@@ -7,7 +7,9 @@ services:
   web:
     # A participant who bypasses the proxy can end up alone in a second copy of the room, so only this port is published.
     ports: !override
-      - "${ROOMPIN_SHARD_IP:?set it in .env to the private address of this host}:${ROOMPIN_SHARD_PORT:-8000}:8000"
+      # In images before stable-11146, the container's port is 80.
+      - "${ROOMPIN_SHARD_IP:?set it in .env to the private address of this host}:${ROOMPIN_SHARD_PORT:-8000}:\
+        ${ROOMPIN_CONTAINER_PORT:-8000}"
     environment:
       PUBLIC_URL: ${PUBLIC_URL:?set it in .env to the URL of the proxy}
       # The proxy terminates TLS.

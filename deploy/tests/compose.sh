@@ -34,8 +34,18 @@ block() { sed -n "/^<!-- compose: $1 -->/,/^\`\`\`\$/p" "$repository/docs/docker
 cd "$repository/deploy/compose"
 expect '[.services.proxy.ports[].target]' '[80,443]'
 expect '[.services.proxy.volumes[].target]' '["/etc/roompin","/var/lib/roompin"]'
+
+# In the Rust coreutils, `install` rejects a numeric owner that has no account.
+if grep -rE 'install .*(-[og]|--owner|--group)[ =]?[0-9$]' "$repository/docs"; then fail 'use chown instead'; fi
 user=$(sed -n 's/^USER //p' ../Dockerfile)
-[[ $(block proxy) == *"install -d -o ${user%:*} -g ${user#*:} /etc/roompin"* ]] || fail "the image's user is $user"
+[[ $(block proxy) == *"chown $user /etc/roompin"* ]] || fail "the image's user is $user"
+
+# The key is private, and gets the chosen owner. Local stand-ins replace sudo, ssh and /etc/roompin.
+owner=$((EUID == 0 ? 101 : EUID))
+echo secret >"$work/module.key"
+block key | sed "s|/etc/roompin|$work|g; s/^sudo //; s/ssh root@[0-9.]*/sh -c/; s/^owner=1000/owner=$owner/" | bash -e
+cmp "$work/module.key" "$work/shard.key"
+[[ $(stat --format '%u %a' "$work/shard.key") == "$owner 600" ]] || fail 'the key has the wrong owner or mode'
 
 # A host whose Compose file has the shape of Jitsi's, and whose .env lacks the last line break.
 cd "$work"
@@ -52,7 +62,7 @@ services:
     environment: [PROSODY_TRUSTED_PROXIES, XMPP_MUC_MODULES]
 END
 printf 'HTTP_PORT=80\nHTTPS_PORT=443\nENABLE_LETSENCRYPT=1\nDEPLOYMENTINFO_SHARD=a\nPUBLIC_URL=https://old\nTZ=UTC' >.env
-block host | grep -v '^docker ' | bash -e
+block host | grep -v -e '^docker ' -e '^ROOMPIN_CONTAINER_PORT=8000' | bash -e
 
 expect '.services.web.ports | map([.host_ip, .published, .target])' '[["10.0.0.11","8000",8000]]'
 expect '.services.web.environment | [.PUBLIC_URL, .TZ, .ENABLE_LETSENCRYPT, .DEPLOYMENTINFO_SHARD]' \
@@ -72,6 +82,10 @@ printf 'XMPP_MUC_MODULES=a,b\nPROSODY_TRUSTED_PROXIES=100.64.0.0/10\nWEB_CONFIG_
 expect .services.prosody.environment.XMPP_MUC_MODULES '"a,b,roompin"'
 expect '.services.prosody.environment.PROSODY_TRUSTED_PROXIES | startswith("100.64.0.0/10,10.0.0.0/8,")' true
 expect '.services.web.environment.WEB_CONFIG_PREFIX | endswith("-->//ours")' true
+
+# Images before stable-11146 listen on port 80.
+echo ROOMPIN_CONTAINER_PORT=80 >>.env
+expect '.services.web.ports | map([.published, .target])' '[["8000",80]]'
 
 # Without a private address, the web server is not published on all addresses.
 echo ROOMPIN_SHARD_IP= >>.env
