@@ -6,6 +6,7 @@ mod quick_start;
 mod release;
 mod render;
 pub(crate) mod rules;
+mod unknown_values;
 
 use std::{collections::BTreeSet, fs, os::unix::fs::PermissionsExt, path::Path, sync::Mutex, time::Duration};
 

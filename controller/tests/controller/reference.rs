@@ -2,6 +2,7 @@
 
 mod chart;
 mod resources;
+mod values_schema;
 
 use std::{fs, process::Command, time::Duration};
 

@@ -5,6 +5,7 @@ jitsi:
   name: meet
   # With a second shard, a meeting survives the loss of the first.
   shardCount: 2
+  # All other fields of the Jitsi, such as its login, belong here. See docs/reference/jitsi.md.
   spec:
     # Media arrives on one UDP port of a load balancer. docs/media.md lists the alternatives.
     jvb: {exposure: router}

@@ -4,7 +4,7 @@
 # `kubectl apply --server-side --force-conflicts -f crds/`. Without --force-conflicts, kubectl refuses to change the
 # fields that Helm has written.
 #
-# docs/reference/chart.md is generated from this file (`make reference`), so every key needs a comment above it.
+# `make reference` generates values.schema.json and docs/reference/chart.md from this file. Every key needs a comment.
 
 # Container image for the controller and the proxies. The controller also uses this image for the proxies and media
 # routers that it deploys.

@@ -7,7 +7,7 @@ use testkit::{NoCluster, repository::root};
 use super::*;
 
 /// Runs `helm template` with a values file, so that Helm's own parsers choose the types.
-fn template(values: &str, args: &[&str]) -> Result<Vec<Value>, String> {
+pub(super) fn template(values: &str, args: &[&str]) -> Result<Vec<Value>, String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, values).unwrap();
     let no_cluster = NoCluster::default();
@@ -28,18 +28,20 @@ fn container<'a>(objects: &'a [Value], kind: &str) -> &'a Value {
 const TEXT_SETTINGS: &str = "
 image: {tag: NUMBER}
 imagePullSecrets: [{name: NUMBER}]
-controller: &pod
-  rest: {keySecret: NUMBER, audience: NUMBER, issuers: [NUMBER, BOOLEAN]}
-  extraArgs: [--lease-name, NUMBER]
-  extraEnv: [{name: A, value: NUMBER}, {name: B, value: BOOLEAN}]
-  serviceAccount: {annotations: &map {a: NUMBER, b: BOOLEAN}}
-  podAnnotations: *map
+x-pod: &pod
+  podAnnotations: &map {a: NUMBER, b: BOOLEAN}
   nodeSelector: *map
   tolerations: [{key: NUMBER, value: BOOLEAN, effect: NoExecute, tolerationSeconds: 30}]
   affinity:
     nodeAffinity:
       requiredDuringSchedulingIgnoredDuringExecution:
         nodeSelectorTerms: [{matchExpressions: [{key: a, operator: In, values: [NUMBER]}]}]
+controller:
+  <<: *pod
+  rest: {keySecret: NUMBER, audience: NUMBER, issuers: [NUMBER, BOOLEAN]}
+  extraArgs: [--lease-name, NUMBER]
+  extraEnv: [{name: A, value: NUMBER}, {name: B, value: BOOLEAN}]
+  serviceAccount: {annotations: *map}
 proxy:
   <<: *pod
   enabled: true

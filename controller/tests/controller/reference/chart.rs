@@ -10,7 +10,11 @@ const HEAD: &str = "\
 
 This page lists every value of the chart `deploy/helm/roompin`. The chart has four parts, which you can enable
 independently: the controller, a `Jitsi` resource, proxies for shards that you manage yourself, and the autoscaler for
-machines. See [Install on Kubernetes](../install-kubernetes.md) for the installation and upgrade steps.";
+machines. See [Install on Kubernetes](../install-kubernetes.md) for the installation and upgrade steps.
+
+An unknown value fails the rendering, and so does an unknown field in `jitsi.spec`. The chart does not check the content
+of free-form values, such as `affinity` or `proxy.config`. At the top level, it ignores `global`, `enabled`, `tags`,
+`exports` and `sops`, and keys that start with `x-` or a dot, which can hold YAML anchors.";
 
 #[test]
 fn chart_page_is_current() {

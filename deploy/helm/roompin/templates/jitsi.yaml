@@ -21,7 +21,8 @@ spec:
   {{- fail "jitsi.domain is missing: set it to the public host name, such as meet.example.org" }}
   {{- end }}
   {{- $version := first (.Files.Get "crds/jitsis.yaml" | fromYaml).spec.versions }}
-  {{- include "roompin.restore" (dict "parent" (dict "spec" $spec) "key" "spec" "path" "jitsi.spec"
-        "schema" $version.schema.openAPIV3Schema.properties.spec) }}
+  {{- $schema := $version.schema.openAPIV3Schema.properties.spec }}
+  {{- include "roompin.rejectUnknownFields" (dict "value" $spec "schema" $schema "path" "jitsi.spec") }}
+  {{- include "roompin.restore" (dict "parent" (dict "spec" $spec) "key" "spec" "path" "jitsi.spec" "schema" $schema) }}
   {{- toYaml $spec | nindent 2 }}
 {{- end }}
