@@ -84,6 +84,7 @@ pub(crate) fn routing(shards: &[&str]) -> Routing {
         moves: Moves::new(&router, &metrics, &events, &tunnels),
         router,
         hasher: KeyHasher::default(),
+        path_tenant: None.into(),
         clock,
         metrics,
         events,

@@ -3,14 +3,15 @@
 
 mod bridges;
 pub(crate) mod decider;
-mod dotted_tenants;
 pub(crate) mod overrides;
 pub(crate) mod service;
+mod spellings;
 #[cfg(test)]
 mod tests;
 
 use std::sync::{Arc, OnceLock};
 
+use arc_swap::ArcSwapOption;
 use http::{HeaderName, HeaderValue};
 use router_core::{
     placement,
@@ -39,6 +40,8 @@ pub(crate) const NO_SHARD: ShardId = ShardId(u16::MAX);
 pub(crate) struct Routing {
     pub(crate) router: Arc<Router>,
     pub(crate) hasher: KeyHasher,
+    /// The tenant that requests seem to have because the site is served below `jitsi.path`.
+    pub(crate) path_tenant: ArcSwapOption<String>,
     pub(crate) clock: Clock,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) events: Events,

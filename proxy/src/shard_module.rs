@@ -11,6 +11,7 @@ mod carried;
 mod connection;
 mod follow;
 mod gaps;
+mod identity;
 mod metrics;
 mod protocol;
 mod rules;
@@ -27,7 +28,7 @@ use self::{
     connection::Settings,
     gaps::Gaps,
     metrics::ModuleMetrics,
-    protocol::{Answer, MeetingId, Page},
+    protocol::{Answer, Page},
     rules::{Evidence, Rules},
     store::Store,
 };
@@ -198,7 +199,7 @@ impl Modules {
 
         self.store.lock().connect(shard, page.supported);
         for (jid, record) in page.records {
-            let meeting = MeetingId::new(&jid, &self.routing);
+            let meeting = self.identify(&jid, shard);
             if !self.store.lock().report(meeting, shard, record, now, is_home) {
                 self.metrics.refused.inc();
                 self.note_lost_record();
@@ -206,7 +207,7 @@ impl Modules {
         }
 
         let answer = move |(jid, id): (String, String)| {
-            let meeting = MeetingId::new(&jid, &self.routing);
+            let meeting = self.identify(&jid, shard);
             let pinned = router.lookup(meeting.room, clock.now()).is_some_and(|view| view.pin.shard == *shard);
 
             // The module judges the record itself, and needs the time of the move if it cannot use the record.

@@ -59,6 +59,7 @@ pub(super) fn routing(
     Arc::new(Routing {
         router: Arc::clone(router),
         hasher: hasher.clone(),
+        path_tenant: None.into(),
         clock: *clock,
         metrics: Arc::clone(metrics),
         events: events.clone(),

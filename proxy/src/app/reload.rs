@@ -170,6 +170,7 @@ impl Reloader {
         self.shared.connector.set(client_tls);
         self.shared.connector.set_send_proxy(config.shards.send_proxy);
         self.shared.connector.set_site(extensions.jitsi.clone());
+        self.shared.routing.set_site(extensions.jitsi.as_ref());
         self.shared.settings.store(Arc::new(settings));
         self.shared.modules.configure(&config, &extensions);
         self.shared.meeting_check.configure(&config, &extensions, &self.shared.routing);

@@ -144,6 +144,8 @@ impl Components {
         }
 
         let routing = routing(base, &tunnels, moves, membership.as_ref());
+        routing.set_site(extensions.jitsi.as_ref());
+
         let discovery_events = updates::discovery_events(metrics, &readiness, *clock);
         let media =
             media.map(|port| (port, MediaParts::new(metrics.registry(), *clock, &readiness, &discovery_events)));

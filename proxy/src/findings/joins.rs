@@ -5,7 +5,7 @@ use std::{net::SocketAddr, time::Duration};
 use common::net::is_private;
 
 use super::{
-    Finding, Settings,
+    Finding,
     Severity::{Info, Warning},
     ShardFacts, count, list,
 };
@@ -46,11 +46,9 @@ pub(super) fn check_allocation(facts: &ShardFacts<'_>) -> Option<Finding> {
 }
 
 /// Reports meetings that a participant who comes through the proxy would miss.
-pub(super) fn check_misrouted(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
+pub(super) fn check_misrouted(facts: &ShardFacts<'_>) -> Option<Finding> {
     let rooms = facts.report.as_ref()?.misrouted_rooms;
-
-    // Below a path, the module and the proxy know each room by different names.
-    if rooms == 0 || settings.has_path() {
+    if rooms == 0 {
         return None;
     }
 
@@ -59,7 +57,7 @@ pub(super) fn check_misrouted(settings: &Settings, facts: &ShardFacts<'_>) -> Op
         format!("it hosts {meetings} that the proxies have not placed there, so participants can miss each other");
     let cure = "Some clients bypass the proxy, or do not name their room. Check that all DNS records of the site lead to \
                 the proxies, that a proxy in front keeps the path and the query string, and that Jigasi and your own \
-                clients name the room and its tenant.";
+                clients name the room and its tenant. If the site is below a path, set jitsi.path.";
     Some(Warning.finding("split", cause, cure).if_it_lasts(MISROUTED_DELAY))
 }
 

@@ -32,7 +32,7 @@ pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterato
         }
         found.extend(joins::check_shard(facts));
         found.extend(joins::check_allocation(facts));
-        found.extend(joins::check_misrouted(settings, facts));
+        found.extend(joins::check_misrouted(facts));
 
         match (&settings.jitsi, &facts.assessment) {
             (Some(jitsi), Some(assessment)) => meeting::check(settings, jitsi, facts, assessment, &mut found),

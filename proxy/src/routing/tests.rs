@@ -1,5 +1,5 @@
 use super::*;
-use crate::fixtures;
+use crate::{config::Jitsi, fixtures};
 
 /// During a hand-over, the new process may already have the table and place the room on another shard.
 #[tokio::test(start_paused = true)]
@@ -22,14 +22,18 @@ async fn no_room_is_placed_during_a_hand_over() {
 }
 
 #[tokio::test]
-async fn both_spellings_of_a_dotted_tenant_reach_one_shard_in_either_order() {
+async fn both_spellings_of_a_tenant_reach_one_shard_in_either_order() {
     let routing = fixtures::routing(&["a", "b", "c"]);
+    routing.set_site(Some(&Jitsi { path: "/video".into(), ..Jitsi::default() }));
+
     let shard = async |tenant: &str, room: &str| {
         let target = Target::Room(RoomName::new(tenant, room));
         routing.locate(&RequestTarget { target, releases: Releases::default() }).await.unwrap().shard
     };
 
-    for (first, second) in [("x.y", "x_y"), ("x_y", "x.y"), ("x_y.z", "x_y_z"), ("x_y_z", "x.y_z")] {
+    for (first, second) in
+        [("x.y", "x_y"), ("x_y", "x.y"), ("x_y.z", "x_y_z"), ("x_y_z", "x.y_z"), ("video", ""), ("", "video")]
+    {
         for number in 0..10 {
             let room = format!("{first}-{number}");
             assert_eq!(shard(first, &room).await, shard(second, &room).await, "{first} before {second}");

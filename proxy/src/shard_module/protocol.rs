@@ -6,10 +6,10 @@ use aws_lc_rs::{
     aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
     hmac,
 };
-use router_core::room::{RoomKey, RoomName};
+use router_core::room::RoomKey;
 use serde::{Deserialize, Serialize};
 
-use crate::{joining::BridgeCounters, routing::Routing};
+use crate::joining::BridgeCounters;
 
 /// Total size of the answers in one poll, beyond which further answers wait for the next poll. It keeps the request
 /// below nginx's default body limit of 1 MiB.
@@ -27,16 +27,6 @@ pub(super) type Protections = BTreeMap<String, bool>;
 pub(super) struct MeetingId {
     pub(super) room: RoomKey,
     pub(super) jid: [u8; 32],
-}
-
-impl MeetingId {
-    /// `jid` has the form `room@domain` or `[tenant]room@domain`.
-    pub(super) fn new(jid: &str, routing: &Routing) -> Self {
-        let node = jid.split_once('@').map_or(jid, |(node, _)| node);
-        let (tenant, room) = node.strip_prefix('[').and_then(|rest| rest.split_once(']')).unwrap_or(("", node));
-
-        Self { room: routing.room_key(&RoomName::new(tenant, room)), jid: blake3::hash(jid.as_bytes()).into() }
-    }
 }
 
 /// A shard's report about a meeting. It has no `Debug` implementation, because it contains the room's password.

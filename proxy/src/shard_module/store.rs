@@ -103,6 +103,21 @@ impl Store {
         self.bytes
     }
 
+    pub(super) fn contains(&self, id: MeetingId) -> bool {
+        self.meetings.contains_key(&id)
+    }
+
+    /// Gives a meeting another ID. After an upgrade, it can exist under both, and the copy that a shard reports is kept.
+    pub(super) fn rename(&mut self, old: MeetingId, new: MeetingId) {
+        let Some(meeting) = self.meetings.remove(&old) else { return };
+
+        if meeting.reports.is_empty() && self.contains(new) {
+            self.bytes -= meeting.bytes();
+        } else if let Some(replaced) = self.meetings.insert(new, meeting) {
+            self.bytes -= replaced.bytes();
+        }
+    }
+
     pub(super) fn connect(&mut self, shard: &ShardName, supported: Protections) {
         self.shards.insert(shard.clone(), supported);
     }

@@ -38,6 +38,8 @@ pub(crate) fn owners<'a>(shared: &'a ProxyState, admin: &'a AdminState) -> [&'a 
         // The next process joins the cluster as a new replica, and peering with HAProxy prevents an upgrade.
         cluster: _,
         haproxy: _,
+        // This comes from the configuration.
+        path_tenant: _,
         // These influence no decision, or belong to one process.
         hasher: _,
         clock: _,

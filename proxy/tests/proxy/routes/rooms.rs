@@ -11,7 +11,7 @@ use crate::{
         stub, until,
         wire::{chunked, post, upgrade},
     },
-    upgrade::upgrades::{UPGRADE_SOCKET, run_upgrade},
+    upgrade::upgrades::{NO_HEALTH_CHECKS, UPGRADE_SOCKET, run_upgrade},
 };
 
 #[tokio::test]
@@ -48,6 +48,25 @@ async fn only_api_requests_that_enter_a_room_pin_it() {
 
     proxy.send_raw(post("/conference-request/v1", r#"{"room": "standup@muc.meet.jitsi"}"#)).await;
     assert_eq!(proxy.pins().await.len(), 1);
+}
+
+#[tokio::test]
+async fn room_below_a_path_keeps_its_shard_and_is_found_without_the_path() {
+    let (a, b) = (stub("a").await, stub("b").await);
+    let config = |path: &str| {
+        let sections = format!("{NO_HEALTH_CHECKS}jitsi: {{domain: meet.test, path: {path}}}\n");
+        config_for_shards(&[("a", a.addr), ("b", b.addr)], &sections)
+    };
+    let proxy = TestProxy::start(&config("/video")).await;
+
+    for (room, shard) in [("video/x", "a"), ("meet/x", "b")] {
+        assert_eq!(proxy.put(room, shard).await.status, 200);
+    }
+    assert_eq!(proxy.json("/v1/rooms/x").await["shard"], "a");
+
+    assert!(proxy.reload(&config("/meet")).await);
+    assert_eq!(proxy.json("/v1/rooms/x").await["shard"], "b");
+    assert_eq!(proxy.json("/v1/rooms/meet/x").await["shard"], "b");
 }
 
 #[tokio::test]
