@@ -342,8 +342,7 @@ async fn start(
         && let Some(room) = routed.key()
         && xmpp.resumes_after_move(shared, (room, routed.shard), request)
     {
-        let login =
-            xmpp.observe_resumption(&mut client, &mut shard, &mut response.rest, time_limit, &shared.modules, room);
+        let login = xmpp.observe_resumption(&mut client, &mut shard, &mut response.rest, time_limit, shared, room);
         result = Box::pin(login).await;
     } else if let Some(xmpp) = &mut xmpp {
         xmpp.scan_shard(&response.rest);

@@ -43,8 +43,8 @@ static MARKERS: LazyLock<Markers> = LazyLock::new(|| Markers {
 pub(super) enum Verdict<'a> {
     /// Rejoin the room with this JID.
     Rejoin(&'a str),
-    /// Leave the room with this JID. This is for recorders: after a reload, a recorder would enter the room on the new
-    /// shard, where the participants are not notified of the recording.
+    /// Leave the room with this JID. This is for recorders and mobile apps, which enter the new room by themselves after
+    /// a reload. Its participants would not be notified of a recording.
     Leave(&'a str),
     /// Reload the page, for this reason.
     Reload(&'static str),
@@ -99,18 +99,51 @@ impl Evidence {
     /// Decides what the client should do after its room has moved. `is_kept` returns whether the room's new shard will
     /// have the rules with a given ID.
     pub(super) fn verdict(&self, is_kept: impl FnOnce(&str) -> bool) -> Verdict<'_> {
-        let kept = self.rules.as_deref().filter(|rules| is_kept(&rules.id));
+        let kept = self.kept_rules(is_kept);
 
-        match self.room.as_deref() {
-            Some(room) if self.recorder => Verdict::Leave(room),
-            _ if self.incomplete => Verdict::Reload("a part of the session was not observed"),
-            None => Verdict::Reload("the client is not in the room"),
-            _ if kept.is_none() && !self.open => Verdict::Reload("the room may lose a password or a lobby"),
-            _ if kept.is_none() && !self.moderated.is_empty() => Verdict::Reload("the room may lose its moderation"),
-            _ if self.encrypted => Verdict::Reload("the meeting has used end-to-end encryption"),
-            _ if self.sharing => Verdict::Reload("the client lacks the script, and would keep sending media"),
-            Some(room) => Verdict::Rejoin(kept.map_or(room, |rules| &rules.room)),
+        if self.recorder
+            && let Some(room) = self.room()
+        {
+            return Verdict::Leave(room);
         }
+
+        if self.incomplete {
+            return Verdict::Reload("a part of the session was not observed");
+        }
+        let Some(room) = self.room() else { return Verdict::Reload("the client is not in the room") };
+
+        if let Some(reason) = self.loss(kept) {
+            return Verdict::Reload(reason);
+        }
+        if self.sharing {
+            return Verdict::Reload("the client lacks the script, and would keep sending media");
+        }
+        Verdict::Rejoin(kept.map_or(room, |rules| &rules.room))
+    }
+
+    /// Returns whether the moved room may lack a protection that the client's room had when it was last observed.
+    pub(super) fn loses_protection(&self, is_kept: impl FnOnce(&str) -> bool) -> bool {
+        self.loss(self.kept_rules(is_kept)).is_some()
+    }
+
+    fn kept_rules(&self, is_kept: impl FnOnce(&str) -> bool) -> Option<&Rules> {
+        self.rules.as_deref().filter(|rules| is_kept(&rules.id))
+    }
+
+    fn loss(&self, kept: Option<&Rules>) -> Option<&'static str> {
+        if kept.is_none() && !self.open {
+            Some("the room may lose a password or a lobby")
+        } else if kept.is_none() && !self.moderated.is_empty() {
+            Some("the room may lose its moderation")
+        } else if self.encrypted {
+            Some("the meeting has used end-to-end encryption")
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn room(&self) -> Option<&str> {
+        self.room.as_deref()
     }
 
     pub(super) fn is_in_room(&self) -> bool {

@@ -29,7 +29,7 @@ struct Suspended {
 pub(super) struct Observer {
     from_client: MessageReader,
     from_shard: MessageReader,
-    evidence: Evidence,
+    pub(super) evidence: Evidence,
     /// Identifies the session while it can be resumed.
     key: Option<SessionKey>,
     /// Number of stanzas that the shard has sent, counted in the same way as the `h` attribute of XEP-0198.
@@ -198,4 +198,4 @@ fn element_name(text: &[u8]) -> &[u8] {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -1,11 +1,15 @@
-//! Builds the stanzas that make Jitsi Meet rejoin or leave a room without reloading the page.
+//! Asks Jitsi Meet to rejoin or to leave a moved room, as far as the kind of client and `tunnels.rejoin` allow.
 //!
 //! The application reconnects if its room is destroyed with the room's own JID as the reason. For any other reason, it
 //! hangs up.
 
 use router_core::room::RoomName;
 
-use super::{evidence::Verdict, frames::text_frame};
+use super::{
+    evidence::{Evidence, Verdict},
+    frames::text_frame,
+    observer::Observer,
+};
 use crate::{meeting_check::RejoinPolicy, request::info::RequestInfo};
 
 /// What the proxy knows about a client from its upgrade request.
@@ -13,28 +17,74 @@ use crate::{meeting_check::RejoinPolicy, request::info::RequestInfo};
 pub(super) struct Participant {
     /// The normalised tenant, with `_` for each dot as in a JID.
     tenant: Box<str>,
-    is_browser: bool,
+    /// The normalised name of the room, if the client is not a browser.
+    app_room: Option<Box<str>>,
 }
 
 impl Participant {
     pub(super) fn new(room: &RoomName, request: &RequestInfo<'_>) -> Self {
-        Self { tenant: room.tenant().replace('.', "_").into(), is_browser: request.is_from_browser() }
+        let app_room = if request.is_from_browser() { None } else { Some(room.room().into()) };
+        Self { tenant: room.tenant().replace('.', "_").into(), app_room }
     }
 
-    pub(super) fn may_rejoin(&self, policy: &RejoinPolicy) -> bool {
-        policy.may_ask_later() && (self.is_browser || policy.mobile_apps)
+    /// Returns whether the client may later be asked to rejoin or to leave.
+    pub(super) fn needs_observer(&self, policy: &RejoinPolicy) -> bool {
+        if self.app_room.is_some() { policy.is_enabled() } else { policy.may_ask_later() }
     }
 
-    /// Returns the frame that carries out the verdict, or the reason why the client has to reload.
-    pub(super) fn frame(&self, verdict: Verdict<'_>, policy: &RejoinPolicy) -> Result<Vec<u8>, &'static str> {
-        match verdict {
-            Verdict::Reload(reason) => Err(reason),
-            _ if !self.may_rejoin(policy) => Err("tunnels.rejoin excludes the client"),
-            Verdict::Leave(room) => Ok(destroy_frame(room, "The meeting has moved")),
-            Verdict::Rejoin(_) if !policy.asks_clients() => Err("a shard's web application may be unable to rejoin"),
-            Verdict::Rejoin(room) if self.is_main_room(room, policy) => Ok(destroy_frame(room, room)),
-            Verdict::Rejoin(_) => Err("the room's domain is not in tunnels.rejoin.muc_domains"),
+    /// Decides what the client is asked to do after its room has moved. See [`Evidence::verdict`] for `is_kept`.
+    pub(super) fn verdict<'a>(
+        &self,
+        observer: &'a Observer,
+        policy: &RejoinPolicy,
+        is_kept: impl Fn(&str) -> bool,
+    ) -> Verdict<'a> {
+        let mut verdict = observer.verdict(&is_kept);
+
+        if let Verdict::Rejoin(room) = verdict
+            && let Some(reason) = self.rejoin_obstacle(room, policy)
+        {
+            verdict = Verdict::Reload(reason);
         }
+
+        if let Verdict::Reload(_) = verdict
+            && let Some(room) = self.room_to_leave(&observer.evidence, policy, is_kept)
+        {
+            verdict = Verdict::Leave(room);
+        }
+        verdict
+    }
+
+    /// Returns why the policy does not let the client rejoin `room`.
+    fn rejoin_obstacle(&self, room: &str, policy: &RejoinPolicy) -> Option<&'static str> {
+        if self.app_room.is_some() && !policy.mobile_apps {
+            Some("tunnels.rejoin excludes the client")
+        } else if !policy.asks_clients() {
+            Some("a shard's web application may be unable to rejoin")
+        } else if !self.is_main_room(room, policy) {
+            Some("the room's domain is not in tunnels.rejoin.muc_domains")
+        } else {
+            None
+        }
+    }
+
+    /// Returns the room of a mobile app that must hang up instead of reloading. Its reload skips the prejoin screen, and
+    /// enters the main room with the microphone and the camera as they were.
+    fn room_to_leave<'a>(
+        &self,
+        evidence: &'a Evidence,
+        policy: &RejoinPolicy,
+        is_kept: impl Fn(&str) -> bool,
+    ) -> Option<&'a str> {
+        let requested = self.app_room.as_deref()?;
+        let room = evidence.room()?;
+
+        // A lobby and a visitors' room have the main room's name, which may follow a tenant in brackets.
+        let node = room.split_once('@').map_or(room, |(node, _)| node);
+        let name = node.split_once(']').map_or(node, |(_, name)| name);
+        let is_breakout_room = !self.is_main_room(room, policy) && RoomName::new("", name).room() != requested;
+
+        (is_breakout_room || evidence.loses_protection(is_kept)).then_some(room)
     }
 
     /// Returns whether `jid` is in one of the `muc_domains`. Lobbies, breakout rooms and visitors' rooms
@@ -61,14 +111,19 @@ pub(super) fn parameter<'a>(request: &RequestInfo<'a>, prefix: &[u8]) -> Option<
     request.url.query?.split(|&byte| byte == b'&').find_map(|pair| pair.strip_prefix(prefix))
 }
 
-fn destroy_frame(jid: &str, reason: &str) -> Vec<u8> {
-    let jid = escape(jid);
-    let reason = escape(reason);
+/// Returns the frame that carries out a verdict. It is empty for a reload.
+pub(super) fn frame(verdict: Verdict<'_>) -> Vec<u8> {
+    // The attribute `jid` names a room to go to (XEP-0045 §10.9), so a client that must leave does not get it.
+    let (room, destroy) = match verdict {
+        Verdict::Reload(_) => return Vec::new(),
+        Verdict::Leave(room) => (room, "<destroy><reason>The meeting has moved</reason></destroy>".into()),
+        Verdict::Rejoin(room) => (room, format!("<destroy jid=\"{0}\"><reason>{0}</reason></destroy>", escape(room))),
+    };
 
     text_frame(&format!(
-        "<presence xmlns='jabber:client' from=\"{jid}/proxy\" type='unavailable'>\
-         <x xmlns='http://jabber.org/protocol/muc#user'><destroy jid=\"{jid}\"><reason>{reason}</reason></destroy></x>\
-         </presence>"
+        "<presence xmlns='jabber:client' from=\"{}/proxy\" type='unavailable'>\
+         <x xmlns='http://jabber.org/protocol/muc#user'>{destroy}</x></presence>",
+        escape(room)
     ))
 }
 
@@ -83,16 +138,64 @@ mod tests {
     use router_core::room::{Request, Target, classify};
 
     use super::*;
-    use crate::request::tunnel::frames::text_of;
+    use crate::request::tunnel::{
+        frames::text_of,
+        observer::tests::{E2EE, ROOM, change, moderation, open, other_presence, own_presence, play, rules, share},
+    };
 
-    fn is_asked(path: &str, jid: &str, user_agent: &str, mobile_apps: bool) -> bool {
-        let url = format!("{path}/xmpp-websocket?room=x");
+    fn participant(path: &str, user_agent: &str) -> Participant {
+        let url = format!("{path}/xmpp-websocket?room=Board");
         let url = Request::of(url.as_bytes());
         let Ok(Target::Room(room)) = classify(&url, &["room"]) else { panic!("{url:?} names no room") };
 
-        let request = RequestInfo { url, user_agent: user_agent.as_bytes(), ..RequestInfo::default() };
+        Participant::new(&room, &RequestInfo { url, user_agent: user_agent.as_bytes(), ..RequestInfo::default() })
+    }
+
+    fn is_asked(path: &str, jid: &str, user_agent: &str, mobile_apps: bool) -> bool {
         let policy = RejoinPolicy::listing(["muc.meet.test".into()].into_iter(), mobile_apps);
-        Participant::new(&room, &request).frame(Verdict::Rejoin(jid), &policy).is_ok()
+        let observer = play(Observer::default(), &[own_presence(jid, ""), open(jid)]);
+
+        participant(path, user_agent).verdict(&observer, &policy, |_| true) == Verdict::Rejoin(jid)
+    }
+
+    #[test]
+    fn mobile_app_hangs_up_only_if_its_reload_would_weaken_a_protection() {
+        let announce = |id, more| rules("muc.test", id, more);
+
+        for (room, steps, must_leave) in [
+            (ROOM, vec![], false),
+            (ROOM, vec![share(false)], false),
+            (ROOM, vec![change(), announce("kept", "")], false),
+            ("renamed@muc.test", vec![], false),
+            ("board@muc.v1.test", vec![], false),
+            ("[acme]board@lobby.test", vec![change(), announce("kept", "waiting='true'")], false),
+            ("1@breakout.test", vec![], true),
+            ("board@lobby.test", vec![change()], true),
+            (ROOM, vec![change(), announce("lost", "")], true),
+            (ROOM, vec![moderation("av.test", "audio", true)], true),
+            (ROOM, vec![other_presence(E2EE)], true),
+        ] {
+            let observer = play(play(Observer::default(), &[own_presence(room, ""), open(room)]), &steps);
+
+            for mobile_apps in [false, true] {
+                let policy = RejoinPolicy::listing(["muc.test".into()].into_iter(), mobile_apps);
+                let leaves = ["okhttp/4.12", "Mozilla/5.0"].map(|user_agent| {
+                    let client = participant("", user_agent);
+                    assert!(client.needs_observer(&policy));
+                    client.verdict(&observer, &policy, |id| id == "kept") == Verdict::Leave(room)
+                });
+                assert_eq!(leaves, [must_leave, false], "{room}: {steps:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn request_to_leave_names_no_room_to_go_to() {
+        let presence = Element::parse(text_of(&frame(Verdict::Leave(ROOM))).unwrap()).unwrap();
+        let destroy = presence.child("x").unwrap().child("destroy").unwrap();
+
+        assert_eq!(destroy.attribute("jid"), None);
+        assert_ne!(destroy.child("reason").unwrap().text, ROOM);
     }
 
     #[test]
@@ -126,7 +229,7 @@ mod tests {
     proptest! {
         #[test]
         fn stanza_is_well_formed_for_any_name(jid in "[a-z@è<>&'\"%\\]]{1,30}") {
-            let presence = Element::parse(text_of(&destroy_frame(&jid, &jid)).unwrap()).unwrap();
+            let presence = Element::parse(text_of(&frame(Verdict::Rejoin(&jid))).unwrap()).unwrap();
             let destroy = presence.child("x").unwrap().child("destroy").unwrap();
             prop_assert_eq!((destroy.attribute("jid"), &destroy.child("reason").unwrap().text), (Some(&*jid), &jid));
         }

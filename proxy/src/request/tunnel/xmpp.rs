@@ -23,14 +23,13 @@ use super::{
     join::JoinWatch,
     observer::Observer,
     ping::Ping,
-    rejoin::{Participant, parameter},
+    rejoin::{Participant, frame, parameter},
     relay::LostSession,
 };
 use crate::{
     replicas::sessions::SessionKey,
     request::{ProxyState, info::RequestInfo, join_steps::party, limits::Reservation},
     routing::Routed,
-    shard_module::Modules,
     tunnel_registry::HealthChange,
 };
 
@@ -54,7 +53,7 @@ pub(super) struct XmppSession {
     /// Tracks the frame boundaries in the bytes that the client sends.
     client_frames: FrameScanner,
     /// Reads the session's messages to decide whether rejoining is safe. `None` if the client will not be asked to
-    /// rejoin.
+    /// rejoin or to leave.
     observer: Option<Box<Observer>>,
     /// Whether the shard has refused to resume the session.
     pub(super) was_refused: bool,
@@ -74,8 +73,8 @@ impl XmppSession {
             let key = SessionKey::new(parameter(request, b"previd=")?);
             Some(Observer::resuming(key, &shared.sessions.get(key)?))
         };
-        let may_rejoin = participant.may_rejoin(&shared.meeting_check.rejoin());
-        let observer = may_rejoin.then(|| Box::new(resuming().unwrap_or_default()));
+        let is_observed = participant.needs_observer(&shared.meeting_check.rejoin());
+        let observer = is_observed.then(|| Box::new(resuming().unwrap_or_default()));
 
         let mut session = Self {
             participant,
@@ -146,30 +145,33 @@ impl XmppSession {
             shared.modules.freeze(room, name);
         }
 
-        let observer = self.observer.take();
-        let verdict = match &observer {
-            Some(observer) => observer.verdict(|rules| shared.modules.keeps_rules(room, rules)),
-            None => Verdict::Reload("the session was not observed"),
-        };
-        let frame = self.participant.frame(verdict, &shared.meeting_check.rejoin());
-
-        match (&frame, verdict) {
-            (Ok(_), Verdict::Rejoin(_)) => {
+        let verdict = self.verdict(shared, room);
+        match verdict {
+            Verdict::Rejoin(_) => {
                 tracing::debug!(%room, "asking the client of a moved room to rejoin");
                 shared.metrics.rejoin_requests.inc();
             }
-            (Ok(_), _) => tracing::debug!(%room, "asking the recorder of a moved room to leave"),
+            Verdict::Leave(_) => tracing::debug!(%room, "asking the recorder or mobile app of a moved room to leave"),
             // A client that is closing this tunnel is not logged here. Whether it has to reload is decided when it
             // tries to resume.
-            (Err(reason), _) if !self.is_closing() => log_reload(room, reason),
-            (Err(_), _) => {}
+            Verdict::Reload(reason) if !self.is_closing() => log_reload(room, reason),
+            Verdict::Reload(_) => {}
         }
 
-        LostSession {
-            rejoin_frames: frame.unwrap_or_default(),
+        let lost = LostSession {
+            rejoin_frames: frame(verdict),
             is_leaving: matches!(verdict, Verdict::Leave(_)),
             client_at_boundary: self.client_frames.at_boundary(),
-        }
+        };
+        self.observer = None;
+        lost
+    }
+
+    fn verdict(&self, shared: &ProxyState, room: RoomKey) -> Verdict<'_> {
+        let Some(observer) = &self.observer else { return Verdict::Reload("the session was not observed") };
+        let is_kept = |rules: &str| shared.modules.keeps_rules(room, rules);
+
+        self.participant.verdict(observer, &shared.meeting_check.rejoin(), is_kept)
     }
 
     /// Returns whether the client has sent a Close frame.
@@ -222,7 +224,7 @@ impl XmppSession {
         shard: &mut (impl AsyncRead + AsyncWrite + Unpin),
         to_client: &mut Vec<u8>,
         time_limit: Duration,
-        modules: &Modules,
+        shared: &ProxyState,
         room: RoomKey,
     ) -> io::Result<()> {
         let deadline = Instant::now() + time_limit;
@@ -234,7 +236,7 @@ impl XmppSession {
             while let Some(length) = FrameScanner::default().scan_message(to_client) {
                 let text = text_of(&to_client[..length]).filter(|text| text.contains("urn:xmpp:sm:3"));
                 if text.is_some_and(|text| text.starts_with("<failed ")) {
-                    return self.replace_refusal(client, to_client, time_limit, modules, room).await;
+                    return self.replace_refusal(client, to_client, time_limit, shared, room).await;
                 } else if text.is_some_and(|text| text.starts_with("<resumed ")) {
                     return Ok(());
                 }
@@ -277,15 +279,15 @@ impl XmppSession {
         client: &mut (impl AsyncRead + AsyncWrite + Unpin),
         to_client: &mut Vec<u8>,
         time_limit: Duration,
-        modules: &Modules,
+        shared: &ProxyState,
         room: RoomKey,
     ) -> io::Result<()> {
-        let Some(observer) = &mut self.observer else { return Ok(()) };
-        if let Verdict::Reload(reason) = observer.verdict(|rules| modules.keeps_rules(room, rules)) {
+        if let Verdict::Reload(reason) = self.verdict(shared, room) {
             log_reload(room, reason);
             return Ok(());
         }
 
+        let Some(observer) = &mut self.observer else { return Ok(()) };
         self.was_refused = true;
         observer.awaits_ack = true;
         to_client.clear();

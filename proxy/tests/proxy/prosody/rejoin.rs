@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::{StreamExt, future::join_all, stream};
 use tokio::time::Instant;
 
-use super::resumption::ResumableClient;
+use super::{resumption::ResumableClient, session::MOBILE_APP};
 use crate::{
     support::{
         Port, Prosody, TestProxy,
@@ -176,6 +176,36 @@ async fn recorder_has_time_to_hang_up_before_the_stream_error() {
     assert_eq!(deployment.cluster.proxy(0).put(ROOM, other_shard(&clients)).await.status, 200);
     deployment.assert_reload(&mut clients).await;
     assert!(started.elapsed() > Duration::from_secs(8), "{:?}", started.elapsed());
+}
+
+/// The app's reload would enter the main room with an open microphone.
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn mobile_app_hangs_up_in_a_breakout_room_and_reloads_in_the_main_room() {
+    let check = async |is_killed: bool| {
+        let mut deployment = Deployment::start().await;
+        let base = deployment.base(0);
+        let app = |user: &str| ResumableClient::log_in_with(&base, user.into(), ROOM.into(), MOBILE_APP.into());
+        let mut clients = [app("main").await.unwrap(), app("away").await.unwrap()];
+
+        clients[0].join().await.unwrap();
+        let join = "<presence xmlns='jabber:client' to='1@internal.meet.test/away'>\
+                    <x xmlns='http://jabber.org/protocol/muc'/></presence>";
+        let query = "<query xmlns='http://jabber.org/protocol/disco#info'/>";
+        clients[1].session.send(join).await.unwrap();
+        clients[1].session.send_iq("get", "1@internal.meet.test", query).await.unwrap();
+
+        let target = other_shard(&clients);
+        if is_killed {
+            deployment.shards[usize::from(target == "a")].process.kill();
+        } else {
+            assert_eq!(deployment.cluster.proxy(0).put(ROOM, target).await.status, 200);
+        }
+
+        deployment.assert_reload(&mut clients).await;
+        assert_eq!(clients.map(|client| client.was_asked_to_leave), [false, true], "killed: {is_killed}");
+    };
+    tokio::join!(check(false), check(true));
 }
 
 #[tokio::test]

@@ -32,6 +32,8 @@ pub(crate) struct ResumableClient {
     pub(super) id: String,
     /// A stanza that the client sends as soon as it has resumed.
     pub(super) unsent: Option<String>,
+    /// Whether a room was destroyed while the client waited for a request to rejoin.
+    pub(super) was_asked_to_leave: bool,
 }
 
 impl ResumableClient {
@@ -52,7 +54,7 @@ impl ResumableClient {
         let mut session = Self::connect(base, &room, &user, &query).await?;
         let jid = session.bind().await?;
         let id = timeout(STEP_TIMEOUT, session.stream().enable_resumption()).await??;
-        Ok(Self { session, user, room, jid, query, id, unsent: None })
+        Ok(Self { session, user, room, jid, query, id, unsent: None, was_asked_to_leave: false })
     }
 
     pub(crate) fn shard(&self) -> String {
@@ -119,6 +121,7 @@ impl ResumableClient {
                     if room == Some(&jid) && reason.is_some_and(|reason| reason.text == jid) {
                         break;
                     }
+                    self.was_asked_to_leave |= reason.is_some();
                 }
                 Err(error) if error.is::<StreamEnded>() => return Err(error),
                 Err(_) => {

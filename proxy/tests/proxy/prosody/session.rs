@@ -15,6 +15,8 @@ use crate::support::{CONFERENCE, DOMAIN};
 const STEP_TIMEOUT: Duration = Duration::from_secs(15);
 /// The proxy holds a handshake while its room waits for a slow shard.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
+/// Makes a WebSocket client with this parameter in its URL identify itself as a mobile app.
+pub(super) const MOBILE_APP: &str = "&app";
 const DISCO_INFO: &str = "<query xmlns='http://jabber.org/protocol/disco#info'/>";
 
 /// Transport of an XMPP session.
@@ -84,7 +86,9 @@ impl Session {
     async fn open_websocket(url: &str, domain: &str, start: impl Future<Output = ()>) -> anyhow::Result<Self> {
         let mut request = url.replacen("http://", "ws://", 1).into_client_request()?;
         request.headers_mut().insert("Origin", "https://meet.test".parse()?);
-        request.headers_mut().insert("User-Agent", "Mozilla/5.0".parse()?);
+        let user_agent = if url.contains(MOBILE_APP) { "okhttp/4.12" } else { "Mozilla/5.0" };
+        request.headers_mut().insert("User-Agent", user_agent.parse()?);
+
         let connection = TcpStream::connect(request.uri().authority().context("a URL without host")?.as_str()).await?;
         connection.set_nodelay(true)?;
         start.await;

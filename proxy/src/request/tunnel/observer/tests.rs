@@ -1,11 +1,12 @@
 use super::*;
 use crate::request::tunnel::{frames::text_frame, messages::MAX_MESSAGE_BYTES};
 
-const ROOM: &str = "board@muc.test";
-const E2EE: &str = "<jitsi_participant_e2ee.enabled>true</jitsi_participant_e2ee.enabled>";
+pub(in crate::request::tunnel) const ROOM: &str = "board@muc.test";
+pub(in crate::request::tunnel) const E2EE: &str =
+    "<jitsi_participant_e2ee.enabled>true</jitsi_participant_e2ee.enabled>";
 
 #[derive(Debug)]
-enum Step {
+pub(in crate::request::tunnel) enum Step {
     Client(String),
     Shard(String),
 }
@@ -14,11 +15,11 @@ fn status(code: u16) -> String {
     format!("<x xmlns='http://jabber.org/protocol/muc#user'><status code='{code}'/></x>")
 }
 
-fn own_presence(room: &str, attributes: &str) -> Step {
+pub(in crate::request::tunnel) fn own_presence(room: &str, attributes: &str) -> Step {
     Step::Shard(format!("<presence from='{room}/me' {attributes}>{}</presence>", status(110)))
 }
 
-fn other_presence(content: &str) -> Step {
+pub(in crate::request::tunnel) fn other_presence(content: &str) -> Step {
     Step::Shard(format!("<presence from='{ROOM}/other'>{content}</presence>"))
 }
 
@@ -32,15 +33,15 @@ fn info(from: &str, password: &str, lobby: &str) -> Step {
     Step::Shard(format!("<iq type='result' from='{from}'>{query}</iq>"))
 }
 
-fn open(from: &str) -> Step {
+pub(in crate::request::tunnel) fn open(from: &str) -> Step {
     info(from, "unsecured", "open")
 }
 
-fn change() -> Step {
+pub(in crate::request::tunnel) fn change() -> Step {
     Step::Shard(format!("<message from='{ROOM}'>{}</message>", status(104)))
 }
 
-fn moderation(from: &str, media: &str, enabled: bool) -> Step {
+pub(in crate::request::tunnel) fn moderation(from: &str, media: &str, enabled: bool) -> Step {
     let json = serde_json::json!({"type": "av_moderation", "mediaType": media, "enabled": enabled}).to_string();
     Step::Shard(format!(
         "<message from='{from}'><json-message>{}</json-message></message>",
@@ -48,11 +49,17 @@ fn moderation(from: &str, media: &str, enabled: bool) -> Step {
     ))
 }
 
-fn share(muted: bool) -> Step {
+pub(in crate::request::tunnel) fn rules(from: &str, id: &str, more: &str) -> Step {
+    Step::Shard(format!(
+        "<message from='{from}'><rules xmlns='urn:roompin:1' id='{id}' room='{ROOM}' {more}/></message>"
+    ))
+}
+
+pub(in crate::request::tunnel) fn share(muted: bool) -> Step {
     sent_presence(&format!(r#"<SourceInfo>{{"me-v1":{{"muted":{muted},"videoType":"desktop"}}}}</SourceInfo>"#))
 }
 
-fn play(mut observer: Observer, steps: &[Step]) -> Observer {
+pub(in crate::request::tunnel) fn play(mut observer: Observer, steps: &[Step]) -> Observer {
     for step in steps {
         match step {
             Step::Client(text) => observer.scan_client(&text_frame(text)),
@@ -195,11 +202,6 @@ fn evidence_survives_a_resumption_only_without_a_gap() {
 
 #[test]
 fn protected_room_is_rejoined_only_with_the_rules_that_the_module_announced_last() {
-    let rules = |from: &str, id: &str, more: &str| {
-        Step::Shard(format!(
-            "<message from='{from}'><rules xmlns='urn:roompin:1' id='{id}' room='{ROOM}' {more}/></message>"
-        ))
-    };
     let inside = || own_presence(ROOM, "");
     let seat = || rules("muc.test", "kept", "");
     let waiting = || rules("muc.test", "kept", "waiting='true'");
