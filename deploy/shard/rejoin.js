@@ -27,8 +27,7 @@ if (typeof window === 'object' && window.document) (function () {
    *   wasSharingSound?: boolean }} Move
    */
   /**
-   * @type {{ connection?: any, joining?: any, conference?: any, move?: Move, wasEncrypted?: boolean,
-   *   awaitsEncryption?: boolean, hasPromised?: boolean, error?: string }}
+   * @type {{ connection?: any, joining?: any, conference?: any, move?: Move, hasPromised?: boolean, error?: string }}
    */
   const last = {};
   // The devices that were on before the move and have not been muted since, and the time by which they are back on.
@@ -431,6 +430,53 @@ if (typeof window === 'object' && window.document) (function () {
     if (isComingOn || !page.APP.conference.isLocalAudioMuted()) hideByTitle('notify.mutedTitle');
   }
 
+  // Reloads
+
+  // The window's name says why the next page must start muted. It survives a reload even if storage is blocked.
+  const MARK = /( roompin-e2ee| roompin-breakout)?$/;
+
+  // What a reload would take from the current conference, and what the last reload has taken.
+  const reload = { isInBreakoutRoom: false, wasEncrypted: false, awaitsEncryption: false };
+
+  /** @param {any} conference @returns {void} */
+  function rememberRoom(conference) {
+    reload.isInBreakoutRoom = conference.getBreakoutRooms().isBreakoutRoom();
+  }
+
+  /** @returns {void} */
+  function prepareReload() {
+    if (reload.isInBreakoutRoom) window.name = window.name.replace(MARK, ' roompin-breakout');
+    if (last.conference.isE2EEEnabled()) window.name = window.name.replace(MARK, ' roompin-e2ee');
+  }
+
+  // This must run before the application reads the URL.
+  /** @returns {void} */
+  function muteAfterReload() {
+    const name = window.name;
+    window.name = name.replace(MARK, '');
+    if (window.name === name) return;
+
+    reload.wasEncrypted = /e2ee$/.test(name);
+    window.history.replaceState(window.history.state, '', window.location.href.replace(/^[^#]*$/, '$&#')
+      + '&config.startWithAudioMuted=true&config.startWithVideoMuted=true');
+  }
+
+  /** @returns {void} */
+  function showEncryptionWarning() {
+    if (reload.wasEncrypted) setTimeout(guarded(warn), 0, 'End-to-end encryption is off until a moderator turns it on again');
+
+    reload.awaitsEncryption = reload.wasEncrypted;
+    reload.wasEncrypted = false;
+  }
+
+  /** @returns {void} */
+  function hideEncryptionWarning() {
+    if (!reload.awaitsEncryption || !feature('e2ee').enabled) return;
+
+    reload.awaitsEncryption = false;
+    setTimeout(guarded(dispatch), 0, { type: 'HIDE_NOTIFICATION', uid: 'roompin' });
+  }
+
   // The course of a move
 
   // Waiting guests knock again with new IDs.
@@ -478,6 +524,7 @@ if (typeof window === 'object' && window.document) (function () {
     last.conference = conference;
     last.move = undefined;
 
+    guarded(rememberRoom)(conference);
     guarded(promiseToStopCapture)(conference);
     conference.room.eventEmitter.prependListener(DESTROYED_EVENT, guarded(function (/** @type {string} */ reason) {
       if (reason === jid) leave(conference);
@@ -490,9 +537,7 @@ if (typeof window === 'object' && window.document) (function () {
     }));
 
     if (move && move.jid === jid) arrive(conference, move);
-    if (last.wasEncrypted) setTimeout(guarded(warn), 0, 'End-to-end encryption is off until a moderator turns it on again');
-    last.awaitsEncryption = last.wasEncrypted;
-    last.wasEncrypted = false;
+    showEncryptionWarning();
   }
 
   /** @param {any} connection @returns {void} */
@@ -512,12 +557,9 @@ if (typeof window === 'object' && window.document) (function () {
     if (last.conference && link.error) {
       // A recorder must neither reload nor rejoin, because the new shard would not announce its recording.
       if (feature('base/config').iAmRecorder) window.location.replace('about:blank');
-      if (last.conference.isE2EEEnabled()) window.name = window.name.replace(/( roompin-e2ee)?$/, ' roompin-e2ee');
+      prepareReload();
     }
-    if (last.awaitsEncryption && feature('e2ee').enabled) {
-      last.awaitsEncryption = false;
-      setTimeout(guarded(dispatch), 0, { type: 'HIDE_NOTIFICATION', uid: 'roompin' });
-    }
+    guarded(hideEncryptionWarning)();
 
     // The application takes the restored password for a new one.
     if (quiet.until && quiet.wasLocked) guarded(hideByTitle)('notify.passwordSetRemotely');
@@ -534,13 +576,7 @@ if (typeof window === 'object' && window.document) (function () {
     }
   }
 
-  // A page that reloads out of an encrypted meeting starts muted. The window's name survives even if storage is blocked.
-  last.wasEncrypted = / roompin-e2ee$/.test(window.name);
-  if (last.wasEncrypted) {
-    window.name = window.name.replace(/ roompin-e2ee$/, '');
-    window.history.replaceState(window.history.state, '', window.location.href.replace(/^[^#]*$/, '$&#')
-      + '&config.startWithAudioMuted=true&config.startWithVideoMuted=true');
-  }
+  guarded(muteAfterReload)();
 
   window.addEventListener('keydown', guarded(watchKey), true);
   window.addEventListener('keyup', guarded(watchKey), true);

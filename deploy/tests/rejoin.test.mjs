@@ -7,6 +7,7 @@ import { runInNewContext } from "node:vm";
 
 const SCRIPT = readFileSync(new URL("../shard/rejoin.js", import.meta.url), "utf8");
 const ROOM = "board@conference.meet.test";
+const URL_OF_ROOM = "https://meet.test/board";
 
 /** A page in a meeting, with the microphone and camera on. */
 class Page {
@@ -39,17 +40,19 @@ class Page {
   actions = [];
   now = 100_000;
 
-  constructor() {
+  /** `name` is that of the window, which outlasts a reload. */
+  constructor(name = "") {
     const store = {
       getState: () => this.state,
       subscribe: (listener) => this.listeners.push(listener),
       dispatch: (action) => this.dispatch(action),
     };
     this.window = {
-      name: "",
+      name,
       document: { documentElement: { lang: "en" } },
       navigator: { onLine: true },
-      location: { reload: () => (this.hasReloaded = true) },
+      location: { href: URL_OF_ROOM, reload: () => (this.hasReloaded = true), replace: (url) => (this.window.location.href = url) },
+      history: { replaceState: (_state, _title, url) => (this.window.location.href = url) },
       interfaceConfig: {},
       addEventListener: (type, listener) => (this.keyListeners[type] = listener),
       APP: { store, conference: this.own, API: { notifyUserLeft() {} } },
@@ -121,7 +124,7 @@ class Page {
     this.runTimers();
   }
 
-  join({ isModerated = false, roomjid = ROOM, event = "xmpp.muc_destroyed" } = {}) {
+  join({ isModerated = false, isEncrypted = false, roomjid = ROOM, event = "xmpp.muc_destroyed" } = {}) {
     const presence = new Set();
     const eventEmitter = new EventEmitter().on(event, () => {});
     const avModeration = { _moderationEnabledByType: { audio: isModerated } };
@@ -130,7 +133,8 @@ class Page {
       xmpp: { connection: { connected: true } },
       myUserId: () => "me",
       connection: { addEventListener: (_name, listener) => (this.expireToken = listener) },
-      isE2EEEnabled: () => false,
+      getBreakoutRooms: () => ({ isBreakoutRoom: () => roomjid.includes("@breakout.") }),
+      isE2EEEnabled: () => isEncrypted,
       isModerator: () => false,
     };
 
@@ -143,6 +147,12 @@ class Page {
   leave() {
     this.conference.room.eventEmitter.emit("xmpp.muc_destroyed", ROOM);
     this.state["features/base/tracks"] = [];
+    this.setConference(undefined);
+  }
+
+  /** Loses the connection for good, after which the application reloads. */
+  disconnect() {
+    this.state["features/base/connection"].error = {};
     this.setConference(undefined);
   }
 
@@ -453,5 +463,25 @@ test("participant is told of being muted only if the microphone stays off", () =
     page.wait(3000);
     announce(page);
     assert.equal(page.notices().length, Number(isMuted));
+  }
+});
+
+test("page that reloads out of a breakout room or an encrypted meeting starts muted, once", () => {
+  const muted = "#&config.startWithAudioMuted=true&config.startWithVideoMuted=true";
+  const warning = "End-to-end encryption is off until a moderator turns it on again";
+
+  for (const [room, fragment, notices] of [
+    [{}, "", []],
+    [{ roomjid: "1@breakout.meet.test" }, muted, []],
+    [{ isEncrypted: true }, muted, [warning]],
+    [{ roomjid: "1@breakout.meet.test", isEncrypted: true }, muted, [warning]],
+  ]) {
+    const before = new Page("frame");
+    before.join(room);
+    before.disconnect();
+    before.disconnect();
+
+    const page = new Page(before.window.name);
+    assert.deepEqual([page.window.location.href, page.window.name, page.notices()], [URL_OF_ROOM + fragment, "frame", notices]);
   }
 });
