@@ -6,4 +6,6 @@ export default [
   js.configs.recommended,
   { files: ["**/*.js"], languageOptions: { globals: globals.browser } },
   { files: ["**/*.mjs", "**/*.cjs"], languageOptions: { globals: globals.node } },
+  // The mobile apps evaluate config.js, and older ones cannot join if it has any syntax after ES5.
+  { files: ["deploy/shard/rejoin.js"], languageOptions: { ecmaVersion: 5, sourceType: "script" } },
 ];

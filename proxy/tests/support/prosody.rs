@@ -92,8 +92,8 @@ impl Prosody {
     ) -> Self {
         let prepare = |directory: &Path| {
             let sources = ["proxy/tests/support/prosody"].into_iter().chain(key.map(|_| module));
-            for file in sources.flat_map(|path| fs::read_dir(testkit::repository::root().join(path)).unwrap()).flatten()
-            {
+            let entries = sources.flat_map(|path| fs::read_dir(testkit::repository::root().join(path)).unwrap());
+            for file in entries.flatten().filter(|entry| entry.path().is_file()) {
                 fs::copy(file.path(), directory.join("modules").join(file.file_name())).unwrap();
             }
             for (name, path) in real_plugins() {

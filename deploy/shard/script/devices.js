@@ -1,0 +1,86 @@
+// Turns the microphone and the camera back on, if the room has kept its protection.
+
+import { RESTORE_TIMEOUT, SETTLE_DELAY, dispatch, feature, guarded, last, page } from './application.js';
+import { hasUsedShortcut } from './keyboard.js';
+import { hideByTitle, warn } from './notices.js';
+/** @import { Move } from './application.js' */
+
+// The devices that were on before the move and have not been muted since, and the time by which they are back on.
+const wanted = { audio: false, video: false, until: 0 };
+
+/** @param {any} conference @returns {string[]} */
+function protections(conference) {
+  const room = conference.room, moderated = room.avModeration._moderationEnabledByType;
+
+  // The metadata report the end of the lobby sooner than the room does.
+  const hasLobby = room.membersOnlyEnabled && conference.getMetadataHandler().getMetadata().lobbyEnabled !== false;
+  return [room.locked && 'password', hasLobby && 'lobby', moderated.audio && 'audio moderation',
+    moderated.video && 'video moderation', conference.isE2EEEnabled() && 'end-to-end encryption'].filter(Boolean);
+}
+
+// The iframe API does not report that a move turns a device off, so a toggle before it is back on means "mute".
+/** @param {'audio' | 'video'} type @param {string} name @returns {void} */
+function watchToggle(type, name) {
+  const own = page.APP.conference, toggle = own['toggle' + name + 'Muted'];
+  own['toggle' + name + 'Muted'] = function () {
+    if (!wanted[type] || Date.now() > wanted.until) return toggle.apply(own, arguments);
+
+    wanted[type] = false;
+    own['mute' + name](true);
+  };
+}
+
+/** @param {any} conference @param {Move} move @returns {void} */
+export function rememberDevices(conference, move) {
+  const own = page.APP.conference, isWatched = wanted.until > 0;
+  wanted.audio = wanted.video = false;
+  wanted.until = Date.now() + RESTORE_TIMEOUT;
+
+  if (!isWatched) {
+    watchToggle('audio', 'Audio');
+    watchToggle('video', 'Video');
+  }
+  move.protections = protections(conference);
+
+  // A camera's track stays on for a moment after the participant has turned it off.
+  wanted.audio = !own.isLocalAudioMuted();
+  wanted.video = !own.isLocalVideoMuted() && !feature('base/media').video.muted;
+}
+
+// A track exists only if the participant has used its button in the meantime.
+/** @param {'audio' | 'video'} type @param {Move} move @returns {boolean} */
+function isStillWanted(type, move) {
+  const hasTrack = feature('base/tracks').some(function (/** @type {any} */ track) {
+    return track.local && track.mediaType === type;
+  });
+  return wanted[type] && !hasUsedShortcut(type, move) && !hasTrack;
+}
+
+/** @param {any} conference @param {Move} move @param {number} joinedAt @returns {void} */
+export function restoreDevices(conference, move, joinedAt) {
+  if (conference !== last.conference || !conference.room) return;
+  const own = page.APP.conference, kept = protections(conference);
+  const lost = move.protections.filter(function (name) { return kept.indexOf(name) < 0; });
+  if (lost.length && Date.now() - joinedAt > SETTLE_DELAY) return warn('The meeting has moved and lost its ' + lost.join(', '));
+
+  // Under moderation, Jicofo mutes a participant on the bridge when it starts the media session.
+  const awaitsBridge = /moderation/.test(kept.join()) && !conference.isModerator() && !conference.jvbJingleSession;
+  const isRecent = Date.now() - move.at < RESTORE_TIMEOUT;
+  if (lost.length || awaitsBridge && isRecent) return void setTimeout(guarded(restoreDevices), 50, conference, move, joinedAt);
+
+  // The application shows a restored approval as a moderator's new request to unmute.
+  dispatch({ type: 'HIDE_NOTIFICATION', uid: 'asked-to-unmute' });
+
+  if (isRecent && isStillWanted('audio', move)) own.muteAudio(false);
+  if (isRecent && isStillWanted('video', move)) own.muteVideo(false);
+
+  // The browser needs a moment to open the devices.
+  wanted.until = Date.now() + 2000;
+}
+
+// If everyone starts muted, the application says "You're muted!" at a rejoin too.
+/** @returns {void} */
+export function hideMutedNotice() {
+  const isComingOn = wanted.audio && Date.now() < wanted.until;
+  if (isComingOn || !page.APP.conference.isLocalAudioMuted()) hideByTitle('notify.mutedTitle');
+}

@@ -1,0 +1,107 @@
+// Follows the application through a move, and calls the other parts.
+
+import { DESTROYED_EVENT, RESTORE_TIMEOUT, SETTLE_DELAY, dispatch, feature, guarded, last, page } from './application.js';
+import { promiseToStopCapture, stopCapture } from './capture.js';
+import { restoreChat } from './chat.js';
+import { hideMutedNotice, rememberDevices, restoreDevices } from './devices.js';
+import { interruptTyping, releaseKey, watchKey } from './keyboard.js';
+import { hideArrivalsAndDepartures, hideByTitle, quiet, showArrivalsAndDepartures } from './notices.js';
+import { closeRecorder, reportRecordings, watchRecordings } from './recordings.js';
+import { hideEncryptionWarning, muteAfterReload, prepareReload, rememberRoom, showEncryptionWarning } from './reload.js';
+import { askToShare } from './sharing.js';
+import { reportExpiredToken, updateNotices, watchConnection } from './waiting.js';
+/** @import { Move } from './application.js' */
+
+// Waiting guests knock again with new IDs.
+/** @returns {void} */
+function forgetGuests() {
+  feature('lobby').knockingParticipants.forEach(function (/** @type {any} */ guest) {
+    dispatch({ type: 'KNOCKING_PARTICIPANT_LEFT', id: guest.id });
+  });
+}
+
+/** @param {any} conference @returns {void} */
+function leave(conference) {
+  closeRecorder();
+
+  /** @type {Move} */
+  const move = { jid: conference.room.roomjid, at: Date.now(), protections: [], chat: feature('chat') };
+  last.move = move;
+  quiet.wasLocked = conference.room.locked;
+
+  interruptTyping();
+  guarded(rememberDevices)(conference, move);
+  stopCapture(move);
+  guarded(forgetGuests)();
+  guarded(hideArrivalsAndDepartures)(RESTORE_TIMEOUT);
+
+  // The iframe API counts the participant again when it rejoins.
+  page.APP.API.notifyUserLeft(conference.myUserId());
+  if (move.wasSharing) page.APP.API.notifyScreenSharingStatusChanged(false, {});
+}
+
+/** @param {any} conference @param {Move} move @returns {void} */
+function arrive(conference, move) {
+  setTimeout(guarded(restoreDevices), 0, conference, move, Date.now());
+  setTimeout(guarded(reportRecordings), 0, conference, move);
+  if (move.wasSharing || move.wasSharingSound) setTimeout(guarded(askToShare), 0, move);
+
+  // The messages of those who have returned earlier follow at once.
+  guarded(restoreChat)(move.chat);
+  guarded(hideArrivalsAndDepartures)(SETTLE_DELAY);
+}
+
+/** @param {any} conference @returns {void} */
+function watchConference(conference) {
+  const jid = conference.room.roomjid, move = last.move;
+  last.conference = conference;
+  last.move = undefined;
+
+  guarded(rememberRoom)(conference);
+  guarded(promiseToStopCapture)(conference);
+  conference.room.eventEmitter.prependListener(DESTROYED_EVENT, guarded(function (/** @type {string} */ reason) {
+    if (reason === jid) leave(conference);
+  }));
+  conference.connection.addEventListener('connection.token_expired', guarded(reportExpiredToken));
+
+  if (move && move.jid === jid) arrive(conference, move);
+  showEncryptionWarning();
+}
+
+/** @returns {void} */
+function update() {
+  const conference = feature('base/conference').conference, link = feature('base/connection');
+  if (last.conference && link.error) {
+    closeRecorder();
+    prepareReload();
+  }
+  guarded(hideEncryptionWarning)();
+
+  // The application takes the restored password for a new one.
+  if (quiet.until && quiet.wasLocked) guarded(hideByTitle)('notify.passwordSetRemotely');
+  if (quiet.until) guarded(hideMutedNotice)();
+
+  if (link.connection && link.connection !== last.connection) guarded(watchConnection)(link.connection);
+  if (conference && conference.room && conference !== last.conference) watchConference(conference);
+
+  // The promise must be in the first presence, because a participant may never send another.
+  const joining = feature('base/conference').joining;
+  if (joining && joining !== last.joining) {
+    last.joining = joining;
+    promiseToStopCapture(joining);
+  }
+}
+
+guarded(muteAfterReload)();
+
+window.addEventListener('keydown', guarded(watchKey), true);
+window.addEventListener('keyup', guarded(watchKey), true);
+window.addEventListener('blur', releaseKey);
+
+setTimeout(function start() {
+  if (!page.APP || !page.APP.store) return void setTimeout(start, 100);
+
+  page.APP.store.subscribe(guarded(update));
+  guarded(update)();
+  [updateNotices, watchRecordings, showArrivalsAndDepartures].forEach(function (step) { setInterval(guarded(step), 250); });
+});

@@ -1,0 +1,73 @@
+// Explains why the participant is waiting: for the connection, for a move, or outside an interrupted meeting.
+
+import { NAMESPACE, feature, guarded, last } from './application.js';
+import { showWhile, warn } from './notices.js';
+
+// Milliseconds after which a move has failed. The shard module keeps a seat for two minutes.
+const MOVE_TIMEOUT = 150000;
+// Milliseconds before a wait is explained. The application resumes a lost connection within three seconds.
+const NOTICE_DELAY = 3500;
+
+// The last time at which the connection worked, and the period in which the room is locked for an interrupted meeting.
+const waits = { connectedAt: 0, lockedFrom: 0, lockedUntil: 0, hasGivenUp: false };
+
+/** @returns {boolean} */
+function isReconnecting() {
+  const state = feature('base/conference'), connection = feature('base/connection'), conference = state.conference;
+  const isConnected = !conference || conference.xmpp.connection.connected;
+  if (isConnected) waits.hasGivenUp = false;
+  if (isConnected || waits.hasGivenUp || !window.navigator.onLine) waits.connectedAt = Date.now();
+
+  const hasOwnScreen = connection.error || state.membersOnly || state.passwordRequired || state.authRequired;
+  const hasFailed = state.error && state.error.name !== 'conference.destroyed';
+  if (hasOwnScreen || hasFailed && !conference) return false;
+
+  const isMoving = last.move !== undefined && Date.now() - last.move.at < MOVE_TIMEOUT;
+  return isMoving || Date.now() - waits.connectedAt > NOTICE_DELAY;
+}
+
+/** @returns {void} */
+export function updateNotices() {
+  const isEnglish = /^(en|$)/.test(window.document.documentElement.lang);
+  const title = isEnglish ? { title: 'Reconnecting\u2026' } : { titleKey: 'connection.CONNECTING' };
+  showWhile('roompin-reconnecting', isReconnecting() && !feature('base/config').iAmRecorder, title);
+
+  // The notice outlasts the lock, because the application's prompt for the password does too.
+  if (feature('base/conference').conference) waits.lockedUntil = 0;
+  const isLocked = waits.lockedUntil > 0 && waits.lockedFrom < Date.now();
+  showWhile('roompin-interrupted', isLocked, {
+    title: 'The meeting in this room was interrupted',
+    description: isLocked && 'It waits for its participants. If none returns, reload this page after '
+      + new Date(waits.lockedUntil).toLocaleTimeString() + '.'
+  });
+}
+
+// Only a server component has an address without a user and a resource.
+/** @param {Element} message @returns {void} */
+function readInterruption(message) {
+  const notice = message.querySelector('interrupted');
+  if (!notice || /[@/]/.test(message.getAttribute('from') || '@')) return;
+
+  // Zero means that the meeting has resumed.
+  const seconds = Number(notice.getAttribute('seconds'));
+  waits.lockedFrom = Date.now() + NOTICE_DELAY;
+  waits.lockedUntil = seconds > 0 ? Date.now() + 1000 * seconds : 0;
+}
+
+/** @param {any} connection @returns {void} */
+export function watchConnection(connection) {
+  last.connection = connection;
+  waits.lockedUntil = 0;
+
+  connection.xmpp.connection.addHandler(function (/** @type {Element} */ message) {
+    guarded(readInterruption)(message);
+    return true;
+  }, NAMESPACE, 'message');
+}
+
+// Without a login page, the application stops reconnecting and does not say so.
+/** @returns {void} */
+export function reportExpiredToken() {
+  waits.hasGivenUp = true;
+  if (!feature('base/config').tokenAuthUrl) warn('You were disconnected and your link has expired. Join with a new link');
+}
