@@ -380,6 +380,8 @@ if (typeof window === 'object' && window.document) (function () {
   // The window's name says why the next page must start muted. It survives a reload even if storage is blocked.
   // The proxy recognises the script by the first of these texts.
   var MARK = /( roompin-e2ee| roompin-breakout)?$/;
+  // The errors with which the application reports the loss of Jicofo or of all bridges.
+  var SHARD_ERRORS = ['conference.focusDisconnected', 'conference.focusLeft', 'conference.videobridgeNotAvailable'];
 
   // What a reload would take from the current conference, and what the last reload has taken.
   var reload = { isInBreakoutRoom: false, wasEncrypted: false, awaitsEncryption: false };
@@ -387,6 +389,14 @@ if (typeof window === 'object' && window.document) (function () {
   /** @param {any} conference @returns {void} */
   function rememberRoom(conference) {
     reload.isInBreakoutRoom = conference.getBreakoutRooms().isBreakoutRoom();
+  }
+
+  /** @returns {boolean} */
+  function isAboutToReload() {
+    var error = feature('base/conference').error;
+    var hasFailed = Boolean(error) && SHARD_ERRORS.indexOf(error.name) >= 0;
+
+    return Boolean(feature('base/connection').error || hasFailed);
   }
 
   /** @returns {void} */
@@ -599,7 +609,7 @@ if (typeof window === 'object' && window.document) (function () {
   /** @returns {void} */
   function update() {
     var conference = feature('base/conference').conference, link = feature('base/connection');
-    if (last.conference && link.error) {
+    if (last.conference && isAboutToReload()) {
       closeRecorder();
       prepareReload();
     }

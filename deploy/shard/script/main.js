@@ -7,7 +7,7 @@ import { hideMutedNotice, rememberDevices, restoreDevices } from './devices.js';
 import { interruptTyping, releaseKey, watchKey } from './keyboard.js';
 import { hideArrivalsAndDepartures, hideByTitle, quiet, showArrivalsAndDepartures } from './notices.js';
 import { closeRecorder, reportRecordings, watchRecordings } from './recordings.js';
-import { hideEncryptionWarning, muteAfterReload, prepareReload, rememberRoom, showEncryptionWarning } from './reload.js';
+import { hideEncryptionWarning, isAboutToReload, muteAfterReload, prepareReload, rememberRoom, showEncryptionWarning } from './reload.js';
 import { askToShare } from './sharing.js';
 import { reportExpiredToken, updateNotices, watchConnection } from './waiting.js';
 /** @import { Move } from './application.js' */
@@ -71,7 +71,7 @@ function watchConference(conference) {
 /** @returns {void} */
 function update() {
   const conference = feature('base/conference').conference, link = feature('base/connection');
-  if (last.conference && link.error) {
+  if (last.conference && isAboutToReload()) {
     closeRecorder();
     prepareReload();
   }

@@ -6,6 +6,8 @@ import { warn } from './notices.js';
 // The window's name says why the next page must start muted. It survives a reload even if storage is blocked.
 // The proxy recognises the script by the first of these texts.
 const MARK = /( roompin-e2ee| roompin-breakout)?$/;
+// The errors with which the application reports the loss of Jicofo or of all bridges.
+const SHARD_ERRORS = ['conference.focusDisconnected', 'conference.focusLeft', 'conference.videobridgeNotAvailable'];
 
 // What a reload would take from the current conference, and what the last reload has taken.
 const reload = { isInBreakoutRoom: false, wasEncrypted: false, awaitsEncryption: false };
@@ -13,6 +15,14 @@ const reload = { isInBreakoutRoom: false, wasEncrypted: false, awaitsEncryption:
 /** @param {any} conference @returns {void} */
 export function rememberRoom(conference) {
   reload.isInBreakoutRoom = conference.getBreakoutRooms().isBreakoutRoom();
+}
+
+/** @returns {boolean} */
+export function isAboutToReload() {
+  const error = feature('base/conference').error;
+  const hasFailed = Boolean(error) && SHARD_ERRORS.indexOf(error.name) >= 0;
+
+  return Boolean(feature('base/connection').error || hasFailed);
 }
 
 /** @returns {void} */
