@@ -4,7 +4,7 @@ import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Person, launchBrowser } from "./person.mjs";
-import { until } from "./shard.mjs";
+import { HAS_SCTP, until } from "./shard.mjs";
 import { Site } from "./site.mjs";
 
 const RECONNECTING = "Reconnecting…";
@@ -28,8 +28,8 @@ class Meeting {
     this.room = room;
   }
 
-  async person(name) {
-    return this.people[this.people.push(await Person.create(browser, name)) - 1];
+  async person(name, userAgent) {
+    return this.people[this.people.push(await Person.create(browser, name, {}, userAgent)) - 1];
   }
 
   async guest(name) {
@@ -78,12 +78,12 @@ let scenarios = 0;
 function scenario(name, body, { tenant = "", isEmbedded = false } = {}) {
   const label = `room${++scenarios}`;
 
-  test(name, { timeout: 400_000 }, async () => {
+  test(name, { timeout: 400_000 }, async (context) => {
     const meeting = new Meeting(tenant + label);
     try {
       await site.start();
       await meeting.start(isEmbedded);
-      await body(meeting, meeting.ann, meeting.bob);
+      await body(meeting, meeting.ann, meeting.bob, context);
 
       // No move and no lost shard may cause a finding about joining.
       assert.doesNotMatch(site.status(), /the last \d+|have not placed/);
@@ -136,6 +136,60 @@ scenario("move is announced, and keeps the lock and the chat for those who had i
   await bob.page.getByText("Send privately", { exact: true }).dispatchEvent("click");
   await sleep(1000);
   assert.deepEqual([(await ann.state()).chat, (await eve.state()).chat], [["public"], []]);
+});
+
+scenario("deleted messages stay deleted, and the others can no longer be deleted", async (meeting, ann, bob, context) => {
+  if (!(await ann.state()).canDeleteMessages) return context.skip("this application cannot delete messages");
+
+  const remove = (person, kind, text) => person.do(`dispatch({
+    type: "SEND_MESSAGE_${kind}", message: APP.store.getState()["features/chat"].messages.find((it) => it.message === "${text}") })`);
+  const untilChat = (texts) => Promise.all([ann, bob].map((person) => person.until((state) => state.chat.join() === texts)));
+
+  for (const text of ["hello", "door code", "typo"]) await bob.do(`dispatch({ type: "SEND_MESSAGE", message: "${text}" })`);
+  await untilChat("hello,door code,typo");
+  await remove(ann, "MODERATION", "door code");
+  await remove(bob, "RETRACTION", "typo");
+  await untilChat("hello");
+
+  await meeting.move();
+  await untilChat("hello");
+
+  // The author must not see a message vanish that the others still have.
+  await remove(bob, "RETRACTION", "hello");
+  await bob.do("dispatch({ type: 'SEND_MESSAGE', message: 'new' })");
+  await untilChat("hello,new");
+});
+
+scenario("nobody who is heard again is told that they are muted", async (meeting, ann, bob) => {
+  await ann.do("conference.setStartMutedPolicy({ audio: true, video: true })");
+
+  await meeting.move();
+  await meeting.untilBothHear();
+  for (const person of [ann, bob]) assert(!(await person.state()).pastNotices.includes("notify.mutedTitle"), person.name);
+});
+
+scenario("browser returns muted from a breakout room, and a mobile app hangs up", async (meeting, ann, bob) => {
+  // The proxy takes this page for an app, and the apps have the same library.
+  const app = await meeting.person("app", "App (X11; Linux x86_64) AppleWebKit/537.36 Chrome/150.0.0.0 Safari/537.36");
+  await app.open(meeting.room);
+  await ann.until((state) => state.hears === "app,bob");
+
+  await ann.do("conference.getBreakoutRooms().createBreakoutRoom('aside')");
+  const rooms = "Object.values(APP.store.getState()['features/breakout-rooms'].rooms)";
+  const { jid } = await until("the breakout room", () => ann.page.evaluate(`${rooms}.find((it) => !it.isMainRoom)`));
+  for (const person of [app, bob]) {
+    const address = await person.page.evaluate("APP.connection.getJid()");
+    await ann.do(`conference.getBreakoutRooms().sendParticipantToRoom("${address}", "${jid}")`);
+    await person.until((state) => state.isInBreakoutRoom);
+  }
+  await app.until((state) => state.hears === "bob");
+
+  await meeting.move([ann]);
+  await until("the app hangs up", () => app.log.some((line) => /conference.destroyed.*The meeting has moved/.test(line)));
+
+  await bob.page.locator('[data-testid="prejoin.joinMeeting"]').dispatchEvent("click", {}, { timeout: 90_000 });
+  assert.equal((await bob.until((state) => state.hears === "ann")).hasMicrophone, false);
+  assert.equal((await ann.state()).hears, "");
 });
 
 scenario("guest in the lobby stays out, and can be admitted afterwards", async (meeting, ann) => {
@@ -280,6 +334,10 @@ scenario("loss of the shard is announced, and the locked meeting continues", asy
 
   const { isLocked, chat, notices, pastNotices } = await bob.state();
   assert.deepEqual([isLocked, chat, notices.includes(RECONNECTING), hasNotice(pastNotices, /notify.left/)], [true, ["public"], false, false]);
+  await bob.until((state) => state.bridgeChannel === (HAS_SCTP ? "datachannel" : "websocket"));
+
+  const eve = await meeting.guest("eve");
+  await eve.until((state) => state.needsPassword);
 });
 
 scenario("next meeting after a lost shard is told why the room is locked", async (meeting, ann, bob) => {

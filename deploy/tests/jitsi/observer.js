@@ -67,6 +67,9 @@
     return {
       id: conference?.myUserId(),
       isModerator: conference?.isModerator(),
+      isInBreakoutRoom: conference?.getBreakoutRooms()?.isBreakoutRoom(),
+      bridgeChannel: conference?.rtc._channel?.isOpen() && conference.rtc._channel.mode,
+      canDeleteMessages: "messageModerationSupported" in feature("chat"),
       isLocked: Boolean(locked),
       needsPassword: Boolean(passwordRequired),
       hasLobby: lobby.lobbyEnabled,
@@ -78,7 +81,7 @@
       seesScreen: feature("base/tracks").some((track) => !track.local && track.videoType === "desktop" && !track.muted),
       hears: Object.keys(heard).filter((name) => Date.now() - heard[name] < SILENCE).sort().join(),
       silences,
-      chat: feature("chat").messages.map((entry) => entry.message),
+      chat: feature("chat").messages.filter((entry) => !entry.isModerated && !entry.isDeleted).map((entry) => entry.message),
       isChatOpen: feature("chat").isOpen,
       notices: titles(),
       pastNotices: [...notices],

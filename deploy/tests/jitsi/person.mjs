@@ -4,7 +4,7 @@ import { createRequire } from "node:module";
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { DOMAIN, until } from "./shard.mjs";
+import { DOMAIN, SITE_PATH, until } from "./shard.mjs";
 import { DIRECTORY, token } from "./site.mjs";
 
 const { chromium } = createRequire(resolve("target/playwright/index.js"))("playwright-core");
@@ -45,8 +45,8 @@ export class Person {
   log = [];
 
   /** Opens an empty page in a new profile. `settings` override those of config.js. */
-  static async create(browser, name, settings = {}) {
-    const context = await browser.newContext({ permissions: ["camera", "microphone"], viewport: { width: 800, height: 500 } });
+  static async create(browser, name, settings = {}, userAgent = undefined) {
+    const context = await browser.newContext({ userAgent, permissions: ["camera", "microphone"], viewport: { width: 800, height: 500 } });
     const page = await context.newPage();
     const person = Object.assign(new Person(), { name, page, frame: page, settings: { ...SETTINGS, ...settings } });
 
@@ -60,7 +60,7 @@ export class Person {
     const settings = Object.entries(this.settings).map(([name, value]) => `&config.${name}=${JSON.stringify(value)}`).join("");
     const query = isHost ? `?jwt=${token(this.name)}` : "";
 
-    await this.page.goto(`https://${DOMAIN}/${room}${query}#userInfo.displayName=%22${this.name}%22${settings}`, { timeout: 90_000 });
+    await this.page.goto(`https://${DOMAIN}${SITE_PATH}/${room}${query}#userInfo.displayName=%22${this.name}%22${settings}`, { timeout: 90_000 });
     await this.clickJoin();
   }
 

@@ -6,6 +6,10 @@ import { resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 export const DOMAIN = "meet.example.org";
+/** The path below which the site is served, such as `/video`. */
+export const SITE_PATH = process.env.SITE_PATH ?? "";
+/** Whether the bridge channel uses SCTP, as in Jitsi's packages and images, instead of a WebSocket. */
+export const HAS_SCTP = !process.env.COLIBRI_WEBSOCKETS;
 export const APP_ID = "test";
 export const APP_SECRET = "secret";
 
@@ -108,7 +112,7 @@ export class Shard {
         username = focus, password = secret, disable-certificate-verification = true
       }
       bridge.brewery-jid = "JvbBrewery@internal.auth.${DOMAIN}"
-      sctp.enabled = false
+      sctp.enabled = ${HAS_SCTP}
     }`);
 
     this.write("jitsi-videobridge.conf", `videobridge {
@@ -118,18 +122,21 @@ export class Shard {
       }
       http-servers.public.port = 9090
       health.require-valid-address = false
-      sctp.enabled = false
-      websockets { enabled = true, tls = true, domain = "${DOMAIN}:443", server-id = "${this.name}" }
+      sctp.enabled = ${HAS_SCTP}
+      websockets { enabled = ${!HAS_SCTP}, tls = true, domain = "${DOMAIN}:443", server-id = "${this.name}" }
       load-management.load-measurements.cpu-usage { load-threshold = 1000, recovery-threshold = 999 }
     }
     ice4j.harvest.mapping { aws.enabled = false, stun.addresses = [] }`);
   }
 
   configureWeb() {
-    this.write("config.js", `${fill("jitsi-meet-web-config/config.js", [["jitsi-meet.example.com", DOMAIN]])}
+    const config = fill("jitsi-meet-web-config/config.js", [
+      ["jitsi-meet.example.com", DOMAIN],
+      [`://${DOMAIN}/`, `://${DOMAIN}${SITE_PATH}/`],
+    ]);
+    this.write("config.js", `${config}
       config.hosts.anonymousdomain = 'guest.${DOMAIN}';
       config.p2p = { enabled: false, stunServers: [] };
-      config.bridgeChannel = { preferSctp: false };
       config.disableThirdPartyRequests = true;`);
     run(`${MODULE}/rejoin-script`, "add", `${this.directory}/config.js`);
 
@@ -138,7 +145,7 @@ export class Shard {
       [`/etc/jitsi/meet/${DOMAIN}-config.js`, `${this.directory}/config.js`],
       ["/etc/jitsi/meet", this.site],
       ["/usr/share/jitsi-meet", `${SHARE}/jitsi-meet`],
-      ["gzip on", "gzip off"],
+      ["gzip on;", `gzip off; ${SITE_PATH && `rewrite ^${SITE_PATH}(/.*) $1;`}`],
       ["listen [::]", "# listen [::]"],
       ["location = /xmpp-websocket {", `location ^~ /colibri-ws/ {
           proxy_pass http://127.0.0.1:9090;

@@ -4,7 +4,7 @@ import { createHmac, randomBytes } from "node:crypto";
 import { copyFileSync, mkdirSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 
-import { APP_ID, APP_SECRET, DOMAIN, Shard, run, until } from "./shard.mjs";
+import { APP_ID, APP_SECRET, DOMAIN, SITE_PATH, Shard, run, until } from "./shard.mjs";
 
 export const DIRECTORY = resolve("target/jitsi/site");
 const PROXY = process.env.PROXY || `${process.env.CARGO_TARGET_DIR ?? "target"}/debug/roompin-proxy`;
@@ -50,7 +50,7 @@ export class Site {
         static: this.shards.map(({ name, address }) => ({ name, address: `${address}:443` })),
         tls: { verify: false, sni: DOMAIN },
       },
-      jitsi: { domain: DOMAIN, login: "jwt", guests: true },
+      jitsi: { domain: DOMAIN, path: `${SITE_PATH}/`, login: "jwt", guests: true },
       admin: { room_names: true },
       tunnels: { rejoin: true },
       shard_module: { key_file: "shard.key" },
@@ -75,7 +75,7 @@ export class Site {
 
   /** Places or moves a room. `index` is that of the shard. */
   pin(room, index) {
-    run(PROXY, "ctl", "--yes", "pin", room, this.shards[index].name);
+    run(PROXY, "ctl", "--yes", "pin", `${SITE_PATH}/${room}`.slice(1), this.shards[index].name);
   }
 
   stop() {
