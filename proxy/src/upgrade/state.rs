@@ -61,6 +61,7 @@ pub(crate) fn late_owners(admin: &AdminState) -> [&dyn Owner; 1] {
 #[cfg(test)]
 mod tests {
     use serde_json::Value;
+    use testkit::repository::{read, released};
 
     use super::*;
     use crate::{
@@ -82,8 +83,8 @@ mod tests {
 
     fn assert_reads<T: Carry>() {
         let prefix = format!("{} ", T::SECTION);
-        let lines: Vec<_> =
-            include_str!("sections.txt").lines().filter_map(|line| line.strip_prefix(&prefix)).collect();
+        let samples = released("sections.txt").iter().map(read).collect::<String>() + include_str!("sections.txt");
+        let lines: Vec<_> = samples.lines().filter_map(|line| line.strip_prefix(&prefix)).collect();
         assert!(!lines.is_empty(), "sections.txt has no item of {prefix}");
 
         for line in lines {
