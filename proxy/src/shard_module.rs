@@ -272,8 +272,31 @@ impl Modules {
 
 #[cfg(test)]
 mod tests {
+    use router_core::room::RoomName;
+    use serde_json::json;
+
     use super::*;
     use crate::fixtures;
+
+    #[tokio::test]
+    async fn rules_count_only_from_the_shard_of_the_room_and_only_while_it_has_a_destination() {
+        let routing = Arc::new(fixtures::routing(&["a", "b"]));
+        let modules = Modules::new(&routing);
+        modules.store.lock().max_bytes = 100_000;
+
+        let (room, now) = (routing.room_key(&RoomName::new("", "board")), routing.clock.now());
+        routing.router.pin(room, &fixtures::name("a"), now).unwrap();
+
+        for (shard, generation) in [("a", 1), ("b", 2)] {
+            let records = json!({"board@muc.test": {"generation": generation, "rules": shard, "state": "x"}});
+            let page = json!({"boot": "", "cursor": 0, "supported": {}, "records": records, "lookups": {}});
+            modules.exchange(&fixtures::name(shard), serde_json::from_value(page).unwrap()).for_each(drop);
+        }
+        assert!(modules.keeps_rules(room, "a") && !modules.keeps_rules(room, "b"));
+
+        routing.router.handle(fixtures::listed(Vec::new()), now);
+        assert!(!modules.keeps_rules(room, "a"));
+    }
 
     #[tokio::test]
     async fn call_is_refused_in_a_room_that_is_placed_again_after_an_unpin() {

@@ -190,6 +190,15 @@ mod tests {
     }
 
     #[test]
+    fn nobody_is_asked_while_the_application_is_unknown() {
+        let mut policy = RejoinPolicy::default();
+        policy.muc_domains.insert("muc.test".into());
+        let observer = play(Observer::default(), &[own_presence(ROOM, ""), open(ROOM)]);
+
+        assert!(matches!(participant("", "Mozilla/5.0").verdict(&observer, &policy, |_| true), Verdict::Reload(_)));
+    }
+
+    #[test]
     fn request_to_leave_names_no_room_to_go_to() {
         let presence = Element::parse(text_of(&frame(Verdict::Leave(ROOM))).unwrap()).unwrap();
         let destroy = presence.child("x").unwrap().child("destroy").unwrap();

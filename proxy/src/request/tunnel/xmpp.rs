@@ -10,6 +10,7 @@ use std::{io, time::Duration};
 use router_core::{
     room::RoomKey,
     shard::{ShardId, ShardState},
+    time::Timestamp,
 };
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite},
@@ -29,7 +30,7 @@ use super::{
 use crate::{
     replicas::sessions::SessionKey,
     request::{ProxyState, info::RequestInfo, join_steps::party, limits::Reservation},
-    routing::Routed,
+    routing::{Routed, Routing},
     tunnel_registry::HealthChange,
 };
 
@@ -202,18 +203,8 @@ impl XmppSession {
         (room, shard): (RoomKey, ShardId),
         request: &RequestInfo<'_>,
     ) -> bool {
-        if parameter(request, b"previd=").is_none() || self.observer.is_none() {
-            return false;
-        }
-
-        let now = shared.routing.clock.now();
-        let router = &shared.routing.router;
-
-        // A process that has handed over while the request waited still has the room's previous pin.
-        let is_pin_outdated =
-            !shared.routing.decider.is_local() && router.get(room, now).is_some_and(|(_, at, _)| at != shard);
-        let moved = router.lookup(room, now).and_then(|view| view.pin.moved_at());
-        is_pin_outdated || moved.is_some_and(|moved| now.since(moved) < RECENT_MOVE_TTL)
+        let is_resuming = parameter(request, b"previd=").is_some() && self.observer.is_some();
+        is_resuming && has_just_moved(&shared.routing, room, shard, shared.routing.clock.now())
     }
 
     /// Relays the login until the shard accepts or refuses the resumption, or until `time_limit` has passed. Before and
@@ -307,6 +298,37 @@ impl XmppSession {
     }
 }
 
+/// Returns whether a room has come to `shard` from another within `RECENT_MOVE_TTL`.
+fn has_just_moved(routing: &Routing, room: RoomKey, shard: ShardId, now: Timestamp) -> bool {
+    let Routing { router, decider, .. } = routing;
+
+    // A process that has handed over while the request waited still has the room's previous pin.
+    let is_pin_outdated = !decider.is_local() && router.get(room, now).is_some_and(|(_, at, _)| at != shard);
+    let moved = router.lookup(room, now).and_then(|view| view.pin.moved_at());
+    is_pin_outdated || moved.is_some_and(|moved| now.since(moved) < RECENT_MOVE_TTL)
+}
+
 fn log_reload(room: RoomKey, reason: &str) {
     tracing::debug!(%room, reason, "client of a moved room has to reload");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::{self, name};
+
+    #[tokio::test]
+    async fn refusal_to_resume_is_replaced_only_for_a_minute_after_a_move() {
+        let routing = fixtures::routing(&["a", "b"]);
+        let (room, now) = (RoomKey(1), routing.clock.now());
+
+        for (shard, expected) in [("a", [false, false]), ("b", [true, false])] {
+            routing.router.pin(room, &name(shard), now).unwrap();
+            let shard = routing.router.shards().by_name(shard).unwrap().id;
+            assert!(routing.router.tunnel_opened(room, shard, now));
+
+            let results = [59_000, 61_000].map(|delay| has_just_moved(&routing, room, shard, Timestamp(now.0 + delay)));
+            assert_eq!(results, expected);
+        }
+    }
 }

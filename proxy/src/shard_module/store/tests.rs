@@ -35,7 +35,11 @@ impl World {
         let record = Record {
             generation,
             rules: state.into(),
-            protections: if state == "unprotected" { Protections::new() } else { lobby() },
+            protections: match state {
+                "unprotected" => Protections::new(),
+                "password" => [(state.into(), true)].into(),
+                _ => lobby(),
+            },
             occupied: !["", "abandoned"].contains(&state),
             state: state.into(),
             ..Record::default()
@@ -226,6 +230,16 @@ fn rules_are_kept_only_if_the_destination_will_restore_them() {
 
     world.store.disconnect(&shard("b"));
     assert_eq!(world.loss_on_b(), Some(Loss::NoModule));
+}
+
+#[test]
+fn abandoned_newer_part_with_another_protection_is_not_replaced() {
+    let mut world = World::new();
+    world.store.connect(&shard("b"), [("password".into(), true)].into());
+    world.report("a", 1, "password");
+    world.report("b", 2, "abandoned");
+
+    assert_eq!(world.store.outlook(ID.room, None, &[shard("b")]).unwrap().loss, Some((shard("b"), Loss::Occupied)));
 }
 
 #[test]

@@ -224,3 +224,54 @@ fn protected_room_is_rejoined_only_with_the_rules_that_the_module_announced_last
         assert_eq!(observer.verdict(|id| id == "kept") == Verdict::Rejoin(ROOM), rejoins, "{steps:?}");
     }
 }
+
+/// Returns a stanza from the shard with one text replaced.
+fn edited(step: Step, old: &str, new: &str) -> Step {
+    let Step::Shard(text) = step else { panic!("the step is not from the shard") };
+    assert!(text.contains(old), "{text}");
+
+    Step::Shard(text.replace(old, new))
+}
+
+#[test]
+fn forged_or_unreadable_stanza_lifts_no_protection() {
+    let moderate = |enabled| moderation("av.test", "audio", enabled);
+    let leaves = || own_presence(ROOM, "type='unavailable'");
+    let long = "x".repeat(MAX_MESSAGE_BYTES);
+    let elements = "<a/>".repeat(MAX_NODES as usize);
+
+    for steps in [
+        vec![change(), edited(open(ROOM), "result", "error")],
+        vec![change(), edited(open(ROOM), "unmoderated", "moderated")],
+        vec![moderate(true), moderation("mallory@meet.test", "audio", false)],
+        vec![moderate(true), edited(moderate(false), "from", "type='error' from")],
+        vec![moderate(true), edited(moderate(false), "av_moderation", "about av_moderation")],
+        vec![leaves(), edited(own_presence(ROOM, ""), "muc#user", "other"), open(ROOM)],
+        vec![edited(moderate(true), "}", "")],
+        vec![edited(rules("muc.test", "kept", ""), "id=", "other=")],
+        vec![edited(change(), "</x>", &format!("</x>{elements}"))],
+        vec![edited(leaves(), "</x>", &format!("</x>{long}"))],
+        vec![Step::Client(format!("<unknown>{long}</unknown>"))],
+    ] {
+        assert!(matches!(play(in_open_room(), &steps).verdict(|_| true), Verdict::Reload(_)), "{steps:?}");
+    }
+}
+
+#[test]
+fn client_reloads_while_a_message_is_in_transit() {
+    let mut receiving = in_open_room();
+    receiving.scan_shard(&text_frame("<message/>")[..5]);
+
+    for observer in [receiving, Observer { awaits_ack: true, ..in_open_room() }] {
+        assert!(matches!(observer.verdict(|_| true), Verdict::Reload(_)), "{observer:?}");
+    }
+}
+
+#[test]
+fn closed_session_and_unanswered_resumption_leave_no_evidence() {
+    assert!(play(in_open_room(), &[Step::Client("<close/>".into())]).suspend().is_none());
+
+    let (key, state) = in_open_room().suspend().unwrap();
+    let resume = Step::Client("<resume previd='s' h='2'/>".into());
+    assert!(play(Observer::resuming(key, &state), &[resume]).suspend().is_none());
+}
