@@ -168,14 +168,16 @@ mod tests {
             (ROOM, vec![change(), announce("kept", "")], false),
             ("renamed@muc.test", vec![], false),
             ("board@muc.v1.test", vec![], false),
-            ("[acme]board@lobby.test", vec![change(), announce("kept", "waiting='true'")], false),
+            ("[acme]board@lobby.test", vec![announce("kept", "waiting='true'")], false),
             ("1@breakout.test", vec![], true),
-            ("board@lobby.test", vec![change()], true),
+            ("board@lobby.test", vec![], true),
             (ROOM, vec![change(), announce("lost", "")], true),
             (ROOM, vec![moderation("av.test", "audio", true)], true),
             (ROOM, vec![other_presence(E2EE)], true),
         ] {
-            let observer = play(play(Observer::default(), &[own_presence(room, ""), open(room)]), &steps);
+            // A client does not ask a lobby for its features.
+            let queried = if room.contains("@lobby") { ROOM } else { room };
+            let observer = play(play(Observer::default(), &[own_presence(room, ""), open(queried)]), &steps);
 
             for mobile_apps in [false, true] {
                 let policy = RejoinPolicy::listing(["muc.test".into()].into_iter(), mobile_apps);
