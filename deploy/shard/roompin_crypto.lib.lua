@@ -9,6 +9,7 @@ local TAG_BYTES = 16;
 local MIN_KEY_BYTES = 32;
 local MAX_FILE_BYTES = 4096;
 
+---@class CryptoLibrary
 local crypto = {};
 
 --- Reads the key file, which has one key on each line.

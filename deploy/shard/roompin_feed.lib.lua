@@ -8,8 +8,11 @@ local json = require "cjson.safe";
 local now = require "util.time".monotonic;
 local promise = require "util.promise";
 
+---@module "roompin_crypto"
 local crypto = module:require "roompin_crypto";
+---@module "roompin_health"
 local health = module:require "roompin_health";
+---@module "roompin_tasks"
 local tasks = module:require "roompin_tasks";
 
 local PROTOCOL = "1";
@@ -68,8 +71,10 @@ local is_flush_scheduled = false;
 -- The result of the latest health check, while a replica wants it.
 local shard_health;
 
+---@class FeedLibrary
 local feed = {};
 -- Numbers for the status of the proxies, which each page repeats.
+---@class Counts
 feed.counts = { refused_calls = 0, misrouted_rooms = 0, rooms_without_bridge = 0 };
 
 --- Returns the seconds since the start, without those in which Prosody was stalled. The replicas' timeouts use this

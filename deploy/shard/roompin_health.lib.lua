@@ -9,8 +9,11 @@ local rostermanager = require "core.rostermanager";
 local st = require "util.stanza";
 local usermanager = require "core.usermanager";
 
+---@module "roompin_media"
 local media = module:require "roompin_media";
+---@module "roompin_room"
 local rooms = module:require "roompin_room";
+---@module "roompin_tasks"
 local tasks = module:require "roompin_tasks";
 
 -- Checks, one per second, in which a ping may go unanswered. Unlike seconds, they do not pass while Prosody is stalled.
@@ -48,6 +51,7 @@ local has_seen_bridges = false;
 local last_tick = now();
 local configuration = { expires = 0 };
 
+---@class HealthLibrary
 local health = {};
 
 tasks.every(1, function()

@@ -1,5 +1,6 @@
 -- Collects what shows whether a bridge receives media: its counters, and the addresses that it offers to participants.
 
+---@module "roompin_tasks"
 local tasks = module:require "roompin_tasks";
 
 local COLIBRI = "jitsi:colibri2";
@@ -12,6 +13,7 @@ local MAX_COUNT = 0xffffffff;
 local offered = {};
 local watched_hosts = {};
 
+---@class MediaLibrary
 local media = {};
 
 --- Reads the ICE candidates in a bridge's response to Jicofo. Participants send candidates too, and are ignored.

@@ -8,8 +8,10 @@ local json = require "cjson.safe";
 local st = require "util.stanza";
 local time = require "util.time";
 
-local equals = module:require "roompin_tasks".equals;
+---@module "roompin_room"
 local rooms = module:require "roompin_room";
+---@module "roompin_tasks"
+local tasks = module:require "roompin_tasks";
 
 local MAX_SEATS = 2000;
 -- Seconds that a participant may take to switch rooms.
@@ -19,6 +21,7 @@ local OUTAGE_WINDOW = 60;
 local seat_timeout = module:get_option_number("roompin_seat_timeout", 120);
 
 ---@alias Seats table<string, Rights[]> The tabs of one browser have the same seat ID.
+---@alias Decision "reserved"|"granted"|"refused"|"deferred"|"kept"|"released"|"revoked"|"expired"
 
 ---@class Meeting
 ---@field jid string
@@ -77,22 +80,33 @@ function Meeting.restore(room_jid, record)
     meeting.rules = state.rules;
     meeting.rules_id = record.rules;
     -- A seat that nobody can take keeps the rules if no client had a machine ID.
-    meeting:reserve(next(state.seats) and state.seats or { nobody = { {} } });
+    meeting:reserve(next(state.seats) and state.seats or { nobody = { {} } }, "the meeting is restored");
 
     local supported = rooms.supported();
     for protection, rule in pairs({ lobby = "lobby", moderation = "moderated" }) do
         if meeting.rules[rule] and not supported[protection] then
             module:log("warn", "%s loses its %s, which is not enabled on this shard", room_jid, protection);
             meeting.rules[rule] = nil;
-            meeting.rules_id = id.medium();
+            meeting:outdate_records();
             meeting.lost_rules_at = time.monotonic();
         end
     end
     return meeting;
 end
 
+--- Logs a decision about a seat. A seat's ID is a hash, with which nobody can take the seat.
+---@param seat_id string?
+---@param decision Decision
+---@param detail string
+function Meeting:log_seat(seat_id, decision, detail)
+    module:log("debug", "Seat %s in %s %s: %s", seat_id or "-", self.jid, decision, detail);
+end
+
 ---@param seats Seats
-function Meeting:reserve(seats)
+---@param reason string
+function Meeting:reserve(seats, reason)
+    for seat_id in pairs(seats) do self:log_seat(seat_id, "reserved", reason); end
+
     self.reserved = seats;
     self.reserved_until = time.monotonic() + seat_timeout;
     self.election_due = nil;
@@ -108,6 +122,7 @@ function Meeting:record_cut_off(session)
 
     local ends = time.monotonic() + seat_timeout;
     table.insert(self.cut_off, { id = seat_id, rights = rights, ends = ends, rules_id = self.rules_id });
+    self:log_seat(seat_id, "kept", session.full_jid .. " was cut off");
 end
 
 --- Notes the seats when the first call fails, and reserves them if the whole meeting is interrupted.
@@ -122,7 +137,7 @@ function Meeting:record_failure(is_interrupted)
 
     if is_interrupted and not outage.is_reserved then
         outage.is_reserved = true;
-        self:reserve(outage.seats);
+        self:reserve(outage.seats, "the meeting is interrupted");
     end
 end
 
@@ -131,7 +146,7 @@ end
 function Meeting:reunite(record)
     self.generation = record.generation + 1;
     self.published = nil;
-    self:reserve(json.decode(record.state).seats);
+    self:reserve(json.decode(record.state).seats, "the meeting has returned to this shard");
 end
 
 ---@return boolean
@@ -163,17 +178,40 @@ end
 function Meeting:take_seat(session)
     local seat_id = self:reserved_id(session);
     local tabs = self.reserved[seat_id];
-    if not seat_id or not tabs then return nil; end
+    local client = session.full_jid or "a component";
+    if not seat_id or not tabs then
+        local own_id = rooms.seat_id(self.jid, session);
+        self:log_seat(own_id, "refused", client .. (own_id and " has no reservation" or " has no valid machine ID"));
+        return nil;
+    end
 
     self.outage = nil;
+    self:log_seat(seat_id, "granted", client .. (tabs[1].moderator and " returns as a moderator" or " returns"));
 
     if #tabs == 1 then self.reserved[seat_id] = nil; end
     return table.remove(tabs, 1);
 end
 
 --- Cancels the reservations of everybody else.
-function Meeting:keep_only_moderators()
-    for seat_id, tabs in pairs(self.reserved) do self.reserved[seat_id] = tabs[1].moderator and tabs or nil; end
+---@param decision Decision
+---@param reason string
+function Meeting:keep_only_moderators(decision, reason)
+    for seat_id, tabs in pairs(self.reserved) do
+        if tabs[1].moderator then
+            self:log_seat(seat_id, "kept", "it belongs to a moderator");
+        else
+            self:log_seat(seat_id, decision, reason);
+            self.reserved[seat_id] = nil;
+        end
+    end
+end
+
+--- Cancels all reservations.
+---@param decision Decision
+---@param reason string
+function Meeting:drop_reservations(decision, reason)
+    for seat_id in pairs(self.reserved) do self:log_seat(seat_id, decision, reason); end
+    self.reserved = {};
 end
 
 ---@return boolean
@@ -181,11 +219,17 @@ function Meeting:expects_anybody()
     return self.reserved_until ~= nil and next(self.reserved) ~= nil;
 end
 
---- Makes all earlier records outdated, and cancels the reservation of a participant who has been kicked.
----@param session table?
-function Meeting:revoke(session)
-    self.reserved[self:reserved_id(session) or ""] = nil;
+--- Changes the rules ID, so that no client rejoins with an earlier record.
+function Meeting:outdate_records()
     self.rules_id = id.medium();
+end
+
+--- Revokes the seat of a participant who has been kicked, including the reservations of its other tabs.
+---@param session table
+function Meeting:revoke(session)
+    self:log_seat(rooms.seat_id(self.jid, session), "revoked", session.full_jid .. " was removed from the room");
+    self.reserved[self:reserved_id(session) or ""] = nil;
+    self:outdate_records();
 end
 
 ---@return boolean
@@ -229,21 +273,29 @@ function Meeting:observe(room)
     local rules = self:is_interrupted(room) and self.rules or rooms.read_rules(room);
     local rights = rooms.read_rights(room, nicks);
 
-    local is_outdated = not equals(rules, self.rules);
+    local is_outdated = not tasks.equals(rules, self.rules);
     for address, current in pairs(rights) do
         for right in pairs(self.rights[address] or current) do is_outdated = is_outdated or not current[right]; end
     end
-    if is_outdated then self.rules_id = id.medium(); end
+    if is_outdated then self:outdate_records(); end
 
     -- A new lock also applies to absent participants, whom a moderator cannot kick.
     if rules.password and rules.password ~= self.rules.password or rules.lobby and not self.rules.lobby then
-        self:keep_only_moderators();
+        self:keep_only_moderators("revoked", "the room has a new password or lobby");
+    end
+
+    for address in pairs(self.rights) do
+        if not rights[address] then
+            self:log_seat(rooms.seat_id(self.jid, prosody.full_sessions[address]), "released", address .. " has left");
+        end
     end
 
     self.rules = rules;
     self.rights = rights;
 
-    while self.cut_off[1] and time.monotonic() > self.cut_off[1].ends do table.remove(self.cut_off, 1); end
+    while self.cut_off[1] and time.monotonic() > self.cut_off[1].ends do
+        self:log_seat(table.remove(self.cut_off, 1).id, "expired", "it was kept for a session that was cut off");
+    end
 end
 
 --- Returns the taken and the reserved seats.
@@ -252,6 +304,8 @@ function Meeting:seats()
     local seats = {};
     local count = 0;
 
+    ---@param seat_id string?
+    ---@param rights Rights
     local function add(seat_id, rights)
         if not seat_id or count >= MAX_SEATS then return; end
 
@@ -289,7 +343,7 @@ end
 function Meeting:next_record(room)
     local content = not self:is_empty()
         and { rules_id = self.rules_id, seats = self:seats(), occupied = rooms.is_occupied(room) } or nil;
-    if equals(content, self.published) then return nil; end
+    if tasks.equals(content, self.published) then return nil; end
 
     self.published = content;
     self.revision = self.revision + 1;
@@ -312,7 +366,7 @@ end
 
 ---@param address string
 ---@param name string
----@param attributes table<string, string>
+---@param attributes table<string, string?>
 local function notify(address, name, attributes)
     attributes.xmlns = "urn:roompin:1";
     module:send(st.message({ from = module.host, to = address, type = "headline" }):tag(name, attributes));
@@ -339,6 +393,8 @@ end
 function Meeting:announce()
     local told = {};
 
+    ---@param address string
+    ---@param is_waiting boolean
     local function tell(address, is_waiting)
         told[address] = self.rules_id;
         if self.told[address] == self.rules_id then return; end

@@ -7,6 +7,7 @@ local MAX_BYTES = 16 * 1024;
 -- `recording` describes sessions that end with a move. Moderation changes `startMuted`, which is a rule of its own.
 local IGNORED = { recording = true, startMuted = true };
 
+---@class MetadataLibrary
 local metadata = {};
 
 ---@param encoded table<string, string>

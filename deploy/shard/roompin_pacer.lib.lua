@@ -9,7 +9,9 @@ local jid = require "util.jid";
 local now = require "util.time".monotonic;
 local st = require "util.stanza";
 
+---@module "roompin_room"
 local rooms = module:require "roompin_room";
+---@module "roompin_tasks"
 local tasks = module:require "roompin_tasks";
 
 local MUC = "http://jabber.org/protocol/muc";
@@ -46,6 +48,7 @@ local turns = {};
 local slice_ends;
 local has_timer = false;
 
+---@class PacerLibrary
 local pacer = {};
 
 ---@type function
@@ -172,11 +175,12 @@ local function is_paced(event)
     return is_participant and muc.get_room_from_jid(jid.bare(stanza.attr.to)) ~= nil;
 end
 
+--- Queues a join or a leave if Prosody is busy, and any presence or error of a client that already waits.
 ---@param name string The name of the event.
 ---@param event table
----@param goes_first fun(room_jid: string, session: table): boolean
+---@param goes_first fun(room_jid: string, session: table): boolean Whether a join overtakes others, as a leave does.
 ---@return boolean? is_held
-local function pace(name, event, goes_first)
+function pacer.pace(name, event, goes_first)
     local stanza = event.stanza;
     if event.roompin_replay or stanza.name == "message" and not is_leave(stanza) then return nil; end
 
@@ -210,15 +214,6 @@ local function pace(name, event, goes_first)
     queue.count = queue.count + 1;
     enqueue(queue, waiter);
     return true;
-end
-
---- Starts to pace all rooms.
----@param goes_first fun(room_jid: string, session: table): boolean Whether a join overtakes others, as a leave does.
-function pacer.start(goes_first)
-    -- This runs after the lookup, at whose end many joins continue at once, and just before the room gets the stanza.
-    for _, name in ipairs({ "presence/full", "message/full", "message/bare" }) do
-        module:hook(name, function(event) return pace(name, event, goes_first); end, -1.5);
-    end
 end
 
 --- Returns the sessions that wait for a room.

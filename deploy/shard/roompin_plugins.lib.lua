@@ -10,14 +10,16 @@ local jid = require "util.jid";
 local now = require "util.time".monotonic;
 local st = require "util.stanza";
 
+---@module "roompin_room"
 local rooms = module:require "roompin_room";
+---@module "roompin_tasks"
 local tasks = module:require "roompin_tasks";
 
 -- Seconds after a return in which no module may demote a moderator. Some repeat their demotion for nine seconds.
 local DEMOTION_WINDOW = 15;
 local RELEASE_INTERVAL = 1;
 
----@type table
+---@type Tracker
 local tracker;
 -- The password and the lobby of each room to which a participant is returning at this moment.
 ---@type table<table, Rules>
@@ -26,6 +28,7 @@ local frozen = {};
 ---@type table<Meeting, table<string, table>>
 local held = {};
 
+---@class PluginsLibrary
 local plugins = {};
 
 --- Returns the meeting in which a joining client has a seat.
@@ -36,9 +39,16 @@ local function meeting_of_seat(event)
     return meeting and meeting.has_room and meeting:reservation(event.origin) and meeting or nil;
 end
 
+--- Notes the password and the lobby of a room to which a participant returns.
+---@param event table The muc-occupant-pre-join event.
+function plugins.freeze_access(event)
+    if meeting_of_seat(event) then frozen[event.room] = rooms.read_access(event.room); end
+end
+
 --- Undoes the changes that modules have made to a frozen room.
----@param room table
-local function restore_access(room)
+---@param event table
+function plugins.restore_access(event)
+    local room = event.room;
     local access = frozen[room];
     if not access then return; end
 
@@ -56,7 +66,7 @@ local function run_handlers(handlers, name, event, finish)
     local is_ok, result = xpcall(handlers, debug.traceback, name, event);
     finish();
 
-    restore_access(event.room);
+    plugins.restore_access(event);
     frozen[event.room] = nil;
 
     if not is_ok then error(result, 0); end
@@ -70,11 +80,12 @@ local function awaits_moderator(meeting)
     return is_current and meeting:expects_moderator() and not rooms.has_moderator(tracker.room(meeting.jid));
 end
 
+--- Holds back the refusal of a participant with a seat while a moderator is expected.
 ---@param handlers function
 ---@param name string
 ---@param event table
 ---@return any
-local function around_pre_join(handlers, name, event)
+function plugins.around_pre_join(handlers, name, event)
     local meeting = meeting_of_seat(event);
     if not meeting then return handlers(name, event); end
 
@@ -91,6 +102,7 @@ local function around_pre_join(handlers, name, event)
         module:log("info", "A module has refused a participant who returns to %s: %s", meeting.jid, condition);
         if not awaits_moderator(meeting) then return stanza; end
 
+        meeting:log_seat(meeting:reserved_id(session), "deferred", "the join is repeated when a moderator is back");
         held[meeting] = held[meeting] or {};
         held[meeting][join.stanza.attr.from] = join;
         return nil;
@@ -120,7 +132,7 @@ end
 
 --- Discards a held join, because its client has left or joins again.
 ---@param event table
-local function cancel_join(event)
+function plugins.cancel_held_join(event)
     local attr = event.stanza.attr;
     local joins = next(held) and held[tracker.meetings[jid.bare(attr.to)]];
     if not joins then return; end
@@ -129,14 +141,17 @@ local function cancel_join(event)
     if is_superseded then joins[attr.from] = nil; end
 end
 
+--- Protects the room's access and a moderator's role while modules react to a return.
 ---@param handlers function
 ---@param name string
 ---@param event table
 ---@return any
-local function around_joined(handlers, name, event)
+function plugins.around_joined(handlers, name, event)
+    ---@type Pass?
     local pass = event.origin.roompin_pass;
-    local is_returning = pass and pass.rights and pass.meeting == tracker.meetings[event.room.jid];
-    if not is_returning then return handlers(name, event); end
+    if not pass or not pass.rights or pass.meeting ~= tracker.meetings[event.room.jid] then
+        return handlers(name, event);
+    end
 
     frozen[event.room] = rooms.read_access(event.room);
     if pass.rights.moderator then pass.moderator_until = now() + DEMOTION_WINDOW; end
@@ -154,21 +169,12 @@ local function prevent_demotion(event)
     if pass and now() < (pass.moderator_until or 0) then event.allowed = false; end
 end
 
----@param meeting_tracker table
+---@param meeting_tracker Tracker
 function plugins.start(meeting_tracker)
     tracker = meeting_tracker;
 
-    module:wrap_event("muc-occupant-pre-join", around_pre_join);
-    module:wrap_event("muc-occupant-joined", around_joined);
     module:hook("muc-pre-set-affiliation", prevent_demotion, 100);
-    module:hook("presence/full", cancel_join, -0.5);
     tasks.every(RELEASE_INTERVAL, release_joins);
-
-    -- These run just after the room has been prepared for the participant, and just before it takes its seat.
-    module:hook("muc-occupant-pre-join", function(event)
-        if meeting_of_seat(event) then frozen[event.room] = rooms.read_access(event.room); end
-    end, 9.4);
-    module:hook("muc-occupant-pre-join", function(event) restore_access(event.room); end, -3.8);
 
     for _, name in ipairs({ "create-lobby-room", "create-persistent-lobby-room", "destroy-lobby-room" }) do
         module:hook_global(name, function(event) return frozen[event.room] and true; end, 100);

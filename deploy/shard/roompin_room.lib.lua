@@ -7,6 +7,7 @@ local jid = require "util.jid";
 local json = require "cjson.safe";
 local st = require "util.stanza";
 
+---@module "roompin_metadata"
 local room_metadata = module:require "roompin_metadata";
 
 local MEDIA_TYPES = { "audio", "video", "desktop" };
@@ -41,6 +42,7 @@ local recorder_prefixes = module:get_option_inherited_set("recorder_prefixes", {
     "recorder@recorder.", "jibria@recorder.", "jibrib@recorder.",
 });
 
+---@class RoomLibrary
 local rooms = {};
 
 --- Returns the name of the host on which a module serves this component.

@@ -2,6 +2,7 @@
 
 local promise = require "util.promise";
 
+---@class TasksLibrary
 local tasks = {};
 
 --- Returns a promise, and a function that resolves it. That function can be called at once, whereas Prosody runs the

@@ -3,13 +3,21 @@
 local async = require "util.async";
 local now = require "util.time".monotonic;
 
+---@module "roompin_meeting"
 local Meeting = module:require "roompin_meeting";
+---@module "roompin_feed"
 local feed = module:require "roompin_feed";
+---@module "roompin_metadata"
 local metadata = module:require "roompin_metadata";
+---@module "roompin_pacer"
 local pacer = module:require "roompin_pacer";
+---@module "roompin_room"
 local rooms = module:require "roompin_room";
+---@module "roompin_tasks"
 local tasks = module:require "roompin_tasks";
 
+-- The status codes of an occupant who is banned, kicked or no longer a member (XEP-0045).
+local REMOVED = { ["301"] = true, ["307"] = true, ["321"] = true, ["322"] = true };
 local SWEEP_INTERVAL = 2;
 -- Mean seconds between checks of a quiet meeting, because other modules can change a room without an event.
 local CHECK_INTERVAL = 30;
@@ -31,7 +39,8 @@ local meetings = {};
 local scheduled = {};
 local is_stopping = false;
 
-local tracker = { meetings = meetings };
+---@class Tracker
+local tracker = { meetings = meetings, counts = feed.counts };
 
 ---@param room_jid string
 ---@return table?
@@ -57,15 +66,17 @@ end
 local function expire_seats(meeting, room)
     local is_due = meeting.reserved_until and now() >= meeting.reserved_until and not is_returning(meeting);
     if is_due and feed.had_outage(RECOVERY_WINDOW) then
-        meeting:reserve(meeting.reserved);
+        meeting:reserve(meeting.reserved, "all proxies were away");
     elseif is_due then
-        meeting:keep_only_moderators();
+        meeting:keep_only_moderators("expired", "its participant has not returned in time");
         meeting.reserved_until = nil;
         if room and meeting:is_empty() then room:destroy(nil, "The meeting has been terminated"); end
     end
 
     local has_late_moderator = not meeting.reserved_until and next(meeting.reserved);
-    if has_late_moderator and room and meeting:has_moderator(room) then meeting.reserved = {}; end
+    if has_late_moderator and room and meeting:has_moderator(room) then
+        meeting:drop_reservations("expired", "the meeting has another moderator");
+    end
 end
 
 --- Carries out Jicofo's choice of a moderator once it is needed, because Jicofo does not choose again.
@@ -135,11 +146,12 @@ end
 --- Returns the pass of a participant who has returned to its seat in a room's current meeting.
 ---@param bare_jid string
 ---@param room_jid string
----@return table?
+---@return Pass?
 function tracker.pass_of(bare_jid, room_jid)
     local account = prosody.bare_sessions[bare_jid];
 
     for _, session in pairs(account and account.sessions or {}) do
+        ---@type Pass?
         local pass = session.roompin_pass;
         if pass and pass.meeting == meetings[room_jid] then return pass; end
     end
@@ -168,6 +180,25 @@ function tracker.end_session(session)
         meeting:record_cut_off(session);
     elseif feed.had_outage(RECOVERY_WINDOW) then
         meeting:record_failure(not rooms.is_occupied(room));
+    end
+end
+
+--- Revokes the seat of a participant who is kicked from a meeting or from one of its breakout rooms.
+---@param event table The muc-broadcast-presence event.
+function tracker.handle_kick(event)
+    local address = event.occupant.jid;
+    local session = not event.occupant.role and prosody.full_sessions[address];
+    if not session then return; end
+
+    local meeting = meetings[event.room.jid] or meetings[session.roompin_room];
+    if not meeting or meeting.jid ~= event.room.jid and not meeting.away[address] then return; end
+
+    for status in event.x:childtags("status") do
+        if REMOVED[status.attr.code] then
+            meeting.away[address] = nil;
+            meeting:revoke(session);
+            tracker.schedule(meeting.jid, true);
+        end
     end
 end
 
@@ -227,6 +258,8 @@ end
 ---@param room_jid string
 ---@return table
 local function look_up(room_jid)
+    ---@param answer Answer
+    ---@return Answer
     local function apply(answer)
         answer.is_refused = apply_answer(room_jid, answer);
         return answer;
@@ -250,6 +283,7 @@ function tracker.resolve(room_jid, session)
     session.roompin_resolved = room_jid;
     session.roompin_answer = nil;
 
+    ---@type Answer
     local answer = async.wait_for(look_up(room_jid)) or {};
     session.roompin_answer = { pinned = answer.pinned, moved = answer.moved };
     return answer.is_refused == true;
@@ -281,6 +315,12 @@ local function goes_first(room_jid, session)
     local rights = meetings[room_jid] and meetings[room_jid]:reservation(session);
     local is_moderator = rights and rights.moderator;
     return is_moderator or session.roompin_is_gateway or false;
+end
+
+---@param event table The presence/full event.
+---@return boolean? is_held
+function tracker.pace_presence(event)
+    return pacer.pace("presence/full", event, goes_first);
 end
 
 local function sweep()
@@ -326,8 +366,7 @@ module:hook("muc-occupant-left", function(event)
     meeting.has_new_focus = meeting.has_new_focus or is_focus;
 
     if room.destroying then
-        -- A moderator has ended the meeting for everybody.
-        meeting.reserved = {};
+        meeting:drop_reservations("revoked", "a moderator has ended the meeting");
     elseif is_focus and rooms.is_occupied(room) then
         -- Jicofo has stopped, as in a shutdown of the whole shard, and all clients are about to reload.
         meeting:observe(room);
@@ -337,6 +376,7 @@ module:hook("muc-occupant-left", function(event)
         meeting:record_failure(not rooms.is_occupied(room));
     elseif status == "switch_room" and room._data.breakout_rooms then
         meeting.away[event.stanza.attr.from] = { nick = event.nick };
+        meeting:log_seat(rooms.seat_id(room.jid, event.origin), "kept", "its participant switches to a breakout room");
     end
 
     -- Later departures do not extend the delay, so that a busy room still publishes its arrivals.
@@ -380,13 +420,16 @@ module:hook("muc-set-affiliation", function(event)
     tracker.schedule(event.room.jid, event.previous_affiliation == "owner");
 end, 100);
 
+-- A message of the type `error` removes its sender from the room, and is paced like any other leave.
+for _, name in ipairs({ "message/full", "message/bare" }) do
+    module:hook(name, function(event) return pacer.pace(name, event, goes_first); end, -1.5);
+end
+
 -- Sessions that a shutdown closes keep their seats.
 module:hook_global("server-stopping", function() is_stopping = true; end, 1000);
 
 tasks.every(SWEEP_INTERVAL, sweep);
-tracker.counts = feed.counts;
 feed.serve(rooms.supported);
-pacer.start(goes_first);
 
 function module.unload()
     feed.stop();
@@ -396,7 +439,7 @@ function module.unload()
 
     -- Later changes go unnoticed, so no client may rejoin with the last record.
     for _, meeting in pairs(meetings) do
-        meeting:revoke();
+        meeting:outdate_records();
         meeting:announce();
     end
 end

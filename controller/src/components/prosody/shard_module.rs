@@ -34,6 +34,8 @@ const FILES: &[(&str, &str)] = files![
     "roompin_crypto.lib.lua",
     "roompin_feed.lib.lua",
     "roompin_health.lib.lua",
+    "roompin_jicofo.lib.lua",
+    "roompin_join.lib.lua",
     "roompin_media.lib.lua",
     "roompin_meeting.lib.lua",
     "roompin_metadata.lib.lua",

@@ -1,0 +1,126 @@
+-- Makes Jicofo continue a restored meeting: has it open the room, and postpones its choice of a moderator.
+
+local async = require "util.async";
+local id = require "util.id";
+local jid = require "util.jid";
+local st = require "util.stanza";
+
+---@module "roompin_room"
+local rooms = module:require "roompin_room";
+---@module "roompin_tasks"
+local tasks = module:require "roompin_tasks";
+
+local FOCUS = "http://jitsi.org/protocol/focus";
+-- Seconds for which returning participants wait for Jicofo to open their room.
+local JICOFO_TIMEOUT = 5;
+
+local domain = module:get_option_string("muc_mapper_domain_base", module.host:match("%.(.+)"));
+
+---@type Tracker
+local tracker;
+-- This module's unanswered requests to Jicofo, by the JID of the room.
+local openings = {};
+-- Whether Jicofo promotes those who have logged in, instead of the first participant.
+local jicofo_has_login = false;
+
+---@class JicofoLibrary
+local jicofo = {};
+
+--- Repeats a client's conference request from the login domain, because Jicofo may open rooms only for hosts.
+---@param room_jid string
+---@param request table The client's IQ.
+local function open_room(room_jid, request)
+    local answered, resolve = tasks.deferred();
+    local opening = { id = id.medium(), resolve = resolve };
+    opening.done = answered:next(function() openings[room_jid] = nil; end);
+    openings[room_jid] = opening;
+
+    module:add_timer(JICOFO_TIMEOUT, function()
+        if openings[room_jid] ~= opening then return; end
+
+        module:log("warn", "Jicofo has not responded to the request for %s", room_jid);
+        resolve(nil);
+    end);
+
+    local conference = st.clone(request:get_child("conference", FOCUS));
+    conference.attr["machine-uid"] = id.long();
+    conference.attr["session-id"] = nil;
+    module:context(domain):send(st.iq({ type = "set", id = opening.id, from = domain, to = request.attr.to })
+        :add_child(conference));
+end
+
+--- Holds a client's conference request until the room's rules are known, and opens the room if the client may.
+---@param event table
+---@return boolean?
+function jicofo.handle_request(event)
+    local session = event.origin;
+    local conference = session.full_jid and event.stanza.attr.type == "set"
+        and event.stanza:get_child("conference", FOCUS);
+    local room_jid = conference and rooms.internal_jid(conference.attr.room);
+    if not conference or not room_jid then return nil; end
+
+    session.roompin_machine_id = session.roompin_machine_id or conference.attr["machine-uid"];
+    tracker.resolve(room_jid, session);
+
+    local meeting = tracker.meetings[room_jid];
+    local has_seat = meeting and meeting:reservation(session);
+    -- Only the previous shard's Jicofo knows the host's login session.
+    if has_seat then conference.attr["session-id"] = nil; end
+
+    -- A guest who returns first belongs in the lobby, and would otherwise be told that the meeting has not started.
+    local may_open = has_seat or meeting and meeting.rules.lobby and meeting:expects_anybody();
+    local is_open = openings[room_jid] or rooms.focus(tracker.room(room_jid));
+    -- The module's own request would bypass the booking, and the booking system may accept only a host.
+    local lacks_booking = rooms.needs_booking(domain) and not rooms.needs_booking(session.host);
+    if may_open and not is_open and not lacks_booking and not session.destroyed then
+        open_room(room_jid, event.stanza);
+    end
+
+    -- Jicofo would tell the client to try again in a second or two.
+    if openings[room_jid] and async.ready() then async.wait_for(openings[room_jid].done); end
+    return session.destroyed;
+end
+
+--- Notes whether Jicofo has a login, and consumes its responses to this module's requests.
+---@param event table
+---@return boolean?
+function jicofo.handle_response(event)
+    local stanza = event.stanza;
+    if not rooms.is_admin(stanza.attr.from) then return nil; end
+
+    local conference = stanza.attr.type == "result" and stanza:get_child("conference", FOCUS);
+    local login = conference and conference:get_child_with_attr("property", nil, "name", "authentication");
+    if login then jicofo_has_login = login.attr.value == "true"; end
+
+    for _, opening in pairs(openings) do
+        if opening.id == stanza.attr.id then
+            opening.resolve();
+            return true;
+        end
+    end
+    return nil;
+end
+
+--- Postpones Jicofo's promotion of the first participant while a real moderator is present or expected.
+---@param event table
+---@return boolean?
+function jicofo.handle_election(event)
+    local stanza = event.stanza;
+    local meeting = tracker.meetings[stanza.attr.to];
+    local room = meeting and meeting.reserved_until and tracker.room(meeting.jid);
+    if not room or jicofo_has_login or not rooms.is_admin(stanza.attr.from) then return; end
+
+    local item = stanza.tags[1]:get_child("item");
+    if not item or item.attr.affiliation ~= "owner" or not meeting:has_moderator(room) then return; end
+
+    tracker.postpone_election(meeting, jid.bare(item.attr.jid));
+    event.origin.send(st.reply(stanza));
+    return true;
+end
+
+---@param meeting_tracker Tracker
+function jicofo.start(meeting_tracker)
+    tracker = meeting_tracker;
+end
+
+return jicofo;
