@@ -33,7 +33,7 @@ jobs:
       # The build needs the space.
       - name: Free disk space
         run: sudo rm -rf /usr/local/lib/android /usr/local/.ghcup /usr/share/dotnet
-      # With micromamba, the tests download their Kubernetes control plane instead of compiling it.
+      # The gate installs the Lua type checker and the tests' Kubernetes control plane with micromamba.
       - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: ${{ runner.temp }}/bin/micromamba
