@@ -43,7 +43,7 @@ jitsi: {spec: {removed: null, variables: {A: b}, web: {volumes: [{name: a, nfs: 
 #[test]
 fn valid_specs_are_accepted() {
     for name in ["earlier", "maximal", "services", "visitors"] {
-        let jitsi = &documents(&read(&format!("controller/tests/data/{name}.yaml")))[0];
+        let jitsi = &documents(&read(format!("controller/tests/data/{name}.yaml")))[0];
         template(&json!({"jitsi": {"spec": jitsi["spec"]}}).to_string(), WITH_JITSI).unwrap();
     }
 }
