@@ -77,6 +77,27 @@ async fn metadata_are_kept_whatever_their_keys_except_for_recordings_and_huge_va
 /// The old shard keeps reporting the room, because the offline participant is still in it.
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
+async fn room_that_is_moved_back_stays_locked_while_its_host_is_on_the_way() {
+    let site = Site::start().await;
+    let [mut host, mut offline] = locked(&site, "board").await;
+
+    offline.client.disconnect().await;
+    site.pin("board", "b").await;
+    assert!(host.is_asked_to_rejoin().await);
+
+    // The first shard sees the meeting end when the room is already back there.
+    site.pin("board", "a").await;
+    offline.client.resume(&offline.base, 0).await.unwrap();
+    offline.leave("").await;
+
+    // The module publishes departures after two seconds.
+    sleep(Duration::from_secs(3)).await;
+    site.sync("a").await;
+    assert_eq!(site.person(1, "stranger", "board").await.enter("").await, NEEDS_PASSWORD);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn seats_are_kept_although_a_process_does_not_know_of_the_move() {
     let run = async |is_upgraded| {
         let mut site = Site::start().await;
