@@ -65,13 +65,13 @@ impl Gap {
             Self::Module | Self::WebSocket | Self::BridgeName => None,
             Self::OldApplication => warning(
                 "its web application is too old to rejoin a moved room",
-                "Upgrade Jitsi Meet to a release from November 2025 or later. Until then, moved participants of all \
+                "Upgrade Jitsi Meet to release 10590 or later. Until then, moved participants of all \
                  shards reload, or are told that the meeting has ended if tunnels.rejoin lists muc_domains.",
             ),
             Self::UnknownApplication => warning(
                 "its web application has not been recognised, so moved participants of all shards reload",
                 "Let the proxies fetch /libs/app.bundle.min.js. If the application is served elsewhere and is from \
-                 November 2025 or later, list hosts.muc in tunnels.rejoin.muc_domains instead.",
+                 release 10590 or later, list hosts.muc in tunnels.rejoin.muc_domains instead.",
             )
             .map(|finding| finding.after(DOWNLOAD_DELAY)),
             Self::UnknownDomain => warning(

@@ -62,7 +62,7 @@ fn limits(plan: &Plan<'_>) -> String {
 
     for Shard { name, survey, .. } in shards {
         let cause = match (survey.application, &survey.muc_domain) {
-            (Application::TooOld, _) => "Jitsi Meet is older than November 2025",
+            (Application::TooOld, _) => "Jitsi Meet is older than release 10590",
             (Application::Unknown, _) => "the web application is not recognised",
             (_, None) => "hosts.muc cannot be read from config.js",
             _ => continue,
