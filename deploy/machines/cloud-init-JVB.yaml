@@ -55,7 +55,7 @@ write_files:
       #!/bin/sh
       set -eu
       # Images before stable-11146 do not work with this file.
-      image=ghcr.io/jitsi/jvb:stable-11146-2
+      image=ghcr.io/jitsi/jvb:stable-11248-3
 
       # retry ACTION COMMAND...: gives up after about three minutes, before Roompin deletes the machine and its logs.
       retry() {
@@ -94,7 +94,7 @@ write_files:
         "$image" -c 'curl --silent --show-error --fail --max-time 10 --output /dev/null "$AUTOSCALER_URL/health"'
       # Only the media port is published, because ports 6000 and 8080 accept shutdown requests from anyone.
       docker run --detach --name bridge --restart unless-stopped --log-driver journald --publish 10000:10000/udp \
-        --read-only --tmpfs /run:size=16M,mode=1750,exec --tmpfs /tmp:size=16M,mode=1777,noexec \
+        --read-only --tmpfs /run:size=32M,mode=1750,exec --tmpfs /tmp:size=16M,mode=1777,noexec \
         --env-file /etc/bridge/environment --env "AUTOSCALER_SIDECAR_INSTANCE_ID=${id:?}" \
         --volume /etc/bridge/sidecar.key:/etc/sidecar.key:ro \
         --volume /etc/bridge/graceful:/usr/share/jitsi-videobridge/graceful_shutdown.sh:ro \

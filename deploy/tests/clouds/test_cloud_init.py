@@ -76,6 +76,13 @@ class Start(Case):
         self.start(0)
         self.assertRegex(self.commands(), "docker run .* AUTOSCALER_SIDECAR_INSTANCE_ID=4711 ")
 
+    def test_bridge_has_the_default_release_and_the_space_that_it_needs(self) -> None:
+        self.start(0)
+        command = next(line for line in self.commands().splitlines() if "docker run --detach" in line)
+        tag = command.rpartition(":")[2]
+        self.assertIn(f"| `tag` | string | `{tag}` |", (ROOT / "docs/reference/jitsi.md").read_text())
+        self.assertIn("--tmpfs /run:size=32M,", command)
+
     def test_bridge_starts_where_that_package_does_not_exist(self) -> None:
         self.start(0, CLI_PACKAGE="docker.io", FAILING="docker-cli")
         self.assertIn("docker run --detach", self.commands())
