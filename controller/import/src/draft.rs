@@ -9,6 +9,7 @@ use crate::{
     rules::{COMPONENTS, REGISTERED_USERS},
     setting::path,
     variables::{is_true, may_restrict_access, mentions, readers},
+    version::Tag,
 };
 
 pub(crate) const UNKNOWN_DOMAIN: Verdict = Verdict::Required("the public host name is unknown; set it in 'domain'");
@@ -55,6 +56,7 @@ pub(crate) struct Draft {
     /// The variables that came from a list of `EnvVar`s. They already overrode `envFrom` in the old installation, so
     /// putting them in `env` does not change their precedence.
     pub(crate) listed_variables: BTreeSet<Origin>,
+    pub(crate) tags: Vec<Tag>,
 }
 
 /// The result of an import.

@@ -5,8 +5,8 @@
 //!
 //! `dotenv` and `yaml` parse the files. `wrapper` finds the Helm values in the documents of deployment tools, `parent`
 //! finds them among the values of a parent chart, and `release` merges them. `source` adds the defaults. `translate`
-//! applies the tables in `rules` to build a `draft`, and `convert` repeats the translation until the controller accepts
-//! the result. `summary` formats the report. Only `command` performs I/O.
+//! applies the tables in `rules` to build a `draft`, and `version` chooses its Jitsi release. `convert` repeats the
+//! translation until the controller accepts the result. `summary` formats the report. Only `command` performs I/O.
 
 mod command;
 mod convert;
@@ -22,6 +22,7 @@ mod summary;
 mod template;
 mod translate;
 mod variables;
+mod version;
 mod wrapper;
 mod yaml;
 

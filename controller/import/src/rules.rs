@@ -6,8 +6,9 @@
 //! of their rows, so the later row wins if two settings set the same field or variable.
 
 use self::Action::{
-    Advise, Block, Decide, Domain, Environment, EnvironmentSources, Field, Hosts, IngressTls, Jigasi, Joined,
-    JwtSecret, List, Matches, Mentions, Modules, Number, Refer, Skip, Switch, Text, Variable, WebFile,
+    Advise, Block, Constant, Decide, Domain, Environment, EnvironmentSources, Field, Hosts, Image, IngressTls, Jigasi,
+    Joined, JwtSecret, List, Matches, Mentions, Modules, Number, Refer, Skip, SkipSection, Switch, Tag, Text, Variable,
+    WebFile,
 };
 use crate::source::Source;
 
@@ -19,6 +20,12 @@ pub(crate) enum Action {
     Text(&'static str),
     Number(&'static str),
     List(&'static str),
+    /// Sets a field to the second argument.
+    Constant(&'static str, &'static str),
+    /// Records an image tag, for the choice of the Jitsi release.
+    Tag,
+    /// Records the tag of a full image reference, and applies the action unless the image is an official one.
+    Image(&'static Action),
     /// Sets a variable for all components.
     Variable(&'static str),
     /// Sets a variable to the items of a list, with a separator.
@@ -48,7 +55,10 @@ pub(crate) enum Action {
     Refer(&'static Action),
     /// Applies an action, and also reports the text as a decision for the operator.
     Advise(&'static Action, &'static str),
+    /// Reports a known setting as not needed. Keys below it are unknown, and need a decision.
     Skip(&'static str),
+    /// Reports a whole section as not needed, because the thing that it configures no longer exists.
+    SkipSection(&'static str),
     Decide(&'static str),
     /// Reports a decision about a setting that may restrict access.
     Block(&'static str),
@@ -78,7 +88,9 @@ pub(crate) const REGISTERED_USERS: &str =
     "registered users are not imported; list them in the Secret that 'accounts.secretName' names";
 /// The values that the Jitsi images treat as false, separated by spaces.
 const FALSE: &str = "0 f F false FALSE False";
-const OFFICIAL_IMAGES: &str =
+/// Top-level keys that belong to Helm or to other tools.
+pub(crate) const TOOL_KEYS: &str = "enabled sops x-* COMPUTED*VALUES USER-SUPPLIED*VALUES";
+pub(crate) const OFFICIAL_IMAGES: &str =
     "jitsi jitsi/* ghcr.io/jitsi ghcr.io/jitsi/* docker.io/jitsi docker.io/jitsi/* *.docker.io/jitsi/*";
 
 const OFF: Action = Skip("it is off");
@@ -86,12 +98,13 @@ pub(crate) const WIRING: Action = Skip("the controller names and connects the co
 const ALWAYS: Action = Skip("the controller does this by default");
 const ALWAYS_ON: Action = Skip("it is now always on");
 const PASSWORD: Action = Skip("the controller generates the XMPP passwords; to choose them, set 'existingSecret'");
-const POD: Action = Skip("the controller has its own probes and security settings; to change them, use 'podTemplate'");
+const POD: Action =
+    SkipSection("the controller has its own probes and security settings; to change them, use 'podTemplate'");
 const NODE_ADDRESS: Action = Skip("bridges now advertise their node's address, unless 'jvb.advertiseIPs' is set");
-const OWN_IMAGES: Action = Skip("the controller uses its own version of the official images");
-const VERSION: Action = Skip("the controller's Jitsi version applies; to choose a later one, set 'image.tag'");
+const OWN_IMAGES: Action = Skip("the controller uses the official images");
 const FILES: &str = "not imported; adapt it to the current images, and add it with 'volumes' or 'podTemplate'";
 const IMAGE: &str = "not imported; if you need your own image, set the component's 'image'";
+const SIGNALLING_REPOSITORY: Action = Matches(OFFICIAL_IMAGES, &OWN_IMAGES, &Block(IMAGE));
 const EXPOSURE: Action = Decide("bridges now use host ports; open them, or set 'jvb.exposure' (docs/media.md)");
 const ENTRY: Action =
     Decide("clients now connect to the proxies; when you switch, set 'ingress.enabled' with TLS, or 'proxy.service'");
@@ -132,10 +145,13 @@ const OUTSIDE: Action = Decide(
 );
 const SERVICE_IMAGES: &str = "etherpad/etherpad */etherpad/etherpad ghcr.io/ether/etherpad jitsi/excalidraw-backend \
     */jitsi/excalidraw-backend";
-const OWN_SERVICE: Action = Skip("the controller has its own");
+const OWN_SERVICE: Action = SkipSection("the controller has its own");
+const HAPROXY: Action = SkipSection("the proxies replace HAProxy");
 const JIBRI_TIMEOUT: Action =
     Decide("Jicofo now waits 90 seconds; to change that, set JIBRI_PENDING_TIMEOUT with a unit");
-const PORT_RANGE: Action = Decide("set 'jvb.ports.perNode' to it, and multiply 'jvb.strategy.replicas' by it");
+const PORT_RANGE: Action = Decide("set 'jvb.ports.perNode' to it, and multiply the numbers in 'jvb.strategy' by it");
+const BRIDGE_LOAD: Action = Decide("bridges now scale by their stress level; see 'jvb.scaling' (docs/scaling.md)");
+const EXTERNAL: Action = Switch(&Decide("the controller now runs it; to connect your own, set 'outside'"), &OFF);
 
 const HELM: &[Rule] = &[
     ("publicURL", Domain),
@@ -151,7 +167,7 @@ const HELM: &[Rule] = &[
     ("xmpp.guestDomain", Variable("XMPP_GUEST_DOMAIN")),
     ("xmpp.hiddenDomain", Variable("XMPP_HIDDEN_DOMAIN")),
     ("websockets.xmpp.enabled", Switch(&ALWAYS, &Skip("clients now use WebSockets"))),
-    ("websockets.colibri jvb.websockets", Skip("the current images use SCTP data channels")),
+    ("websockets.colibri jvb.websockets", SkipSection("the current images use SCTP data channels")),
     ("imagePullSecrets", Refer(&Field("imagePullSecrets"))),
     ("image.pullPolicy", Text("image.pullPolicy")),
     ("global.podLabels", Text("podTemplate.metadata.labels")),
@@ -182,8 +198,12 @@ const HELM: &[Rule] = &[
     ("prosody.enabled", Switch(&ALWAYS, &Block("the controller always runs Prosody; configure its login"))),
     ("web.enabled jicofo.enabled jvb.enabled", Skip("the chart always runs this component")),
     ("jicofo.replicaCount prosody.replicaCount", Skip("each shard has exactly one")),
-    ("prosody.persistence prosody.dataDir", Skip("Prosody keeps no data; registered users belong in 'accounts'")),
+    ("prosody.persistence prosody.dataDir", SkipSection("Prosody keeps no data; its users belong in 'accounts'")),
     ("jvb.replicaCount jigasi.replicaCount", Number("@.strategy.replicas")),
+    ("jvb.autoscaling.enabled", Switch(&Constant("jvb.strategy.type", "autoscaled"), &OFF)),
+    ("jvb.autoscaling.minReplicas", Number("jvb.strategy.replicas")),
+    ("jvb.autoscaling.maxReplicas", Number("jvb.strategy.maxReplicas")),
+    ("jvb.autoscaling.metrics jvb.autoscaling.behavior", BRIDGE_LOAD),
     ("jvb.portRangeSize", Matches("1", &ALWAYS, &PORT_RANGE)),
     ("jvb.UDPPort", Number("jvb.ports.udp")),
     ("jvb.TCPPort jvb.enableTCP", Skip("the current bridges have no TCP port for media")),
@@ -196,14 +216,14 @@ const HELM: &[Rule] = &[
     ("jvb.service.enabled jvb.service.externalTrafficPolicy", WIRING),
     ("jvb.service jvb.nodePort", EXPOSURE),
     ("jvb.useNodeIP", NODE_ADDRESS),
-    ("jibri.singleUseMode jibri.shm", ALWAYS_ON),
+    ("jibri.singleUseMode jibri.shm.enabled jibri.shm.useHost jibri.shm.size", ALWAYS_ON),
     ("jvb.useInternalStun", Switch(&Decide("set 'jvb.stunServers'"), &OFF)),
     ("jibri.enabled", Advise(&Field("jibri.enabled"), RECORDINGS)),
     ("jibri.timeout", Matches("90", &ALWAYS, &JIBRI_TIMEOUT)),
     ("jibri.recording", Variable("ENABLE_RECORDING")),
     ("jibri.livestreaming", Variable("ENABLE_LIVESTREAMING")),
     ("jigasi.enabled", Jigasi),
-    ("@.useExternal*", Switch(&Decide("the controller now runs it; to connect your own, set 'outside'"), &OFF)),
+    ("prosody.useExternalProsody jibri.useExternalJibri jigasi.useExternalJigasi", EXTERNAL),
     ("excalidraw.enabled", Field("whiteboard.enabled")),
     ("etherpad.enabled", Advise(&Field("etherpad.enabled"), PADS)),
     ("etherpad.extraEnvs.*AUTH* etherpad.extraEnvFrom etherpad.extraFiles etherpad.extraVolume*", Block(PAD_SETTINGS)),
@@ -215,10 +235,12 @@ const HELM: &[Rule] = &[
     ("@.metrics.enabled", METRICS),
     ("@.metrics excalidraw.metrics", Decide(MONITORS)),
     ("@.service.type", Matches("ClusterIP", &WIRING, &OUTSIDE)),
-    ("@.xmpp.user @.recorder.user @.breweryMuc @.service global.clusterDomain web.resolverIP", WIRING),
-    ("prosody.server prosody.domain prosody.*ameOverride prosody.serviceAccount.create prosody.global", WIRING),
-    ("@.xmpp @.recorder", PASSWORD),
-    ("@.image.tag", VERSION),
+    ("@.service.ports.* @.service.port @.service", WIRING),
+    ("@.xmpp.user @.recorder.user @.breweryMuc global.clusterDomain web.resolverIP", WIRING),
+    ("prosody.server prosody.domain prosody.*ameOverride prosody.serviceAccount.create", WIRING),
+    ("prosody.global", SkipSection("it is Helm's copy of 'global'")),
+    ("@.xmpp.password @.xmpp.existingSecretName @.xmpp.componentSecret @.xmpp", PASSWORD),
+    ("@.recorder.password @.recorder.existingSecretName", PASSWORD),
     ("@.image.pullPolicy", Text("@.imagePullPolicy")),
     ("@.imagePullSecrets", Refer(&Field("@.podTemplate.spec.imagePullSecrets"))),
     ("@.nodeSelector", Text("@.nodeSelector")),
@@ -226,7 +248,9 @@ const HELM: &[Rule] = &[
     ("@.hostAliases", Field("@.podTemplate.spec.hostAliases")),
     ("@.affinity", Advise(&Field("@.affinity"), SELECTORS)),
     ("@.annotations @.labels", Decide("not imported; see 'commonAnnotations' and 'commonLabels'")),
-    ("*.*Probe *.*ecurityContext *.strategy *.initContainers.busybox *.automountServiceAccountToken", POD),
+    ("*.livenessProbe *.readinessProbe *.startupProbe *.securityContext *.podSecurityContext", POD),
+    ("@.strategy etherpad.strategy excalidraw.strategy haproxy.strategy", POD),
+    ("@.initContainers.busybox *.automountServiceAccountToken", POD),
     ("@.extraEnvFrom", EnvironmentSources),
     ("extraCommonEnvs", Environment),
 ];
@@ -245,7 +269,7 @@ const ELEMENT: &[Rule] = &[
     ("TZ", Text("timezone")),
     ("xmpp.domain", Variable("XMPP_DOMAIN")),
     ("JVB_STUN_SERVERS", List("jvb.stunServers")),
-    ("createSecret secretName *_AUTH_PASSWORD JICOFO_COMPONENT_SECRET", PASSWORD),
+    ("createSecret secretName JICOFO_AUTH_PASSWORD JVB_AUTH_PASSWORD JICOFO_COMPONENT_SECRET", PASSWORD),
     ("ingress.enabled", ENTRY),
     ("ingress.hosts", Hosts),
     ("ingress.class", Text("ingress.className")),
@@ -258,7 +282,8 @@ const ELEMENT: &[Rule] = &[
     ("web.customConfig.name", Refer(&Text("web.customConfigCM.name"))),
     ("web.customUi.name", Refer(&Text("web.customInterfaceConfigCM.name"))),
     ("web.pluginHead.* web.welcomePageFooter.* web.customWatermark.*", Decide(FILES)),
-    ("web.custom* web.pluginHead web.welcomePageFooter", Switch(&Decide(FILES), &OFF)),
+    ("web.customConfig web.customUi web.customWatermark", Switch(&Decide(FILES), &OFF)),
+    ("web.pluginHead web.welcomePageFooter", Switch(&Decide(FILES), &OFF)),
     ("prosody.globalModules", Modules(&GLOBAL_MODULES, &Advise(&GLOBAL_MODULES, MODULES))),
     ("prosody.globalConfig", Joined("GLOBAL_CONFIG", r";\n")),
     ("jvb.replicas", Number("jvb.strategy.replicas")),
@@ -267,9 +292,9 @@ const ELEMENT: &[Rule] = &[
     ("jvb.nodeportPrefix jvb.hostPort", EXPOSURE),
     ("jvb.sysctlDaemonSetEnable", Switch(&Decide("set the UDP buffer sizes on the nodes (docs/media.md)"), &OFF)),
     ("jvb.provideNodeAddressAsPublicIP", NODE_ADDRESS),
-    ("jvb.gracefulShutdown* jvb.shutdownScriptPath", Skip("bridges now always finish their calls before they stop")),
-    ("jvb.entryPoint* web.httpPort", WIRING),
-    ("jvb.monitoring sysctljvb", Skip("the controller does not run this container")),
+    ("jvb.gracefulShutdownConfigMap jvb.shutdownScriptPath", SkipSection("bridges now always finish their calls")),
+    ("jvb.entryPointMountPath jvb.entryPointWorkDir jvb.entryPointConfigMap.* web.httpPort", WIRING),
+    ("jvb.monitoring sysctljvb", SkipSection("the controller does not run this container")),
     ("@.monitoringEnable", Switch(&METRICS, &OFF)),
     ("@.imagePullPolicy", Text("@.imagePullPolicy")),
     ("web.extra*Spec prosody.extra*Spec jicofo.extra*Spec", Block("not imported; add it to 'podTemplate'")),
@@ -279,11 +304,14 @@ const ELEMENT: &[Rule] = &[
 const ALL_CHARTS: &[Rule] = &[
     ("nameOverride fullnameOverride serviceAccount.create", WIRING),
     ("octo.enabled", Switch(&ALWAYS, &Skip("Octo is now always on, so a conference can span several bridges"))),
-    ("haproxy.enabled haproxy.image haproxy.backend haproxy.servicePeers", Skip("the proxies replace HAProxy")),
+    ("haproxy.enabled haproxy.image haproxy.backend.port haproxy.servicePeers.port", HAPROXY),
     ("haproxy.extraVolume* haproxy.extraPodSpec", Block("not imported; see 'proxy.config' and 'proxy.podTemplate'")),
     ("@.image.registry", Matches("docker.io *.docker.io ghcr.io", &OWN_IMAGES, &Block(IMAGE))),
-    ("web.image prosody.image jicofo.image", Matches(OFFICIAL_IMAGES, &OWN_IMAGES, &Block(IMAGE))),
-    ("@.image", Matches(OFFICIAL_IMAGES, &OWN_IMAGES, &Decide(IMAGE))),
+    ("web.image.repository prosody.image.repository jicofo.image.repository", SIGNALLING_REPOSITORY),
+    ("@.image.repository", Matches(OFFICIAL_IMAGES, &OWN_IMAGES, &Decide(IMAGE))),
+    ("@.image.tag", Tag),
+    ("web.image prosody.image jicofo.image", Image(&Block(IMAGE))),
+    ("@.image", Image(&Decide(IMAGE))),
     ("@.priorityClassName", Text("@.priorityClassName")),
     ("@.topologySpreadConstraints", Advise(&Field("@.topologySpreadConstraints"), SELECTORS)),
     ("@.resources", Text("@.resources")),
@@ -292,16 +320,17 @@ const ALL_CHARTS: &[Rule] = &[
     ("@.extraVolumes", Mentions("persistentvolumeclaim", &Advise(&VOLUMES, SHARED_CLAIM), &VOLUMES)),
     ("@.extraVolumeMounts", Advise(&Field("@.volumeMounts"), "check the paths against the current images")),
     ("@.extraEnvs", Environment),
-    ("enabled global sops x-* *VALUES", Skip("it is not a value of the chart")),
+    ("global.*", Decide("not imported; if your Jitsi chart reads it, look for an equivalent")),
+    (TOOL_KEYS, SkipSection("it is not a value of the chart")),
 ];
 
 const DOCKER: &[Rule] = &[
     ("CONFIG", Skip("the pods keep no configuration; the files in this directory are not read")),
     ("HTTP_PORT HTTPS_PORT", Matches("127.*:* localhost:* 0.0.0.0:*", &ENTRY, &Matches("*:*", &RESTRICTED, &ENTRY))),
     ("COMPOSE_FILE", Block("these files are not read; carry over their services and any login that they add")),
-    ("RESTART_POLICY COMPOSE_* JICOFO_REST_PORT JVB_COLIBRI_PORT", Skip("it configures Docker Compose")),
-    ("JITSI_IMAGE_VERSION", VERSION),
-    ("JITSI_IMAGE_REPO", Matches(OFFICIAL_IMAGES, &OWN_IMAGES, &Block(IMAGE))),
+    ("RESTART_POLICY COMPOSE_PROJECT_NAME JICOFO_REST_PORT JVB_COLIBRI_PORT", Skip("it configures Docker Compose")),
+    ("JITSI_IMAGE_VERSION", Tag),
+    ("JITSI_IMAGE_REPO", SIGNALLING_REPOSITORY),
     ("JWT_ACCEPTED_ALLOWNER_ISSUERS", Decide("docker-compose.yml omits it; if yours does not, add it to 'variables'")),
     ("*_MODULES JWT_TOKEN_AUTH_MODULE", Modules(&Environment, &Block(OWN_MODULES))),
     ("ENABLE_RECORDING", Matches(FALSE, &OFF, &Decide(DOCKER_RECORDINGS))),
@@ -324,7 +353,8 @@ pub(crate) const VARIABLES: &[Rule] = &[
     ("XMPP_SERVER XMPP_PORT XMPP_BOSH_URL_BASE JVB_XMPP_* PROSODY_HTTP_PORT JIBRI_HTTP_API_* *_BREWERY_MUC", WIRING),
     ("JICOFO_AUTH_USER JVB_AUTH_USER *_XMPP_USER JIBRI_RECORDER_USER NGINX_RESOLVER", WIRING),
     ("JIBRI_RECORDING_DIR", RECORDING_DIRECTORY),
-    ("DEPLOYMENTINFO_SHARD *_INSTANCE_ID JVB_MUC_NICKNAME JVB_OCTO_RELAY_ID JVB_OCTO_*_ADDRESS", WIRING),
+    ("DEPLOYMENTINFO_SHARD *_INSTANCE_ID JVB_MUC_NICKNAME JVB_OCTO_RELAY_ID", WIRING),
+    ("JVB_OCTO_BIND_ADDRESS JVB_OCTO_PUBLIC_ADDRESS", WIRING),
     ("XMPP_RECORDER_DOMAIN", Skip("the controller sets XMPP_HIDDEN_DOMAIN, which takes precedence")),
     ("*_ENABLE_REST *_REST_ENABLED JICOFO_ENABLE_HEALTH_CHECKS JIBRI_SINGLE_USE_MODE", ALWAYS_ON),
     ("ENABLE_LETSENCRYPT LETSENCRYPT_* ENABLE_HTTP_REDIRECT DISABLE_HTTPS", ENTRY),
@@ -345,6 +375,11 @@ pub(crate) fn of(source: Source) -> Vec<Rule> {
         Source::Element => [ELEMENT, ALL_CHARTS].concat(),
         Source::Docker => DOCKER.to_vec(),
     }
+}
+
+/// Returns whether a row of [`VARIABLES`] has this exact name. A pattern with `*` also matches unknown variables.
+pub(crate) fn lists_variable(name: &str) -> bool {
+    VARIABLES.iter().any(|(patterns, _)| patterns.split(' ').any(|pattern| pattern == name))
 }
 
 /// Returns the component to which a path belongs.

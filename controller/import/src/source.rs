@@ -10,9 +10,10 @@ use crate::{
     dotenv, parent,
     release::{self, NO_VALUES},
     report::{EMPTY, Origin, Report, Verdict},
+    rules::{TOOL_KEYS, matches_any},
     setting::{Setting, Settings, path},
     variables::{mentions, readers},
-    wrapper,
+    version, wrapper,
     yaml::{self, Position},
 };
 
@@ -75,6 +76,7 @@ ingress: {enabled: true, tls: {enabled: true, secretName: jitsi-tls}}
 web: {replicas: 2, customConfig: {name: custom-config}, customUi: {name: custom-ui}}
 prosody: {monitoringEnable: true}
 jvb: {replicas: 2, nodeportPrefix: 30, sysctlDaemonSetEnable: true, advertisePrivateCandidates: false}";
+const AUTOSCALING_DEFAULTS: &str = "jvb: {autoscaling: {minReplicas: 1, maxReplicas: 3}}";
 const DOCKER_DEFAULTS: &str = "XMPP_DOMAIN: meet.jitsi";
 
 /// The switches of optional sections. A chart ignores the rest of a section unless its switch is true.
@@ -83,7 +85,7 @@ const SWITCHES: &str = "coturn.enabled etherpad.enabled excalidraw.enabled jibri
     web.gateway.enabled haproxy.ingress.enabled haproxy.gateway.enabled jibri.persistence.enabled \
     web.gateway.tls.enabled prosody.ingress.enabled etherpad.ingress.enabled excalidraw.metrics.enabled \
     global.releaseSecretsOverride.enabled prosody.persistence.enabled prosody.metrics.enabled \
-    jicofo.metrics.enabled jvb.metrics.enabled";
+    jicofo.metrics.enabled jvb.metrics.enabled jvb.autoscaling.enabled";
 
 /// Parses the files, each given as its name and text. If `source` is `None`, it is detected from the files.
 pub(crate) fn load(source: Option<Source>, files: &[(String, String)]) -> Result<Input, String> {
@@ -170,19 +172,22 @@ fn chart(given: Option<Source>, settings: &Settings) -> Result<Source, String> {
 
 /// Adds the source's defaults, and removes and reports the settings that have no effect.
 fn effective(source: Source, mut settings: Settings, report: &mut Report) -> Result<Settings, String> {
-    let defaults: &[&str] = match source {
-        Source::JitsiHelm => &[HELM_DEFAULTS],
-        Source::Element => &[ELEMENT_DEFAULTS],
+    let mut defaults = match source {
+        Source::JitsiHelm => vec![HELM_DEFAULTS],
+        Source::Element => vec![ELEMENT_DEFAULTS],
         Source::JitsiScaler => {
             settings = first_shard(&settings, report);
-            &[SCALER_DEFAULTS, HELM_DEFAULTS]
+            vec![SCALER_DEFAULTS, HELM_DEFAULTS]
         }
         Source::Docker => {
             let empty = settings.0.extract_if(.., |_, setting| setting.is_empty());
             report.extend(empty.map(|(_, setting)| (setting.origin, EMPTY)));
-            &[DOCKER_DEFAULTS]
+            vec![DOCKER_DEFAULTS]
         }
     };
+    if settings.is_on("jvb.autoscaling.enabled") == Some(true) {
+        defaults.push(AUTOSCALING_DEFAULTS);
+    }
 
     for text in defaults {
         for document in yaml::parse("default", text, Position::Within(0), report)? {
@@ -206,6 +211,13 @@ fn effective(source: Source, mut settings: Settings, report: &mut Report) -> Res
     Ok(settings)
 }
 
+/// Returns whether the setting at `path` is an image tag that must replace that of an earlier shard.
+fn has_newer_tag(earlier: &Settings, path: &[String], setting: &Setting) -> bool {
+    let earlier_tag = earlier.0.get(path).and_then(|setting| setting.value.as_str()).unwrap_or(version::DEFAULT_TAG);
+
+    path[1..] == ["image", "tag"] && setting.value.as_str().is_some_and(|tag| version::is_newer(tag, earlier_tag))
+}
+
 /// Moves the values of jitsi-scaler's first enabled shard to the top level, and reports where the others differ.
 fn first_shard(all: &Settings, report: &mut Report) -> Settings {
     const DIFFERS: &str = "the shards differ, but those of a Jitsi are alike; the first enabled shard was imported";
@@ -223,8 +235,17 @@ fn first_shard(all: &Settings, report: &mut Report) -> Settings {
         let Some((section, rest)) = path.split_first() else { continue };
         let mut note = |verdict| report.push((setting.origin.clone(), verdict));
 
-        if ["haproxy", "global", "serviceAccount"].contains(&section.as_str()) {
+        let is_shard = section.strip_prefix("shard").is_some_and(|number| number.parse::<u8>().is_ok());
+        let holds_anchors = section.starts_with('.');
+
+        if matches_any("haproxy global serviceAccount nameOverride fullnameOverride", section)
+            || matches_any(TOOL_KEYS, section)
+        {
             kept.0.insert(path.clone(), setting.clone());
+        } else if !is_shard && !holds_anchors {
+            note(Verdict::decision(
+                "not imported, because it is outside the shards; check whether your chart reads it",
+            ));
         } else if !shards.contains(section) || rest.is_empty() {
             note(Verdict::Unneeded("only the values of enabled shards take effect"));
         } else if rest == ["enabled"] {
@@ -241,7 +262,7 @@ fn first_shard(all: &Settings, report: &mut Report) -> Settings {
             } else if !is_first {
                 note(Verdict::Unneeded("the first shard has the same value"));
             }
-            if is_first {
+            if is_first || has_newer_tag(&kept, rest, setting) {
                 kept.0.insert(rest.to_vec(), setting.clone());
             }
         }

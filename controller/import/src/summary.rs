@@ -6,6 +6,7 @@ use crate::{
     convert::{Access, Converted, locate},
     report::{Origin, Report, Verdict},
     source::Source,
+    version::DEFAULT_TAG,
 };
 
 /// The features that the controller turns on, each with the variable that can turn it off again. Selection of bridges
@@ -45,9 +46,11 @@ pub(crate) fn lines(converted: &Converted, quiet: bool) -> Vec<String> {
     let count = |is_kind: fn(&Verdict) -> bool| report.iter().filter(|(_, verdict)| is_kind(verdict)).count();
     let carried = count(|verdict| matches!(verdict, Verdict::Carried(_)));
     let unneeded = count(|verdict| matches!(verdict, Verdict::Unneeded(_)));
+    let tag = converted.imported.jitsi["spec"]["image"]["tag"].as_str().unwrap_or(DEFAULT_TAG);
 
     lines.extend([
         format!("{carried} carried over, {unneeded} not needed, {} to decide", decisions.len()),
+        format!("Jitsi release: {tag}. The importer knows the variables of {DEFAULT_TAG}."),
         format!("Who can join: {}", who_can_join(converted)),
         format!("Ports to open: {}", converted.accepted.ports),
         format!("Not read: {}.", unread(converted)),

@@ -2,6 +2,7 @@
 
 mod documents;
 mod input;
+mod newer;
 
 use serde_json::{Value, json};
 

@@ -12,10 +12,12 @@ use crate::{
     source::{Input, Source},
     template,
     variables::{has_credentials, is_bundled_module, is_confidential, may_restrict_access, mentions, readers},
+    version::{self, Tag},
 };
 
 const UNKNOWN_VALUE: &str = "not imported; if you need it, look for an equivalent in docs/reference/jitsi.md";
-const UNKNOWN_VARIABLE: &str = "the current images do not use it; if your own files do, add it to 'variables'";
+const UNKNOWN_VARIABLE: &str = "not imported, because the importer does not know it; if your Jitsi release or your own \
+    files read it, add it to 'variables'";
 
 /// The settings that the controller does not accept, each with the reason.
 pub(crate) type Rejected = BTreeMap<Origin, String>;
@@ -47,6 +49,8 @@ pub(crate) fn translate(input: &Input, name: &str, rejected: &Rejected) -> Impor
         Step { source, rejected, setting, name: &name, scope, rest: &path[length..], variable: None }
             .run(action, &mut draft);
     }
+
+    version::choose(&mut draft);
     draft.finish()
 }
 
@@ -95,7 +99,8 @@ impl Step<'_> {
     /// Applies an action, or returns the reason why the value is not imported.
     fn apply(self, action: Action, draft: &mut Draft) -> Result<(), String> {
         match action {
-            Action::Skip(reason) => self.note(Verdict::Unneeded(reason), draft),
+            Action::Skip(_) if !self.rest.is_empty() => return Err(UNKNOWN_VALUE.to_owned()),
+            Action::Skip(reason) | Action::SkipSection(reason) => self.note(Verdict::Unneeded(reason), draft),
             Action::Decide(advice) => self.note(Verdict::decision(advice), draft),
             Action::Block(advice) => self.note(Verdict::blocking(advice), draft),
             Action::Advise(action, advice) => {
@@ -120,6 +125,9 @@ impl Step<'_> {
                     self.setting.list().is_ok_and(|names| names.iter().all(|name| is_bundled_module(name)));
                 self.apply(if is_bundled { *bundled } else { *other }, draft)?;
             }
+            Action::Tag => self.tag(self.known().and_then(Setting::text).unwrap_or_default(), draft),
+            Action::Image(unofficial) => self.image(*unofficial, draft)?,
+            Action::Constant(field, value) => self.set(field, value.into(), draft)?,
             Action::Field(field) => self.set(field, self.known()?.value.clone(), draft)?,
             Action::Text(field) => self.set(field, self.known()?.text()?.into(), draft)?,
             Action::List(field) => self.set(field, self.known()?.list()?.into(), draft)?,
@@ -212,6 +220,17 @@ impl Step<'_> {
         }
     }
 
+    fn tag(self, text: String, draft: &mut Draft) {
+        draft.tags.push(Tag { origin: self.setting.origin.clone(), component: self.scope, text });
+    }
+
+    fn image(self, unofficial: Action, draft: &mut Draft) -> Result<(), String> {
+        let image = self.setting.text().unwrap_or_default();
+        self.tag(version::tag_of(&image).to_owned(), draft);
+
+        if rules::matches_any(rules::OFFICIAL_IMAGES, &image) { Ok(()) } else { self.apply(unofficial, draft) }
+    }
+
     /// Translates a line of an `.env` file, an entry of a map of variables, or a list of Kubernetes `EnvVar`s.
     fn environment(self, draft: &mut Draft) -> Result<(), String> {
         const INVALID: &str =
@@ -248,9 +267,10 @@ impl Step<'_> {
 
     fn named_variable(self, name: &str, draft: &mut Draft) {
         let action = match rules::find(VARIABLES, &[name.to_owned()]).map(|(row, _)| VARIABLES[row].1) {
-            Some(action @ (Action::Skip(_) | Action::Decide(_))) => action,
+            Some(action @ Action::Decide(_)) => action,
+            Some(action @ Action::Skip(_)) if !readers(name).is_empty() || rules::lists_variable(name) => action,
             _ if readers(name).is_empty() && may_restrict_access(name) => Action::Block(UNKNOWN_VARIABLE),
-            _ if readers(name).is_empty() => Action::Skip(UNKNOWN_VARIABLE),
+            _ if readers(name).is_empty() => Action::Decide(UNKNOWN_VARIABLE),
             Some(action) if !self.setting.is_empty() => action,
             _ => Action::Environment,
         };

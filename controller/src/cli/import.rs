@@ -188,6 +188,13 @@ mod tests {
     }
 
     #[test]
+    fn report_names_the_default_release_of_the_controller() {
+        let (.., report) = import(&env_file(""));
+
+        assert!(report.contains(&format!("Jitsi release: {}.", super::Defaults::default().tag)), "{report}");
+    }
+
+    #[test]
     fn report_ends_with_the_ports_and_the_unread_inputs() {
         let (.., report) = import("publicURL: a.org\njvb: {UDPPort: 30000}\nimagePullSecrets: [{name: a}]");
         let [.., ports, unread] = report.lines().collect::<Vec<_>>()[..] else { panic!("{report}") };

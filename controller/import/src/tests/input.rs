@@ -104,7 +104,8 @@ fn utf16_and_windows_1252_are_read() {
 #[test]
 fn settings_that_need_the_same_decision_count_once() {
     let directory = tempfile::tempdir().unwrap();
-    let (_, report) = run(directory.path(), "PUBLIC_URL=a.org\nHTTP_PORT=80\nENABLE_LETSENCRYPT=1");
+    let (_, report) =
+        run(directory.path(), "PUBLIC_URL=a.org\nHTTP_PORT=80\nENABLE_LETSENCRYPT=1\nJITSI_IMAGE_VERSION=stable-9955");
 
     assert_eq!(report.matches("DECIDE").count(), 1, "{report}");
     assert!(report.contains("in:3: ENABLE_LETSENCRYPT\n") && report.contains(" 1 to decide"), "{report}");
