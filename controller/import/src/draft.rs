@@ -9,7 +9,6 @@ use crate::{
     rules::{COMPONENTS, REGISTERED_USERS},
     setting::path,
     variables::{is_true, may_restrict_access, mentions, readers},
-    version::Tag,
 };
 
 pub(crate) const UNKNOWN_DOMAIN: Verdict = Verdict::Required("the public host name is unknown; set it in 'domain'");
@@ -42,6 +41,15 @@ pub(crate) type Scope = Option<&'static str>;
 /// Returns the key of a variable in the Secret.
 pub(crate) fn secret_key(scope: Scope, name: &str) -> String {
     scope.map_or_else(|| name.to_owned(), |component| format!("{component}.{name}"))
+}
+
+/// An image tag of the old installation.
+pub(crate) struct Tag {
+    pub(crate) origin: Origin,
+    /// The component that runs the image, or `None` for all components.
+    pub(crate) component: Option<&'static str>,
+    /// `TAG` or `TAG@DIGEST`. It is empty if the importer cannot determine it.
+    pub(crate) text: String,
 }
 
 #[derive(Default)]

@@ -10,7 +10,6 @@ use self::Action::{
     Joined, JwtSecret, List, Matches, Mentions, Modules, Number, Refer, Skip, SkipSection, Switch, Tag, Text, Variable,
     WebFile,
 };
-use crate::source::Source;
 
 #[derive(Clone, Copy)]
 pub(crate) enum Action {
@@ -153,7 +152,7 @@ const PORT_RANGE: Action = Decide("set 'jvb.ports.perNode' to it, and multiply t
 const BRIDGE_LOAD: Action = Decide("bridges now scale by their stress level; see 'jvb.scaling' (docs/scaling.md)");
 const EXTERNAL: Action = Switch(&Decide("the controller now runs it; to connect your own, set 'outside'"), &OFF);
 
-const HELM: &[Rule] = &[
+pub(crate) const HELM: &[Rule] = &[
     ("publicURL", Domain),
     ("tz", Text("timezone")),
     ("enableAuth", Switch(&Variable("ENABLE_AUTH"), &Variable("ENABLE_AUTH"))),
@@ -255,7 +254,7 @@ const HELM: &[Rule] = &[
     ("extraCommonEnvs", Environment),
 ];
 
-const SCALER: &[Rule] = &[
+pub(crate) const SCALER: &[Rule] = &[
     ("shardCount", Number("shards")),
     ("haproxy.replicaCount", Number("proxy.replicas")),
     ("haproxy.ingress.tls.enabled", Field("ingress.tls")),
@@ -263,7 +262,7 @@ const SCALER: &[Rule] = &[
     ("haproxy.ingress.paths", Decide("the new Ingress serves all paths")),
 ];
 
-const ELEMENT: &[Rule] = &[
+pub(crate) const ELEMENT: &[Rule] = &[
     ("shardCount", Number("shards")),
     ("PUBLIC_URL", Domain),
     ("TZ", Text("timezone")),
@@ -301,7 +300,7 @@ const ELEMENT: &[Rule] = &[
     ("@.extra*Spec", Decide("not imported; add it to 'podTemplate'")),
 ];
 
-const ALL_CHARTS: &[Rule] = &[
+pub(crate) const ALL_CHARTS: &[Rule] = &[
     ("nameOverride fullnameOverride serviceAccount.create", WIRING),
     ("octo.enabled", Switch(&ALWAYS, &Skip("Octo is now always on, so a conference can span several bridges"))),
     ("haproxy.enabled haproxy.image haproxy.backend.port haproxy.servicePeers.port", HAPROXY),
@@ -324,7 +323,7 @@ const ALL_CHARTS: &[Rule] = &[
     (TOOL_KEYS, SkipSection("it is not a value of the chart")),
 ];
 
-const DOCKER: &[Rule] = &[
+pub(crate) const DOCKER: &[Rule] = &[
     ("CONFIG", Skip("the pods keep no configuration; the files in this directory are not read")),
     ("HTTP_PORT HTTPS_PORT", Matches("127.*:* localhost:* 0.0.0.0:*", &ENTRY, &Matches("*:*", &RESTRICTED, &ENTRY))),
     ("COMPOSE_FILE", Block("these files are not read; carry over their services and any login that they add")),
@@ -367,15 +366,6 @@ pub(crate) const VARIABLES: &[Rule] = &[
     ("*_FILE *_DIR *_KEY_PATH", Matches("/etc/ssl/certs /etc/ssl/certs/ca-certificates.crt", &Environment, &MOUNTED)),
     ("LDAP_URL MATRIX_UVS_URL *_URL_BASE *_BASE_URL", Advise(&Environment, "check that the new pods can reach it")),
 ];
-
-pub(crate) fn of(source: Source) -> Vec<Rule> {
-    match source {
-        Source::JitsiHelm => [HELM, ALL_CHARTS].concat(),
-        Source::JitsiScaler => [SCALER, HELM, ALL_CHARTS].concat(),
-        Source::Element => [ELEMENT, ALL_CHARTS].concat(),
-        Source::Docker => DOCKER.to_vec(),
-    }
-}
 
 /// Returns whether a row of [`VARIABLES`] has this exact name. A pattern with `*` also matches unknown variables.
 pub(crate) fn lists_variable(name: &str) -> bool {

@@ -10,7 +10,7 @@ use crate::{
     dotenv, parent,
     release::{self, NO_VALUES},
     report::{EMPTY, Origin, Report, Verdict},
-    rules::{TOOL_KEYS, matches_any},
+    rules::{ALL_CHARTS, DOCKER, ELEMENT, HELM, Rule, SCALER, TOOL_KEYS, matches_any},
     setting::{Setting, Settings, path},
     variables::{mentions, readers},
     version, wrapper,
@@ -27,6 +27,17 @@ pub(crate) enum Source {
     Element,
     /// The .env file of docker-jitsi-meet.
     Docker,
+}
+
+impl Source {
+    pub(crate) fn rules(self) -> Vec<Rule> {
+        match self {
+            Self::JitsiHelm => [HELM, ALL_CHARTS].concat(),
+            Self::JitsiScaler => [SCALER, HELM, ALL_CHARTS].concat(),
+            Self::Element => [ELEMENT, ALL_CHARTS].concat(),
+            Self::Docker => DOCKER.to_vec(),
+        }
+    }
 }
 
 impl fmt::Display for Source {

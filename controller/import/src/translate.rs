@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::{
-    draft::{Content, Draft, Imported, Scope, UNKNOWN_DOMAIN, secret_key},
+    draft::{Content, Draft, Imported, Scope, Tag, UNKNOWN_DOMAIN, secret_key},
     report::{EMPTY, Origin, Verdict},
     rules::{self, Action, VARIABLES},
     setting::{Setting, path},
     source::{Input, Source},
     template,
     variables::{has_credentials, is_bundled_module, is_confidential, may_restrict_access, mentions, readers},
-    version::{self, Tag},
+    version,
 };
 
 const UNKNOWN_VALUE: &str = "not imported; if you need it, look for an equivalent in docs/reference/jitsi.md";
@@ -27,7 +27,7 @@ pub(crate) type Rejected = BTreeMap<Origin, String>;
 pub(crate) fn translate(input: &Input, name: &str, rejected: &Rejected) -> Imported {
     let mut draft = Draft::new(name, input.report.clone());
     let source = input.source;
-    let rules = rules::of(source);
+    let rules = source.rules();
 
     let mut ordered: Vec<_> =
         input.settings.0.iter().map(|(path, one)| (rules::find(&rules, path), path, one)).collect();

@@ -14,15 +14,6 @@ pub(crate) const DEFAULT_TAG: &str = "stable-11248-3";
 const FLOATING: &str = "this tag changes with each release, so pods could differ; set 'image.tag' to your release";
 const DIGEST: &str = "the digest is not imported; check that it has the tag's release, or set the component's 'image'";
 
-/// An image tag of the old installation.
-pub(crate) struct Tag {
-    pub(crate) origin: Origin,
-    /// The component that runs the image, or `None` for all components.
-    pub(crate) component: Option<&'static str>,
-    /// `TAG` or `TAG@DIGEST`. It is empty if the importer cannot determine it.
-    pub(crate) text: String,
-}
-
 /// The versions that a tag can name, from the oldest to the newest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Version {
