@@ -79,3 +79,21 @@ fn exception_from_a_list_of_denied_networks_is_a_decision() {
         assert_eq!(exception.to_string().contains("exception is lost"), is_lost, "{text}\n{exception}");
     }
 }
+
+#[test]
+fn only_known_lines_are_not_needed() {
+    let statistics = "frontend statistics\nbind 127.0.0.1:8404\nstats uri /";
+
+    for (section, known, unknown) in [
+        ("global", "tune.ssl.default-dh-param 2048", "tune.h2.fe.glitches-threshold 100"),
+        ("global", "stats timeout 30s", "stats later"),
+        ("", "no option redispatch", "no option later"),
+        ("", "stats refresh 10s", "stats later"),
+        (statistics, "no log", "later"),
+    ] {
+        let notes = imported(&format!("{BASE}{section}\n{known}\n{unknown}\n"), None, Path::new("")).notes;
+        let needs_decision = |line: &str| notes.iter().find(|note| note.text == line).unwrap().verdict.needs_decision();
+
+        assert_eq!([known, unknown].map(needs_decision), [false, true], "{notes:#?}");
+    }
+}

@@ -46,6 +46,27 @@ const PROCESS: [&str; 27] = [
     "expose-experimental-directives",
 ];
 
+/// Global keywords that affect only HAProxy's speed, memory or logs. Other `tune.` settings can limit clients.
+const TUNING: [&str; 17] = [
+    "ssl-dh-param-file",
+    "tune.comp.maxlevel",
+    "tune.http.cookielen",
+    "tune.http.logurilen",
+    "tune.idle-pool.shared",
+    "tune.idletimer",
+    "tune.maxaccept",
+    "tune.maxpollevents",
+    "tune.maxrewrite",
+    "tune.pipesize",
+    "tune.rcvbuf.client",
+    "tune.rcvbuf.server",
+    "tune.sndbuf.client",
+    "tune.sndbuf.server",
+    "tune.ssl.cachesize",
+    "tune.ssl.default-dh-param",
+    "tune.ssl.maxrecord",
+];
+
 pub(super) fn read(input: &Input<'_>, draft: &mut Draft, report: &mut Report) {
     // `maxconn` is translated in `settings`, together with the frontends' limits.
     for line in input.lines_of("global").filter(|line| line.word(0) != "maxconn") {
@@ -77,7 +98,9 @@ fn global(tokens: &mut Tokens<'_>, draft: &mut Draft) -> Verdict {
             }
             None => not_carried("invalid number of threads"),
         },
-        "stats" => tokens.not_needed("no effect on traffic; `roompin-proxy ctl` and the admin port replace the socket"),
+        "stats" if matches!(tokens.line.word(1), "socket" | "timeout" | "maxconn" | "bind-process") => {
+            tokens.not_needed("no effect on traffic; `roompin-proxy ctl` and the admin port replace the socket")
+        }
         "log" => tokens.not_needed(known::LOGS),
         "hard-stop-after" | "grace" | "close-spread-time" => match parse_duration(tokens.word()) {
             Some(time) => {
@@ -102,9 +125,7 @@ fn global(tokens: &mut Tokens<'_>, draft: &mut Draft) -> Verdict {
             not_carried("requests may have 100 headers, and front.head_max_bytes limits their size")
         }
         word if PROCESS.contains(&word) => tokens.not_needed("systemd or Kubernetes manages the process"),
-        word if word.starts_with("tune.") || word == "ssl-dh-param-file" => {
-            tokens.not_needed("a tuning option specific to HAProxy")
-        }
+        word if TUNING.contains(&word) => tokens.not_needed("a tuning option specific to HAProxy"),
         word if word.starts_with("ssl-default-") => {
             not_carried("Roompin uses TLS 1.2 and 1.3 with the cipher suites of rustls, which very old peers lack")
         }
@@ -158,8 +179,10 @@ fn statistics(tokens: &mut Tokens<'_>, draft: &mut Draft) -> Verdict {
             }
             carried("admin.address")
         }
-        ("stats", "enable" | "uri") => not_carried(known::STATISTICS),
+        ("stats", _) => known::verdict(tokens),
         _ if line.has("prometheus-exporter") => not_carried(known::METRICS),
-        _ => tokens.not_needed("this line applies only to HAProxy's statistics"),
+        ("mode" | "timeout" | "maxconn", _) | ("option", "httplog") => tokens.not_needed(known::ONLY_STATISTICS),
+        _ => known::without_effect(tokens)
+            .unwrap_or_else(|| not_carried("the admin port has no equivalent of this line")),
     }
 }

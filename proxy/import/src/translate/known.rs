@@ -8,6 +8,7 @@ use crate::{
 pub(super) const LOGS: &str = "logs go to stderr; see log.format and log.access";
 pub(super) const STATISTICS: &str =
     "this page no longer exists; the admin port has a status page, and `roompin-proxy ctl top` shows the same data";
+pub(super) const ONLY_STATISTICS: &str = "this line applies only to HAProxy's statistics";
 pub(super) const METRICS: &str =
     "scrape /metrics on the admin port instead; metrics.haproxy_names provides HAProxy's metric names";
 
@@ -29,6 +30,33 @@ const WITHOUT_EFFECT: [&str; 16] = [
     "http-use-htx",
     "contstats",
     "socket-stats",
+];
+
+/// Options whose absence is also Roompin's behaviour.
+const ABSENT_OPTIONS: [&str; 8] = [
+    "accept-invalid-http-request",
+    "allbackups",
+    "forceclose",
+    "http-pretend-keepalive",
+    "http-server-close",
+    "httpclose",
+    "persist",
+    "redispatch",
+];
+
+/// The settings of the statistics page, whose removal is a decision of its own.
+const STATISTICS_SETTINGS: [&str; 11] = [
+    "admin",
+    "auth",
+    "hide-version",
+    "http-request",
+    "realm",
+    "refresh",
+    "scope",
+    "show-desc",
+    "show-legends",
+    "show-modules",
+    "show-node",
 ];
 
 /// Keywords, and the reason why lines that start with them are not carried over.
@@ -89,10 +117,12 @@ pub(super) fn verdict(tokens: &mut Tokens<'_>) -> Verdict {
             not_carried("one failed connection never moves a pinned room; it moves only when its shard is down")
         }
         ("no", "option") if tokens.peek() == "forwardfor" => not_carried("X-Forwarded-For is always set"),
-        ("no", "option") => tokens.not_needed("this line disables an option that Roompin does not have"),
-        ("option", _) => not_carried("no such option in Roompin"),
+        ("no", "option") if ABSENT_OPTIONS.contains(&tokens.peek()) => {
+            tokens.not_needed("this line disables an option that Roompin does not have")
+        }
+        ("option", _) | ("no", "option") => not_carried("no such option in Roompin"),
         ("stats", "enable" | "uri") => not_carried(STATISTICS),
-        ("stats", _) => tokens.not_needed("this line applies only to HAProxy's statistics"),
+        ("stats", name) if STATISTICS_SETTINGS.contains(&name) => tokens.not_needed(ONLY_STATISTICS),
         ("monitor", _) => not_carried("readiness has the conditions of /readyz, which are not configurable"),
         ("use_backend", _) => {
             not_carried("this backend selection is not supported: add routes manually, or use rooms.prefer for shards")

@@ -382,9 +382,12 @@ fn other_line(tokens: &mut Tokens<'_>) -> Verdict {
             tokens.rest();
             not_carried("set tls.relay_idle, which is 65m by default and applies to all relayed connections")
         }
-        ("timeout", ..) => {
-            tokens.not_needed("upstream.connect_timeout and tls.relay_idle apply to relayed connections")
-        }
+        (
+            "timeout",
+            "connect" | "client" | "server" | "tunnel" | "client-fin" | "server-fin" | "check" | "queue"
+            | "http-request" | "http-keep-alive",
+            _,
+        ) => tokens.not_needed("upstream.connect_timeout and tls.relay_idle apply to relayed connections"),
         ("balance" | "retries", ..) | ("option", "ssl-hello-chk" | "tcp-check", _) => {
             tokens.not_needed("each name has one server, without health checks")
         }
