@@ -138,7 +138,7 @@ scenario("move is announced, and keeps the lock and the chat for those who had i
   assert.deepEqual([(await ann.state()).chat, (await eve.state()).chat], [["public"], []]);
 });
 
-scenario("deleted messages stay deleted, and the others can no longer be deleted", async (meeting, ann, bob, context) => {
+scenario("deleted messages stay deleted, and only a moderator can delete the others", async (meeting, ann, bob, context) => {
   if (!(await ann.state()).canDeleteMessages) return context.skip("this application cannot delete messages");
 
   const remove = (person, kind, text) => person.do(`dispatch({
@@ -158,6 +158,9 @@ scenario("deleted messages stay deleted, and the others can no longer be deleted
   await remove(bob, "RETRACTION", "hello");
   await bob.do("dispatch({ type: 'SEND_MESSAGE', message: 'new' })");
   await untilChat("hello,new");
+
+  await remove(ann, "MODERATION", "hello");
+  await untilChat("new");
 });
 
 scenario("nobody who is heard again is told that they are muted", async (meeting, ann, bob) => {
