@@ -125,9 +125,7 @@ local function release_joins()
         end
     end
 
-    for _, join in ipairs(due) do
-        if not join.origin.destroyed then module:fire_event("presence/full", join); end
-    end
+    for _, join in ipairs(due) do module:fire_event("presence/full", join); end
 end
 
 --- Discards a held join, because its client has left or joins again.
