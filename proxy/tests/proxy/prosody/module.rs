@@ -1,5 +1,6 @@
 //! With the shard module, a meeting keeps its rules and roles. The tests use real Prosody and two replicas.
 
+mod admission;
 mod benchmark;
 mod calls;
 mod feed;
@@ -9,6 +10,10 @@ mod plugins;
 mod records;
 mod released;
 mod returns;
+mod rights;
+mod rules_id;
+mod scripted;
+mod seats;
 mod site;
 mod wait_for_host;
 

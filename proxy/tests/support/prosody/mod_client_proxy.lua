@@ -19,7 +19,7 @@ end
 
 local function elect(room_jid)
     local room = find_room(room_jid);
-    if not room or not room:get_occupant_by_real_jid(JICOFO) then return; end
+    if not room or room.keeps_jicofo or not room:get_occupant_by_real_jid(JICOFO) then return; end
     if room.chosen and room:get_occupant_by_nick(room.chosen) then return; end
 
     local candidate;
@@ -47,6 +47,7 @@ module:hook("iq/host", function(event)
     local request = stanza.tags[1];
     local room_jid = request.attr.room;
     local room = find_room(room_jid);
+    module:log("debug", "Jicofo has a request from %s: %s", stanza.attr.from, request:top_tag());
 
     -- The room "hosted" needs a login. No login session is valid, because it would come from another shard.
     local is_host = stanza.attr.from == "meet.test" or request.attr.login;
@@ -54,6 +55,8 @@ module:hook("iq/host", function(event)
 
     if request.name == "stop" then
         leave(room_jid);
+    elseif request.name == "stay" then
+        room.keeps_jicofo = true;
     elseif request.name == "promote-nobody" then
         room.promotes_nobody = true;
     elseif not is_refused and not (room and room:get_occupant_by_real_jid(JICOFO)) then
@@ -76,4 +79,7 @@ module:hook("iq/host", function(event)
     return true;
 end, 1);
 
-module:hook("message/full", function() return true; end);
+module:hook("message/full", function(event)
+    module:log("debug", "Jicofo is notified: %s", event.stanza:find("{http://jitsi.org/jitmeet}json-message#"));
+    return true;
+end);

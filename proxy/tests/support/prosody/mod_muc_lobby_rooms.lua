@@ -19,6 +19,7 @@ module:hook_global("create-lobby-room", function(event)
 end);
 
 module:hook_global("destroy-lobby-room", function(event)
+    module:log("debug", "Destroying the lobby of %s", event.room.jid);
     event.room._data.lobby_skip_display_name_check = nil;
 end);
 

@@ -2,16 +2,18 @@
 
 use std::time::Duration;
 
+use serde_json::json;
 use tokio::time::timeout;
 
 use super::{
     Meeting, ROOMS,
-    site::{Event, IN_LOBBY, KEY, NO_LOGIN, OTHER_KEY, PARTICIPANT, Site},
+    scripted::{REFUSED, RULES_ID, Room, Shard},
+    site::{Event, IN_LOBBY, KEY, NO_LOGIN, OTHER_KEY, PARTICIPANT, Person, Site},
 };
-use crate::prosody::session::Session;
-
-/// The module's refusal.
-const REFUSED: &str = "not-allowed";
+use crate::{
+    prosody::session::{Session, Transport},
+    support::until,
+};
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
@@ -62,4 +64,72 @@ async fn requests_of_a_call_end_before_a_stopping_replica_cuts_them_off() {
     // Jigasi does not repeat a request, so each must end within the default `shutdown.drain_delay`.
     let Session::Bosh(bosh) = &mut caller.client.session else { unreachable!("a caller uses BOSH") };
     while timeout(Duration::from_secs(5), bosh.poll()).await.expect("a response").unwrap() > 0 {}
+}
+
+/// Logs in as Jigasi does, without a proxy.
+async fn caller(room: &Room<'_>) -> Person {
+    let mut caller = room.person("caller").await;
+    let url = format!("{}/http-bind?roompin=gateway", caller.base);
+    caller.client.session = Session::connect(Transport::Bosh, &url, Some("caller"), async {}).await.unwrap();
+    caller.client.session.bind().await.unwrap();
+    caller
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn caller_who_arrives_before_jicofo_is_refused_if_any_replica_knows_of_a_recent_move() {
+    let shard = Shard::start().await;
+    let room = shard.room("board");
+    let mut caller = caller(&room).await;
+
+    let replica = shard.replica.lock().await;
+    replica.poll(json!({"follower": "second"})).await;
+    caller.send_join(&room.jid, "").await;
+    let lookup = replica.until_lookup(&room).await;
+    for (follower, moved) in [("first", 300), ("second", 400)] {
+        replica.poll(json!({"follower": follower, "answers": {&lookup: {"pinned": true, "moved": moved}}})).await;
+    }
+
+    assert_eq!(caller.join_result(&room.jid).await, REFUSED);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn protection_that_the_shard_lacks_outdates_the_record_and_refuses_calls_for_a_while() {
+    // The lobby and the moderation serve another component.
+    let edit = |it: String| {
+        it.replace("= \"conference.meet.test\"", "= 'subtitles.meet.test'").replace(", \"muc_wait_for_host\"", "")
+    };
+    let shard = Shard::with_configuration(edit).await;
+
+    for (name, rules) in [("lobby", json!({"lobby": true})), ("moderated", json!({"moderated": {"audio": true}}))] {
+        let room = shard.moved_room(name, rules).await;
+        let mut caller = caller(&room).await;
+        assert_eq!(caller.enter("").await, REFUSED);
+
+        let record = room.record().await;
+        assert!(record["rules"] != RULES_ID && record["protections"] == json!({}), "{record}");
+
+        let mut host = room.admit("host", "").await;
+        host.control("skip", "310").await;
+        assert_eq!(caller.enter("").await, PARTICIPANT);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn caller_who_has_stopped_polling_does_not_keep_a_record_from_being_restored() {
+    let shard = Shard::start().await;
+    let room = shard.room("board");
+    let mut caller = caller(&room).await;
+    assert_eq!(caller.enter("").await, PARTICIPANT);
+
+    shard.moved_room("board", json!({"lobby": true})).await;
+    until("the lobby is restored", async || {
+        let mut guest = room.person("guest").await;
+        // The announcement ends the caller's last request.
+        guest.control("announce", "").await;
+        guest.ask_jicofo().await && room.record().await["protections"]["lobby"] == true
+    })
+    .await;
 }

@@ -2,10 +2,12 @@
 
 use std::{fs, time::Duration};
 
+use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::{
     locked,
+    scripted::{Shard, password},
     site::{KEY, MODERATOR, NEEDS_PASSWORD, OTHER_KEY, Site},
 };
 use crate::support::proxy::client;
@@ -94,4 +96,50 @@ async fn stream_of_arrivals_causes_about_one_poll_per_second() {
     // Each of the two replicas may also get a burst of ten responses.
     let (polls, elapsed) = (polls() - before, started.elapsed());
     assert!(polls <= 2 * (elapsed.as_secs() + 14), "{polls} polls in {elapsed:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn replica_gets_all_records_of_a_restarted_module_before_any_lookup() {
+    let shard = Shard::start().await;
+    let large = shard.room("large");
+    let small = shard.room("small");
+    let replica = shard.replica.lock().await;
+    let mut people =
+        [large.person("guest").await, small.person("guest").await, shard.room("open").person("guest").await];
+
+    let mut lookups = Vec::new();
+    for (person, room) in people.iter_mut().zip([&large, &small, &shard.room("open")]) {
+        person.send_join(&room.jid, "").await;
+        lookups.push(replica.until_lookup(room).await);
+    }
+
+    // The first record fills a page.
+    for (n, (room, bytes)) in [(&large, 530_000), (&small, 1)].into_iter().enumerate() {
+        let record = room.record_with(&json!({"subject": "x".repeat(bytes)}));
+        replica.poll(json!({"answers": {&lookups[n]: {"pinned": true, "record": record}}})).await;
+        people[n].join_result(&room.jid).await;
+    }
+
+    let first = replica.poll(json!({"boot": "earlier", "cursor": 1000})).await;
+    assert!(first["records"][&large.jid].is_object() && first["lookups"] == json!({}));
+    let second = replica.poll(json!({"boot": first["boot"], "cursor": first["cursor"]})).await;
+    assert!(second["records"][&small.jid].is_object() && second["lookups"] != json!({}));
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn changes_of_the_rules_are_not_paced() {
+    let shard = Shard::start().await;
+    let room = shard.moved_room("board", password()).await;
+    let mut host = room.admit("host", "").await;
+    let replica = shard.replica.lock().await;
+    let mut page = replica.poll(json!({})).await;
+
+    let started = Instant::now();
+    for n in 0..20 {
+        host.client.configure("roomsecret", &n.to_string()).await;
+        page = replica.poll(json!({"boot": page["boot"], "cursor": page["cursor"]})).await;
+        assert!(started.elapsed() < Duration::from_secs(8), "only {n} changes have arrived");
+    }
 }

@@ -6,16 +6,18 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt, future::join_all, stream};
+use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use super::{
     locked,
+    scripted::Shard,
     site::{CURRENT, Event, MODERATOR, NEEDS_PASSWORD, PARTICIPANT, Person, Site},
     with_module,
 };
 use crate::{
     prosody::{session::Session, xml::Element},
-    support::CONFERENCE,
+    support::{CONFERENCE, until},
 };
 
 /// The size of a crowd, which needs 16 s to join.
@@ -258,4 +260,21 @@ async fn unloading_the_module_admits_those_who_wait() {
     bystander.command("unload").await;
 
     assert_all_enter(&mut crowd).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn strangers_who_wait_do_not_keep_seats_from_expiring() {
+    let shard = Shard::with_configuration(|it| with_module(&it, "crowd_cost")).await;
+    let room = shard.moved_room("large", json!({})).await;
+    let mut host = Bystander(room.admit("host", "").await);
+    let mut crowd = join_all((0..20).map(async |n| room.person(&format!("p{n}")).await)).await;
+
+    host.command("slow").await;
+    line_up_all(&mut crowd, "").await;
+    host.0.control("skip", "121").await;
+    host.0.control("announce", "").await;
+
+    until("the seats expire", async || !shard.log_lines(" expired: ").is_empty()).await;
+    assert!(host.count().await < crowd.len());
 }

@@ -48,7 +48,7 @@ impl Login {
 pub(super) struct Person {
     pub(super) client: ResumableClient,
     pub(super) base: String,
-    name: String,
+    pub(super) name: String,
     pub(super) login: Login,
     pub(super) has_display_name: bool,
     /// The JID of the room to enter.
@@ -213,6 +213,14 @@ impl Person {
     /// Waits until the module has published this client's seat in a protected room, or knows that it waits.
     pub(super) async fn until_announced(&mut self) {
         self.until("the rules", |stanza| stanza.child("rules").is_some()).await;
+    }
+
+    /// Returns whether the shard has sent `text` by now. Unlike [`Self::has_seen`], this reads what is under way.
+    pub(super) async fn has_received(&mut self, text: &str) -> bool {
+        let id = rand::random::<u64>().to_string();
+        self.send("iq", &format!("type='get' id='{id}' to='{DOMAIN}'"), "<ping xmlns='urn:xmpp:ping'/>").await;
+        self.until("the response to a ping", |stanza| stanza.attribute("id") == Some(&id)).await;
+        self.has_seen(text)
     }
 
     pub(super) fn has_seen(&self, text: &str) -> bool {

@@ -1,0 +1,117 @@
+//! The rules ID changes whenever a record becomes too weak, and reaches only clients that may rejoin with it.
+
+use serde_json::json;
+
+use super::{
+    BREAKOUT,
+    scripted::{RULES_ID, Shard, password},
+    site::{IN_LOBBY, PARTICIPANT},
+};
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn change_of_the_rules_or_loss_of_a_right_is_published_at_once() {
+    let shard = Shard::start().await;
+
+    for change in ["form", "moderation", "metadata", "plugin", "eviction", "demotion"] {
+        let room = shard.moved_room(change, json!({"password": "secret", "started": "1000"})).await;
+        let mut host = room.admit("host", "").await;
+        let cohost = room.admit("cohost", "").await;
+        let mut guest = room.admit("guest", "secret").await;
+        assert_eq!(room.until_seats("guest", 1).await["rules"], RULES_ID);
+
+        // A departure delays all routine records.
+        guest.leave("").await;
+        match change {
+            "form" => {
+                // A plugin that handles the form need not announce its change.
+                host.control("set_password", "new").await;
+                host.client.configure("roomsecret", "new").await;
+            }
+            "moderation" => host.moderate("mediaType='audio' enable='true'").await,
+            "metadata" => {
+                let value = json!({"key": "startMuted", "data": {"audio": true}});
+                let command = format!(
+                    "<room_metadata xmlns='http://jitsi.org/jitmeet' room='{}'>{value}</room_metadata>",
+                    room.jid
+                );
+                host.send("message", "to='metadata.meet.test'", &command).await;
+            }
+            "plugin" => {
+                host.control("set_password", "new").await;
+                host.control("announce", "").await;
+            }
+            "eviction" => room.admit("member", "").await.control("set_members_only", "").await,
+            _ => assert!(host.affiliate(&cohost, "member").await),
+        }
+
+        host.catch_up().await;
+        assert_ne!(room.record().await["rules"], RULES_ID, "{change}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn change_without_an_event_is_found_by_the_periodic_check() {
+    let shard = Shard::start().await;
+    let room = shard.moved_room("board", password()).await;
+    let mut guest = room.admit("guest", "secret").await;
+    room.until_seats("guest", 1).await;
+
+    guest.control("set_password", "new").await;
+    guest.control("skip", "46").await;
+    room.until_record("the password", |record| record["state"]["rules"]["password"] == "new").await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn unloading_the_module_announces_an_id_that_no_record_has() {
+    let shard = Shard::start().await;
+    let room = shard.moved_room("board", password()).await;
+    let mut guest = room.admit("guest", "secret").await;
+    let record = room.until_seats("guest", 1).await;
+
+    let _paused = shard.replica.lock().await;
+    guest.control("unload", "").await;
+    let published = record["rules"].as_str();
+    guest.until("another ID", |stanza| stanza.child("rules").is_some_and(|it| it.attribute("id") != published)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn id_is_announced_only_to_clients_that_would_return_to_the_same_place() {
+    let shard = Shard::start().await;
+    let room = shard.moved_room("board", json!({"lobby": true})).await;
+    let mut guest = room.person("guest").await;
+    assert_eq!(guest.enter("").await, IN_LOBBY);
+    let mut host = room.admit("host", "").await;
+
+    let mut in_breakout_room = room.admit("member", "").await;
+    in_breakout_room.leave("switch_room").await;
+    in_breakout_room.join(BREAKOUT, "").await;
+    let mut second_tab = room.person("host").await;
+    assert_eq!(second_tab.enter("").await, IN_LOBBY);
+    let mut without_machine_id = room.person("unknown").await;
+    assert_eq!(without_machine_id.join(&room.jid, "").await, IN_LOBBY);
+
+    host.client.configure("roomsecret", "secret").await;
+    let record = room.record().await;
+    let id = record["rules"].as_str().unwrap();
+    assert!(guest.has_received(id).await && guest.has_seen("waiting"));
+    for person in [&mut in_breakout_room, &mut second_tab, &mut without_machine_id] {
+        assert!(!person.has_received(id).await, "{}", person.nick());
+    }
+
+    assert_eq!(guest.enter("secret").await, PARTICIPANT);
+    let notice = guest.until("the rules", |stanza| stanza.child("rules").is_some()).await;
+    assert_eq!(notice.child("rules").unwrap().attribute("waiting"), None);
+
+    guest.leave("").await;
+    host.client.configure("roomsecret", "new").await;
+    assert!(!guest.has_received(room.record().await["rules"].as_str().unwrap()).await);
+
+    let open = shard.room("open");
+    let mut guest = open.admit("guest", "").await;
+    open.until_seats("guest", 1).await;
+    assert!(!guest.has_received("rules").await);
+}
