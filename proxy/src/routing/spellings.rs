@@ -41,6 +41,14 @@ impl Routing {
         self.keys_of_jid(name).into_iter().find(is_pinned).unwrap_or(own)
     }
 
+    /// Returns the key of the room that an operator means, who may leave out the site's path.
+    pub(crate) fn likeliest_key(&self, name: &RoomName) -> RoomKey {
+        let keys = self.keys_of_jid(name);
+        let pinned = keys.iter().find(|key| self.router.lookup(**key, self.clock.now()).is_some());
+
+        *pinned.unwrap_or(&keys[0])
+    }
+
     /// Returns the keys under which the room of a JID can be pinned. There is at least one, and the likeliest is first.
     pub(crate) fn keys_of_jid(&self, name: &RoomName) -> Vec<RoomKey> {
         let key_in = |tenant: &str| self.hasher.key(&RoomName::new(tenant, name.room()));

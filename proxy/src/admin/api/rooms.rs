@@ -236,7 +236,7 @@ impl Room {
             return Ok(None);
         }
 
-        let key = state.routing.room_key(&name);
+        let key = state.routing.likeliest_key(&name);
         let is_pinned = state.routing.router.lookup(key, state.routing.clock.now()).is_some();
         match Self::with_short_key(state, text)[..] {
             [key] if !is_pinned => Ok(Some(Self { key, text: key.to_string(), name: None })),
