@@ -327,6 +327,7 @@ pub(crate) const DOCKER: &[Rule] = &[
     ("CONFIG", Skip("the pods keep no configuration; the files in this directory are not read")),
     ("HTTP_PORT HTTPS_PORT", Matches("127.*:* localhost:* 0.0.0.0:*", &ENTRY, &Matches("*:*", &RESTRICTED, &ENTRY))),
     ("COMPOSE_FILE", Block("these files are not read; carry over their services and any login that they add")),
+    ("ROOMPIN_SHARD_IP ROOMPIN_CONTAINER_PORT", Skip("it configures Roompin's Compose file")),
     ("RESTART_POLICY COMPOSE_PROJECT_NAME JICOFO_REST_PORT JVB_COLIBRI_PORT", Skip("it configures Docker Compose")),
     ("JITSI_IMAGE_VERSION", Tag),
     ("JITSI_IMAGE_REPO", SIGNALLING_REPOSITORY),

@@ -12,6 +12,7 @@ use crate::{
 pub(crate) const DEFAULT_TAG: &str = "stable-11248-3";
 
 const FLOATING: &str = "this tag changes with each release, so pods could differ; set 'image.tag' to your release";
+const REPLACED: &str = "another component's tag replaces this one, and may be older; set 'image.tag' to your release";
 const DIGEST: &str = "the digest is not imported; check that it has the tag's release, or set the component's 'image'";
 
 /// The versions that a tag can name, from the oldest to the newest.
@@ -66,6 +67,8 @@ pub(crate) fn choose(draft: &mut Draft) {
 
         if Some(version) == newest {
             draft.set(&tag.origin, &path("image.tag"), without_digest(&tag.text).into());
+        } else if newest >= Some(Version::Stable) && version < Version::Stable {
+            draft.note(&tag.origin, Verdict::decision(REPLACED));
         } else {
             draft.note(&tag.origin, Verdict::Unneeded("all components get a newer release"));
         }

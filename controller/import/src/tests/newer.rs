@@ -40,6 +40,7 @@ fn uncertain_release_needs_a_decision() {
         (Docker, "JITSI_IMAGE_VERSION=${TAG:-stable-9955}", UNKNOWN),
         (Docker, "JITSI_IMAGE_VERSION=stable", "DECIDE: this tag changes"),
         (JitsiHelm, "", UNKNOWN),
+        (JitsiHelm, "web: {image: {tag: stable}}\njvb: {image: {tag: stable-20000}}", "jvb.image.tag: DECIDE"),
         (JitsiHelm, "web: {image: {tag: stable-9955}}", UNKNOWN),
         (JitsiHelm, "web: {image: {tag: 'stable-9955@sha256:01'}}", "DECIDE: the digest"),
         (Element, "web: {image: 'jitsi/web@sha256:01'}", "web.image: DECIDE"),

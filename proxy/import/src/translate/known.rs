@@ -9,6 +9,7 @@ pub(super) const LOGS: &str = "logs go to stderr; see log.format and log.access"
 pub(super) const STATISTICS: &str =
     "this page no longer exists; the admin port has a status page, and `roompin-proxy ctl top` shows the same data";
 pub(super) const ONLY_STATISTICS: &str = "this line applies only to HAProxy's statistics";
+const COMPRESSION: &str = "enable compression in the shard's nginx";
 pub(super) const METRICS: &str =
     "scrape /metrics on the admin port instead; metrics.haproxy_names provides HAProxy's metric names";
 
@@ -66,7 +67,7 @@ const REASONS: [(&[&str], &str); 7] = [
         "Roompin has no equivalent of this rule: move it to the server's own configuration",
     ),
     (&["errorloc", "errorloc302", "errorloc303", "http-error", "errorfiles"], "set front.error_page to an HTML file"),
-    (&["compression", "filter"], "enable compression in the shard's nginx"),
+    (&["compression"], COMPRESSION),
     (&["cookie", "appsession", "force-persist", "ignore-persist"], "Roompin pins rooms, not individual clients"),
     (&["use-server"], "Roompin selects the shard by the room, and by the name in a path that starts with /colibri-ws/"),
     (&["unique-id-header"], "Roompin sends a request ID in X-Request-Id"),
@@ -123,6 +124,7 @@ pub(super) fn verdict(tokens: &mut Tokens<'_>) -> Verdict {
         ("option", _) | ("no", "option") => not_carried("no such option in Roompin"),
         ("stats", "enable" | "uri") => not_carried(STATISTICS),
         ("stats", name) if STATISTICS_SETTINGS.contains(&name) => tokens.not_needed(ONLY_STATISTICS),
+        ("filter", "compression") => not_carried(COMPRESSION),
         ("monitor", _) => not_carried("readiness has the conditions of /readyz, which are not configurable"),
         ("use_backend", _) => {
             not_carried("this backend selection is not supported: add routes manually, or use rooms.prefer for shards")
