@@ -180,6 +180,9 @@ function Meeting:take_seat(session)
     local tabs = self.reserved[seat_id];
     local client = session.full_jid or "a component";
     if not seat_id or not tabs then
+        -- An ordinary join of an open room needs no seat.
+        if not self:is_protected() and not next(self.reserved) then return nil; end
+
         local own_id = rooms.seat_id(self.jid, session);
         self:log_seat(own_id, "refused", client .. (own_id and " has no reservation" or " has no valid machine ID"));
         return nil;

@@ -132,7 +132,7 @@ impl Evidence {
 
     fn loss(&self, kept: Option<&Rules>) -> Option<&'static str> {
         if kept.is_none() && !self.open {
-            Some("the room may lose a password or a lobby")
+            Some("the room may lose a password or a lobby, or is not the main room")
         } else if kept.is_none() && !self.moderated.is_empty() {
             Some("the room may lose its moderation")
         } else if self.encrypted {
