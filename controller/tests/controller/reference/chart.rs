@@ -14,7 +14,10 @@ machines. See [Install on Kubernetes](../install-kubernetes.md) for the installa
 
 An unknown value fails the rendering, and so does an unknown field in `jitsi.spec`. The chart does not check the content
 of free-form values, such as `affinity` or `proxy.config`. At the top level, it ignores `global`, `enabled`, `tags`,
-`exports` and `sops`, and keys that start with `x-` or a dot, which can hold YAML anchors.";
+`exports` and `sops`, and keys that start with `x-` or a dot, which can hold YAML anchors.
+
+Logins and all other fields of the resource belong below `jitsi.spec`. Check your values with `helm template`, because
+`helm lint` does not fail for an unknown field there.";
 
 #[test]
 fn chart_page_is_current() {
