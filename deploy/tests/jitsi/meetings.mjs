@@ -1,5 +1,6 @@
 // What participants of the real application experience when their room moves.
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -211,7 +212,10 @@ scenario("guest in the lobby stays out, and can be admitted afterwards", async (
   await eve.until((state) => state.hears === "ann,bob");
 });
 
-scenario("lobby that was switched off just before the move is not reported as lost", async (meeting, ann, bob) => {
+scenario("lobby that was switched off just before the move is not reported as lost", async (meeting, ann, bob, context) => {
+  const plugin = readFileSync(`${process.env.JITSI}/usr/share/jitsi-meet/prosody-plugins/mod_muc_lobby_rooms.lua`, "utf8");
+  if (!plugin.includes("lobbyEnabled")) return context.skip("this Jitsi does not report its lobby in the room's metadata");
+
   await ann.do("conference.enableLobby()");
   await bob.until((state) => state.hasLobby);
 
