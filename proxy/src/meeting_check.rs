@@ -18,10 +18,7 @@ mod survey;
 use std::{
     collections::HashMap,
     net::SocketAddr,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -46,11 +43,7 @@ pub(crate) use self::{
     site_config::SiteConfig,
     survey::{Survey, SurveyError},
 };
-use self::{
-    assessment::{Observation, Outage},
-    carried::CarriedCheck,
-    inspector::Inspector,
-};
+use self::{assessment::Observation, carried::CarriedCheck, inspector::Inspector};
 use crate::{
     config::{Config, Extensions, Jitsi},
     liveness::TASKS,
@@ -76,8 +69,6 @@ pub(crate) struct MeetingCheck {
     shards: Mutex<HashMap<ShardName, CheckedShard>>,
     /// The previous process's results for the shards that are not checked yet.
     carried: Mutex<HashMap<ShardName, CarriedCheck>>,
-    /// Whether this process has the previous one's results, but not yet its router's state.
-    is_taking_over: AtomicBool,
     /// It is replaced only while `shards` is locked.
     rejoin: ArcSwap<RejoinPolicy>,
     /// The time at which an operator last requested new results.
@@ -96,7 +87,8 @@ struct CheckedShard {
     assessment: Option<Arc<Assessment>>,
     /// Whether the first attempt to connect to the shard's module is still running.
     awaits_module: bool,
-    outage: Outage,
+    /// Whether a process of release 0.2.0 had already given up the shard for its current fault.
+    was_broken: bool,
 }
 
 /// The dependencies of the meeting check's tasks.
@@ -250,7 +242,7 @@ impl Checker {
             observation: carried.as_ref().map(|carried| Arc::new(carried.observation())),
             assessment: carried.as_ref().map(CarriedCheck::assessment),
             awaits_module: false,
-            outage: carried.as_ref().map(CarriedCheck::outage).unwrap_or_default(),
+            was_broken: carried.is_some_and(|carried| carried.is_broken),
         }
     }
 
@@ -322,15 +314,13 @@ impl Checker {
     fn assess_all(&self) {
         let Routing { router, clock, .. } = &*self.routing;
         let set = router.shards();
-        let has_alternative = set.destinations(None).any(Shard::can_start_meetings);
         let is_site_served = self.state.is_site_served();
         self.state.update_rejoin(None);
 
         let change = |shard: &Shard| {
-            let fitness =
-                self.assess(shard, has_alternative, is_site_served).filter(|fitness| *fitness != shard.fitness)?;
+            let fitness = self.assess(shard, is_site_served).filter(|fitness| *fitness != shard.fitness)?;
             match &fitness {
-                Fitness::Unfit(why) | Fitness::Exposed(why) | Fitness::Suspect(why) | Fitness::Slow(why) => {
+                Fitness::Failing { why, .. } | Fitness::Exposed(why) | Fitness::Suspect(why) | Fitness::Slow(why) => {
                     tracing::warn!(shard = %shard.name, why, "the meeting check fails");
                 }
                 Fitness::Fit => tracing::info!(shard = %shard.name, "the meeting check passes"),
@@ -346,7 +336,7 @@ impl Checker {
         router.set_initial_fitness(self.state.initial_fitness());
     }
 
-    fn assess(&self, shard: &Shard, has_alternative: bool, is_site_served: bool) -> Option<Fitness> {
+    fn assess(&self, shard: &Shard, is_site_served: bool) -> Option<Fitness> {
         let Some(jitsi) = self.state.settings.load_full() else { return Some(Fitness::Fit) };
         let awaits_module = self.modules.is_enabled() && self.modules.status(&shard.name).is_none();
         let report = self.modules.report(&shard.name);
@@ -364,27 +354,15 @@ impl Checker {
             assessment.expect_site();
         }
 
-        // A process that is taking over knows neither the other shards nor the calls yet, so a carried outage continues.
-        let is_outage_carried = checked.outage.since.is_some() && self.state.is_taking_over.load(Relaxed);
-        let has_alternative = has_alternative || is_outage_carried;
-        let has_calls = || !is_outage_carried && self.has_calls(shard, &assessment);
+        let fitness = match assessment.fitness() {
+            Fitness::Failing { why, ends_calls: true, is_unverified: false } if checked.was_broken => {
+                Fitness::Broken(why)
+            }
+            fitness => fitness,
+        };
 
-        let is_slow = shard.slowness().is_some() || assessment.seen.is_slow();
-        let fitness =
-            checked.outage.fitness(&assessment, has_alternative, is_slow, has_calls, self.routing.clock.now());
-
+        checked.was_broken = matches!(fitness, Fitness::Broken(_));
         checked.assessment = Some(Arc::new(assessment));
         Some(fitness)
-    }
-
-    fn has_calls(&self, shard: &Shard, assessment: &Assessment) -> bool {
-        let Routing { router, cluster, metrics, tunnels, .. } = &*self.routing;
-        if assessment.seen.site.is_unset("websocket") {
-            return router.rooms_on(shard.id) > 0;
-        }
-
-        let in_cluster = cluster.as_ref().and_then(|it| it.view().tunnels.get(&shard.name).copied());
-        let in_old_processes = tunnels.old_processes.open_by_shard().get(&shard.id).copied();
-        metrics.shard(shard.id).tunnels_open.get() > 0 || in_cluster > Some(0) || in_old_processes > Some(0)
     }
 }

@@ -18,7 +18,7 @@ use router_core::{
     preference::{Preference, Releases},
     room::{KeyHasher, RoomKey, RoomName, Target},
     router::{Decision, Outcome, Refusal, Route, Router},
-    shard::{ShardId, ShardName, ShardState},
+    shard::{ShardId, ShardName},
     shard_set::{Shard, ShardSet},
     time::Timestamp,
 };
@@ -202,7 +202,13 @@ impl Routing {
             }
             Target::File(name) => roomless(Some(self.page_shard(self.room_key(name), name, releases).await?))?,
             Target::Session(id) => {
-                let (shard, pin) = self.resolve_and_pin(self.hasher.session(id), || None).await?;
+                let key = self.hasher.session(id);
+                let (shard, pin) = self.resolve_and_pin(key, || None).await?;
+
+                // Responses count as calls only if they have a room.
+                if self.router.shards().get(shard).is_some_and(Shard::only_carries_calls) {
+                    self.router.bosh_responded(key, shard, None, self.clock.now());
+                }
                 (None, shard, pin)
             }
             Target::Bridge(id) => {
@@ -471,7 +477,7 @@ impl Routing {
         };
 
         // A page follows its room's pin only while that shard is up.
-        let is_up = shards.get(routed.shard).is_some_and(|shard| shard.state != ShardState::Down);
+        let is_up = shards.get(routed.shard).is_some_and(Shard::can_carry_calls);
         let (shard, pin) = match (routed.pin, routed.key()) {
             _ if routed.service.is_some() || routed.is_bound => return None,
             (PinOutcome::Found, _) => return None,

@@ -323,6 +323,7 @@ impl Registry {
         self.update_alternatives();
 
         for (name, entry) in &mut self.entries {
+            entry.track_faults(now);
             entry.track_failure(self.votes.get(name).copied(), now);
         }
         self.update_visibility(now);

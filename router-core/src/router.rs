@@ -390,7 +390,7 @@ impl Router {
         // A replica that has just started does not know which rooms have calls. So while rooms wait for a shard that
         // works for this replica, assume that each of them has a call, which lets interrupted calls resume.
         let may_have_call = has_call || is_awaited && shard.is_working;
-        if may_have_call && is_reachable && shard.fitness != Fitness::Unverified {
+        if may_have_call && is_reachable && !shard.fitness.is_unverified() {
             Availability::Usable
         } else if has_call || is_awaited {
             Availability::Awaited

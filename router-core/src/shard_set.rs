@@ -92,8 +92,8 @@ pub struct Shard {
     /// Whether the shard is down for a reason other than health checks: an operator, discovery or the shard's agent has
     /// set it down, or its login admits people whom it should not. Rooms leave such a shard even if they have calls.
     pub(crate) is_set_down: bool,
-    /// Whether the shard works from this replica's own point of view, regardless of the other replicas' votes: it
-    /// passes the local checks, and has been neither set down nor removed on purpose.
+    /// Whether calls on the shard work from this replica's own point of view, regardless of the other replicas' votes:
+    /// no local check shows that they have ended, and the shard has been neither set down nor removed on purpose.
     pub(crate) is_working: bool,
     pub(crate) check_problem_kind: Option<CheckProblem>,
     pub(crate) responsiveness: Responsiveness,
@@ -153,9 +153,16 @@ impl Shard {
     }
 
     /// Returns whether this replica must report its calls on the shard, so that other replicas do not move those rooms.
-    /// That is the case if the shard works for this replica, but some replica votes it down or no source lists it.
+    /// That is the case if the shard works for this replica, but is failing, unlisted or voted down by some replica.
     pub(crate) fn needs_call_reports(&self) -> bool {
-        self.is_working && (!self.present || self.votes.is_some_and(|votes| votes.down > 0))
+        let is_disputed = !self.present || self.votes.is_some_and(|votes| votes.down > 0);
+        self.is_working && is_disputed || self.only_carries_calls()
+    }
+
+    /// Returns whether no meeting can start on the shard, while running calls continue.
+    #[must_use]
+    pub fn only_carries_calls(&self) -> bool {
+        self.is_working && matches!(self.fitness, Fitness::Failing { .. })
     }
 
     /// Returns whether calls through this replica can use the shard, even if most replicas report it as down.

@@ -294,7 +294,9 @@ impl PeerTable {
     /// Returns whether participants can be routed to the shard.
     fn is_usable(&self, shard: &ShardName) -> bool {
         let shards = self.router.shards();
-        shards.by_name(shard.as_str()).is_some_and(|s| s.state != ShardState::Down && !s.addresses.is_empty())
+        shards
+            .by_name(shard.as_str())
+            .is_some_and(|s| (s.state != ShardState::Down || s.only_carries_calls()) && !s.addresses.is_empty())
     }
 
     fn learn(&mut self, key: RoomKey, shard: &ShardName, now: Timestamp) {

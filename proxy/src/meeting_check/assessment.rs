@@ -1,13 +1,8 @@
 //! Derives a shard's faults and fitness from what the inspector and the shard module have observed. Performs no I/O.
 
-use std::{
-    fmt,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{fmt, sync::Arc, time::Instant};
 
-use router_core::{shard_set::Fitness, time::Timestamp};
-
+use router_core::shard_set::Fitness;
 use serde::{Deserialize, Serialize};
 
 use super::{Application, fault::Fault, obstacle::Obstacle, site_config::SiteConfig};
@@ -16,9 +11,6 @@ use crate::{
     shard_module::{Health, ShardReport},
 };
 
-/// Time for which rooms stay on a failing shard before they may move. It is long enough for Jicofo or a bridge to
-/// restart, and short enough to end before the participants' browsers reload the failed meeting.
-const MOVE_DELAY: Duration = Duration::from_secs(20);
 /// Number of assessments for which an earlier fault of Jicofo or the bridges is still reported while their state is
 /// unknown, for example while nginx or Prosody restarts.
 const MAX_STALE_ASSESSMENTS: u32 = 40;
@@ -166,6 +158,8 @@ pub(crate) struct Assessment {
     stale_assessments: u32,
     /// Whether Jicofo responds to the check or to the module. A busy Jicofo responds to each of them only now and then.
     is_jicofo_alive: bool,
+    /// Whether all connected bridges are unhealthy. Jicofo takes the running conferences off such a bridge.
+    are_bridges_unhealthy: bool,
 }
 
 impl Assessment {
@@ -178,36 +172,73 @@ impl Assessment {
         previous: Option<&Self>,
     ) -> Self {
         let health = report.and_then(|report| report.health.as_ref());
-        let mut faults: Vec<_> = seen.faults().cloned().collect();
+        let mut this = Self {
+            faults: seen.faults().cloned().collect(),
+            websocket: seen.is_websocket_checked().then_some(seen.connection_fault.is_none()),
+            seen,
+            ..Self::default()
+        };
 
-        let pings = [seen.jicofo, health.and_then(|health| health.jicofo)];
-        let jicofo = pings.into_iter().flatten().min();
-        let fault = if seen.jicofo_http.is_some() { Fault::JicofoHttp } else { Fault::Jicofo };
-        faults.extend((jicofo == Some(false)).then_some(fault));
-
-        let states = health.and_then(|health| health.bridges.as_ref());
-        let bridges = states.map(|states| states.get("working").copied().unwrap_or(0));
-        if let Some(states) = states
-            && bridges == Some(0)
-        {
-            let connected = states.iter().filter(|(state, _)| *state != "lost");
-            let connected: Vec<_> = connected.map(|(state, count)| format!("{count} {state:.20}")).take(8).collect();
-            faults.push(if connected.is_empty() {
-                Fault::NoBridge
-            } else {
-                Fault::BridgesUnavailable(connected.join(", "))
-            });
+        this.assess_jicofo(health);
+        this.assess_bridges(health);
+        this.assess_login(jitsi, health, previous);
+        if let Some(previous) = previous {
+            this.keep_unseen_faults(previous);
         }
 
-        let is_unseen = |fault: &&Fault| match fault {
-            Fault::Jicofo | Fault::JicofoHttp => jicofo.is_none(),
-            Fault::NoBridge | Fault::BridgesUnavailable(_) => bridges.is_none(),
-            _ => false,
-        };
-        let recent = previous.filter(|previous| previous.stale_assessments < MAX_STALE_ASSESSMENTS);
-        let unseen: Vec<_> = recent.iter().flat_map(|it| &it.faults).filter(is_unseen).cloned().collect();
-        let stale_assessments = if unseen.is_empty() { 0 } else { recent.map_or(0, |it| it.stale_assessments + 1) };
-        faults.extend(unseen);
+        this.has_passed = this.faults.is_empty() || previous.is_some_and(|previous| previous.has_passed);
+        this
+    }
+
+    fn assess_jicofo(&mut self, health: Option<&Health>) {
+        let pings = [self.seen.jicofo, health.and_then(|health| health.jicofo)];
+        self.jicofo = pings.into_iter().flatten().min();
+        self.is_jicofo_alive = pings.contains(&Some(true));
+
+        if self.jicofo == Some(false) {
+            self.faults.push(if self.seen.jicofo_http.is_some() { Fault::JicofoHttp } else { Fault::Jicofo });
+        }
+    }
+
+    fn assess_bridges(&mut self, health: Option<&Health>) {
+        let Some(states) = health.and_then(|health| health.bridges.as_ref()) else { return };
+        self.bridges = Some(states.get("working").copied().unwrap_or(0));
+        if self.bridges > Some(0) {
+            return;
+        }
+
+        let connected = states.iter().filter(|(state, _)| *state != "lost");
+        self.are_bridges_unhealthy = connected.clone().all(|(state, _)| state == "unhealthy");
+
+        let counts: Vec<_> = connected.map(|(state, count)| format!("{count} {state:.20}")).take(8).collect();
+        self.faults.push(if counts.is_empty() {
+            Fault::NoBridge
+        } else {
+            Fault::BridgesUnavailable(counts.join(", "))
+        });
+    }
+
+    fn keep_unseen_faults(&mut self, previous: &Self) {
+        if previous.stale_assessments >= MAX_STALE_ASSESSMENTS {
+            return;
+        }
+        self.are_bridges_unhealthy |= self.bridges.is_none() && previous.are_bridges_unhealthy;
+
+        for fault in &previous.faults {
+            let is_unseen = match fault {
+                Fault::Jicofo | Fault::JicofoHttp => self.jicofo.is_none(),
+                Fault::NoBridge | Fault::BridgesUnavailable(_) => self.bridges.is_none(),
+                _ => false,
+            };
+            if is_unseen {
+                self.faults.push(fault.clone());
+                self.stale_assessments = previous.stale_assessments + 1;
+            }
+        }
+    }
+
+    fn assess_login(&mut self, jitsi: &Jitsi, health: Option<&Health>, previous: Option<&Self>) {
+        let seen = &self.seen;
 
         // If a connection fault prevents testing the login, use the login that the shard module reports.
         let reported = if seen.connection_fault.is_some() { health.and_then(Access::reported) } else { None };
@@ -232,21 +263,11 @@ impl Assessment {
         let awaits_test = current.is_none() || jitsi.guests == Some(false) && has_untested_guests && can_be_tested;
         let has_admitted_guest = access == seen.access && access.is_some_and(|access| access.guests);
 
-        Self {
-            stale_assessments,
-            is_jicofo_alive: pings.contains(&Some(true)),
-            has_passed: faults.is_empty() || previous.is_some_and(|previous| previous.has_passed),
-            websocket: seen.is_websocket_checked().then_some(seen.connection_fault.is_none()),
-            exposure: access.and_then(|access| exposure(jitsi, access.login, has_admitted_guest)),
-            suspicion: suspicion(jitsi, has_guests || has_untested_guests, guests_may_start),
-            is_unverified: jitsi.requires_login() && awaits_test,
-            seen,
-            faults,
-            jicofo,
-            bridges,
-            access,
-            guests_can_start,
-        }
+        self.access = access;
+        self.guests_can_start = guests_can_start;
+        self.exposure = access.and_then(|access| exposure(jitsi, access.login, has_admitted_guest));
+        self.suspicion = suspicion(jitsi, has_guests || has_untested_guests, guests_may_start);
+        self.is_unverified = jitsi.requires_login() && awaits_test;
     }
 
     pub(crate) fn describe_faults(&self) -> String {
@@ -255,10 +276,24 @@ impl Assessment {
 
     /// Returns whether a fault also stops the meetings that are in progress.
     pub(crate) fn stops_meetings(&self) -> bool {
-        self.faults.contains(&Fault::NoBridge) || self.faults.contains(&Fault::Jicofo) && !self.is_jicofo_alive
+        let lacks_bridge = self.faults.contains(&Fault::NoBridge) || self.are_bridges_unhealthy;
+        lacks_bridge || self.faults.contains(&Fault::Jicofo) && !self.is_jicofo_alive
     }
 
-    fn fitness_without_faults(&self) -> Fitness {
+    pub(super) fn fitness(&self) -> Fitness {
+        if let Some(exposure) = &self.exposure {
+            return Fitness::Exposed(exposure.clone());
+        }
+
+        if !self.faults.is_empty() {
+            // While Prosody is slow, missing responses of Jicofo and the bridges prove nothing.
+            let ends_calls = self.stops_meetings() && !self.seen.is_slow();
+            return Fitness::Failing { why: self.describe_faults(), ends_calls, is_unverified: self.is_unverified };
+        }
+
+        if self.is_unverified {
+            return Fitness::Unverified;
+        }
         if let Some(suspicion) = &self.suspicion {
             return Fitness::Suspect(suspicion.clone());
         }
@@ -303,49 +338,11 @@ fn suspicion(jitsi: &Jitsi, has_guests: bool, guests_may_start: bool) -> Option<
     }
 }
 
-/// Tracks how long a failing shard has been unable to carry any meeting while another shard could start meetings. After
-/// `MOVE_DELAY`, the shard counts as broken, so that its rooms move.
-#[derive(Default)]
-pub(super) struct Outage {
-    pub(super) since: Option<Timestamp>,
-    pub(super) is_broken: bool,
-}
-
-impl Outage {
-    /// Updates the outage from an assessment and returns the shard's fitness. `has_alternative` is whether any shard
-    /// can start meetings. While the shard `is_slow`, missing responses of Jicofo and the bridges prove nothing.
-    pub(super) fn fitness(
-        &mut self,
-        shard: &Assessment,
-        has_alternative: bool,
-        is_slow: bool,
-        has_calls: impl FnOnce() -> bool,
-        now: Timestamp,
-    ) -> Fitness {
-        let is_failing = has_alternative && !shard.faults.is_empty();
-        let stops_meetings = !is_slow && shard.stops_meetings();
-        let is_useless = is_failing && (self.is_broken || stops_meetings || !has_calls());
-
-        self.since = is_useless.then(|| self.since.unwrap_or(now));
-        self.is_broken = self.since.is_some_and(|since| now.since(since) >= MOVE_DELAY);
-
-        let why = shard.describe_faults();
-        match &shard.exposure {
-            Some(exposure) => Fitness::Exposed(exposure.clone()),
-            None if self.is_broken => Fitness::Broken(why),
-            None if shard.is_unverified => Fitness::Unverified,
-            None if shard.faults.is_empty() => shard.fitness_without_faults(),
-            None => Fitness::Unfit(why),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::fixtures::NOW;
 
     fn assess(login: Option<Login>, guests: Option<bool>, seen: Observation, health: Value) -> Assessment {
         let jitsi = Jitsi { domain: "meet.test".into(), login, guests, ..Jitsi::default() };
@@ -361,28 +358,21 @@ mod tests {
     }
 
     #[test]
-    fn rooms_move_only_after_a_long_failure_that_their_meetings_cannot_survive() {
-        for (health, has_calls, is_slow, moves) in [
-            (json!({"jicofo": false}), true, false, true),
-            (json!({"jicofo": false}), true, true, false),
-            (json!({"bridges": {"lost": 1}}), true, false, true),
-            (json!({"bridges": {"lost": 1}}), true, true, false),
-            (json!({"bridges": {"stopping": 1}}), true, false, false),
-            (json!({"bridges": {"stopping": 1}}), false, false, true),
-            (json!({"bridges": {"lost": 1, "working": 1}}), false, false, false),
-        ] {
-            let shard = assess(None, None, Observation::default(), health);
-            let start = NOW;
-            let mut outage = Outage::default();
-            let mut is_broken = |seconds, has_alternative| {
-                let now = start + Duration::from_secs(seconds);
-                matches!(outage.fitness(&shard, has_alternative, is_slow, || has_calls, now), Fitness::Broken(_))
-            };
+    fn calls_end_with_jicofo_or_the_last_healthy_bridge_unless_prosody_is_slow() {
+        let ends_calls = |shard: Assessment| matches!(shard.fitness(), Fitness::Failing { ends_calls: true, .. });
+        let slow = Observation { connection_fault: Some(Fault::Timeout("a ping".into())), ..Observation::default() };
 
-            // The first shard to recover from a common failure must not take the rooms of the others.
-            let results =
-                [(0, false), (100, false), (101, true), (115, true), (125, true)].map(|(at, it)| is_broken(at, it));
-            assert_eq!(results, [false, false, false, false, moves], "{shard:?}");
+        for (health, expected) in [
+            (json!({"jicofo": false}), true),
+            (json!({"bridges": {}}), true),
+            (json!({"bridges": {"lost": 1}}), true),
+            (json!({"bridges": {"lost": 1, "unhealthy": 1}}), true),
+            (json!({"bridges": {"stopping": 1, "unhealthy": 1}}), false),
+            (json!({"bridges": {"recovering": 1}}), false),
+            (json!({"bridges": {"lost": 1, "working": 1}}), false),
+        ] {
+            assert_eq!(ends_calls(assess(None, None, Observation::default(), health.clone())), expected, "{health}");
+            assert!(!ends_calls(assess(None, None, slow.clone(), health)));
         }
     }
 
@@ -396,18 +386,14 @@ mod tests {
     }
 
     #[test]
-    fn calls_that_reconnect_keep_a_failing_shard_and_a_rate_limit_is_no_fault() {
-        let start = NOW;
-
+    fn refused_handshake_ends_no_call_and_a_rate_limit_is_no_fault() {
         for status in [502, 503] {
             let seen = Observation { connection_fault: Some(Fault::Handshake(status)), ..Observation::default() };
-            let shard = assess(None, None, seen, Value::Null);
-            let mut outage = Outage::default();
-
-            for (seconds, has_calls) in [(0, true), (100, false), (103, true), (200, true)] {
-                let fitness = outage.fitness(&shard, true, false, || has_calls, start + Duration::from_secs(seconds));
-                assert!(matches!((status, fitness), (502, Fitness::Unfit(_)) | (503, Fitness::Fit)));
-            }
+            let fitness = assess(None, None, seen, Value::Null).fitness();
+            assert!(matches!(
+                (status, fitness),
+                (502, Fitness::Failing { ends_calls: false, .. }) | (503, Fitness::Fit)
+            ));
         }
     }
 
@@ -428,7 +414,7 @@ mod tests {
             let access = Some(Access { login: actual, guests });
             let seen = Observation { access, jicofo_has_login: Some(false), ..Observation::default() };
             let shard = assess(stated, allows_guests, seen, health);
-            let fitness = Outage::default().fitness(&shard, true, false, || true, NOW);
+            let fitness = shard.fitness();
             assert!(format!("{fitness:?}").starts_with(expected), "{shard:?}");
         }
     }
@@ -445,12 +431,12 @@ mod tests {
         let health = json!({"authentication": "token", "flags": {"guests": true}});
 
         for (source, expected) in [
-            ("var config = { websocket: 'wss://meet.test/ws' };", "Unverified"),
+            ("var config = { websocket: 'wss://meet.test/ws' };", "is_unverified: true"),
             ("var config = { bosh: '/http-bind' };", "Suspect"),
         ] {
             let shard = assess(Some(Login::Jwt), Some(false), restarted(source), health.clone());
-            let fitness = Outage::default().fitness(&shard, true, false, || true, NOW);
-            assert!(format!("{fitness:?}").starts_with(expected), "{shard:?}");
+            let fitness = shard.fitness();
+            assert!(format!("{fitness:?}").contains(expected), "{shard:?}");
         }
     }
 
@@ -463,7 +449,7 @@ mod tests {
             [(Value::Null, Fitness::Unverified), (json!({"authentication": "token"}), Fitness::Fit)]
         {
             let shard = assess(Some(Login::Jwt), None, seen.clone(), health);
-            assert_eq!(Outage::default().fitness(&shard, true, false, || false, NOW), expected);
+            assert_eq!(shard.fitness(), expected);
         }
     }
 }

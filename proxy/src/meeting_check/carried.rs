@@ -3,16 +3,12 @@
 //! The next process cannot repeat them: some faults can only be recognised by comparison with an earlier success, and a
 //! shard that is down cannot be inspected.
 
-use std::{
-    net::SocketAddr,
-    sync::{Arc, atomic::Ordering::Relaxed},
-    time::Duration,
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use router_core::{shard::ShardName, shard_set::Shard, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::{Assessment, CheckedShard, MeetingCheck, Observation, Outage};
+use super::{Assessment, CheckedShard, MeetingCheck, Observation};
 use crate::{carry::Carry, clock::Clock};
 
 /// Time within which the shard of a carried result must be discovered.
@@ -23,8 +19,9 @@ pub(crate) struct CarriedCheck {
     shard: ShardName,
     addresses: Vec<SocketAddr>,
     assessment: Arc<Assessment>,
+    /// Only release 0.2.0 uses this timer. The registry carries its own.
     failing_since: Option<Timestamp>,
-    is_broken: bool,
+    pub(super) is_broken: bool,
     exported: Timestamp,
 }
 
@@ -40,7 +37,6 @@ impl Carry for MeetingCheck {
             settings: _,
             // These belong to one process.
             carried: _,
-            is_taking_over: _,
             requested: _,
             round: _,
             urgent: _,
@@ -52,16 +48,15 @@ impl Carry for MeetingCheck {
 
         // The assessment contains the observation.
         for (shard, checked) in &*shards.lock() {
-            let CheckedShard { addresses, assessment, outage, task: _, observation: _, awaits_module: _ } = checked;
+            let CheckedShard { addresses, assessment, was_broken, task: _, observation: _, awaits_module: _ } = checked;
             let Some(assessment) = assessment else { continue };
-            let Outage { since, is_broken } = *outage;
 
             items.push(CarriedCheck {
                 shard: shard.clone(),
                 addresses: addresses.to_vec(),
                 assessment: Arc::clone(assessment),
-                failing_since: since.map(&to_wall),
-                is_broken,
+                failing_since: None,
+                is_broken: *was_broken,
                 exported: to_wall(clock.now()),
             });
         }
@@ -70,10 +65,8 @@ impl Carry for MeetingCheck {
 
     fn import(&self, items: Vec<CarriedCheck>, clock: Clock) {
         let to_own = clock.to_own();
-        self.is_taking_over.store(true, Relaxed);
 
         for mut item in items {
-            item.failing_since = item.failing_since.map(&to_own);
             item.exported = to_own(item.exported);
             self.carried.lock().insert(item.shard.clone(), item);
         }
@@ -81,10 +74,6 @@ impl Carry for MeetingCheck {
 }
 
 impl CarriedCheck {
-    pub(super) fn outage(&self) -> Outage {
-        Outage { since: self.failing_since, is_broken: self.is_broken }
-    }
-
     pub(super) fn assessment(&self) -> Arc<Assessment> {
         Arc::clone(&self.assessment)
     }
@@ -103,9 +92,5 @@ impl MeetingCheck {
         let is_same_server = carried.addresses.iter().any(|address| shard.addresses.contains(address));
         let is_recent = now.since(carried.exported) < CARRIED_TTL;
         (is_same_server && is_recent).then_some(carried)
-    }
-
-    pub(crate) fn finish_takeover(&self) {
-        self.is_taking_over.store(false, Relaxed);
     }
 }

@@ -162,7 +162,6 @@ impl Takeover {
 
         self.import(&state::owners(shared, admin), *clock);
         self.import(&state::late_owners(admin), *clock);
-        shared.meeting_check.finish_takeover();
         Ok(())
     }
 

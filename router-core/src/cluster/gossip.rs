@@ -188,14 +188,15 @@ impl Cluster {
     }
 
     /// Updates the known calls from another replica's shard reports. A shard that `from` reports as down loses the
-    /// calls that `from` has reported on it. Any other shard to which `from` has tunnels is recorded as in use.
+    /// calls that `from` has reported on it, unless calls survive its fault. Any other shard to which `from` has tunnels
+    /// is recorded as in use.
     fn track_calls(&self, from: ReplicaId, reports: &[ShardReport], now: Timestamp) {
         let shards = self.router.shards();
         let mut failed = BTreeSet::new();
 
         for report in reports.iter().filter(|report| report.down || report.tunnels > 0) {
             match shards.by_name(report.shard.as_str()) {
-                Some(shard) if report.down => _ = failed.insert(shard.id),
+                Some(shard) if report.down && !shard.only_carries_calls() => _ = failed.insert(shard.id),
                 Some(shard) => self.router.record_use(shard, now),
                 None => {}
             }
@@ -203,8 +204,8 @@ impl Cluster {
         self.router.retract_calls(from, &failed);
     }
 
-    /// Broadcasts which rooms have local calls on a shard that some replica votes down or that discovery no longer
-    /// lists, so that the other replicas do not move those rooms.
+    /// Broadcasts which rooms have local calls on a shard that is failing, unlisted or voted down by some replica,
+    /// so that the other replicas do not move those rooms.
     fn broadcast_calls(&mut self, now: Timestamp) {
         let calls = self.router.calls_to_report();
         if !calls.is_empty() {

@@ -9,8 +9,8 @@ use std::{net::SocketAddr, sync::Arc};
 
 pub(crate) use self::carried::CarriedShard;
 pub use self::condition::MAX_SILENCE;
-use self::presence::Absence;
 pub(super) use self::{condition::Condition, effective_state::push_change_events};
+use self::{condition::FaultTimer, presence::Absence};
 use super::{
     ByKind, Diagnosis, ProbeFailure, ProbeKind, RegistrySettings, Sign, Votes, newcomers::Visibility, probe::Probe,
 };
@@ -50,6 +50,12 @@ pub(super) struct ShardRecord {
     /// Time until which the shard counts as slow although its checks pass.
     slow_until: Timestamp,
     responsiveness: Responsiveness,
+    /// Runs while no meeting can start on the shard.
+    start_fault: FaultTimer,
+    /// Runs while running calls cannot continue either.
+    call_fault: FaultTimer,
+    /// Whether any shard to which rooms may move can start meetings.
+    pub(super) has_working_alternative: bool,
     /// The best condition among the shards that are in service, including this one.
     pub(super) best_condition: Option<Condition>,
     /// Whether any shard that discovery lists can start meetings.
@@ -89,6 +95,9 @@ impl ShardRecord {
             silent_since: None,
             slow_until: Timestamp(0),
             responsiveness: Responsiveness::Prompt,
+            start_fault: FaultTimer::Stopped,
+            call_fault: FaultTimer::Stopped,
+            has_working_alternative: false,
             best_condition: None,
             has_listed_alternative: false,
             recovers_until: None,
@@ -117,7 +126,7 @@ impl ShardRecord {
     /// Returns the times at which the record changes without any input.
     pub(super) fn deadlines(&self, now: Timestamp) -> impl Iterator<Item = Timestamp> {
         let removal = self.absence.iter().map(move |absence| absence.next_deadline(now));
-        removal.chain(self.visibility.deadline()).chain(self.silence_deadlines())
+        removal.chain(self.visibility.deadline()).chain(self.condition_deadlines())
     }
 
     /// Records that a source lists the shard. Fails if another source currently lists the same name, in which case the
@@ -158,7 +167,7 @@ impl ShardRecord {
         // A shard that the majority has voted down may still carry calls through the replicas that reach it. If it then
         // fails for this replica, or for the last replica that reached it, restart an expired grace period so that
         // those calls get one too.
-        let is_reached = [self.local_failure().is_none(), votes.is_some_and(Votes::some_say_up)];
+        let is_reached = [self.keeps_calls(), votes.is_some_and(Votes::some_say_up)];
         let was_reached = std::mem::replace(&mut self.was_reached, is_reached);
         let has_new_failure = !agent_fails && was_reached.into_iter().zip(is_reached).any(|(was, is)| was && !is);
         self.failing_since.take_if(|since| has_new_failure && *since + self.settings.grace <= now);

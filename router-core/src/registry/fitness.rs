@@ -41,7 +41,12 @@ impl Registry {
         self.entries.values_mut().for_each(|entry| entry.has_listed_alternative = is_listed);
 
         let best = self.best_condition(|_| true);
-        self.entries.values_mut().for_each(|entry| entry.best_condition = best);
+        let is_any_working = best.is_some_and(|best| !best.cannot_start_meetings);
+
+        for entry in self.entries.values_mut() {
+            entry.best_condition = best;
+            entry.has_working_alternative = is_any_working;
+        }
     }
 
     fn best_condition(&self, is_candidate: impl Fn(&ShardRecord) -> bool) -> Option<Condition> {

@@ -1,7 +1,7 @@
 //! Tracks the calls in progress, so that a room is not moved away from a shard on which its call still works.
 //!
-//! A call keeps its room on a shard that a majority of the replicas cannot reach, or that discovery no longer lists,
-//! provided that the shard works for the replica that carries the call.
+//! A call keeps its room on a shard that a majority of the replicas cannot reach, that discovery no longer lists, or
+//! on which no meeting can start, provided that the shard works for the replica that carries the call.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,14 +15,19 @@ use super::{
     carried::{RoomUse, Usage},
 };
 use crate::{
-    registry::References, replica::ReplicaId, room::RoomKey, shard::ShardId, shard_set::Shard, time::Timestamp,
+    registry::References,
+    replica::ReplicaId,
+    room::RoomKey,
+    shard::ShardId,
+    shard_set::{Shard, ShardSet},
+    time::Timestamp,
 };
 
 /// Time for which another replica's report of a call stays valid. It is long enough to cover a restart of that replica.
 const REPORT_TTL: Duration = Duration::from_secs(6);
-/// Time for which a client counts as being in a call after the shard has responded to its BOSH request. It is well
-/// above the 10 s between the pings of Jitsi's client.
-const BOSH_TTL: Duration = Duration::from_secs(25);
+/// Time for which a client counts as being in a call after the shard has responded to its BOSH request. Prosody holds
+/// the next request of an idle client for up to 60 s.
+const BOSH_TTL: Duration = Duration::from_secs(65);
 /// Number of clients above which BOSH responses are not recorded. This bounds the memory during a flood of rooms.
 const MAX_BOSH_CLIENTS: usize = 30_000;
 
@@ -32,7 +37,7 @@ pub(super) struct Calls {
     tunnels: BTreeMap<(RoomKey, ShardId), Tunnels>,
     /// Number of local tunnels to each shard, over all rooms. The counters are shared with the registry.
     by_shard: References,
-    /// Expiry times of the calls that other replicas have reported.
+    /// Expiry times of the calls that other replicas have reported, and of local ones that may resume.
     reports: BTreeMap<(RoomKey, ShardId, ReplicaId), Timestamp>,
     /// Expiry times of the local BOSH clients, by the hash of their session ID if it is known.
     bosh: BTreeMap<(RoomKey, ShardId), BTreeMap<Option<u64>, Timestamp>>,
@@ -93,12 +98,12 @@ impl Calls {
         self.reports.insert((key, shard, from), until);
     }
 
-    pub(super) fn export(&self) -> Vec<RoomUse> {
+    pub(super) fn export(&self, shards: &ShardSet) -> Vec<RoomUse> {
         let Self {
             reports,
             bosh,
             // The tunnels stay in this process, which reports them to the next one for as long as they last.
-            tunnels: _,
+            tunnels,
             by_shard: _,
             // The replicas find a conflict again when the next process joins them.
             contested: _,
@@ -106,7 +111,10 @@ impl Calls {
             bosh_clients: _,
         } = self;
 
-        let mut uses = Vec::new();
+        // The first of those reports may come after the first request, which would move a room without a call.
+        let at_risk = tunnels.keys().filter(|(_, shard)| shards.get(*shard).is_some_and(Shard::only_carries_calls));
+        let mut uses: Vec<_> = at_risk.map(|&(key, shard)| (key, shard, Usage::Tunnel, Timestamp(0))).collect();
+
         for (&(key, shard, from), &until) in reports {
             uses.push((key, shard, Usage::Call(from), until));
         }
@@ -244,6 +252,11 @@ impl Router {
         if let Some(shard) = self.set.load().get(shard) {
             self.record_use(shard, now);
         }
+    }
+
+    /// Counts a local call without a tunnel for as long as the other replicas would. Its client resumes within 3 s.
+    pub(super) fn expect_tunnel(&self, key: RoomKey, shard: ShardId, now: Timestamp) {
+        self.calls.lock().add_report(key, shard, ReplicaId(self.decider.0), now + REPORT_TTL);
     }
 
     /// Postpones the removal of a shard that carries calls.

@@ -22,7 +22,7 @@ enum Item {
     Room { room: RoomKey, shard: ShardName, usage: Usage, time: Timestamp },
 }
 
-/// A room's use of a shard, other than a tunnel.
+/// A room's use of a shard.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) enum Usage {
     /// The shard served the room's page at the item's time.
@@ -31,6 +31,8 @@ pub(super) enum Usage {
     Bosh(Option<u64>),
     /// This replica's report of a call is valid until the item's time.
     Call(ReplicaId),
+    /// A tunnel stays open in the previous process. The item's time is not used.
+    Tunnel,
 }
 
 pub(super) type RoomUse = (RoomKey, ShardId, Usage, Timestamp);
@@ -60,10 +62,10 @@ impl Router {
 
         let mut items: Vec<_> = registry.lock().export(&convert).map(Item::Shard).collect();
 
-        let mut uses = pages.export();
-        uses.extend(calls.lock().export());
-
         let set = set.load();
+        let mut uses = pages.export();
+        uses.extend(calls.lock().export(&set));
+
         for (room, shard, usage, time) in uses {
             let Some(shard) = set.name(shard) else { continue };
             items.push(Item::Room { room, shard: shard.clone(), usage, time: convert(time) });
@@ -92,6 +94,7 @@ impl Router {
                         Usage::Page => _ = self.pages.put(room, shard.id, convert(time)),
                         Usage::Bosh(session) => self.calls.lock().add_bosh(room, shard.id, session, convert(time)),
                         Usage::Call(replica) => self.calls.lock().add_report(room, shard.id, replica, convert(time)),
+                        Usage::Tunnel => self.expect_tunnel(room, shard.id, now),
                     }
                 }
             }

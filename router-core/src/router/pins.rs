@@ -5,7 +5,7 @@ use crate::{
     pin::Pin,
     room::RoomKey,
     shard::{ShardId, ShardName},
-    shard_set::ShardSet,
+    shard_set::{Shard, ShardSet},
     table::{Ended, entry::Full},
     time::Timestamp,
 };
@@ -46,6 +46,9 @@ impl Router {
         let mut entry = self.table.lock_slot(key);
         entry.tunnel_closed(now);
         self.calls.lock().remove_tunnel(key, shard);
+        if self.set.load().get(shard).is_some_and(Shard::only_carries_calls) {
+            self.expect_tunnel(key, shard, now);
+        }
 
         if entry.slot().is_some_and(|slot| slot.tunnels() == 0 && slot.is_ended()) {
             self.allow_sweep();

@@ -5,6 +5,7 @@ mod calls;
 mod carried;
 mod choose;
 mod concurrent;
+mod faults;
 mod grace;
 mod identifiers;
 mod merge;

@@ -24,6 +24,16 @@ pub enum Fitness {
     /// The shard is new, and the check has no result yet. It gets no new rooms as long as a shard that has passed the
     /// check accepts them.
     Unchecked,
+    /// No meeting can start on the shard. Unlike `Unfit` and `Broken`, this leaves it to the registry to decide whether
+    /// and when the rooms move.
+    Failing {
+        /// A description of the fault.
+        why: String,
+        /// Whether running calls cannot continue either.
+        ends_calls: bool,
+        /// Whether the shard is also `Unverified`.
+        is_unverified: bool,
+    },
 }
 
 impl Fitness {
@@ -31,6 +41,20 @@ impl Fitness {
     #[must_use]
     pub fn allows_meetings(&self) -> bool {
         matches!(self, Self::Fit | Self::Slow(_) | Self::Suspect(_) | Self::Unchecked)
+    }
+
+    /// Returns whether clients must wait until the shard's login has been verified.
+    #[must_use]
+    pub fn is_unverified(&self) -> bool {
+        matches!(self, Self::Unverified | Self::Failing { is_unverified: true, .. })
+    }
+
+    /// Returns the fault that keeps meetings from starting.
+    pub(crate) fn fault(&self) -> Option<&str> {
+        match self {
+            Self::Unfit(why) | Self::Broken(why) | Self::Failing { why, .. } => Some(why),
+            _ => None,
+        }
     }
 }
 

@@ -7,7 +7,10 @@ use std::collections::BTreeSet;
 
 use router_core::shard::ShardId;
 
-use super::world::{MS, Micros, SECOND, Slot, World};
+use super::{
+    meetings::Defect,
+    world::{MS, Micros, SECOND, Slot, World},
+};
 
 /// Time for which a tunnel count or a health check may be out of date.
 const MAX_LAG: Micros = 2 * SECOND;
@@ -60,8 +63,9 @@ impl World {
         let actual = &self.shards[shard];
         let has_just_recovered = actual.lost_until.is_some_and(|until| self.now <= until)
             || actual.reachable_since.get(&host).is_some_and(|since| self.now < since + MAX_LAG);
+        let has_ended_calls = actual.defect.is_some_and(Defect::ends_calls);
 
-        !self.fails_health_check(host, shard) && !has_just_recovered && actual.removed_on.is_empty()
+        !self.fails_health_check(host, shard) && !has_ended_calls && !has_just_recovered && actual.removed_on.is_empty()
     }
 
     fn hears_from(&self, slot: Slot, other: Slot) -> bool {

@@ -170,6 +170,7 @@ impl World {
             self.clients.stays[state.plan.room].push(stay);
             self.clients.all[client].open = true;
             self.broadcast_presence(self.clients.room_of(client), shard);
+            self.try_to_meet(client, shard);
         } else {
             trace!(self, "client {client} has a stale route to shard-{shard} through replica {slot}");
             router.tunnel_closed(key, known.id, now);

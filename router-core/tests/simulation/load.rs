@@ -59,7 +59,7 @@ impl World {
     }
 
     /// Returns the shards on which a room has had tunnels, in that order.
-    fn shards_of(&self, room: usize) -> Vec<usize> {
+    pub(crate) fn shards_of(&self, room: usize) -> Vec<usize> {
         let mut shards: Vec<_> = self.clients.stays[room].iter().map(|stay| stay.shard).collect();
         shards.dedup();
         shards

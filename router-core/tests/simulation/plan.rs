@@ -38,6 +38,8 @@ pub(crate) enum Class {
     Expiry,
     /// Shards are slow, or a large room makes them slow. `load.rs` builds these scenarios.
     Load,
+    /// Jicofo or the bridges fail. `meetings.rs` builds these scenarios.
+    Meetings,
 }
 
 /// A participant who joins a room.
@@ -149,7 +151,7 @@ impl Plan {
         }
         let mut generator = PlanGenerator { rng, plan };
         match class {
-            Class::Calm | Class::Full | Class::Load => generator.calm(),
+            Class::Calm | Class::Full | Class::Load | Class::Meetings => generator.calm(),
             Class::Churn => generator.churn(),
             Class::Links => generator.links(),
             Class::Shards => generator.shards(),

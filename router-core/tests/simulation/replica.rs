@@ -17,7 +17,10 @@ use router_core::{
     shard::{Labels, ShardId, ShardName, ShardSpec, ShardState},
 };
 
-use super::world::{Event, Host, MS, Micros, SECOND, Slot, TICK, World, trace};
+use super::{
+    meetings::Defect,
+    world::{Event, Host, MS, Micros, SECOND, Slot, TICK, World, trace},
+};
 
 /// Time for which a shard that discovery does not list is kept in any case.
 pub(crate) const HOLD_DOWN: Duration = Duration::from_secs(2);
@@ -42,6 +45,7 @@ pub(crate) struct Replica {
 #[derive(Debug, Default)]
 pub(crate) struct ActualShard {
     pub(crate) down: bool,
+    pub(crate) defect: Option<Defect>,
     /// Time until which Prosody is occupied with earlier work.
     pub(crate) busy_until: Micros,
     /// Hosts that cannot reach the shard although it is healthy.

@@ -48,6 +48,7 @@ pub(crate) enum Event {
     Leaves { client: usize },
     Probe { host: Host, shard: usize },
     Responded { host: Host, shard: usize },
+    MeetingCheck { host: Host },
     Fault(Fault),
 }
 
@@ -213,6 +214,7 @@ impl World {
             Event::Leaves { client } => self.client_leaves(client),
             Event::Probe { host, shard } => self.probe(host, shard),
             Event::Responded { host, shard } => self.responded(host, shard),
+            Event::MeetingCheck { host } => self.check_meetings(host),
             Event::Fault(fault) => self.fault(fault),
         }
     }

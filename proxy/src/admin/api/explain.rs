@@ -137,7 +137,7 @@ fn why(pinned: Option<&ShardName>, target: Option<&ShardName>, candidates: &[Can
         (Some(at), Some(to)) if at == to => match state(at).map(|shard| shard.state) {
             Some(ShardState::Draining) => format!("pinned to {at}, which is draining: it stays until it ends"),
             Some(ShardState::Down) => format!(
-                "pinned to {at}, which is down: the room waits for it to return, or has a call through a replica that still reaches it"
+                "pinned to {at}, which is down: the room waits for it to return, or has a call that still works"
             ),
             _ => format!("pinned to {at}"),
         },

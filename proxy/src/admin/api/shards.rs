@@ -301,7 +301,7 @@ pub(super) fn successors<'a>(shards: &'a ShardSet, shard: &Shard) -> Vec<&'a Sha
 
     // These drain only because `shard` is in a better condition.
     let draining = shards.iter().filter(|other| other.id != shard.id && other.state == ShardState::Draining);
-    draining.filter(|other| !other.is_withdrawn() && other.fitness != Fitness::Unverified).collect()
+    draining.filter(|other| !other.is_withdrawn() && !other.fitness.is_unverified()).collect()
 }
 
 /// Request body for setting a weight.

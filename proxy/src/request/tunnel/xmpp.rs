@@ -189,7 +189,7 @@ impl XmppSession {
         let shards = shared.routing.router.shards();
         observer.shard_failed |= shards
             .get(shard)
-            .is_some_and(|shard| shard.is_silent() || [shard.health, shard.state].contains(&ShardState::Down));
+            .is_some_and(|shard| shard.is_silent() || shard.health == ShardState::Down || !shard.can_carry_calls());
 
         if let Some((key, state)) = observer.suspend() {
             shared.sessions.publish(key, &state, shared.routing.cluster.as_ref());

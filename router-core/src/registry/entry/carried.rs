@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Absence, ShardRecord};
+use super::{Absence, FaultTimer, ShardRecord};
 use crate::{
     registry::{ByKind, Diagnosis, ProbeKind, newcomers::Visibility, probe::Probe},
     shard::ShardName,
@@ -27,6 +27,10 @@ pub(crate) struct CarriedShard {
     recovers_until: Option<Timestamp>,
     failing_since: Option<Timestamp>,
     was_reached: [bool; 2],
+    #[serde(default)]
+    start_fault: FaultTimer,
+    #[serde(default)]
+    call_fault: FaultTimer,
 }
 
 impl ShardRecord {
@@ -44,6 +48,8 @@ impl ShardRecord {
             recovers_until,
             failing_since,
             was_reached,
+            start_fault,
+            call_fault,
             settings,
             // The next process has its own configuration and discovery.
             id: _,
@@ -60,6 +66,7 @@ impl ShardRecord {
             // Each refresh derives these.
             responsiveness: _,
             best_condition: _,
+            has_working_alternative: _,
             has_listed_alternative: _,
         } = self;
 
@@ -76,6 +83,8 @@ impl ShardRecord {
             recovers_until: recovers_until.map(&convert),
             failing_since: failing_since.map(&convert),
             was_reached: *was_reached,
+            start_fault: start_fault.converted(&convert),
+            call_fault: call_fault.converted(&convert),
         }
     }
 
@@ -99,6 +108,8 @@ impl ShardRecord {
             recovers_until,
             failing_since,
             was_reached,
+            start_fault,
+            call_fault,
         } = carried;
 
         if self.agent_port.is_none() {
@@ -119,6 +130,8 @@ impl ShardRecord {
         self.recovers_until = recovers_until.map(&convert);
         self.failing_since = failing_since.map(&convert);
         self.was_reached = was_reached;
+        self.start_fault = start_fault.converted(&convert);
+        self.call_fault = call_fault.converted(&convert);
 
         let settings = self.settings;
         self.settings.http_may_lack = is_http_optional;

@@ -5,10 +5,15 @@
 //! | the shard | new rooms | its rooms |
 //! |---|---|---|
 //! | refuses connections, is unreachable, or reports that Prosody is gone | never | move |
-//! | has lost Jicofo or all bridges, or Prosody was silent for [`MAX_SILENCE`] | last resort | move to a working shard |
-//! | is slow or unchecked, cannot start meetings, or may be too open | only if no other shard is in a better condition | stay |
+//! | has a fault that ends calls for [`MOVE_DELAY`], or is silent for [`MAX_SILENCE`] | only if no shard works | move to a working shard |
+//! | has another fault that keeps meetings from starting for [`MOVE_DELAY`] | only if no shard works | likewise, unless they have a call |
+//! | is slow or unchecked, or may be too open | only if no other shard is in a better condition | stay |
+//!
+//! `router::calls` defines what a call is.
 
 use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
 
 use super::ShardRecord;
 use crate::{
@@ -27,6 +32,39 @@ const MIN_SILENCE: Duration = Duration::from_secs(5);
 /// Time for which a shard still counts as slow after its checks pass again. Load comes in waves, and noticing the next
 /// one takes several seconds.
 const SLOWNESS_TTL: Duration = Duration::from_secs(20);
+/// Time for which rooms stay on a shard that fails the meeting check. It is long enough for Jicofo or a bridge to
+/// restart, and short enough to end before the participants' browsers reload the failed meeting.
+const MOVE_DELAY: Duration = Duration::from_secs(20);
+
+/// Measures whether a fault has lasted for [`MOVE_DELAY`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum FaultTimer {
+    #[default]
+    Stopped,
+    Until(Timestamp),
+    Expired,
+}
+
+impl FaultTimer {
+    /// While the shard `is_slow`, missing responses of Jicofo and the bridges prove nothing.
+    fn update(&mut self, has_fault: bool, is_slow: bool, now: Timestamp) {
+        if !has_fault || is_slow && *self != Self::Expired {
+            *self = Self::Stopped;
+        } else if *self == Self::Stopped {
+            *self = Self::Until(now + MOVE_DELAY);
+        } else if self.deadline().is_some_and(|deadline| deadline <= now) {
+            *self = Self::Expired;
+        }
+    }
+
+    fn deadline(self) -> Option<Timestamp> {
+        if let Self::Until(deadline) = self { Some(deadline) } else { None }
+    }
+
+    pub(super) fn converted(self, convert: impl Fn(Timestamp) -> Timestamp) -> Self {
+        self.deadline().map(convert).map_or(self, Self::Until)
+    }
+}
 
 /// How well a shard serves meetings. A lower value is better, and an earlier field outweighs the later ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,7 +77,7 @@ pub(in crate::registry) struct Condition {
 
 impl ShardRecord {
     pub(in crate::registry) fn condition(&self) -> Condition {
-        let is_unfit = matches!(self.fitness, Some(Fitness::Unfit(_) | Fitness::Broken(_)));
+        let is_unfit = self.fitness.as_ref().and_then(Fitness::fault).is_some();
 
         Condition {
             cannot_start_meetings: is_unfit || self.responsiveness == Responsiveness::Lost,
@@ -52,9 +90,9 @@ impl ShardRecord {
     /// Returns why the shard is not in the best possible condition.
     pub(super) fn suspicion(&self) -> Option<String> {
         let fault = match &self.fitness {
-            Some(Fitness::Unfit(why) | Fitness::Broken(why) | Fitness::Suspect(why)) => Some(why.clone()),
+            Some(Fitness::Suspect(why)) => Some(why.clone()),
             Some(Fitness::Unchecked) => Some("it is new, and the meeting check has no result yet".into()),
-            _ => None,
+            other => other.as_ref().and_then(Fitness::fault).map(String::from),
         };
 
         self.slowness().into_iter().chain(fault).reduce(|slowness, fault| format!("{slowness}; {fault}"))
@@ -68,15 +106,41 @@ impl ShardRecord {
         self.suspicion()
     }
 
-    /// Returns why the rooms should move although the shard accepts connections. They stay if no other shard can start
+    /// Returns why rooms should move although the shard accepts connections. They stay if no other shard can start
     /// meetings, because they would gain nothing, and because a fault of all shards may be a fault of the check.
     pub(super) fn reason_to_move(&self) -> Option<String> {
-        let is_broken = matches!(self.fitness, Some(Fitness::Broken(_)));
-        let calls_have_ended = is_broken || self.responsiveness == Responsiveness::Lost;
-        if !calls_have_ended || self.best_condition?.cannot_start_meetings {
+        if !self.has_working_alternative {
             return None;
         }
-        self.suspicion()
+
+        if self.have_calls_ended() {
+            self.suspicion()
+        } else if self.start_fault == FaultTimer::Expired {
+            self.suspicion().map(|why| format!("{why}; rooms with a call stay"))
+        } else {
+            None
+        }
+    }
+
+    /// Returns whether a call through this replica keeps its room on the shard.
+    pub(super) fn keeps_calls(&self) -> bool {
+        self.health() != ShardState::Down && !(self.has_working_alternative && self.have_calls_ended())
+    }
+
+    fn have_calls_ended(&self) -> bool {
+        let is_broken = matches!(self.fitness, Some(Fitness::Broken(_)));
+        is_broken || self.call_fault == FaultTimer::Expired || self.responsiveness == Responsiveness::Lost
+    }
+
+    /// The timers run only while another shard works. Otherwise the first shard to recover from a common failure would
+    /// take the rooms of the others.
+    pub(in crate::registry) fn track_faults(&mut self, now: Timestamp) {
+        let is_failing = matches!(self.fitness, Some(Fitness::Failing { .. }));
+        let ends_calls = matches!(self.fitness, Some(Fitness::Failing { ends_calls: true, .. }));
+        let is_slow = self.responsiveness != Responsiveness::Prompt;
+
+        self.start_fault.update(self.has_working_alternative && is_failing, is_slow, now);
+        self.call_fault.update(self.has_working_alternative && ends_calls, is_slow, now);
     }
 
     /// Describes the slowness of a shard that accepts connections, but does not respond in time.
@@ -135,9 +199,9 @@ impl ShardRecord {
         };
     }
 
-    /// Returns the times at which the shard's responsiveness changes unless Prosody responds.
-    pub(super) fn silence_deadlines(&self) -> impl Iterator<Item = Timestamp> {
+    /// Returns the times at which the shard's condition changes without any input.
+    pub(super) fn condition_deadlines(&self) -> impl Iterator<Item = Timestamp> {
         let silence = self.silent_since.into_iter().flat_map(|since| [since + MIN_SILENCE, since + MAX_SILENCE]);
-        silence.chain([self.slow_until])
+        silence.chain([self.slow_until]).chain(self.start_fault.deadline()).chain(self.call_fault.deadline())
     }
 }

@@ -107,7 +107,7 @@ impl ShardRecord {
 
         match &self.fitness {
             Some(Fitness::Exposed(why)) => add(Down, why.clone()),
-            Some(Fitness::Unverified) => add(Draining, "its login has not been verified yet".into()),
+            Some(fitness) if fitness.is_unverified() => add(Draining, "its login has not been verified yet".into()),
             _ => {}
         }
 
@@ -184,7 +184,9 @@ impl ShardRecord {
                 let recovery_ends = if self.failure(votes).is_some() { self.recovers_until } else { None };
                 grace_ends.max(recovery_ends).unwrap_or(Timestamp(0))
             }
-            _ if state != ShardState::Down && self.fitness == Some(Fitness::Unverified) => Timestamp(u64::MAX),
+            _ if state != ShardState::Down && self.fitness.as_ref().is_some_and(Fitness::is_unverified) => {
+                Timestamp(u64::MAX)
+            }
             _ => Timestamp(0),
         };
 

@@ -93,9 +93,9 @@ impl ShardRecord {
         }
     }
 
-    /// Returns whether the shard is neither failing on this replica nor removed from it on purpose.
+    /// Returns whether the shard keeps its calls through this replica, and was not removed from it on purpose.
     pub(super) fn passes_local_checks(&self) -> bool {
-        self.local_failure().is_none() && !self.absence.as_ref().is_some_and(|absence| absence.is_deliberate)
+        self.keeps_calls() && !self.absence.as_ref().is_some_and(|absence| absence.is_deliberate)
     }
 
     /// Returns whether the record can be removed. If replicas vote on the shard, a majority must report it as down,

@@ -12,7 +12,7 @@ fn unlisted() -> (Fixture, ShardId) {
     (fixture, shard)
 }
 
-fn tick(fixture: &mut Fixture, seconds: u64) {
+pub(super) fn tick(fixture: &mut Fixture, seconds: u64) {
     for _ in 0..seconds {
         fixture.advance(secs(1));
         fixture.router.handle(ShardInput::Tick, fixture.now);
