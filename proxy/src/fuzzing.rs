@@ -29,7 +29,7 @@ fuzz_targets! {
     /// Fuzzes the parser for a shard's response on the direct forwarding path.
     answer = crate::request::forward::direct::fuzzing::answer;
     /// Fuzzes the parser for a shard's response to a health check.
-    probe_answer = crate::shards::probe::fuzzing::http;
+    probe_answer = crate::shards::http::fuzzing::http;
     /// Fuzzes the decoder for mesh frames between replicas.
     mesh_frames = crate::replicas::mesh::fuzzing::frames;
     /// Fuzzes the decoder for mesh hello and verdict messages.

@@ -3,5 +3,6 @@
 pub(crate) mod activity;
 pub(crate) mod connect;
 pub mod discovery;
+pub(crate) mod http;
 pub(crate) mod probe;
 pub(crate) mod updates;

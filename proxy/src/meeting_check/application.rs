@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use http::Request;
+use http::Method;
 use memchr::memmem;
 use tokio::{sync::Semaphore, task::JoinSet};
 
@@ -56,9 +56,9 @@ impl Application {
     pub(super) async fn read(target: Target<'_>) -> Option<Self> {
         let _permit = DOWNLOADS.acquire().await;
         let target = Target { timeout: DOWNLOAD_TIMEOUT, ..target };
-        let request = Request::get(target.jitsi.path_of(SCRIPT_PATH));
+        let request = target.request(Method::GET, SCRIPT_PATH);
 
-        let (status, script) = Web::default().send_limited(target, request, MAX_SCRIPT_BYTES).await.ok()?;
+        let (status, script) = Web::default().send(target, &request, MAX_SCRIPT_BYTES).await.ok()?;
         (status == 200 && !script.is_empty()).then(|| Self::of(&script))
     }
 }

@@ -1,13 +1,10 @@
-//! The HTTP and XMPP clients of the meeting check.
+//! The meeting check's requests over HTTP and XMPP.
 
 use std::{fmt, net::SocketAddr, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{FutureExt, SinkExt, StreamExt};
-use http::{HeaderMap, HeaderValue, header, request::Builder};
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper_util::rt::TokioIo;
+use http::{HeaderValue, Method, header};
 use tokio::time::{Instant, timeout_at};
 use tokio_tungstenite::{
     WebSocketStream, client_async_with_config,
@@ -20,6 +17,7 @@ use crate::{
     local_error,
     shards::{
         connect::{Connector, ShardStream},
+        http::{Connection, Request, USER_AGENT},
         probe::MAX_TIMER_DELAY,
     },
 };
@@ -27,9 +25,8 @@ use crate::{
 /// Timeout for one network operation, such as a connection attempt, an HTTP request or an XMPP exchange.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of a fetched file. For comparison, Jitsi's `config.js` has about 90 KiB.
-const MAX_FILE_BYTES: usize = 2 << 20;
+pub(super) const MAX_FILE_BYTES: usize = 2 << 20;
 const MAX_STANZA_BYTES: usize = 64 * 1024;
-const USER_AGENT: &str = "roompin-probe";
 /// The ID of every ping of Jicofo.
 const JICOFO_PING_ID: &str = "jicofo";
 /// Number of times that Prosody is pinged while the check waits for Jicofo.
@@ -83,66 +80,55 @@ async fn timed<T>(limit: Duration, step: impl Future<Output = Result<T, Failure>
 }
 
 impl Target<'_> {
-    fn authorize(self, headers: &mut HeaderMap) {
-        headers.extend(self.jitsi.authorization.clone().map(|value| (header::AUTHORIZATION, value)));
+    /// Creates a request for a resource of the site.
+    pub(super) fn request(self, method: Method, resource: &str) -> Request {
+        Request::new(method, &self.jitsi.path_of(resource), Some(self.jitsi), &self.jitsi.domain)
     }
 
     async fn connect(self) -> Result<ShardStream, Failure> {
         let classify = |error| if local_error::is_local(&error) { Failure::Inconclusive } else { web_failure(error) };
-        let connect = async { self.connector.connect_any(self.addresses).await.map_err(classify) };
+        let connect = async { self.connector.connect_any(self.addresses, Duration::MAX).await.map_err(classify) };
 
         timed(self.timeout, connect).await?.ok_or_else(|| Fault::Timeout("a connection".into()).into())
     }
 }
 
-/// An HTTP client that keeps its connection open.
+/// The check's connection to the web server, which is kept between requests.
 #[derive(Default)]
-pub(super) struct Web(Option<SendRequest<Empty<Bytes>>>);
+pub(super) struct Web(Option<Connection>);
 
 impl Web {
-    /// Sends a request and returns the response's status and body. A body that is too large or incomplete is returned
-    /// as empty.
-    pub(super) async fn send(&mut self, target: Target<'_>, request: Builder) -> Result<(u16, Bytes), Failure> {
-        self.send_limited(target, request, MAX_FILE_BYTES).await
-    }
-
-    /// Like [`Self::send`], with another limit for the size of the body.
-    pub(super) async fn send_limited(
+    /// Requests a resource of the site. See [`Self::send`].
+    pub(super) async fn fetch(
         &mut self,
         target: Target<'_>,
-        request: Builder,
-        max_bytes: usize,
-    ) -> Result<(u16, Bytes), Failure> {
-        let mut request = request
-            .header(header::HOST, &target.jitsi.domain)
-            .header(header::USER_AGENT, USER_AGENT)
-            .header("x-forwarded-proto", "https")
-            .body(Empty::new())
-            .map_err(web_failure)?;
-        target.authorize(request.headers_mut());
-
-        let exchange = async {
-            let mut sender = self.sender(target).await?;
-            let (head, body) = sender.send_request(request).await.map_err(web_failure)?.into_parts();
-            let body = Limited::new(body, max_bytes).collect().await.unwrap_or_default();
-
-            self.0 = Some(sender);
-            Ok((head.status.as_u16(), body.to_bytes()))
-        };
-        timed(target.timeout, exchange).await?.ok_or_else(|| Fault::Timeout("an HTTP request".into()).into())
+        method: Method,
+        resource: &str,
+    ) -> Result<(u16, Vec<u8>), Failure> {
+        self.send(target, &target.request(method, resource), MAX_FILE_BYTES).await
     }
 
-    async fn sender(&mut self, target: Target<'_>) -> Result<SendRequest<Empty<Bytes>>, Failure> {
-        if let Some(mut sender) = self.0.take()
-            && sender.ready().await.is_ok()
-        {
-            return Ok(sender);
-        }
+    /// Sends a request and returns the response's status and body. A body that is too large or incomplete is returned
+    /// as empty.
+    pub(super) async fn send(
+        &mut self,
+        target: Target<'_>,
+        request: &Request,
+        max_bytes: usize,
+    ) -> Result<(u16, Vec<u8>), Failure> {
+        let exchange = async {
+            self.0.take_if(|connection| !connection.is_reusable());
+            let mut connection = match self.0.take() {
+                Some(connection) => connection,
+                None => Connection::new(target.connect().await?),
+            };
 
-        // The spawned task drives the connection, and ends when `sender` is dropped.
-        let (sender, driver) = handshake(TokioIo::new(target.connect().await?)).await.map_err(web_failure)?;
-        tokio::spawn(driver);
-        Ok(sender)
+            let status = connection.send(request).await.map_err(web_failure)?.status;
+            let body = connection.body(max_bytes).await;
+            self.0 = body.is_ok().then_some(connection);
+            Ok((status, body.unwrap_or_default()))
+        };
+        timed(target.timeout, Box::pin(exchange)).await?.ok_or_else(|| Fault::Timeout("an HTTP request".into()).into())
     }
 }
 
@@ -203,7 +189,7 @@ impl Xmpp {
         ] {
             request.headers_mut().insert(name, HeaderValue::from_str(value).map_err(stream_failure)?);
         }
-        target.authorize(request.headers_mut());
+        request.headers_mut().extend(target.jitsi.authorization.clone().map(|value| (header::AUTHORIZATION, value)));
 
         let limit = Some(MAX_STANZA_BYTES);
         let config = WebSocketConfig::default().read_buffer_size(1024).max_frame_size(limit).max_message_size(limit);

@@ -9,7 +9,7 @@ use std::{
 };
 
 use futures_util::FutureExt;
-use http::Request;
+use http::Method;
 use memchr::memmem;
 use router_core::{registry::MAX_SILENCE, shard::ShardName};
 use tokio::sync::Semaphore;
@@ -17,7 +17,7 @@ use tokio::sync::Semaphore;
 use super::{
     application::{self, Watcher},
     assessment::{Access, Observation},
-    client::{Failure, TIMEOUT, Target, Web, Xmpp},
+    client::{Failure, MAX_FILE_BYTES, TIMEOUT, Target, Web, Xmpp},
     fault::Fault,
     site_config::SiteConfig,
 };
@@ -218,8 +218,8 @@ impl Inspector {
 
     async fn read_site(&mut self, target: Target<'_>) -> Result<(), Failure> {
         let web = &mut self.web;
-        let (config_status, config) = web.send(target, Request::get(target.jitsi.path_of("/config.js"))).await?;
-        let (page_status, page) = web.send(target, Request::get(target.jitsi.path_of("/index.html"))).await?;
+        let (config_status, config) = web.fetch(target, Method::GET, "/config.js").await?;
+        let (page_status, page) = web.fetch(target, Method::GET, "/index.html").await?;
         self.seen.file_statuses = [config_status, page_status];
         self.seen.has_served_site |= self.seen.file_statuses.contains(&200);
         if page_status == 200 && !page.is_empty() {
@@ -229,21 +229,22 @@ impl Inspector {
         // Test whether Prosody sees the forwarded client address. The shard module answers this request with the
         // address that Prosody sees.
         if target.has_module && !target.connector.sends_proxy() {
-            let request = Request::get(target.jitsi.path_of(BOSH_PATH))
-                .header(FEED_HEADER, 1)
+            let request = target
+                .request(Method::GET, BOSH_PATH)
+                .header(FEED_HEADER, "1")
                 .header("x-forwarded-for", CLIENT)
                 .header("x-real-ip", CLIENT);
-            let (_, address) = match web.send(target, request).await {
+            let (_, address) = match web.send(target, &request, MAX_FILE_BYTES).await {
                 Err(timeout @ Failure::Fault(Fault::Timeout(_))) => return Err(timeout),
                 result => result.unwrap_or_default(),
             };
 
             let is_address = String::from_utf8_lossy(&address).parse::<IpAddr>().is_ok();
-            self.seen.sees_clients = is_address.then(|| address == CLIENT);
+            self.seen.sees_clients = is_address.then(|| address == CLIENT.as_bytes());
         }
 
         if target.has_module
-            && let Ok((_, body)) = web.send(target, Request::get(target.jitsi.path_of(BRIDGE_ID_PATH))).await
+            && let Ok((_, body)) = web.fetch(target, Method::GET, BRIDGE_ID_PATH).await
         {
             let name =
                 body.strip_prefix(b"server-id=").and_then(|name| ShardName::new(str::from_utf8(name).ok()?).ok());

@@ -2,11 +2,7 @@
 
 use std::{fmt, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
-use bytes::Bytes;
-use http::{HeaderValue, Method, Request, StatusCode, header, response::Parts};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper_util::rt::TokioIo;
+use ::http::Method;
 use router_core::{registry::MAX_SILENCE, shard_set::Shard};
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
@@ -14,7 +10,10 @@ use tokio::time::{sleep, timeout};
 use super::protocol::{Page, Poll};
 use crate::{
     config::{Config, Jitsi, defaults::BOSH_PATH},
-    shards::connect::Connector,
+    shards::{
+        connect::Connector,
+        http::{self, Request, ResponseHead},
+    },
 };
 
 /// In a request, this header names the protocol's version. In a response, it lists the supported versions.
@@ -84,7 +83,7 @@ pub(super) struct Settings {
     pub(super) wants_health: bool,
     path: String,
     host: Option<String>,
-    authorization: Option<HeaderValue>,
+    site: Option<Jitsi>,
     connect_timeout: Duration,
 }
 
@@ -98,7 +97,7 @@ impl Settings {
         Self {
             key_file,
             path: path.map(String::from).or(jitsi.map(|jitsi| jitsi.path_of(BOSH_PATH))).unwrap_or(BOSH_PATH.into()),
-            authorization: jitsi.and_then(|jitsi| jitsi.authorization.clone()),
+            site: jitsi.cloned(),
             host: jitsi.map(|jitsi| jitsi.domain.clone()).or_else(|| probe?.host.clone()),
             wants_health: jitsi.is_some(),
             connect_timeout: config.upstream.connect_timeout,
@@ -107,7 +106,7 @@ impl Settings {
 }
 
 pub(super) struct Connection {
-    sender: SendRequest<Full<Bytes>>,
+    http: http::Connection,
     settings: Arc<Settings>,
     addresses: Vec<SocketAddr>,
     host: String,
@@ -116,19 +115,16 @@ pub(super) struct Connection {
 impl Connection {
     /// Connects to the first of the shard's addresses that accepts.
     pub(super) async fn open(connector: &Connector, shard: &Shard, settings: Arc<Settings>) -> Result<Self, Failure> {
-        let stream = timeout(settings.connect_timeout, connector.connect_any(&shard.addresses)).await??;
-
-        // The spawned task that drives the connection ends when `sender` is dropped.
-        let (sender, driver) = handshake(TokioIo::new(stream)).await?;
-        tokio::spawn(driver);
+        let stream =
+            timeout(RESPONSE_TIMEOUT, connector.connect_any(&shard.addresses, settings.connect_timeout)).await??;
 
         let host = settings.host.clone().unwrap_or_else(|| shard.name.to_string());
-        Ok(Self { sender, settings, addresses: shard.addresses.to_vec(), host })
+        Ok(Self { http: http::Connection::new(stream), settings, addresses: shard.addresses.to_vec(), host })
     }
 
-    pub(super) async fn is_reusable(&mut self, shard: &Shard, settings: &Arc<Settings>) -> bool {
+    pub(super) fn is_reusable(&mut self, shard: &Shard, settings: &Arc<Settings>) -> bool {
         let is_unchanged = Arc::ptr_eq(&self.settings, settings) && self.addresses[..] == shard.addresses[..];
-        is_unchanged && self.sender.ready().await.is_ok()
+        is_unchanged && self.http.is_reusable()
     }
 
     /// Checks with a `GET` request that the module is installed. Without the module, Prosody would log each poll as an
@@ -145,45 +141,42 @@ impl Connection {
     }
 
     /// Sends a request, and repeats it if the web server rejects it with the status of a rate limit.
-    async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<(Parts, Bytes), Failure> {
+    async fn send(&mut self, request: &Request) -> Result<(ResponseHead, Vec<u8>), Failure> {
         let mut retries = 0;
 
         loop {
-            let (head, body) = self.sender.send_request(request.clone()).await?.into_parts();
-            let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await?.to_bytes();
+            let head = self.http.send(request).await?;
+            let body = self.http.body(MAX_RESPONSE_BYTES).await?;
 
-            let is_limited = matches!(head.status.as_u16(), 429 | 503) && !head.headers.contains_key(FEED_HEADER);
+            let is_limited = matches!(head.status, 429 | 503) && head.header(FEED_HEADER).is_none();
             if !is_limited || retries == MAX_RATE_LIMIT_RETRIES {
                 return Ok((head, body));
             }
 
             retries += 1;
             sleep(RATE_LIMIT_DELAY).await;
-            self.sender.ready().await?;
+            if !self.http.is_reusable() {
+                return Ok((head, body));
+            }
         }
     }
 
     async fn request(&mut self, method: Method, body: Vec<u8>) -> Result<Vec<u8>, Failure> {
-        let mut request = Request::builder()
-            .method(method)
-            .uri(&self.settings.path)
-            .header(header::HOST, &self.host)
-            .header(header::USER_AGENT, "roompin-feed")
-            .header(FEED_HEADER, VERSION)
-            .body(Full::from(body))?;
-        request.headers_mut().extend(self.settings.authorization.clone().map(|value| (header::AUTHORIZATION, value)));
+        let mut request = Request::new(method, &self.settings.path, self.settings.site.as_ref(), &self.host)
+            .header("User-Agent", "roompin-feed")
+            .header(FEED_HEADER, VERSION);
+        request.body = body;
+        let (head, body) = self.send(&request).await?;
 
-        let (head, body) = self.send(request).await?;
-
-        let versions = head.headers.get(FEED_HEADER).and_then(|value| value.to_str().ok());
-        let is_compatible = versions.map(|list| list.split(',').any(|version| version.trim() == VERSION));
+        let is_compatible =
+            head.header(FEED_HEADER).map(|list| list.split(',').any(|version| version.trim() == VERSION));
         let status = match (is_compatible, head.status) {
-            (Some(true), StatusCode::OK) => return Ok(body.into()),
-            (Some(true), StatusCode::FORBIDDEN) => Status::WrongKey,
-            (Some(true), StatusCode::SERVICE_UNAVAILABLE) => Status::NoKey,
+            (Some(true), 200) => return Ok(body),
+            (Some(true), 403) => Status::WrongKey,
+            (Some(true), 503) => Status::NoKey,
             (Some(_), _) => Status::Incompatible,
-            (None, code) if code.is_server_error() || code == StatusCode::TOO_MANY_REQUESTS => Status::Unreachable,
-            (None, code) if matches!(code.as_u16(), 300..=399 | 401 | 403 | 404) => Status::NotForwarded,
+            (None, 429 | 500..) => Status::Unreachable,
+            (None, 300..=399 | 401 | 403 | 404) => Status::NotForwarded,
             (None, _) => Status::Missing,
         };
         Err(Failure(status, format!("{} with Host {} returned {}", self.settings.path, self.host, head.status)))

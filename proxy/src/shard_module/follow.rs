@@ -174,7 +174,7 @@ impl Feed {
         let shard = shards.by_name(self.shard.as_str()).ok_or("the shard was removed")?;
 
         if let Some(mut connection) = session.connection.take()
-            && connection.is_reusable(shard, &settings).await
+            && connection.is_reusable(shard, &settings)
         {
             return Ok(session.connection.insert(connection));
         }

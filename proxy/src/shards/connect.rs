@@ -12,11 +12,12 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
+    time::Duration,
 };
 
 use arc_swap::ArcSwapOption;
 use futures_util::{StreamExt, future::select_ok, stream::FuturesUnordered};
-use tokio::{io::AsyncWriteExt, net::TcpStream};
+use tokio::{io::AsyncWriteExt, net::TcpStream, time::timeout};
 pub(super) use transport::{ClientHello, Transport};
 
 pub(crate) use self::tls::TlsToShard;
@@ -76,12 +77,9 @@ impl Connector {
         self.site.load().as_ref().map_or_else(|| BOSH_PATH.into(), |site| site.path_of(BOSH_PATH))
     }
 
-    /// Returns the header line with the site's credentials, or an empty string. It must never be added to a client's
-    /// request.
-    pub(crate) fn authorization_line(&self) -> String {
-        let site = self.site.load();
-        let value = site.as_ref().and_then(|site| site.authorization.as_ref()?.to_str().ok());
-        value.map_or_else(String::new, |value| format!("Authorization: {value}\r\n"))
+    /// Returns the site of the proxy's own requests. Its credentials must never be added to a client's request.
+    pub(crate) fn site(&self) -> Option<Arc<Jitsi>> {
+        self.site.load_full()
     }
 
     /// Returns whether new connections use TLS.
@@ -154,16 +152,19 @@ impl Connector {
         connects.filter_map(std::future::ready).next().await
     }
 
-    /// Like [`Self::first_reachable`], but returns the connection. It fails within seconds if the shard's machine
-    /// disappears, so the caller can afford to wait long for a busy Prosody.
-    pub(crate) async fn connect_any(&self, addresses: &[SocketAddr]) -> io::Result<ShardStream> {
+    /// Connects to all addresses concurrently and returns the first connection. It fails within seconds if the shard's
+    /// machine disappears, so the caller can afford to wait long for a busy shard, during the TLS handshake too.
+    pub(crate) async fn connect_any(&self, addresses: &[SocketAddr], tcp_timeout: Duration) -> io::Result<ShardStream> {
         if addresses.is_empty() {
             return Err(io::Error::other("the shard has no address"));
         }
 
-        let (stream, _) = select_ok(addresses.iter().map(|address| Box::pin(self.connect(*address)))).await?;
-        socket_options::detect_lost_peer(stream.tcp());
-        Ok(stream)
+        let connect = async |address| {
+            let tcp = timeout(tcp_timeout, local_error::connect(address)).await??;
+            socket_options::detect_lost_peer(&tcp);
+            self.prepare_check(tcp, address).await
+        };
+        Ok(select_ok(addresses.iter().map(|address| Box::pin(connect(*address)))).await?.0)
     }
 }
 

@@ -10,9 +10,6 @@ mod check;
 pub mod compat;
 mod diagnosis;
 mod error;
-#[cfg(any(fuzzing, test))]
-pub(crate) mod fuzzing;
-mod http;
 mod pace;
 mod passive_check;
 mod runner;
@@ -43,7 +40,7 @@ use super::{activity::Activity, connect::Connector};
 use crate::config::{ProbePorts, Probes};
 use crate::liveness::TASKS;
 
-pub(crate) use self::{http::bosh_status, runner::MAX_TIMER_DELAY};
+pub(crate) use self::runner::MAX_TIMER_DELAY;
 use diagnosis::{Observation, Symptom};
 pub(crate) use error::ProbeError;
 use pace::{FAST_INTERVAL_FRACTION, Pace};

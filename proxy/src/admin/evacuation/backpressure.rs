@@ -3,12 +3,16 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use http::Method;
 use router_core::{room::RoomKey, shard_set::Shard};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     routing::Routing,
-    shards::{connect::Connector, probe},
+    shards::{
+        connect::Connector,
+        http::{Connection, Request},
+    },
     tunnel_registry::arrivals::Watch,
 };
 
@@ -116,9 +120,11 @@ impl<'a> Backpressure<'a> {
     /// also reveals a failure seconds before the health checks do.
     async fn destinations_respond(&self, destinations: &[&Shard]) -> Result<bool, &'static str> {
         let request = async |shard: &Shard| {
-            let address = self.connector.first_reachable(&shard.addresses).await?;
-            let stream = self.connector.connect(address).await.ok()?;
-            Some(probe::bosh_status(stream, &shard.name, self.connector).await)
+            let connector = self.connector;
+            let stream = connector.connect_any(&shard.addresses, Duration::MAX).await.ok()?;
+            let request =
+                Request::new(Method::GET, &connector.bosh_path(), connector.site().as_deref(), shard.name.as_str());
+            Some(Connection::new(stream).send(&request).await.map(|response| response.status))
         };
         let results = join_all(destinations.iter().map(|shard| timeout(RESPONSE_TIMEOUT, request(shard)))).await;
 

@@ -1,6 +1,6 @@
 //! Tests whether a shard's Jicofo responds, and whether it requires a login.
 
-use http::Request;
+use http::Method;
 
 use super::Inspector;
 use crate::{
@@ -94,13 +94,12 @@ impl Inspector {
         }
         self.http_tried = self.seen.inspected;
 
-        let [api, file] = ["/conference-request/v1", "/config.js"].map(|resource| target.jitsi.path_of(resource));
-        let responds = match self.web.send(target, Request::options(api)).await {
+        let responds = match self.web.fetch(target, Method::OPTIONS, "/conference-request/v1").await {
             Ok((200, _)) => Some(true),
             Ok((502 | 504, _)) => Some(false),
             Ok(_) => None,
             Err(Failure::Inconclusive) => return self.seen.jicofo,
-            Err(Failure::Fault(_)) => self.web.send(target, Request::head(file)).await.ok().map(|_| false),
+            Err(Failure::Fault(_)) => self.web.fetch(target, Method::HEAD, "/config.js").await.ok().map(|_| false),
         };
 
         self.seen.has_http_api = responds.is_some_and(|responds| responds || self.seen.has_http_api);

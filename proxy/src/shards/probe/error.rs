@@ -1,6 +1,6 @@
 //! Errors of health checks.
 
-use crate::{local_error, metrics::CheckFailure};
+use crate::{local_error, metrics::CheckFailure, shards::http::HttpError};
 use std::{io, time::Duration};
 
 use router_core::{agent_check::AgentCheckError, registry::Sign};
@@ -38,6 +38,15 @@ pub enum ProbeError {
 }
 
 impl ProbeError {
+    pub(super) fn from_http(error: HttpError) -> Self {
+        match error {
+            HttpError::Io(error) => Self::Io(error),
+            HttpError::Closed => Self::Closed,
+            HttpError::TooLong(limit) => Self::TooLong(limit),
+            HttpError::NotHttp(error) => Self::NotHttp(error),
+        }
+    }
+
     /// Returns a short name for the kind of failure.
     #[must_use]
     pub fn kind(&self) -> &'static str {

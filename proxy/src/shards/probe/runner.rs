@@ -6,15 +6,23 @@
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
+use http::Method;
 use router_core::{registry::MAX_SILENCE, shard::ShardName};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
     ProbeError, agent,
     check::{Check, Success},
-    http::Connection,
 };
-use crate::{local_error, local_error::LocalError, shards::connect::Connector};
+use crate::{
+    config::{HttpProbe, defaults::BOSH_PATH},
+    local_error,
+    local_error::LocalError,
+    shards::{
+        connect::Connector,
+        http::{Connection, FORWARDED_PROTO, Request},
+    },
+};
 
 /// Maximum time by which a timer may fire late. A longer delay shows that the proxy itself was stalled, so the timeout
 /// is not counted against the shard.
@@ -63,7 +71,7 @@ impl<'a> Runner<'a> {
         if response.is_some() || Instant::now() >= *expires {
             self.overdue = None;
         }
-        matches!(response, Some(Ok(head)) if head.is_expected(probe))
+        matches!(response, Some(Ok(head)) if is_expected(probe, head.status))
     }
 
     pub(super) async fn run(
@@ -106,6 +114,26 @@ impl<'a> Runner<'a> {
         result
     }
 
+    /// Sends the check's request, and returns the response status if it is an expected one.
+    async fn request(
+        &self,
+        connection: &mut Connection,
+        probe: &HttpProbe,
+        connector: &Connector,
+    ) -> Result<u16, ProbeError> {
+        let mut request = Request::new(Method::GET, &probe.path, connector.site().as_deref(), self.shard.as_str());
+        if let Some(host) = &probe.host {
+            request = request.header("Host", host);
+        }
+        // An operator's own path may pass only because the shard redirects it to HTTPS.
+        if !probe.path.ends_with(BOSH_PATH) {
+            request = request.header(FORWARDED_PROTO, "");
+        }
+
+        let status = connection.send(&request).await.map_err(ProbeError::from_http)?.status;
+        if is_expected(probe, status) { Ok(status) } else { Err(ProbeError::Status(status)) }
+    }
+
     /// Sends the request on the previous connection. Returns `None` if that does not settle the check.
     async fn reuse(&self, connector: &Connector, recent: &mut Recent) -> Option<Result<Success, ProbeError>> {
         let Check::Http(probe) = self.check else { return None };
@@ -115,7 +143,7 @@ impl<'a> Runner<'a> {
         }
 
         let limit = probe.timing.timeout.mul_f64(REUSE_TIMEOUT_FRACTION);
-        match timeout(limit, connection.check(probe, self.shard, connector)).await.ok()? {
+        match timeout(limit, self.request(connection, probe, connector)).await.ok()? {
             Ok(status) => Some(Ok(Success::Status(status))),
             Err(error @ ProbeError::Status(_)) if recent.addresses.len() == 1 => Some(Err(error)),
             Err(_) => None,
@@ -165,7 +193,7 @@ impl<'a> Runner<'a> {
                 Check::Agent(_) => agent::probe(stream).await.map(Success::Agent),
                 Check::Http(probe) => {
                     let connection = connection.insert(Connection::new(stream));
-                    connection.check(probe, self.shard, connector).await.map(Success::Status)
+                    self.request(connection, probe, connector).await.map(Success::Status)
                 }
             }
         };
@@ -173,4 +201,8 @@ impl<'a> Runner<'a> {
         let result = timeout_at(end, exchange).await.unwrap_or_else(|_| Err(timed_out(ProbeError::Timeout(limit))));
         (result, connection)
     }
+}
+
+fn is_expected(probe: &HttpProbe, status: u16) -> bool {
+    probe.expect.iter().any(|&(from, to)| (from..=to).contains(&status))
 }

@@ -2,24 +2,19 @@
 
 use std::{net::SocketAddr, time::Duration};
 
-use http::Uri;
+use http::{Method, Uri};
 use router_core::{registry::Diagnosis, shard::ShardName};
 use tokio::{net::TcpStream, time::timeout};
 
 use super::{BOSH_PATH, Observation, Symptom, advice};
 use crate::shards::{
     connect::{ShardStream, Transport},
-    probe::{
-        Check,
-        http::{Connection, ResponseHead},
-    },
+    http::{Connection, Request, ResponseHead},
+    probe::Check,
 };
 
 /// Minimum timeout of a request. A shard that is only slow must not look as if it rejected the settings.
 const MIN_TIMEOUT: Duration = Duration::from_secs(2);
-/// Marks the request as one that reached the proxy over HTTPS, which many shards do not redirect.
-const FORWARDED_HTTPS: &str = "X-Forwarded-Proto: https\r\n";
-
 /// A request target to which a web server responds with an error, even if it closes the connection for unknown hosts.
 const INVALID_PATH: &str = "%";
 
@@ -129,7 +124,7 @@ impl<'a> Trial<'a> {
             return None;
         }
 
-        let location: Uri = response.location?.parse().ok()?;
+        let location: Uri = response.header("location")?.parse().ok()?;
         let is_same_path = location.scheme_str() == Some("https") && location.path() == BOSH_PATH;
         if is_same_path { location.authority().map(ToString::to_string) } else { None }
     }
@@ -142,7 +137,10 @@ impl<'a> Trial<'a> {
         host: &str,
     ) -> Option<ResponseHead> {
         let stream = self.connect(address, transport).await?;
-        timeout(self.timeout, Connection::new(stream).get(path, host, FORWARDED_HTTPS)).await.ok()?.ok()
+        timeout(self.timeout, Connection::new(stream).send(&Request::new(Method::GET, path, None, host)))
+            .await
+            .ok()?
+            .ok()
     }
 
     async fn connect(&self, address: SocketAddr, transport: &Transport) -> Option<ShardStream> {

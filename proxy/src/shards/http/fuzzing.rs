@@ -1,6 +1,6 @@
-//! Fuzz target for the responses to health checks.
+//! Fuzz target for the responses to the proxy's own requests.
 
-use super::http::HeadParser;
+use super::head::HeadParser;
 
 /// Asserts that an HTTP response yields the same result regardless of how it is split into chunks.
 pub(crate) fn http(data: &[u8]) {
