@@ -3,8 +3,8 @@
 use std::{path::Path, sync::Arc};
 
 use rustls::{
-    CertificateError as Verdict, ClientConfig, DigitallySignedStruct, Error, OtherError, PeerMisbehaved, RootCertStore,
-    SignatureScheme,
+    CertificateError as Verdict, ClientConfig, DigitallySignedStruct, Error, NamedGroup, OtherError, PeerMisbehaved,
+    RootCertStore, SignatureScheme,
     client::{
         WebPkiServerVerifier,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
@@ -40,7 +40,11 @@ impl ClientTls {
     /// # Errors
     /// Returns the name of the field in `shards.tls` and the error message.
     pub fn new(settings: &ShardTls) -> Result<Self, (&'static str, String)> {
-        let provider = Arc::new(certificate::provider());
+        // P-384 costs a server with OpenSSL 3.0 several times as much as the other groups.
+        let mut provider = certificate::provider();
+        provider.kx_groups.sort_by_key(|group| group.name() == NamedGroup::secp384r1);
+        let provider = Arc::new(provider);
+
         let known = settings.ca.as_deref().map_or(Ok(Vec::new()), read)?;
         let chain = match settings.verify {
             false => None,

@@ -134,10 +134,10 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
             continue;
         }
 
-        // Time spent waiting for a shard that the room is leaving does not count towards the deadline.
-        if matches!(outcome, AttemptOutcome::Failed(_, Some(UpgradeError::Abandoned))) {
-            deadline += attempt_started.elapsed();
-        }
+        // Time spent waiting for a busy shard, or for one that the room is leaving, does not count towards the deadline.
+        let is_abandoned = matches!(outcome, AttemptOutcome::Failed(_, Some(UpgradeError::Abandoned)));
+        let counted = if is_abandoned { Duration::ZERO } else { shared.settings.load().upstream.connect_timeout };
+        deadline += attempt_started.elapsed().saturating_sub(counted);
 
         let may_retry =
             upgrade.routed.room.is_some() && outcome.is_retryable() && Instant::now() + RETRY_DELAY <= deadline;
@@ -236,7 +236,11 @@ async fn attempt(
     let failed = |routed: &Routed| count(shared, routed, TunnelOutcome::Failed, RequestOutcome::ConnectFailed);
     // [`open`] retries requests that have a room, so they need only one attempt per shard here.
     let mut attempts = if routed.room.is_some() { Attempts::single_round() } else { Attempts::default() };
-    let dialled = upstream::dial(shared, routed, permit, &mut attempts, *proxy_addresses, failed).await;
+    let dialled = tokio::select! {
+        biased;
+        dialled = upstream::dial(shared, routed, permit, &mut attempts, *proxy_addresses, failed) => dialled,
+        () = client.disconnected() => return AttemptOutcome::ClientGone,
+    };
     *total_attempts += attempts.count();
 
     let mut shard = match dialled {
@@ -267,13 +271,16 @@ async fn attempt(
 /// Returns when a handshake should no longer wait for its response.
 ///
 /// Jitsi's client waits for minutes, but reloads after one failed handshake, or after two if it is resuming. So a
-/// room's handshake waits for a slow shard for as long as the room does, and is retried when the room leaves.
+/// room's handshake waits for a busy shard for as long as the room does, and is retried when the room leaves.
 async fn give_up(shared: &ProxyState, routed: &Routed, time_limit: Duration) -> UpgradeError {
     let started = Instant::now();
     let Some(room) = routed.key() else {
         sleep(time_limit).await;
         return UpgradeError::Timeout;
     };
+
+    let opened = || shared.counters(routed).tunnels.get(TunnelOutcome::Opened).get();
+    let opened_before = opened();
 
     let mut deadline = started + time_limit;
     while Instant::now() < deadline {
@@ -283,7 +290,10 @@ async fn give_up(shared: &ProxyState, routed: &Routed, time_limit: Duration) -> 
         if shared.routing.decider.is_local() && shared.routing.has_left(room, routed.shard) {
             return UpgradeError::Abandoned;
         }
-        if shared.routing.router.shards().get(routed.shard).is_some_and(|shard| shard.slowness().is_some()) {
+
+        // A shard that works through a crowd may still pass its checks.
+        let is_slow = shared.routing.router.shards().get(routed.shard).is_some_and(|shard| shard.slowness().is_some());
+        if is_slow || opened() != opened_before {
             deadline = started + time_limit.max(SLOW_HANDSHAKE_TIMEOUT);
         }
     }

@@ -2,6 +2,8 @@
 //! optionally with a PROXY header (`shards.send_proxy`).
 
 mod proxy_header;
+mod queue;
+mod sessions;
 mod tls;
 mod transport;
 
@@ -20,8 +22,11 @@ use futures_util::{StreamExt, future::select_ok, stream::FuturesUnordered};
 use tokio::{io::AsyncWriteExt, net::TcpStream, time::timeout};
 pub(super) use transport::{ClientHello, Transport};
 
-pub(crate) use self::tls::TlsToShard;
 use self::tls::{Purpose, TlsSettings};
+pub(crate) use self::{
+    queue::{ConnectError, Timeouts},
+    tls::TlsToShard,
+};
 use crate::{
     config::{Jitsi, ProxyVersion, defaults::BOSH_PATH, shard_tls::ClientTls},
     local_error, socket_options,
@@ -113,7 +118,7 @@ impl Connector {
         self.prepare(tcp, address, None, Purpose::Check).await
     }
 
-    /// Connects to a shard. `client` holds the source and destination addresses for the PROXY header. The caller must
+    /// Connects at once. `client` holds the source and destination addresses for the PROXY header. The caller must
     /// apply a timeout.
     ///
     /// # Errors
@@ -125,6 +130,23 @@ impl Connector {
         client: Option<(SocketAddr, SocketAddr)>,
     ) -> io::Result<ShardStream> {
         self.prepare(local_error::connect(address).await?, address, client, Purpose::Forward).await
+    }
+
+    /// Like [`Self::connect_for`], but applies timeouts, and queues a TLS connection while the server is busy with others.
+    pub(crate) async fn connect_in_turn(
+        &self,
+        address: SocketAddr,
+        client: Option<(SocketAddr, SocketAddr)>,
+        timeouts: Timeouts,
+    ) -> Result<ShardStream, ConnectError> {
+        let Some(server) = self.tls.load().as_ref().map(|tls| tls.server(address)) else {
+            return Ok(timeout(timeouts.connect, self.connect_for(address, client))
+                .await
+                .map_err(io::Error::from)??);
+        };
+
+        let handshake = |tcp| self.prepare(tcp, address, client, Purpose::Forward);
+        Box::pin(server.queue.open(timeouts, local_error::connect(address), handshake)).await
     }
 
     async fn prepare(
@@ -146,8 +168,10 @@ impl Connector {
     }
 
     /// Connects to all addresses concurrently and returns the first that accepts. The caller must apply a timeout.
+    /// The connections are discarded, so they omit the TLS handshake.
     pub(crate) async fn first_reachable(&self, addresses: &[SocketAddr]) -> Option<SocketAddr> {
-        let connect = async |address| self.connect(address).await.ok().map(|_| address);
+        let plain = self.without_tls();
+        let connect = async |address| plain.connect(address).await.ok().map(|_| address);
         let connects: FuturesUnordered<_> = addresses.iter().copied().map(connect).collect();
         connects.filter_map(std::future::ready).next().await
     }

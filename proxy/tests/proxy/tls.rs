@@ -2,6 +2,7 @@
 
 pub(super) mod certificates;
 pub(super) mod client;
+mod crowd;
 mod directory;
 mod handshake;
 pub(super) mod http2;

@@ -207,7 +207,7 @@ impl XmppSession {
         is_resuming && has_just_moved(&shared.routing, room, shard, shared.routing.clock.now())
     }
 
-    /// Relays the login until the shard accepts or refuses the resumption, or until `time_limit` has passed. Before and
+    /// Relays the login until the shard accepts or refuses the resumption, for up to `RECENT_MOVE_TTL`. Before and
     /// after the call, `to_client` holds the bytes that are still to be sent, and starts at a message boundary.
     pub(super) async fn observe_resumption(
         &mut self,
@@ -218,7 +218,7 @@ impl XmppSession {
         shared: &ProxyState,
         room: RoomKey,
     ) -> io::Result<()> {
-        let deadline = Instant::now() + time_limit;
+        let deadline = Instant::now() + RECENT_MOVE_TTL;
         let mut from_client = [0; 512];
         let mut total = 0;
         self.scan_shard(to_client);

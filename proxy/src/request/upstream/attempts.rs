@@ -78,7 +78,7 @@ impl Attempts {
         self.servers.clear();
     }
 
-    /// Excludes time spent waiting for the shard's grace period from the time limit of the attempts.
+    /// Excludes time spent waiting for the shard's queue or grace period from the time limit of the attempts.
     pub(crate) fn exclude(&mut self, waited: Duration) {
         self.began = self.began.map(|began| began + waited);
     }

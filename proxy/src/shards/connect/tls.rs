@@ -17,25 +17,28 @@ use tokio::{
 };
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-use super::OverTcp;
+use super::{OverTcp, queue::Queue, sessions::Sessions};
 use crate::config::shard_tls::ClientTls;
 
 /// Maximum number of addresses with a session cache. Addresses change as pods are replaced, so the caches are cleared
 /// at this limit.
 const MAX_SESSION_CACHES: usize = 8192;
 
-/// Size of one address's session cache, in sessions. rustls allots eight sessions to each server name, so this is more
-/// than enough for the single name of an address.
-const SESSION_CACHE_SIZE: usize = 16;
-
 /// One version of a connector's TLS settings. Each reload creates a new version, because the contents of the CA file
 /// may have changed. Connections and sessions are never shared between versions.
 #[derive(Debug)]
 pub(super) struct TlsSettings {
     pub(super) client: ClientTls,
-    /// Copies of the configuration with a session cache for each address. rustls finds sessions by server name, but
-    /// shards usually share one name and cannot resume each other's sessions.
-    by_address: Mutex<HashMap<SocketAddr, Arc<ClientConfig>>>,
+    by_address: Mutex<HashMap<SocketAddr, Arc<Server>>>,
+}
+
+/// The state of clients' connections to one address.
+#[derive(Debug)]
+pub(super) struct Server {
+    /// A copy of the configuration with its own session cache. rustls finds sessions by server name, but shards usually
+    /// share one name and cannot resume each other's sessions.
+    config: Arc<ClientConfig>,
+    pub(super) queue: Queue,
 }
 
 /// The use of a connection, which selects its session cache.
@@ -61,7 +64,7 @@ impl TlsSettings {
         purpose: Purpose,
     ) -> io::Result<TlsToShard> {
         let config = match purpose {
-            Purpose::Forward => self.config_for(address),
+            Purpose::Forward => Arc::clone(&self.server(address).config),
             Purpose::Check => Arc::clone(&self.client.config),
         };
         let name = self.client.name.clone().unwrap_or_else(|| ServerName::from(address.ip()));
@@ -70,7 +73,7 @@ impl TlsSettings {
         Ok(TlsToShard { stream, settings: Arc::downgrade(self) })
     }
 
-    fn config_for(&self, address: SocketAddr) -> Arc<ClientConfig> {
+    pub(super) fn server(&self, address: SocketAddr) -> Arc<Server> {
         let mut by_address = self.by_address.lock();
         if by_address.len() >= MAX_SESSION_CACHES {
             by_address.clear();
@@ -78,8 +81,8 @@ impl TlsSettings {
 
         Arc::clone(by_address.entry(address).or_insert_with(|| {
             let mut config = ClientConfig::clone(&self.client.config);
-            config.resumption = Resumption::in_memory_sessions(SESSION_CACHE_SIZE);
-            Arc::new(config)
+            config.resumption = Resumption::store(Arc::new(Sessions::default()));
+            Arc::new(Server { config: Arc::new(config), queue: Queue::new() })
         }))
     }
 }

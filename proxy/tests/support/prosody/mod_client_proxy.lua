@@ -17,6 +17,11 @@ local function leave(room_jid)
     module:send(st.presence({ from = JICOFO, to = room_jid .. "/focus", type = "unavailable" }));
 end
 
+-- Moderators come first. The nickname makes the choice repeatable.
+local function rank(occupant)
+    return (occupant.role == "moderator" and "0" or "1") .. occupant.nick;
+end
+
 local function elect(room_jid)
     local room = find_room(room_jid);
     if not room or room.keeps_jicofo or not room:get_occupant_by_real_jid(JICOFO) then return; end
@@ -24,7 +29,7 @@ local function elect(room_jid)
 
     local candidate;
     for _, occupant in room:each_occupant() do
-        if occupant.jid ~= JICOFO and (not candidate or occupant.role == "moderator") then candidate = occupant; end
+        if occupant.jid ~= JICOFO and (not candidate or rank(occupant) < rank(candidate)) then candidate = occupant; end
     end
     if not candidate then return leave(room_jid); end
 
@@ -55,6 +60,9 @@ module:hook("iq/host", function(event)
 
     if request.name == "stop" then
         leave(room_jid);
+    elseif request.name == "lose-bridges" then
+        module:send(st.presence({ from = JICOFO, to = room_jid .. "/focus" })
+            :tag("bridgeNotAvailable", { xmlns = "http://jitsi.org/protocol/focus" }));
     elseif request.name == "stay" then
         room.keeps_jicofo = true;
     elseif request.name == "promote-nobody" then

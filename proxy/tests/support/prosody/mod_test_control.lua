@@ -2,10 +2,12 @@
 local async = require "util.async";
 local moduleapi = require "core.moduleapi";
 local modulemanager = require "core.modulemanager";
+local sessionmanager = require "core.sessionmanager";
 local st = require "util.stanza";
 local time = require "util.time";
 
 local TICK_INTERVAL = 0.25;
+local SWEEP_INTERVAL = 2;
 
 local muc = module:depends "muc";
 
@@ -15,17 +17,53 @@ time.monotonic = function() return monotonic() + skipped; end;
 
 -- The feed's clock advances only with its ticks, so `run` needs their timer.
 local tick;
+local sweep;
 local add_timer = moduleapi.add_timer;
 moduleapi.add_timer = function(self, delay, callback)
     if delay == TICK_INTERVAL then tick = callback; end
+    if delay == SWEEP_INTERVAL then sweep = callback; end
     return add_timer(self, delay, callback);
 end;
-assert(modulemanager.load(module.host, "roompin"));
+if not module:get_option_boolean("test_without_roompin") then assert(modulemanager.load(module.host, "roompin")); end
 moduleapi.add_timer = add_timer;
 
 local resume_join;
 
----@type table<string, fun(value: string, session: table, room: table)>
+--- Ends a session that has lost its client, as Prosody's and the web server's timeouts do.
+---@param address string
+local function expire(address)
+    local session = prosody.full_sessions[address];
+    if not session then return; end
+    if session.requests then return session:close(); end
+
+    -- With stream management, the first call only starts the hibernation.
+    sessionmanager.destroy_session(session, "closed");
+    rawset(session, "resumption_token", nil);
+    sessionmanager.destroy_session(session, "Hibernating too long");
+end
+
+--- Waits for the chains of timers that earlier stanzas have started.
+local function settle()
+    for _ = 1, 4 do
+        local wait, done = async.waiter();
+        module:add_timer(0.001, function() done(); end);
+        wait();
+    end
+end
+
+--- Returns a room's protection and occupants, or an empty string if it does not exist.
+---@param room table?
+---@return string
+local function describe(room)
+    if not room or room._data.destroyed then return ""; end
+
+    local parts = { room:get_password() and "password" or "-", room:get_members_only() and "lobby" or "-" };
+    for nick, occupant in room:each_occupant() do table.insert(parts, nick:match("/(.*)") .. "=" .. occupant.role); end
+    table.sort(parts);
+    return table.concat(parts, " ");
+end
+
+---@type table<string, fun(value: string, session: table, room: table): string?>
 local commands = {
     -- The module takes skipped time for a stall of Prosody, whereas `run` also counts against the replicas.
     skip = function(seconds) skipped = skipped + tonumber(seconds); end,
@@ -35,6 +73,10 @@ local commands = {
             tick();
         end
     end,
+    sweep = function() sweep(); end,
+    settle = settle,
+    describe = function(_, _, room) return describe(room); end,
+    expire = expire,
     close = function(address) prosody.full_sessions[address]:close("reset"); end,
     unload = function() modulemanager.unload(module.host, "roompin"); end,
 
@@ -42,6 +84,7 @@ local commands = {
     set_feature = function(name, session) session.jitsi_meet_context_features = { [name] = true }; end,
     set_password = function(password, _, room) room:set_password(password); end,
     set_members_only = function(_, _, room) room:set_members_only(true); end,
+    create_lobby = function(_, _, room) prosody.events.fire_event("create-lobby-room", { room = room }); end,
     announce = function(_, _, room) room:broadcast_message(st.message({ type = "groupchat", from = room.jid })); end,
     demote = function(_, session, room) room:set_affiliation(true, session.full_jid, "member"); end,
 
@@ -61,9 +104,9 @@ local commands = {
 
 module:hook("iq-set/host/test:control", function(event)
     local attr = event.stanza.tags[1].attr;
-    commands[attr.command](attr.value, event.origin, muc.get_room_from_jid(attr.room));
+    local result = commands[attr.command](attr.value, event.origin, muc.get_room_from_jid(attr.room));
 
-    event.origin.send(st.reply(event.stanza));
+    event.origin.send(st.reply(event.stanza):text_tag("result", result or "", { xmlns = "test" }));
     return true;
 end);
 

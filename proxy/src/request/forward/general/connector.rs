@@ -12,14 +12,13 @@ use pingora::{
     prelude::*,
     protocols::l4::{socket::SocketAddr as PingoraAddr, stream::Stream, virt::VirtualSocketStream},
 };
-use tokio::{io::BufWriter, time::timeout};
+use tokio::io::BufWriter;
 
 use super::socket::{LentSocket, NewSession, Upstream};
 use crate::{
-    local_error,
-    request::{ProxyState, forward::context::RequestContext, http1::refusal::Refusal, upstream},
+    request::{ProxyState, forward::context::RequestContext, upstream},
     routing::PinOutcome,
-    shards::connect::{Connector, OverTcp, ShardStream},
+    shards::connect::{Connector, OverTcp, ShardStream, Timeouts},
     socket_options,
 };
 
@@ -33,7 +32,8 @@ pub(super) struct Lease {
     pub(super) address: SocketAddr,
     /// Source and destination for the PROXY header.
     client: Option<(SocketAddr, SocketAddr)>,
-    connect_timeout: Duration,
+    timeouts: Timeouts,
+    is_service: bool,
     delivery_timeout: Option<Duration>,
     /// Whether the connection came from the pool.
     pub(super) reused: bool,
@@ -60,7 +60,8 @@ impl Lease {
             connector: shared.connector_for(&ctx.routed).clone(),
             address,
             client: ctx.proxy_addresses,
-            connect_timeout: shared.settings.load().upstream.connect_timeout,
+            timeouts: shared.settings.load().connect_timeouts(&ctx.routed),
+            is_service: ctx.routed.service.is_some(),
             delivery_timeout: shared.settings.load().delivery_timeout(&ctx.routed),
             reused: pooled.is_some(),
             upstream: Arc::new(Mutex::new(Upstream::new(
@@ -143,10 +144,11 @@ fn buffered(stream: ShardStream) -> BufWriter<ShardStream> {
 impl l4::Connect for Lease {
     async fn connect(&self, _address: &PingoraAddr) -> Result<Stream> {
         if !self.reused {
-            let stream = timeout(self.connect_timeout, self.connector.connect_for(self.address, self.client)).await;
-            let stream = stream.or_err(ConnectTimedout, "connecting to the server")?;
-            if stream.as_ref().is_err_and(local_error::is_local) {
-                return Err(Refusal::Overloaded).or_err(ConnectError, "connecting to the server");
+            let stream = self.connector.connect_in_turn(self.address, self.client, self.timeouts).await;
+            if let Some(refusal) =
+                stream.as_ref().err().and_then(|error| upstream::final_refusal(error, self.is_service))
+            {
+                return Err(refusal).or_err(ConnectError, "connecting to the server");
             }
 
             let stream = stream.or_err(ConnectError, "connecting to the server")?;

@@ -173,8 +173,8 @@ impl ProxyHttp for PingoraHooks {
         mut error: Box<Error>,
     ) -> Box<Error> {
         let Some(ctx) = &mut ctx.0 else { return error };
-        if ctx.refusal(&error) == Some(Refusal::Overloaded) {
-            return refuse(Refusal::Overloaded);
+        if let Some(refusal @ (Refusal::Overloaded | Refusal::ShardTimeout)) = ctx.refusal(&error) {
+            return refuse(refusal);
         }
 
         let RequestContext { routed, permit, attempts, client, .. } = &mut ctx.request;
