@@ -16,7 +16,7 @@ mod site_config;
 mod survey;
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeSet, HashMap},
     net::SocketAddr,
     sync::Arc,
     time::{Duration, Instant},
@@ -317,8 +317,11 @@ impl Checker {
         let is_site_served = self.state.is_site_served();
         self.state.update_rejoin(None);
 
+        let in_service = set.iter().filter(|shard| !shard.is_withdrawn());
+        let logins = in_service.filter_map(|shard| self.state.assessment(&shard.name)?.login_hash).collect();
+
         let change = |shard: &Shard| {
-            let fitness = self.assess(shard, is_site_served).filter(|fitness| *fitness != shard.fitness)?;
+            let fitness = self.assess(shard, is_site_served, &logins).filter(|fitness| *fitness != shard.fitness)?;
             match &fitness {
                 Fitness::Failing { why, .. } | Fitness::Exposed(why) | Fitness::Suspect(why) | Fitness::Slow(why) => {
                     tracing::warn!(shard = %shard.name, why, "the meeting check fails");
@@ -330,13 +333,18 @@ impl Checker {
         };
 
         let changes: Vec<_> = set.iter().filter_map(change).collect();
+
+        let names = set.iter().map(|shard| &shard.name);
+        let doubtful = names.filter(|name| self.state.assessment(name).is_some_and(|it| it.has_other_login));
+        self.updates.publish(&router.bar_from_last_resort("the meeting check", doubtful.cloned().collect()));
+
         if !changes.is_empty() {
             self.updates.publish(&router.set_fitness(changes, clock.now()));
         }
         router.set_initial_fitness(self.state.initial_fitness());
     }
 
-    fn assess(&self, shard: &Shard, is_site_served: bool) -> Option<Fitness> {
+    fn assess(&self, shard: &Shard, is_site_served: bool, logins: &BTreeSet<u64>) -> Option<Fitness> {
         let Some(jitsi) = self.state.settings.load_full() else { return Some(Fitness::Fit) };
         let awaits_module = self.modules.is_enabled() && self.modules.status(&shard.name).is_none();
         let report = self.modules.report(&shard.name);
@@ -350,6 +358,7 @@ impl Checker {
 
         let mut assessment =
             Assessment::new(&jitsi, checked.observation.clone()?, report.as_deref(), checked.assessment.as_deref());
+        assessment.compare_login(logins);
         if is_site_served {
             assessment.expect_site();
         }

@@ -135,7 +135,8 @@ impl Modules {
             Route::Pinned(shard) if self.routing.decider.is_local() => {
                 shards.name(shard).cloned().into_iter().collect()
             }
-            _ => shards.destinations(None).map(|shard| shard.name.clone()).collect(),
+            Route::Unknown => shards.destinations(None).map(|shard| shard.name.clone()).collect(),
+            _ => shards.for_failover().destinations(None).map(|shard| shard.name.clone()).collect(),
         };
 
         let outlook = self.store.lock().outlook(room, Some(rules), &destinations);

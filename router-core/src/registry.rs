@@ -25,7 +25,7 @@ use std::{
 };
 
 use self::{
-    entry::{Condition, ShardRecord},
+    entry::{Condition, LastResort, ShardRecord},
     names::Names,
     overrides::{Change, Overrides},
 };
@@ -69,6 +69,10 @@ pub struct Registry {
     next_refresh: Timestamp,
     /// The verdict of the meeting check that is assumed for a newly discovered shard until it has been checked.
     pub(crate) initial_fitness: Fitness,
+    /// Whether drained shards are the last resort for the rooms of failed shards.
+    has_last_resort: bool,
+    /// The shards that must not be a last resort, by the name of the component that objects.
+    barred: BTreeMap<Arc<str>, BTreeSet<ShardName>>,
     /// Number of local tunnels to each shard, which the router maintains.
     pub(crate) tunnels: References,
     view: Arc<ShardSet>,
@@ -91,6 +95,8 @@ impl Registry {
             lists: BTreeMap::new(),
             next_refresh: Timestamp(0),
             initial_fitness: Fitness::Fit,
+            has_last_resort: false,
+            barred: BTreeMap::new(),
             tunnels: References::default(),
             view: Arc::default(),
         }
@@ -328,11 +334,9 @@ impl Registry {
         }
         self.update_visibility(now);
 
-        let outage = self.is_outage();
+        let before = self.view();
         self.publish(events);
-        if outage {
-            self.start_recovery_period(now);
-        }
+        self.start_recovery_period(&before, now);
 
         let deadlines = self.entries.values().flat_map(|entry| entry.deadlines(now));
         self.next_refresh = deadlines.filter(|deadline| *deadline > now).min().unwrap_or(Timestamp(u64::MAX));

@@ -32,6 +32,7 @@ mod tests;
 mod votes;
 
 use std::{
+    collections::BTreeSet,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed},
@@ -222,6 +223,23 @@ impl Router {
         self.registry().initial_fitness = fitness;
     }
 
+    /// Sets whether a working shard that is only drained takes the rooms of failed shards when no other shard can start
+    /// meetings. It never gets new rooms.
+    pub fn set_last_resort(&self, is_enabled: bool) -> Vec<ShardEvent> {
+        let mut registry = self.registry();
+        let events = registry.set_last_resort(is_enabled);
+        self.publish(&registry);
+        events
+    }
+
+    /// Excludes shards from [`Self::set_last_resort`]. This replaces the previous list that was set `by` the same name.
+    pub fn bar_from_last_resort(&self, by: &str, shards: BTreeSet<ShardName>) -> Vec<ShardEvent> {
+        let mut registry = self.registry();
+        let events = registry.bar_from_last_resort(by, shards);
+        self.publish(&registry);
+        events
+    }
+
     /// Changes the health check settings. See [`Registry::set_settings`].
     pub fn set_registry(&self, settings: RegistrySettings) -> Vec<ShardEvent> {
         let mut registry = self.registry();
@@ -337,7 +355,8 @@ impl Router {
     ) -> Option<ShardId> {
         match self.look(key, now) {
             Route::Pinned(shard) | Route::Awaited(shard) => Some(shard),
-            Route::Unknown | Route::Lost(_) => self.place(key, &self.set.load(), &[], preference().as_ref()),
+            Route::Unknown => self.place(key, &self.set.load(), &[], preference().as_ref()),
+            Route::Lost(_) => self.place(key, self.set.load().for_failover(), &[], preference().as_ref()),
         }
     }
 
@@ -349,10 +368,10 @@ impl Router {
     }
 
     /// Picks a shard for a request without a room: one of the most preferred ready shards, at random and in proportion
-    /// to the weights. `nonce` supplies the randomness.
+    /// to the weights. `nonce` supplies the randomness. A last resort qualifies, because its rooms' pages need files.
     #[must_use]
     pub fn any(&self, nonce: u64, preference: Option<&Preference>) -> Option<ShardId> {
-        placement::pick_random(nonce, &self.set.load(), preference)
+        placement::pick_random(nonce, self.set.load().for_failover(), preference)
     }
 
     /// Returns the number of rooms pinned to a shard, including expired pins that have not been swept yet.

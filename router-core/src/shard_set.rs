@@ -95,6 +95,7 @@ pub struct Shard {
     /// Whether calls on the shard work from this replica's own point of view, regardless of the other replicas' votes:
     /// no local check shows that they have ended, and the shard has been neither set down nor removed on purpose.
     pub(crate) is_working: bool,
+    pub(crate) is_last_resort: bool,
     pub(crate) check_problem_kind: Option<CheckProblem>,
     pub(crate) responsiveness: Responsiveness,
     pub(crate) slowness: Option<String>,
@@ -113,6 +114,17 @@ impl Shard {
     #[must_use]
     pub fn can_start_meetings(&self) -> bool {
         self.takes_rooms() && self.fitness.allows_meetings() && !self.is_lost()
+    }
+
+    /// Returns whether the shard is drained, but takes the rooms of failed shards if no other shard can start meetings.
+    #[must_use]
+    pub fn is_last_resort(&self) -> bool {
+        self.is_last_resort
+    }
+
+    /// Returns whether the room of a failed shard could come to this one.
+    pub(crate) fn is_available(&self) -> bool {
+        self.takes_rooms() || self.is_last_resort
     }
 
     /// Returns whether the shard was deliberately taken out of service.
@@ -191,6 +203,10 @@ pub struct ShardSet {
     /// The shards that accept rooms, in the order of `shards`, each with the sum of the weights up to and including its
     /// own.
     accepting: Vec<(ShardId, u64)>,
+    /// The number of shards that accept rooms, or are a last resort.
+    available: usize,
+    /// The shards that are a last resort, as if they were ready. `None` unless they are needed.
+    last_resort: Option<Box<Self>>,
     /// Each shard's IP addresses with its position in `shards`, sorted. Built on first use.
     hosts: OnceLock<Vec<(IpAddr, usize)>>,
 }
@@ -209,7 +225,35 @@ impl ShardSet {
             *weights += u64::from(shard.weight);
             Some((shard.id, *weights))
         });
-        Self { accepting: accepting.collect(), shards, positions, names, hosts: OnceLock::new() }
+
+        let is_needed = shards.iter().any(Shard::is_last_resort) && !shards.iter().any(Shard::can_start_meetings);
+        let last_resort = is_needed.then(|| {
+            let drained = shards.iter().filter(|shard| shard.is_last_resort);
+            let ready = drained.map(|shard| Shard { state: ShardState::Ready, is_last_resort: false, ..shard.clone() });
+            Box::new(Self::new(ready.collect(), Arc::clone(&names)))
+        });
+
+        let available = shards.iter().filter(|shard| shard.is_available()).count();
+        Self {
+            accepting: accepting.collect(),
+            available,
+            last_resort,
+            shards,
+            positions,
+            names,
+            hosts: OnceLock::new(),
+        }
+    }
+
+    /// Returns the set in which a room that has lost its shard is placed. That is this set, unless only a last resort
+    /// can start meetings.
+    #[must_use]
+    pub fn for_failover(&self) -> &Self {
+        self.last_resort.as_deref().unwrap_or(self)
+    }
+
+    pub(crate) fn available_len(&self) -> usize {
+        self.available
     }
 
     /// Returns the minimum interval at which changes to the shards should be published or reported to other replicas.

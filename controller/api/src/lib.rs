@@ -74,6 +74,9 @@ pub const SIGNALLING_REVISION: &str = "apps.jit.si/signalling-revision";
 /// Annotation on a shard's web Service: the Unix time, in seconds, at which the shard was created. The proxies discard
 /// older overrides, which were meant for an earlier shard of the same name.
 pub const SHARD_CREATED: &str = "apps.jit.si/shard-created";
+/// Annotation on the web Service of a shard that is out of service, but has the current login: `true`. The proxies move
+/// the rooms of failed shards to it if no other shard is left.
+pub const LAST_RESORT: &str = "apps.jit.si/last-resort";
 /// Annotation on a JitsiShard: the sizes with which its scaling groups start, as JSON such as `{"jvb":5}`.
 pub const INITIAL_SIZES: &str = "apps.jit.si/initial-sizes";
 /// Annotation on a JitsiShard that was created while an upgrade was stuck: the shard whose spec it has copied.

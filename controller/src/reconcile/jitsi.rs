@@ -123,6 +123,10 @@ impl JitsiReconciler<'_> {
         }
         let view = without_health(&observed);
 
+        if !self.model.paused {
+            refusals.keep(self.mark_last_resorts(&observed).await)?;
+        }
+
         let scaled = self.autoscale(&view);
         if let Some(scaled) = &scaled {
             self.model.shards = usize::try_from(scaled.desired).unwrap_or_default();

@@ -143,4 +143,6 @@ pub struct Extensions {
     pub request_headers: Vec<(http::HeaderName, http::HeaderValue)>,
     /// `front.http2_keepalive`: maximum idle time of an HTTP/2 connection. `None` means `front.keepalive`.
     pub http2_keepalive: Option<std::time::Duration>,
+    /// `rooms.fail_over_to_drained`: whether a drained shard is the last resort for the rooms of failed shards.
+    pub fail_over_to_drained: bool,
 }

@@ -68,6 +68,9 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
     let (probes, probe_ports) = probes::read(root.section("probes"), &shards, jitsi.as_ref());
     let (tunnels, is_rejoin_automatic) = tunnels(root.section("tunnels"), jitsi.is_some());
 
+    let mut rooms_section = root.section("rooms");
+    let fail_over_to_drained = rooms_section.read("fail_over_to_drained", false, Field::boolean);
+
     let is_alone = cluster.is_none();
     let mut config = Config {
         listen: listen.into_iter().map(|(_, address)| address).collect(),
@@ -75,7 +78,7 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
         threads: root.number("threads", defaults::THREADS, 0, 1024),
         front,
         routes,
-        rooms: rooms(root.section("rooms")),
+        rooms: rooms(rooms_section),
         tunnels,
         upstream: upstream(root.section("upstream")),
         probes,
@@ -112,7 +115,18 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
     warnings::cluster(root, &config);
 
     let shard_module = ShardModule::read(root);
-    (config, Extensions { jitsi, shard_module, probe_ports, is_rejoin_automatic, request_headers, http2_keepalive })
+    (
+        config,
+        Extensions {
+            jitsi,
+            shard_module,
+            probe_ports,
+            is_rejoin_automatic,
+            request_headers,
+            http2_keepalive,
+            fail_over_to_drained,
+        },
+    )
 }
 
 fn rooms(mut s: Section<'_>) -> Rooms {

@@ -85,8 +85,9 @@ pub(super) fn watch_shards(
     tokio::spawn(TASKS.essential("shard updates", updates.clone().run(inbox, base.clock)));
 
     let events = updates::awaiting_discovery(events, updates);
-    let creations = updates::forget_earlier_shards(updates, base.clock);
-    let discovery = Discovery::spawn_with(&config.shards, inputs.clone(), events, creations);
+    updates.publish(&base.router.set_last_resort(extensions.fail_over_to_drained));
+    let annotate = updates::apply_annotations(updates, base.clock);
+    let discovery = Discovery::spawn_with(&config.shards, inputs.clone(), events, annotate);
     let health_events = updates::probe_events(&base.router, &base.metrics);
 
     let connector = Connector::default();

@@ -218,6 +218,7 @@ impl Reloader {
         // Update the shard registry after reconfiguring the health checks, so that late results from a disabled health
         // check are ignored.
         self.updates.publish(&self.shared.routing.router.set_registry(registry_settings(&new.probes)));
+        self.updates.publish(&self.shared.routing.router.set_last_resort(extensions.fail_over_to_drained));
 
         self.discovery.replace(&new.shards).await;
         if let (Some(router), Some(media)) = (&self.media, &new.media) {

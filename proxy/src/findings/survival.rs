@@ -162,7 +162,8 @@ pub(super) fn assess(facts: &Facts<'_>, findings: &[Finding]) -> Option<Survival
         return None;
     }
 
-    let destinations = facts.shards.iter().filter(|it| it.shard.can_start_meetings() || is_only_slow(it));
+    let destinations =
+        facts.shards.iter().filter(|it| it.shard.can_start_meetings() || it.shard.is_last_resort() || is_only_slow(it));
     let servers: BTreeSet<_> = destinations.clone().map(ShardFacts::server).collect();
 
     let has_problem = |kinds: &[&str]| findings.iter().any(|it| it.severity != Info && kinds.contains(&it.kind));

@@ -1,6 +1,12 @@
 //! Derives a shard's faults and fitness from what the inspector and the shard module have observed. Performs no I/O.
 
-use std::{fmt, sync::Arc, time::Instant};
+use std::{
+    collections::BTreeSet,
+    fmt,
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash},
+    sync::Arc,
+    time::Instant,
+};
 
 use router_core::shard_set::Fitness;
 use serde::{Deserialize, Serialize};
@@ -155,6 +161,12 @@ pub(crate) struct Assessment {
     pub(crate) is_unverified: bool,
     /// Whether the shard has ever been without a fault.
     pub(crate) has_passed: bool,
+    /// A hash of the login and of the settings that the module reports for it, as they were last seen.
+    pub(super) login_hash: Option<u64>,
+    /// Whether `login_hash` differs from that of a shard in service.
+    pub(super) has_other_login: bool,
+    /// A hash of those settings alone, which outlasts the connection to the module.
+    settings_hash: Option<u64>,
     stale_assessments: u32,
     /// Whether Jicofo responds to the check or to the module. A busy Jicofo responds to each of them only now and then.
     is_jicofo_alive: bool,
@@ -268,6 +280,17 @@ impl Assessment {
         self.exposure = access.and_then(|access| exposure(jitsi, access.login, has_admitted_guest));
         self.suspicion = suspicion(jitsi, has_guests || has_untested_guests, guests_may_start);
         self.is_unverified = jitsi.requires_login() && awaits_test;
+
+        self.settings_hash = health.map(hash_login_settings).or_else(|| previous?.settings_hash);
+        self.login_hash = access.map(|access| hash((access.login.as_str(), access.guests, self.settings_hash)));
+        self.has_other_login = previous.is_some_and(|previous| previous.has_other_login);
+    }
+
+    /// Compares the login with those of the shards in service. The last result still applies when they are all gone.
+    pub(super) fn compare_login(&mut self, in_service: &BTreeSet<u64>) {
+        if !in_service.is_empty() {
+            self.has_other_login = in_service.iter().any(|login| Some(*login) != self.login_hash);
+        }
     }
 
     pub(crate) fn describe_faults(&self) -> String {
@@ -305,6 +328,15 @@ impl Assessment {
             _ => Fitness::Fit,
         }
     }
+}
+
+fn hash(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
+}
+
+fn hash_login_settings(health: &Health) -> u64 {
+    let flags = ["token_verification", "tokens_without_room", "waits_for_host"].map(|flag| health.has(flag));
+    hash((&health.authentication, &health.settings, flags))
 }
 
 /// Returns the value of `jitsi.login`, unless the site may be open.

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use router_core::{
     room::{RoomKey, Target},
-    router::Refusal,
+    router::{Refusal, Route},
+    shard::ShardState,
 };
 use tokio::time::{Instant, sleep};
 
@@ -37,11 +38,15 @@ pub(super) async fn wait_for_shard(
     }
 
     let _waiting = GaugeGuard::new(gauge);
-    let deadline = Instant::now() + settings.grace + EXTRA_DELAY;
+    let mut deadline = Instant::now() + settings.grace + EXTRA_DELAY;
     tracing::debug!(room = room_of(routing, target).map(tracing::field::display), "request waits for its room's shard");
 
     loop {
         sleep(POLL_INTERVAL).await;
+        if is_recovering(routing, target) {
+            deadline = deadline.max(Instant::now() + EXTRA_DELAY);
+        }
+
         match routing.locate(target).await {
             Err(Refusal::Awaited) if Instant::now() < deadline || is_contested(routing, target) => {}
             location => return location,
@@ -52,6 +57,19 @@ pub(super) async fn wait_for_shard(
 /// Returns whether the replicas are still choosing the room's shard, which takes about a second at most.
 fn is_contested(routing: &Routing, request: &RequestTarget) -> bool {
     room_of(routing, request).is_some_and(|room| routing.router.is_contested(room, routing.clock.now()))
+}
+
+/// Returns whether the room waits for a shard that is down. After an outage of all shards, it does so for longer than
+/// the grace period.
+fn is_recovering(routing: &Routing, request: &RequestTarget) -> bool {
+    let now = routing.clock.now();
+    let Some(Route::Awaited(shard)) = room_of(routing, request).map(|room| routing.router.look(room, now)) else {
+        return false;
+    };
+
+    routing.router.shards().get(shard).is_some_and(|shard| {
+        shard.health == ShardState::Down && shard.state == ShardState::Down && shard.keeps_rooms(now)
+    })
 }
 
 fn room_of(routing: &Routing, request: &RequestTarget) -> Option<RoomKey> {

@@ -70,8 +70,17 @@ pub enum DiscoveryEvent {
 /// Callback for every [`DiscoveryEvent`]. It runs on the source's task and must not block.
 pub type DiscoveryEvents = Arc<dyn Fn(DiscoveryEvent) + Send + Sync>;
 
-/// Callback for the creation times of the shards whose source knows them. It runs before the shards are listed.
-pub(crate) type Creations = Arc<dyn Fn(Vec<(ShardName, Timestamp)>) + Send + Sync>;
+/// What the controller states about the shards of a source.
+#[derive(Debug, Default)]
+pub(crate) struct Annotations {
+    pub(crate) source: Arc<str>,
+    pub(crate) created: Vec<(ShardName, Timestamp)>,
+    /// The shards that are out of service, and that the controller does not offer as a last resort.
+    pub(crate) barred: std::collections::BTreeSet<ShardName>,
+}
+
+/// Callback for a source's annotations. It runs before the shards are listed.
+pub(crate) type Annotate = Arc<dyn Fn(Annotations) + Send + Sync>;
 
 /// Entry point for starting discovery.
 #[derive(Debug)]
@@ -86,15 +95,15 @@ impl Discovery {
         Self::spawn_with(config, inputs, events, Arc::new(drop))
     }
 
-    /// Like [`Self::spawn`], but also reports when the shards were created.
+    /// Like [`Self::spawn`], but also reports the shards' annotations.
     pub(crate) fn spawn_with(
         config: &Shards,
         inputs: mpsc::Sender<ShardInput>,
         events: DiscoveryEvents,
-        creations: Creations,
+        annotate: Annotate,
     ) -> DiscoveryHandle {
         let unsettled = watch::Sender::new(0);
-        let mut handle = DiscoveryHandle { inputs, events, creations, running: BTreeMap::new(), unsettled };
+        let mut handle = DiscoveryHandle { inputs, events, annotate, running: BTreeMap::new(), unsettled };
         for (name, source) in sources(config) {
             handle.start(name, source, dns::KnownAddresses::default());
         }
@@ -106,7 +115,7 @@ impl Discovery {
 pub struct DiscoveryHandle {
     inputs: mpsc::Sender<ShardInput>,
     events: DiscoveryEvents,
-    creations: Creations,
+    annotate: Annotate,
     running: BTreeMap<Arc<str>, RunningSource>,
     /// Number of sources that have not yet responded or failed.
     unsettled: watch::Sender<usize>,
@@ -203,7 +212,7 @@ impl DiscoveryHandle {
             source: name.clone(),
             inputs: self.inputs.clone(),
             events: self.events.clone(),
-            creations: self.creations.clone(),
+            annotate: self.annotate.clone(),
             first: first.clone(),
         };
 
@@ -259,7 +268,7 @@ struct Reporter {
     source: Arc<str>,
     inputs: mpsc::Sender<ShardInput>,
     events: DiscoveryEvents,
-    creations: Creations,
+    annotate: Annotate,
     first: Arc<FirstReport>,
 }
 

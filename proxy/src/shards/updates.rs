@@ -13,6 +13,7 @@ use router_core::{
     router::{Carried, Router},
     shard::{ShardName, ShardState},
     shard_set::{Shard, ShardSet},
+    time::Timestamp,
 };
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -28,7 +29,7 @@ use crate::{
     readiness::Readiness,
     shards::{
         activity::SlowShards,
-        discovery::{Creations, DiscoveryError, DiscoveryEvent, DiscoveryEvents},
+        discovery::{Annotate, DiscoveryError, DiscoveryEvent, DiscoveryEvents},
         probe::ProbeEvents,
     },
     tunnel_registry::{HealthChange, Tunnels},
@@ -305,15 +306,25 @@ pub(crate) fn awaiting_discovery(events: DiscoveryEvents, updates: &ShardUpdates
     })
 }
 
+pub(crate) fn apply_annotations(updates: &ShardUpdates, clock: Clock) -> Annotate {
+    let forget_earlier_shards = forget_earlier_shards(updates, clock);
+    let updates = updates.clone();
+
+    Arc::new(move |annotations| {
+        updates.publish(&updates.router.bar_from_last_resort(&annotations.source, annotations.barred));
+        forget_earlier_shards(annotations.created);
+    })
+}
+
 /// Returns a callback that keeps a new shard from inheriting anything from an earlier shard of the same name.
 ///
 /// The earlier shard is removed with the results of its checks. The creation also counts as an override that sets
 /// nothing, so it supersedes an older override even if that arrives later from another replica or from disk.
-pub(crate) fn forget_earlier_shards(updates: &ShardUpdates, clock: Clock) -> Creations {
+fn forget_earlier_shards(updates: &ShardUpdates, clock: Clock) -> impl Fn(Vec<(ShardName, Timestamp)>) + use<> {
     let updates = updates.clone();
     let known = Mutex::new(HashMap::new());
 
-    Arc::new(move |shards| {
+    move |shards| {
         let mut known = known.lock();
         let set = updates.router.shards();
         known.retain(|shard: &ShardName, _| set.by_name(shard.as_str()).is_some());
@@ -332,7 +343,7 @@ pub(crate) fn forget_earlier_shards(updates: &ShardUpdates, clock: Clock) -> Cre
             by: ReplicaId(0),
         });
         updates.publish(&updates.router.order_all(cleared, clock.now()));
-    })
+    }
 }
 
 /// Returns a callback that records health check results in the metrics.

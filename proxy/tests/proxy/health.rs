@@ -2,6 +2,7 @@
 
 mod benchmark;
 mod busy;
+mod failover;
 mod init;
 mod joins;
 mod meetings;

@@ -48,7 +48,7 @@ impl Cluster {
     pub(super) fn on_claim(&mut self, from: ReplicaId, id: u32, key: RoomKey, options: ClaimOptions, now: Timestamp) {
         // A replica that cannot reach any shard does not know which shards can host a new meeting.
         let shards = self.router.shards();
-        let is_isolated = shards.accepting_len() > 0 && !shards.is_any_reachable();
+        let is_isolated = shards.available_len() > 0 && !shards.is_any_reachable();
         let cannot_place = is_isolated && self.existing_decision(key, now).is_none();
 
         if self.members.state() == ReplicaState::Joining || cannot_place {
@@ -116,7 +116,7 @@ impl Cluster {
         let refusal = match why {
             // This replica knows shards that accept rooms, so it tries the next replica. The sender may be cut off from
             // those shards, or lack them in its configuration.
-            ClaimRefusal::NoShard if self.router.shards().accepting_len() > 0 => {
+            ClaimRefusal::NoShard if self.router.shards().available_len() > 0 => {
                 return self.try_next_replica(key, from, now);
             }
             ClaimRefusal::NoShard => Refusal::NoShard,

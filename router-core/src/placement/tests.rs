@@ -34,6 +34,7 @@ fn shards(list: &[(&str, u32)]) -> ShardSet {
         ordered_weight: None,
         is_set_down: false,
         is_working: true,
+        is_last_resort: false,
         responsiveness: Responsiveness::Prompt,
         slowness: None,
         awaited_until: Timestamp(0),

@@ -11,7 +11,7 @@ impl Registry {
         inputs: impl IntoIterator<Item = ShardInput>,
         now: Timestamp,
     ) -> Vec<ShardEvent> {
-        let accepting = Some(self.view.accepting_len());
+        let accepting = Some(self.view.available_len());
         let mut batch = Batch { changed: self.next_refresh <= now, registry: self, now, accepting, events: Vec::new() };
         for input in inputs {
             batch.apply(input);
@@ -29,7 +29,7 @@ struct Batch<'a> {
     now: Timestamp,
     /// Whether the view may be out of date.
     changed: bool,
-    /// Number of shards that accept rooms, or `None` if only a refresh can determine it.
+    /// Number of shards that accept rooms, even as a last resort, or `None` if only a refresh can determine it.
     accepting: Option<usize>,
     events: Vec<ShardEvent>,
 }
@@ -80,18 +80,18 @@ impl Batch<'_> {
         let votes = self.registry.votes.get(name).copied();
 
         let before = entry.view(order, votes);
-        let others = accepting.saturating_sub(before.takes_rooms().into());
+        let others = accepting.saturating_sub(before.is_available().into());
         update(entry, others == 0);
         entry.track_silence(self.now);
         entry.track_failure(votes, self.now);
 
         let after = entry.view(order, votes);
         self.changed |= before != after;
-        self.accepting = Some(others + usize::from(after.takes_rooms()));
+        self.accepting = Some(others + usize::from(after.is_available()));
 
         // This input has started or ended an outage, in which no shard accepts rooms. That affects the other shards, so
         // rebuild the view before the next input is applied.
-        if others == 0 && before.takes_rooms() != after.takes_rooms() {
+        if others == 0 && before.is_available() != after.is_available() {
             self.refresh();
         }
     }
@@ -100,6 +100,6 @@ impl Batch<'_> {
     fn refresh(&mut self) -> usize {
         self.registry.refresh(self.now, &mut self.events);
         self.changed = false;
-        *self.accepting.insert(self.registry.view.accepting_len())
+        *self.accepting.insert(self.registry.view.available_len())
     }
 }

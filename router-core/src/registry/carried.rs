@@ -29,6 +29,8 @@ impl Registry {
             refused: _,
             lists: _,
             initial_fitness: _,
+            has_last_resort: _,
+            barred: _,
             // These are derived.
             next_refresh: _,
             tunnels: _,

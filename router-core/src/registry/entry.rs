@@ -3,13 +3,14 @@
 mod carried;
 mod condition;
 mod effective_state;
+mod last_resort;
 mod presence;
 
 use std::{net::SocketAddr, sync::Arc};
 
 pub(crate) use self::carried::CarriedShard;
 pub use self::condition::MAX_SILENCE;
-pub(super) use self::{condition::Condition, effective_state::push_change_events};
+pub(super) use self::{condition::Condition, effective_state::push_change_events, last_resort::LastResort};
 use self::{condition::FaultTimer, presence::Absence};
 use super::{
     ByKind, Diagnosis, ProbeFailure, ProbeKind, RegistrySettings, Sign, Votes, newcomers::Visibility, probe::Probe,
@@ -56,6 +57,7 @@ pub(super) struct ShardRecord {
     call_fault: FaultTimer,
     /// Whether any shard to which rooms may move can start meetings.
     pub(super) has_working_alternative: bool,
+    pub(super) last_resort: LastResort,
     /// The best condition among the shards that are in service, including this one.
     pub(super) best_condition: Option<Condition>,
     /// Whether any shard that discovery lists can start meetings.
@@ -98,6 +100,7 @@ impl ShardRecord {
             start_fault: FaultTimer::Stopped,
             call_fault: FaultTimer::Stopped,
             has_working_alternative: false,
+            last_resort: LastResort::Disabled,
             best_condition: None,
             has_listed_alternative: false,
             recovers_until: None,

@@ -1,6 +1,8 @@
 //! Compares the conditions of the shards. `entry::condition` has the rule that is applied to the result.
 
-use super::{Condition, Registry, ShardEvent, ShardRecord};
+use std::collections::BTreeSet;
+
+use super::{Condition, LastResort, Registry, ShardEvent, ShardRecord};
 use crate::{shard::ShardName, shard_set::Fitness, time::Timestamp};
 
 impl Registry {
@@ -30,10 +32,36 @@ impl Registry {
         events
     }
 
+    /// See [`crate::router::Router::set_last_resort`].
+    pub(crate) fn set_last_resort(&mut self, is_enabled: bool) -> Vec<ShardEvent> {
+        self.has_last_resort = is_enabled;
+
+        let mut events = Vec::new();
+        self.publish(&mut events);
+        events
+    }
+
+    /// See [`crate::router::Router::bar_from_last_resort`].
+    pub(crate) fn bar_from_last_resort(&mut self, by: &str, shards: BTreeSet<ShardName>) -> Vec<ShardEvent> {
+        let mut events = Vec::new();
+        if self.barred.get(by) != Some(&shards) {
+            self.barred.insert(by.into(), shards);
+            self.publish(&mut events);
+        }
+        events
+    }
+
     /// Records in each entry what the other shards have to offer.
     pub(super) fn update_alternatives(&mut self) {
         for entry in self.entries.values_mut().filter(|entry| entry.is_discovered()) {
             entry.fitness.get_or_insert_with(|| self.initial_fitness.clone());
+            entry.last_resort = if !self.has_last_resort {
+                LastResort::Disabled
+            } else if self.barred.values().any(|shards| shards.contains(entry.name())) {
+                LastResort::Barred
+            } else {
+                LastResort::Allowed
+            };
         }
 
         // This comes first, because it determines whether a shard that is no longer listed is in service.
@@ -41,7 +69,9 @@ impl Registry {
         self.entries.values_mut().for_each(|entry| entry.has_listed_alternative = is_listed);
 
         let best = self.best_condition(|_| true);
-        let is_any_working = best.is_some_and(|best| !best.cannot_start_meetings);
+        let is_any_working = best.is_some_and(|best| !best.cannot_start_meetings)
+            || self.has_last_resort
+                && self.entries.iter().any(|(name, entry)| self.effective_shard(name, entry).is_last_resort);
 
         for entry in self.entries.values_mut() {
             entry.best_condition = best;

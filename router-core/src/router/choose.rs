@@ -52,7 +52,9 @@ impl Router {
             }
         };
 
-        let shard = self.place(key, &set, &[], preference).and_then(|id| set.name(id)).ok_or(Refusal::NoShard)?;
+        let has_lost_shard = matches!(existing, Some((_, _, Some(_))));
+        let candidates = if has_lost_shard { set.for_failover() } else { &set };
+        let shard = self.place(key, candidates, &[], preference).and_then(|id| set.name(id)).ok_or(Refusal::NoShard)?;
         let full = || self.table.len() >= self.max_pins.load(Relaxed);
         if existing.is_none() && full() && !self.reclaim(now) && full() {
             return Err(Refusal::TableFull);

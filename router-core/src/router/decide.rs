@@ -105,8 +105,9 @@ impl Router {
                 slot.touch(now);
                 Ok(Decision { shard: current, outcome: Outcome::Found })
             }
-            Availability::Usable | Availability::Lost => {
-                let shard = choose()?;
+            availability @ (Availability::Usable | Availability::Lost) => {
+                let candidates = if matches!(availability, Availability::Lost) { set.for_failover() } else { &set };
+                let shard = self.place(key, candidates, avoid, preference).ok_or(Refusal::NoShard)?;
                 self.put(&mut entry, shard, now).map_err(|Full| Refusal::TableFull)?;
                 Ok(Decision { shard, outcome: Outcome::Moved { from: current } })
             }

@@ -8,6 +8,7 @@ mod concurrent;
 mod faults;
 mod grace;
 mod identifiers;
+mod last_resort;
 mod merge;
 mod model;
 mod outage;

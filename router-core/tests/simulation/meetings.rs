@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use router_core::shard_set::Fitness;
+use router_core::{shard::ShardState, shard_set::Fitness};
 
 use super::{
     faults::Fault,
@@ -135,6 +135,15 @@ fn room_that_cannot_meet_moves_and_a_working_call_stays() {
         let defect = Defect::of(seed);
         world.damage(0, defect);
         world.shards[0].lost_until = Some(Micros::MAX);
+
+        if seed % 3 == 0 {
+            world.replicas.iter().for_each(|replica| _ = replica.router.set_last_resort(true));
+            for shard in 1..world.plan.shards {
+                world.fault(Fault::Override { host: 0, shard, state: Some(ShardState::Draining) });
+                // All rooms exist by now, so none is new to a drained shard.
+                world.shards[shard].last_override = None;
+            }
+        }
 
         // nginx restarts, and one of several replicas shuts down.
         world.run_until(START + 45 * SECOND);

@@ -63,6 +63,7 @@ pub(super) fn config(model: &JitsiModel, proxy: &ProxyModel) -> Value {
 
     if !proxy.has_custom_image {
         generated["jitsi"] = json!({ "domain": public_host(model) });
+        generated["rooms"] = json!({ "fail_over_to_drained": true });
         generated["tunnels"] = json!({ "rejoin": rejoin(model, proxy) });
         generated["shard_module"] = json!({ "key_file": format!("/etc/roompin/shard/{SHARD_KEY_KEY}") });
     }

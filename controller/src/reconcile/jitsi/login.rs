@@ -1,8 +1,17 @@
-//! Reports the shards that still have the login of an earlier spec.
+//! Reports the shards that still have the login of an earlier spec, to the operator and to the proxies.
+
+use k8s_openapi::api::core::v1::Service;
+use kube::{
+    Api, ResourceExt,
+    api::{PartialObjectMeta, Patch},
+};
+use serde_json::json;
 
 use super::reconciler::JitsiReconciler;
 use crate::{
-    api::Phase,
+    api::{JITSI_LABEL, LAST_RESORT, Phase, SHARD_LABEL, SHARD_STATE_LABEL},
+    apply::{self, MANAGER, patching, write},
+    kube_client::pass,
     plan::{count, shards::Observed},
     status::{Fact, kinds},
 };
@@ -18,6 +27,35 @@ pub(super) fn is_about_to_switch(shards: &[Observed]) -> bool {
 }
 
 impl JitsiReconciler<'_> {
+    /// Marks the shards that the plan could return to service. The proxies notice a failure sooner than this controller,
+    /// and then need not wait for it.
+    pub(super) async fn mark_last_resorts(&self, shards: &[Observed]) -> Result<(), apply::Error> {
+        let services: Api<PartialObjectMeta<Service>> =
+            Api::namespaced(self.context.client.clone(), &self.model.namespace);
+        let selector = format!("{JITSI_LABEL}={},{SHARD_STATE_LABEL}", self.model.name);
+
+        for service in apply::read("list the web Services", pass::list(&services, &selector)).await? {
+            let Some(shard) = shards.iter().find(|shard| service.labels().get(SHARD_LABEL) == Some(&shard.name)) else {
+                continue;
+            };
+            let qualifies = (shard.drain || shard.standby) && !shard.deleting && !shard.has_outdated_login;
+            if qualifies == service.annotations().contains_key(LAST_RESORT) {
+                continue;
+            }
+
+            let patch = Patch::Merge(json!({"metadata": {"annotations": {LAST_RESORT: qualifies.then_some("true")}}}));
+            let (name, params) = (service.name_any(), patching(MANAGER));
+            let patched = async {
+                match services.patch(&name, &params, &patch).await {
+                    Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
+                    result => result.map(drop),
+                }
+            };
+            write(&self.context.leadership, "annotate the web Service", patched).await?;
+        }
+        Ok(())
+    }
+
     /// Returns the `OutdatedLogin` condition, if it is true.
     pub(super) fn login_condition(&self, shards: &[Observed]) -> Option<Fact> {
         let outdated: Vec<_> = shards.iter().filter(|shard| shard.has_changed_login && shard.announced).collect();

@@ -1,8 +1,11 @@
 //! Each shard keeps valid login values, and a changed login takes effect for all new rooms at once.
 
 use controller::api::Phase;
-use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Secret};
-use kube::api::DeleteParams;
+use k8s_openapi::api::{
+    apps::v1::StatefulSet,
+    core::v1::{Secret, Service},
+};
+use kube::{ResourceExt, api::DeleteParams};
 use serde_json::{Value, json};
 use testkit::MERGE;
 
@@ -139,4 +142,23 @@ async fn new_shard_does_not_serve_with_the_prosody_of_its_predecessor() {
     set_finalizers(Value::Null).await;
     kit.wait_for_phase(&shard(0), Phase::Ready).await;
     assert_eq!(at_start(&kit, 0, "JWT_APP_SECRET").await, "third");
+}
+
+#[tokio::test(start_paused = true)]
+async fn draining_shard_is_a_last_resort_until_its_login_is_outdated() {
+    let kit = with_tokens(json!({"shards": 2})).await;
+    kit.wait_ready(2).await;
+    (0..2).for_each(|ordinal| kit.set_conferences(&shard(ordinal), 1));
+    let is_last_resort = async || {
+        let service = kit.namespaced::<Service>().get(&format!("{}-web", shard(1))).await.unwrap();
+        service.annotations().get("apps.jit.si/last-resort").is_some_and(|value| value == "true")
+    };
+
+    kit.patch_sample(json!({"spec": {"shards": 1}})).await;
+    kit.wait_for_phase(&shard(1), Phase::Draining).await;
+    kit.eventually("the shard is a last resort", is_last_resort).await;
+
+    set_key(&kit, "second").await;
+    kit.wait_for_phase(&shard(2), Phase::Ready).await;
+    assert!(!is_last_resort().await);
 }

@@ -119,6 +119,10 @@ fn owner(key: RoomKey, members: &[Member]) -> Option<Owner> {
 fn why(pinned: Option<&ShardName>, target: Option<&ShardName>, candidates: &[Candidate], shards: &ShardSet) -> String {
     let state = |name: &ShardName| shards.by_name(name.as_str());
     let placed = |to: &ShardName| {
+        if state(to).is_some_and(|shard| shard.is_last_resort()) {
+            return format!("{to} is drained, but is the last resort");
+        }
+
         let fitting = candidates.iter().position(Candidate::fits);
         match fitting {
             Some(0) | None => format!("{to} comes first in this room's placement order"),

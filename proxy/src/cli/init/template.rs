@@ -147,6 +147,8 @@ fn survival(plan: &Plan<'_>) -> String {
          tunnels: {{ rejoin: true }}\n\
          # The meeting keeps its password, lobby and moderators. All shards need this key.\n\
          shard_module: {{ key_file: {} }}\n\
+         # If no other shard is left, a drained one takes the meeting.\n\
+         rooms: {{ fail_over_to_drained: true }}\n\
          # Rooms keep their shards when the proxy restarts.\n\
          snapshot: {snapshot}\n",
         Key::Module.file_name()

@@ -171,7 +171,7 @@ impl Watcher {
     /// Publishes the current shards if they have changed. Returns `false` if the receiver has been dropped.
     async fn publish(&mut self, services: &[Arc<Service>], slices: &[Arc<EndpointSlice>]) -> bool {
         let View { shards, problems } = view::shards(services, slices, &self.source, &self.published);
-        (self.reporter.creations)(view::creation_times(services, &self.source));
+        (self.reporter.annotate)(view::annotations(services, &self.source, &self.reporter.source));
 
         let known: HashSet<_> = self.service_problems.iter().map(ToString::to_string).collect();
         for problem in &problems {

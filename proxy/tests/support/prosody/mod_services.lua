@@ -41,6 +41,7 @@ module:add_timer(0, function()
     local stats = st.stanza("stats", { xmlns = "http://jitsi.org/protocol/colibri" });
     for name, value in pairs({
         graceful_shutdown = has("bridge-stopping"),
+        healthy = not has("bridge-unhealthy"),
         total_participants = started,
         total_ice_succeeded = connected,
         local_endpoints = 2,

@@ -66,6 +66,7 @@ impl ShardRecord {
             // Each refresh derives these.
             responsiveness: _,
             best_condition: _,
+            last_resort: _,
             has_working_alternative: _,
             has_listed_alternative: _,
         } = self;

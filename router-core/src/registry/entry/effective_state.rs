@@ -193,7 +193,7 @@ impl ShardRecord {
         let is_down_by_agent = self.agent.as_ref().is_some_and(|agent| agent.down.is_some());
         let is_set_down = set_down && self.is_discovered() || is_down_by_agent || operator == Some(ShardState::Down);
 
-        Shard {
+        let mut shard = Shard {
             id: self.id,
             name: self.name.clone(),
             addresses: Arc::clone(&self.addresses),
@@ -219,7 +219,11 @@ impl ShardRecord {
             responsiveness: self.responsiveness,
             slowness: self.slowness(),
             seed: self.seed,
-        }
+            is_last_resort: false,
+        };
+
+        self.mark_last_resort(&mut shard);
+        shard
     }
 }
 

@@ -21,7 +21,12 @@ pub(super) fn preview(
 ) -> Consequences {
     let rooms = state.routing.router.rooms_on(shard.id);
     let people = participants_on(state, shard);
-    let successors = successors(set, shard);
+    let mut successors = successors(set, shard);
+    let warning = warning_about(&successors);
+    if action == Action::Down && !successors.iter().any(|other| other.fitness.allows_meetings()) {
+        successors.extend(set.iter().filter(|other| other.id != shard.id && other.is_last_resort()));
+    }
+
     let is_being_evacuated = state.evacuations.is_running(&shard.name) || runs_elsewhere(&state.routing, shard);
 
     let mut text = vec![match action {
@@ -51,7 +56,7 @@ pub(super) fn preview(
 
     let stays_in_service = action == Action::Ready || action == Action::Weight && weight != Some(0);
     if !stays_in_service {
-        text.extend(warning_about(&successors).map(String::from));
+        text.extend(warning.map(String::from));
     }
 
     let mut preview = Consequences { rooms, people, keeps_protection, refusal: None, text: text.join(" ") };

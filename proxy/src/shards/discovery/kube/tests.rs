@@ -82,7 +82,7 @@ impl Fixture {
             source: "kubernetes".into(),
             inputs: sender,
             events: Arc::new(move |event| sink.lock().unwrap().push(event)),
-            creations: Arc::new(drop),
+            annotate: Arc::new(drop),
             first: Arc::new(FirstReport { done: AtomicBool::new(false), unsettled: watch::Sender::new(1) }),
         };
         let client = cluster.client_as("proxy").await;

@@ -19,7 +19,7 @@ use router_core::{
 use super::SERVICE_LABEL;
 use crate::{
     config::{KubernetesSource, ServicePort},
-    shards::discovery::DiscoveryError,
+    shards::discovery::{Annotations, DiscoveryError},
 };
 
 /// Maximum number of shards per source. Exceeding it is reported as an error.
@@ -30,6 +30,8 @@ const MAX_ADDRESSES: usize = crate::config::MAX_SHARD_ADDRESSES;
 const STARTING: &str = "starting";
 /// Annotation on a Service with the Unix time, in seconds, at which its shard was created. The controller sets it.
 const CREATED: &str = "apps.jit.si/shard-created";
+/// Annotation on a draining Service whose shard has the current login. The controller sets it.
+const LAST_RESORT: &str = "apps.jit.si/last-resort";
 
 /// The shards derived from the objects, and any problems with them.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -82,19 +84,24 @@ pub(super) fn shards(
     view
 }
 
-/// Returns the creation time of each shard whose Service states it.
-pub(super) fn creation_times(services: &[Arc<Service>], source: &KubernetesSource) -> Vec<(ShardName, Timestamp)> {
-    let mut times = Vec::new();
+pub(super) fn annotations(services: &[Arc<Service>], source: &KubernetesSource, source_name: &Arc<str>) -> Annotations {
+    let mut found = Annotations { source: Arc::clone(source_name), ..Annotations::default() };
 
     for service in services {
         let name = service.labels().get(&source.shard_label).cloned().unwrap_or_else(|| service.name_any());
-        let seconds = service.annotations().get(CREATED).and_then(|text| text.parse::<u32>().ok());
+        let Ok(name) = ShardName::new(&name) else { continue };
 
-        if let (Ok(name), Some(seconds)) = (ShardName::new(&name), seconds) {
-            times.push((name, Timestamp(u64::from(seconds) * 1000)));
+        if let Some(seconds) = service.annotations().get(CREATED).and_then(|text| text.parse::<u32>().ok()) {
+            found.created.push((name.clone(), Timestamp(u64::from(seconds) * 1000)));
+        }
+
+        let is_ready =
+            service.labels().get(&source.state_label).is_none_or(|word| state(word) == Some(ShardState::Ready));
+        if !is_ready && service.annotations().get(LAST_RESORT).is_none_or(|value| value != "true") {
+            found.barred.insert(name);
         }
     }
-    times
+    found
 }
 
 struct Found {

@@ -188,3 +188,12 @@ fn creation_time_comes_from_a_valid_annotation() {
 
     assert_eq!(creation_times(&services, &source()), [(ShardName::new("a").unwrap(), Timestamp(1_800_000_000_000))]);
 }
+
+#[test]
+fn draining_shard_is_a_last_resort_only_with_the_annotation() {
+    let mut services = [("a", "ready"), ("b", "draining"), ("c", "draining")]
+        .map(|(name, state)| service(name, &labelled(name, state)));
+    Arc::make_mut(&mut services[2]).annotations_mut().insert(LAST_RESORT.into(), "true".into());
+
+    assert_eq!(annotations(&services, &source(), &"test".into()).barred, [ShardName::new("b").unwrap()].into());
+}

@@ -1,0 +1,70 @@
+//! Which rooms leave a failing shard, and where they go.
+
+use futures_util::future::join_all;
+
+use super::{
+    run,
+    shard::{OPEN, Shards, TOKEN},
+    until_status,
+};
+use crate::{
+    prosody::session::{Session, Transport},
+    support::{DOMAIN, poll_until, proxy::TestProxy},
+};
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn session_keeps_its_own_room_unless_the_fault_has_ended_its_call() {
+    let check = async |(fault, transport, expected): (&str, Transport, &str)| {
+        let shards = Shards::start(OPEN, OPEN).await;
+        let proxy = shards.proxy("", true).await;
+        until_status(&proxy, 0, "Healthy").await;
+        proxy.put("call", "a").await;
+        proxy.put("idle", "a").await;
+
+        let url = format!("{}/{}?room=call", proxy.base(), transport.endpoint().trim_start_matches('/'));
+        let mut session = Session::connect(transport, &url, None, async {}).await.unwrap();
+        session.bind().await.unwrap();
+
+        shards.0.set_fault(fault);
+        until_status(&proxy, 2, "a: ").await;
+        proxy.until_state("a", "down").await;
+        session.send_iq("get", DOMAIN, "<ping xmlns='urn:xmpp:ping'/>").await.unwrap();
+
+        poll_until("the idle room moves", async || proxy.visit("idle").await, |shard| shard == "b").await;
+        assert_eq!(proxy.visit("call").await, expected, "{fault}");
+    };
+
+    let cases = [
+        ("bridge-unhealthy", Transport::WebSocket, "b"),
+        ("bridge-stopping", Transport::WebSocket, "a"),
+        ("bad-gateway", Transport::Bosh, "a"),
+    ];
+    join_all(cases.map(check)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn drained_shard_takes_the_rooms_of_the_last_one_only_if_it_has_the_same_secret() {
+    let check = async |(secret, why, expected): (&str, &str, Option<&str>)| {
+        let mut shards = Shards::start(TOKEN, &TOKEN.replace("right", secret)).await;
+        let configuration = shards.configuration("login: jwt", true) + "rooms: {fail_over_to_drained: true}\n";
+        let proxy = TestProxy::start(&configuration).await;
+
+        run(&proxy, "ctl drain b").await;
+        run(&proxy, "ctl status --wait").await;
+        proxy.until_shard("b", why, |shard| shard["why"].to_string().contains(why)).await;
+        assert_eq!(proxy.visit("board").await, "a");
+
+        shards.0.nginx.kill();
+        proxy.until_state("a", "down").await;
+        assert_eq!(proxy.get("/http-bind?room=board").await.shard.as_deref(), expected);
+
+        run(&proxy, "ctl down a").await;
+        run(&proxy, "ctl status").await;
+        assert_eq!(proxy.get("/http-bind?room=board").await.shard.as_deref(), expected);
+        assert_eq!(proxy.get("/http-bind?room=new").await.status, 503);
+    };
+
+    join_all([("right", "is a last resort", Some("b")), ("old", "is not a last resort", None)].map(check)).await;
+}
