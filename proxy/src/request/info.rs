@@ -34,6 +34,8 @@ pub(crate) struct RequestInfo<'a> {
     pub(crate) forwarded_for: Cow<'a, [u8]>,
     pub(crate) forwarded_proto: &'a [u8],
     pub(crate) forwarded_host: &'a [u8],
+    /// The whole head, for headers that are rarely needed.
+    pub(crate) bytes: &'a [u8],
 }
 
 impl<'a> RequestInfo<'a> {
@@ -52,12 +54,17 @@ impl<'a> RequestInfo<'a> {
             request_id: value(&headers.request_id),
             traceparent: value(&headers.traceparent),
             forwarded_for: match headers.has_several_forwarded_for {
-                true => all_forwarded_for(bytes).into(),
+                true => values(bytes, b"x-forwarded-for:").collect::<Vec<_>>().join(&b',').into(),
                 false => value(&headers.forwarded_for).into(),
             },
             forwarded_proto: value(&headers.forwarded_proto),
             forwarded_host: value(&headers.forwarded_host),
+            bytes,
         }
+    }
+
+    pub(crate) fn wants_page(&self) -> bool {
+        wants_page(self.method, values(self.bytes, b"accept:"))
     }
 
     pub(crate) fn is_from_browser(&self) -> bool {
@@ -107,12 +114,15 @@ fn trace_id(traceparent: &[u8]) -> Option<&[u8]> {
     (is_hex && id.iter().any(|byte| *byte != b'0')).then_some(id)
 }
 
-/// Joins the values of all `X-Forwarded-For` headers of a validated head.
-fn all_forwarded_for(head: &[u8]) -> Vec<u8> {
-    const NAME: &[u8] = b"x-forwarded-for:";
-    let lines = head.split(|&byte| byte == b'\n').skip(1).filter_map(|line| line.split_at_checked(NAME.len()));
-    let values = lines.filter(|(name, _)| name.eq_ignore_ascii_case(NAME)).map(|(_, value)| value.trim_ascii());
-    values.collect::<Vec<_>>().join(&b',')
+/// Returns the values of a header in a validated head. `prefix` is its name and a colon.
+fn values<'a>(head: &'a [u8], prefix: &[u8]) -> impl Iterator<Item = &'a [u8]> {
+    let lines = head.split(|&byte| byte == b'\n').skip(1).filter_map(|line| line.split_at_checked(prefix.len()));
+    lines.filter(|(name, _)| name.eq_ignore_ascii_case(prefix)).map(|(_, value)| value.trim_ascii())
+}
+
+/// Returns whether a browser would display the response, given the values of `Accept`.
+pub(super) fn wants_page<'a>(method: &[u8], mut accepted: impl Iterator<Item = &'a [u8]>) -> bool {
+    method == b"GET" && accepted.any(|value| value.starts_with(b"text/html"))
 }
 
 #[cfg(test)]

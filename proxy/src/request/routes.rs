@@ -111,7 +111,7 @@ impl Decision<'_> {
     }
 
     fn denied(route: Option<usize>) -> Self {
-        Self::respond(Refusal::Denied.response(None), ReplyKind::Denied, route)
+        Self::respond(Refusal::Denied.response(None, false), ReplyKind::Denied, route)
     }
 }
 
@@ -195,7 +195,7 @@ impl Routes {
         let (response, kind) = match &route.action {
             Action::Shard => return Ok(Decision::Shard),
             Action::Forward(service) if service.is_too_large(request.content_length) => {
-                (Refusal::BodyTooLarge.response(None), ReplyKind::TooLarge)
+                (Refusal::BodyTooLarge.response(None, false), ReplyKind::TooLarge)
             }
             Action::Forward(service) => return Ok(Decision::Service(service, target)),
             Action::Redirect(rule) => {

@@ -156,7 +156,7 @@ impl ConnectionHandler {
                 return Box::pin(self.send_reply(client, &reply, request.method, keep_alive, &settings)).await;
             }
             Err(NotForwarded::Refused(refusal)) => {
-                self.refuse(client, refusal).await;
+                self.refuse(client, refusal, request.wants_page()).await;
                 return None;
             }
             Err(NotForwarded::ClientGone) => return None,

@@ -303,7 +303,8 @@ async fn give_up(shared: &ProxyState, routed: &Routed, time_limit: Duration) -> 
 async fn refuse(shared: &ProxyState, routed: &Routed, client: ClientStream, refusal: Refusal) {
     shared.metrics.refusals.inc(refusal.label());
     let front = &shared.settings.load_full().front;
-    let response = refusal.response(front.error_page.as_ref()).to_http1(b"GET", true, routed.response_headers(front));
+    let response =
+        refusal.response(front.error_page.as_ref(), false).to_http1(b"GET", true, routed.response_headers(front));
     client.respond_and_close(&response).await;
 }
 

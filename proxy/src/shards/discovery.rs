@@ -76,7 +76,7 @@ pub(crate) struct Annotations {
     pub(crate) source: Arc<str>,
     pub(crate) created: Vec<(ShardName, Timestamp)>,
     /// The shards that are out of service, and that the controller does not offer as a last resort.
-    pub(crate) barred: std::collections::BTreeSet<ShardName>,
+    pub(crate) barred: BTreeSet<ShardName>,
 }
 
 /// Callback for a source's annotations. It runs before the shards are listed.

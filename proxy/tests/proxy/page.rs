@@ -1,9 +1,10 @@
-//! Tests the status page of the real proxy binary in Chromium.
+//! Tests the pages of the real proxy binary in Chromium.
 
 mod accessibility;
 pub(crate) mod browser;
 mod crowded;
 mod machines;
 mod operator;
+mod retry;
 mod stream;
 mod timings;

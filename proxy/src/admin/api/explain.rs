@@ -11,7 +11,7 @@ use router_core::{
     preference::Preference,
     room::RoomKey,
     shard::{ShardName, ShardState},
-    shard_set::ShardSet,
+    shard_set::{Shard, ShardSet},
 };
 use serde::{Deserialize, Serialize};
 
@@ -119,7 +119,7 @@ fn owner(key: RoomKey, members: &[Member]) -> Option<Owner> {
 fn why(pinned: Option<&ShardName>, target: Option<&ShardName>, candidates: &[Candidate], shards: &ShardSet) -> String {
     let state = |name: &ShardName| shards.by_name(name.as_str());
     let placed = |to: &ShardName| {
-        if state(to).is_some_and(|shard| shard.is_last_resort()) {
+        if state(to).is_some_and(Shard::is_last_resort) {
             return format!("{to} is drained, but is the last resort");
         }
 

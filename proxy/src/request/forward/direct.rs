@@ -92,7 +92,7 @@ impl Direct<'_> {
             Ok(()) => return Some(client),
             Err(Some(refusal)) => {
                 let front = &self.shared.settings.load_full().front;
-                let response = refusal.response(front.error_page.as_ref());
+                let response = refusal.response(front.error_page.as_ref(), self.request.wants_page());
                 client.respond_and_close(&response.to_http1(self.request.method, true, &front.response_headers)).await;
             }
             // Drop the connection, so that the client can detect a truncated response.
@@ -109,7 +109,7 @@ impl Direct<'_> {
         if let Err(Some(refusal)) = self.finish(&result) {
             let front = &self.shared.settings.load().front;
             client.send_local(
-                &refusal.response(front.error_page.as_ref()),
+                &refusal.response(front.error_page.as_ref(), self.request.wants_page()),
                 self.request.method,
                 &front.response_headers,
             );

@@ -101,6 +101,7 @@ pub(crate) enum Refusal {
 
 /// Value of `Retry-After` in seconds. Health checks need a few seconds to detect a change.
 const RETRY_AFTER: HeaderValue = HeaderValue::from_static("2");
+const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
 
 impl Refusal {
     /// Returns the HTTP status code.
@@ -177,14 +178,21 @@ impl Refusal {
         }
     }
 
-    /// Returns the error response. `error_page` replaces the text of 502, 503 and 504 responses.
-    pub(crate) fn response(self, error_page: Option<&Bytes>) -> LocalResponse {
+    /// Returns whether the client has to wait for a shard.
+    fn lacks_shard(self) -> bool {
+        matches!(self, Self::NoShard | Self::Awaited | Self::Joining | Self::Unreachable | Self::ShardTimeout)
+    }
+
+    /// Returns the error response. `error_page` replaces the text of 502, 503 and 504 responses. Without it, a browser
+    /// that `wants_page` gets one that retries.
+    pub(crate) fn response(self, error_page: Option<&Bytes>, wants_page: bool) -> LocalResponse {
         let status = self.status();
-        let mut response = match error_page.filter(|_| matches!(status, 502..=504)) {
-            Some(page) => {
-                LocalResponse::uncached(status, HeaderValue::from_static("text/html; charset=utf-8"), page.clone())
-            }
-            None => LocalResponse::uncached(status, PLAIN_TEXT, format!("{self}\n")),
+        let mut response = if let (Some(page), 502..=504) = (error_page, status) {
+            LocalResponse::uncached(status, HTML, page.clone())
+        } else if wants_page && self.lacks_shard() {
+            LocalResponse::uncached(status, HTML, include_str!("retry.html").replace("@CAUSE@", &self.to_string()))
+        } else {
+            LocalResponse::uncached(status, PLAIN_TEXT, format!("{self}\n"))
         };
 
         if status == 503 {
@@ -194,8 +202,8 @@ impl Refusal {
     }
 
     /// Returns the complete HTTP/1.1 error response, which includes `Connection: close`.
-    pub(crate) fn to_http1(self, front: &Front) -> Vec<u8> {
-        self.response(front.error_page.as_ref()).to_http1(b"GET", true, &front.response_headers)
+    pub(crate) fn to_http1(self, front: &Front, wants_page: bool) -> Vec<u8> {
+        self.response(front.error_page.as_ref(), wants_page).to_http1(b"GET", true, &front.response_headers)
     }
 }
 

@@ -127,7 +127,7 @@ impl ConnectionHandler {
             Ok(Ok(())) => return Some((stream, permit)),
             Ok(Err(HandshakeError::PlainHttp)) => {
                 let client = ClientStream::new(stream.into_socket(), peer, permit);
-                self.refuse(client, Refusal::PlainHttp).await;
+                self.refuse(client, Refusal::PlainHttp, false).await;
             }
             Ok(Err(error)) => tracing::debug!(client = %peer, "TLS handshake failed: {error}"),
             Err(_) => tracing::debug!(client = %peer, "TLS handshake timed out"),

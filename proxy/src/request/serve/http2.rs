@@ -364,7 +364,7 @@ impl Connection<'_, '_> {
             Err(refusal) => {
                 handler.record_refusal(endpoints.peer, refusal);
                 responder.send_local(
-                    &refusal.response(front.error_page.as_ref()),
+                    &refusal.response(front.error_page.as_ref(), false),
                     parts.method.as_str().as_bytes(),
                     &front.response_headers,
                 );

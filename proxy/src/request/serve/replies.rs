@@ -133,7 +133,7 @@ impl ConnectionHandler {
             ReadHeadError::TooLarge => Refusal::HeadTooLarge,
             ReadHeadError::Refused(error) => error.into(),
         };
-        self.refuse(client, refusal).await;
+        self.refuse(client, refusal, false).await;
     }
 
     /// Counts and logs a request that is refused before it is forwarded.
@@ -146,9 +146,9 @@ impl ConnectionHandler {
     }
 
     /// Counts a refusal, sends its error response over HTTP/1 and closes the connection.
-    pub(crate) async fn refuse(&self, client: ClientStream, refusal: Refusal) {
+    pub(crate) async fn refuse(&self, client: ClientStream, refusal: Refusal, wants_page: bool) {
         self.record_refusal(client.peer(), refusal);
-        let response = refusal.to_http1(&self.shared.settings.load().front);
+        let response = refusal.to_http1(&self.shared.settings.load().front, wants_page);
         client.respond_and_close(&response).await;
     }
 }

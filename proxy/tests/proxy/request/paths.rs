@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 
 use crate::{
     support::{
-        RawShard, stub,
+        Port, RawShard, stub,
         wire::{Wire, fields, text},
     },
     tls::{
@@ -315,5 +315,19 @@ async fn client_that_leaves_during_a_response_releases_the_server() {
         let client = Client::start(path, &[("s1", shard.addr)], "upstream: {response_timeout: 1h}\n").await;
         client.send_http1("GET", ROOM, Body::None).await.head().await.unwrap();
         client.secure.proxy.metric_reaches(r#"roompin_requests_total{outcome="client_gone""#, 1.0).await;
+    }
+}
+
+#[tokio::test]
+async fn only_a_browser_gets_a_page_when_no_shard_responds() {
+    let closed = Port::reserve();
+
+    for path in PATHS {
+        let mut client = Client::start(path, &[("s1", closed.address())], "upstream: {connect_attempts: 1}\n").await;
+        for (accept, is_page) in [("*/*", false), ("text/html,*/*;q=0.8", true)] {
+            client.headers = vec![("accept", accept.into())];
+            let (status, body) = client.get("/board").await;
+            assert_eq!((status, body.starts_with("<!DOCTYPE html>")), (503, is_page), "{path:?}: {body}");
+        }
     }
 }

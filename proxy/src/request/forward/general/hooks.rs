@@ -36,7 +36,7 @@ use crate::{
             forwarded, linger::LINGER_TIMEOUT, refusal::Refusal, response::is_same_name, upstream_head,
             upstream_head::SHARD_HEADER,
         },
-        upstream,
+        info, upstream,
         upstream::Attempts,
     },
 };
@@ -338,7 +338,11 @@ impl ProxyHttp for PingoraHooks {
             && session.response_written().is_none_or(|response| response.status.is_informational())
         {
             let front = &self.shared.settings.load_full().front;
-            let response = refusal.response(front.error_page.as_ref());
+            let head = session.req_header();
+            let accepted = head.headers.get_all(header::ACCEPT).iter().map(HeaderValue::as_bytes);
+            let wants_page = info::wants_page(head.method.as_str().as_bytes(), accepted);
+
+            let response = refusal.response(front.error_page.as_ref(), wants_page);
             let headers = ctx.request.routed.response_headers(front);
             if let Err(error) = responses::respond(session, &response, headers).await {
                 tracing::debug!(%error, "client disconnected before the error response was sent");

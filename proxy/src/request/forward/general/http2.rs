@@ -66,7 +66,11 @@ impl General<'_> {
                     && !client.has_started()
                 {
                     let headers = finished.request.routed.response_headers(self.front);
-                    client.send_local(&refusal.response(self.front.error_page.as_ref()), self.request.method, headers);
+                    client.send_local(
+                        &refusal.response(self.front.error_page.as_ref(), self.request.wants_page()),
+                        self.request.method,
+                        headers,
+                    );
                     finished.served.status = refusal.status();
                 }
             }

@@ -97,7 +97,7 @@ impl Stream<'_> {
             Err(NotForwarded::Refused(refusal)) => {
                 handler.record_refusal(peer, refusal);
                 client.responder.send_local(
-                    &refusal.response(front.error_page.as_ref()),
+                    &refusal.response(front.error_page.as_ref(), request.wants_page()),
                     request.method,
                     &front.response_headers,
                 );

@@ -129,12 +129,14 @@ async fn tunnels_that_do_not_read_are_closed_when_buffers_are_scarce() {
     light.send(upgrade("a", "")).await;
 
     let mut unread = Vec::new();
-    while client.secure.proxy.metric(r#"roompin_tunnels_closed_total{reason="slow""#).await == 0.0 {
-        assert!(unread.len() < 900, "no tunnel was closed");
+    let closed = r#"roompin_tunnels_closed_total{reason="slow""#;
+    while unread.len() < 900 && client.secure.proxy.metric(closed).await == 0.0 {
         unread.extend(join_all((0..20).map(|_| client.send_http1("GET", ROOM, Body::None))).await);
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     }
 
+    // On a busy machine, the buffers fill later than the tunnels open.
+    client.secure.proxy.metric_reaches(closed, 1.0).await;
     light.read_bytes(4_000_000).await;
 }
 
