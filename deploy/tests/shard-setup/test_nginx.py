@@ -1,11 +1,13 @@
 """The steps that edit nginx's configuration."""
 
-from roompin_shard.steps import bridge, client_address
+from roompin_shard import marks
+from roompin_shard.steps import bridge, client_address, connections
 from support import OWN, SITE, ShardTest
 
 FORWARD = "proxy_set_header X-Forwarded-For $remote_addr;"
 ROOT = "    root /usr/share/jitsi-meet;\n"
 WEBSOCKET = "    location = /xmpp-websocket {\n"
+MAIN = "nginx/nginx.conf"
 JVB = "jitsi/videobridge/jvb.conf"
 LEGACY = "jitsi/videobridge/sip-communicator.properties"
 
@@ -94,6 +96,44 @@ class ClientAddress(ShardTest):
         self.replace("nginx/nginx.conf", "http {", "stream { server { listen [::]:443; } }\nhttp {")
         self.plan(client_address)
         self.assertIn("`stream` server", self.notes)
+
+
+class Connections(ShardTest):
+    def setUp(self):
+        super().setUp()
+        self.replace(MAIN, "http {", "events {\n\tworker_connections 768; # Comment\n}\nhttp {")
+
+    def test_limits_of_debian_are_raised_once(self):
+        text = self.plan(connections)[MAIN]
+        self.assertRegex(text, "\tworker_connections 8192;  # .*\n}\nworker_rlimit_nofile 16384;  # ")
+        self.write(MAIN, text)
+        self.assertEqual((self.plan(connections), self.notes), ({}, ""))
+
+    def test_limit_that_was_changed_later_survives_undo(self):
+        text = self.plan(connections)[MAIN].replace("8192;", "18192;")
+        self.assertEqual(marks.revert(text), self.read(MAIN).replace("768", "18192"))
+
+    def test_own_connection_limit_gets_enough_files(self):
+        self.replace(MAIN, "768", "5000")
+        self.assertRegex(self.plan(connections)[MAIN], "5000; # Comment\n}\nworker_rlimit_nofile 10000;")
+
+    def test_own_file_limit_is_kept_and_reported_if_it_is_low(self):
+        self.replace(MAIN, "http {", "include own.conf;\nhttp {")
+        for files, is_reported in [(1024, True), (65535, False)]:
+            self.write("nginx/own.conf", f"worker_rlimit_nofile {files};")
+            self.assertNotIn("nofile", self.plan(connections)[MAIN])
+            self.assertEqual("own.conf:1: your limit" in self.notes, is_reported)
+
+    def test_low_limit_that_cannot_be_raised_is_reported(self):
+        original = self.read(MAIN)
+        for old, new in [("768", "1024"), ("768", '"768"'), ("# Comment\n", ""), ("worker_", "# worker_")]:
+            self.write(MAIN, original.replace(old, new))
+            self.assertEqual(self.plan(connections), {}, new)
+            self.assertRegex(self.notes, "nginx.conf:[12]: .*may refuse")
+
+    def test_nginx_that_does_not_serve_jitsi_is_left_alone(self):
+        (self.etc / "nginx/sites-enabled/meet.test.conf").unlink()
+        self.assertEqual((self.plan(connections), self.notes), ({}, ""))
 
 
 class Bridge(ShardTest):

@@ -26,6 +26,7 @@ If any step fails, nothing is changed. A later run remembers the options.
 steps that --skip accepts:
   link            repair a file in Prosody's conf.d that is a copy, not a link
   client-address  make nginx and Prosody see the client's address
+  connections     raise nginx's limits on connections and open files
   bridge          name the bridge after the shard, if it uses WebSockets
   turn            advertise the shard's own host for STUN and TURN
   rejoin          hide the shard's name, which would make moved clients reload

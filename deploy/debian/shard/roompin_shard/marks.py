@@ -17,6 +17,7 @@ _WITH_BREAK = ", with the line break above"
 _CHECKSUM = rf"added by roompin-shard \((?P<checksum>[0-9a-f]{{8}})(?P<with_break>{_WITH_BREAK})?\)"
 _ADDED_LINE = re.compile(rf"^(?P<line>.*)  # {_CHECKSUM}(?P<end>\r?\n|\Z)", re.MULTILINE)
 _ADDED_PROPERTY = re.compile(rf"^# The next line was {_CHECKSUM}\r?\n(?P<line>[^\r\n]*)(?P<end>\r?\n|\Z)", re.MULTILINE)
+_REPLACED_NUMBER = re.compile(r"(?<!\S)(?P<value>\S+)[ \t]*# roompin-shard set (?P<new>\d+), was (?P<old>\d+)")
 _REPLACED_VALUES = [
     re.compile(rf" {re.escape(start)} roompin-shard set (?P<new>\S+), was (?P<old>.*?) {re.escape(end)}")
     for start, end in (LUA, JAVASCRIPT)
@@ -67,6 +68,11 @@ def replace_value(start: int, old: str, new: str, comment: tuple[str, str]) -> E
     return Edit(start, start + len(old), f"{new} {comment[0]} roompin-shard set {new}, was {old} {comment[1]}")
 
 
+def replace_number(start: int, old: str, new: int) -> Edit:
+    """Replaces the number `old` at `start`, which a semicolon follows as the last code on a line of nginx's."""
+    return Edit(start, start + len(f"{old};"), f"{new};  # roompin-shard set {new}, was {old}")
+
+
 def revert(text: str) -> str:
     """Returns the text without any marked edit."""
     for pattern in (_ADDED_LINE, _ADDED_PROPERTY):
@@ -85,7 +91,8 @@ def revert(text: str) -> str:
             if before.endswith(match["new"]):
                 before = before.removesuffix(match["new"]) + match["old"]
             text = before + after
-    return text
+
+    return _REPLACED_NUMBER.sub(_earlier_number, text)
 
 
 def line_before_revert(text: str, line: int) -> int:
@@ -106,6 +113,10 @@ def _mark(text: str, position: int, line: str) -> tuple[str, str]:
     if position == 0 or text[position - 1] == "\n":
         return "", f"added by roompin-shard ({_checksum(line)})"
     return "\n", f"added by roompin-shard ({_checksum(line)}{_WITH_BREAK})"
+
+
+def _earlier_number(match: re.Match[str]) -> str:
+    return f"{match['old']};" if match["value"] == f"{match['new']};" else match["value"]
 
 
 def _is_unchanged(match: re.Match[str]) -> bool:

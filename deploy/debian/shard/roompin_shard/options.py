@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 MAX_NAME_LENGTH = 253
 # The steps that `--skip` accepts.
-STEPS = ("link", "client-address", "bridge", "turn", "rejoin", "jigasi")
+STEPS = ("link", "client-address", "connections", "bridge", "turn", "rejoin", "jigasi")
 # The value that empties a remembered list.
 NONE = "none"
 

@@ -87,6 +87,15 @@ class Directive:
         indentation = start_of_line[: len(start_of_line) - len(start_of_line.lstrip())]
         self.source.edit(marks.add_line(text, rest.end(), indentation + line))
 
+    def replace_number(self, number: int) -> None:
+        """Replaces the only argument, and marks the line."""
+        text = self.source.text
+        old = f"{self.value};"
+        if not text.endswith(old, 0, self.end) or not _REST_OF_LINE.match(text, self.end):
+            raise Problem(f"{self.where}: cannot change this line. Put `{self.name} {old}` on a line of its own.")
+
+        self.source.edit(marks.replace_number(self.end - len(old), self.value, number))
+
 
 class Configuration:
     """All of nginx's configuration except `own_file`, which roompin-shard generates."""
