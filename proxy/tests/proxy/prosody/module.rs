@@ -4,6 +4,7 @@ mod admission;
 mod benchmark;
 mod calls;
 mod feed;
+mod loader;
 mod pace;
 mod person;
 mod plugins;
