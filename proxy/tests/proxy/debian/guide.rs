@@ -2,7 +2,6 @@
 //! marked with `<!-- guide: NAME -->`. Most tests need root and the package, so `make test-package` runs them.
 
 mod internet;
-mod machine;
 mod text;
 
 use std::collections::BTreeMap;
@@ -10,9 +9,10 @@ use std::collections::BTreeMap;
 use loadtest::stub::ice::request;
 use serde_json::{Map, Value, json};
 
+use super::machine::Machine;
 use crate::{
     media::{
-        namespace::isolated_as_root,
+        namespace::{isolated_as_root, shell},
         turn::{client::TurnClient, example},
     },
     prosody::{
@@ -23,7 +23,6 @@ use crate::{
     support::{DOMAIN, Tunnel, poll_until, proxy::client, until},
 };
 use internet::{BASE, CLIENT_ADDRESS, Internet, PUBLIC_ADDRESS, RELAY};
-use machine::Machine;
 use text::{blocks, sections};
 
 /// Certificate lifetimes in seconds. The proxy renews the short one while the test runs.
@@ -61,6 +60,13 @@ async fn initialise(proxy: &Machine, shards: [&Machine; 2]) {
         // Jitsi's packages enable a login in `conf.avail`, so Prosody must still read that file.
         let site = shard.run("realpath /etc/prosody/conf.d/meet.test.cfg.lua").await;
         assert_eq!(site.trim(), PROSODY_SITE, "the guide has replaced the link");
+
+        // systemd's limit of 1,024 files is too low for the participants of two shards.
+        for process in ["^nginx: worker", "bin/prosody"] {
+            let newest = shard.processes(process).pop().unwrap();
+            let limit = shell(&format!("awk '/open files/ {{ print $4 }}' /proc/{newest}/limits"));
+            assert!(limit.trim().parse::<u32>().unwrap() > 4000, "{process} can open {limit} files");
+        }
     };
     tokio::join!(prepare(shards[0], "shard-1"), prepare(shards[1], "shard-2"));
 }

@@ -1,7 +1,6 @@
 //! With the shard module, a meeting keeps its rules and roles. The tests use real Prosody and two replicas.
 
 mod admission;
-mod benchmark;
 mod calls;
 mod feed;
 mod loader;

@@ -14,12 +14,11 @@ use tokio::{
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use crate::{
+    debian::machine::BRIDGE,
     media::namespace::shell,
     support::{DOMAIN, Process, dns::DnsServer, require},
 };
 
-/// The bridge device that connects the machines.
-pub(super) const BRIDGE: &str = "lan";
 /// The address of the domain, as in the keepalived example.
 pub(super) const PUBLIC_ADDRESS: &str = "203.0.113.10";
 /// The address of the clients and of the certificate authority.

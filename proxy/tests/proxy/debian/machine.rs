@@ -1,15 +1,17 @@
 //! A Debian machine with its own systemd, connected to the test's network.
 
 use std::{
+    fs,
     io::{BufRead as _, BufReader},
     process::{Child, Command, Stdio},
 };
 
 use tokio::task::spawn_blocking;
 
-use super::internet::BRIDGE;
 use crate::media::namespace::shell;
 
+/// The bridge device that connects the machines.
+pub(super) const BRIDGE: &str = "lan";
 const BOOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/tests/guide/boot");
 
 /// A running machine. Dropping it powers it off.
@@ -55,6 +57,17 @@ impl Machine {
 
     pub(super) async fn write(&self, path: &str, text: &str) {
         self.run(&format!("cat >{path} <<'END'\n{text}\nEND")).await;
+    }
+
+    /// Copies a file to the machine.
+    pub(super) fn upload(&self, source: &str, path: &str) {
+        fs::copy(source, format!("/proc/{}/root{path}", self.init)).unwrap_or_else(|error| panic!("{source}: {error}"));
+    }
+
+    /// Returns the IDs, as the test sees them, of the machine's processes whose command line matches `pattern`.
+    pub(super) fn processes(&self, pattern: &str) -> Vec<i32> {
+        let ids = shell(&format!("pgrep --ns {} --nslist pid --full '{pattern}'", self.init));
+        ids.lines().map(|id| id.parse().unwrap()).collect()
     }
 }
 
