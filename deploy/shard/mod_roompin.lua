@@ -7,6 +7,8 @@ if module:get_option_string("component_module") ~= "muc" then
     error("mod_roompin must be enabled on the main MUC component, such as conference.meet.example.org");
 end
 
+---@module "roompin_recovery"
+local Recovery = module:require "roompin_recovery";
 ---@module "roompin_jicofo"
 local jicofo = module:require "roompin_jicofo";
 ---@module "roompin_join"
@@ -61,6 +63,7 @@ local function hook_host(name)
 
     for _, event_name in ipairs({ "smacks-hibernation-start", "smacks-hibernation-end" }) do
         module:hook_object_event(events, event_name, function(event)
+            if event.resumed then Recovery.confirm(nil, event.resumed); end
             tracker.schedule((event.resumed or event.origin).roompin_room);
         end);
     end

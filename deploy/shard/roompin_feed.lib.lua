@@ -20,6 +20,8 @@ local PROTOCOL = "1";
 local VERSION = "0.3.0";
 -- Seconds for which a poll waits for news.
 local POLL_TIMEOUT = 5;
+-- Seconds after its last poll at which a replica's clients may have lost their connections.
+local SILENCE_TIMEOUT = POLL_TIMEOUT + 2;
 -- Seconds after its last poll at which a replica counts as gone.
 local FOLLOWER_TIMEOUT = 15;
 -- Seconds for which the absence of all replicas counts as an outage. Afterwards, the shard runs without them.
@@ -168,6 +170,20 @@ local function schedule_flush()
     module:add_timer(0, flush);
 end
 
+--- Fires an event if a replica has stopped polling, or has missed a lookup.
+local function report_losses()
+    local has_loss = false;
+
+    for _, follower in pairs(followers) do
+        local is_silent = follower.is_late or uptime() - follower.seen > SILENCE_TIMEOUT;
+        if is_silent and follower.polled_at and not follower.is_lost then
+            follower.is_lost = true;
+            has_loss = true;
+        end
+    end
+    if has_loss then module:fire_event("roompin-replica-lost", {}); end
+end
+
 --- Completes each lookup that all replicas have answered.
 local function complete_lookups()
     local completed = {};
@@ -189,6 +205,9 @@ local function complete_lookups()
             table.insert(completed, lookup);
         end
     end
+
+    -- A waiting session may need the seat that it had through the lost replica.
+    report_losses();
 
     -- The waiting sessions may start new lookups, which must not happen during the traversal.
     for _, lookup in ipairs(completed) do lookup.resolve(lookup.answer); end

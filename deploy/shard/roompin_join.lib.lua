@@ -195,6 +195,8 @@ function join.finish(event)
     meeting.waiting[address] = nil;
     meeting.away[address] = nil;
     meeting.told[address] = nil;
+    meeting.recovery:forget(address);
+    meeting:arrive(event.origin);
     if not rooms.is_admin(address) then meeting:end_wait(); end
 
     ---@type Pass?

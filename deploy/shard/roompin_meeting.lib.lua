@@ -4,10 +4,13 @@
 -- because Jicofo abandons an empty room after 15 seconds.
 
 local id = require "util.id";
+local iterators = require "util.iterators";
 local json = require "cjson.safe";
 local st = require "util.stanza";
 local time = require "util.time";
 
+---@module "roompin_recovery"
+local Recovery = module:require "roompin_recovery";
 ---@module "roompin_room"
 local rooms = module:require "roompin_room";
 ---@module "roompin_tasks"
@@ -16,12 +19,20 @@ local tasks = module:require "roompin_tasks";
 local MAX_SEATS = 2000;
 -- Seconds that a participant may take to switch rooms.
 local SWITCH_TIMEOUT = 10;
--- Seconds within which failed calls count as one outage.
-local OUTAGE_WINDOW = 60;
+-- Seconds by which the end of a connection can precede the loss of its replica, which stops gradually.
+local LOSS_WINDOW = 60;
 local seat_timeout = module:get_option_number("roompin_seat_timeout", 120);
 
 ---@alias Seats table<string, Rights[]> The tabs of one browser have the same seat ID.
 ---@alias Decision "reserved"|"granted"|"refused"|"deferred"|"kept"|"released"|"revoked"|"expired"
+
+--- The seat of a session that has ended without leaving the room.
+---@class CutOffSeat
+---@field id string
+---@field rights Rights
+---@field at number
+---@field rules_id string
+---@field was_resumable boolean Whether the session would have outlived the loss of its replica.
 
 ---@class Meeting
 ---@field jid string
@@ -35,7 +46,7 @@ local seat_timeout = module:get_option_number("roompin_seat_timeout", 120);
 ---@field lost_rules_at number? The time at which the room moved here without all of its rules.
 ---@field rights table<string, Rights> The rights at the last update, by real JID.
 ---@field away table<string, { nick: string, deadline: number? }> The participants in breakout rooms, by real JID.
----@field outage { seats: Seats, rights: table, ends: number, rules_id: string, is_reserved: boolean? }?
+---@field recovery Recovery
 ---@field has_new_focus boolean? Whether Jicofo has yet to learn which media are moderated.
 ---@field waiting table<string, boolean> The real JIDs of guests in the lobby.
 ---@field told table<string, string> The rules ID that each client has received.
@@ -45,16 +56,25 @@ local seat_timeout = module:get_option_number("roompin_seat_timeout", 120);
 ---@field departures_due number? The time at which recent departures are published.
 ---@field elected string? The bare JID of the participant whom Jicofo believes to be a moderator.
 ---@field election_due number? The time from which an expected moderator no longer delays that promotion.
----@field cut_off { id: string, rights: Rights, ends: number, rules_id: string }[] See `record_cut_off`.
+---@field cut_off CutOffSeat[] Oldest first.
 ---@field outsiders table<string, boolean> The real JIDs that `explain_wait` has notified.
 local Meeting = {};
 Meeting.__index = Meeting;
+
+---@param seats Seats
+---@param seat_id string
+---@param rights Rights
+local function add_seat(seats, seat_id, rights)
+    local tabs = seats[seat_id] or {};
+    table.insert(tabs, rights.moderator and 1 or #tabs + 1, rights);
+    seats[seat_id] = tabs;
+end
 
 ---@param room_jid string
 ---@param previous Record? The record that this meeting supersedes.
 ---@return Meeting
 function Meeting.new(room_jid, previous)
-    return setmetatable({
+    local meeting = setmetatable({
         jid = room_jid,
         generation = math.max(math.floor(time.now() * 1000), previous and previous.generation + 1 or 0),
         revision = 0,
@@ -68,6 +88,9 @@ function Meeting.new(room_jid, previous)
         cut_off = {},
         outsiders = {},
     }, Meeting);
+
+    meeting.recovery = Recovery.new(meeting);
+    return meeting;
 end
 
 --- Continues the meeting that a record describes, without the protections that this shard lacks.
@@ -102,42 +125,100 @@ function Meeting:log_seat(seat_id, decision, detail)
     module:log("debug", "Seat %s in %s %s: %s", seat_id or "-", self.jid, decision, detail);
 end
 
+--- Starts the time for which the meeting waits for its participants, or starts it again.
+function Meeting:start_waiting()
+    self.reserved_until = time.monotonic() + seat_timeout;
+    if not self.elected then self.election_due = nil; end
+end
+
+--- Replaces all reservations.
 ---@param seats Seats
 ---@param reason string
 function Meeting:reserve(seats, reason)
     for seat_id in pairs(seats) do self:log_seat(seat_id, "reserved", reason); end
 
     self.reserved = seats;
-    self.reserved_until = time.monotonic() + seat_timeout;
-    self.election_due = nil;
+    self:start_waiting();
+end
+
+--- Adds a reservation.
+---@param seat_id string
+---@param rights Rights
+---@param reason string
+function Meeting:reserve_seat(seat_id, rights, reason)
+    if iterators.count(pairs(self.reserved)) >= MAX_SEATS then return; end
+
+    self:log_seat(seat_id, "reserved", reason);
+    add_seat(self.reserved, seat_id, rights);
+    self:start_waiting();
 end
 
 --- Keeps a seat in the records, because its session has ended without leaving the room. A proxy does that when it moves
 --- the room, and a replica that does not know of the move must not learn that the seat is gone.
 ---@param session table
-function Meeting:record_cut_off(session)
-    local seat_id = rooms.seat_id(self.jid, session);
-    local rights = self.rights[session.full_jid];
-    if not seat_id or not rights or #self.cut_off >= MAX_SEATS then return; end
+---@param rights Rights
+function Meeting:record_cut_off(session, rights)
+    local seat_id = self.recovery:seat_id(session.full_jid);
+    if not seat_id or #self.cut_off >= MAX_SEATS then return; end
 
-    local ends = time.monotonic() + seat_timeout;
-    table.insert(self.cut_off, { id = seat_id, rights = rights, ends = ends, rules_id = self.rules_id });
+    table.insert(self.cut_off, {
+        id = seat_id,
+        rights = rights,
+        at = time.monotonic(),
+        rules_id = self.rules_id,
+        was_resumable = session.smacks ~= nil,
+    });
     self:log_seat(seat_id, "kept", session.full_jid .. " was cut off");
 end
 
---- Notes the seats when the first call fails, and reserves them if the whole meeting is interrupted.
----@param is_interrupted boolean
-function Meeting:record_failure(is_interrupted)
-    local now = time.monotonic();
-    local outage = self.outage;
-    if not outage or now > outage.ends or outage.rules_id ~= self.rules_id then
-        outage = { seats = self:seats(), rights = self.rights, ends = now + OUTAGE_WINDOW, rules_id = self.rules_id };
-        self.outage = outage;
-    end
+--- Returns whether the loss of a replica at this moment would explain why a session was cut off.
+---@param seat CutOffSeat
+---@return boolean
+function Meeting:is_casualty(seat)
+    return not seat.was_resumable and seat.rules_id == self.rules_id and time.monotonic() - seat.at < LOSS_WINDOW;
+end
 
-    if is_interrupted and not outage.is_reserved then
-        outage.is_reserved = true;
-        self:reserve(outage.seats, "the meeting is interrupted");
+---@return boolean
+function Meeting:has_casualties()
+    for _, seat in ipairs(self.cut_off) do
+        if self:is_casualty(seat) then return true; end
+    end
+    return false;
+end
+
+--- Keeps the seats of a lost replica's clients. WebSocket sessions without stream management have already ended.
+---@param room table?
+function Meeting:lose_replica(room)
+    self.recovery:lose_replica(room);
+
+    local others = {};
+    for _, seat in ipairs(self.cut_off) do
+        if self:is_casualty(seat) then
+            self:reserve_seat(seat.id, seat.rights, "its session has ended with a replica");
+        else
+            table.insert(others, seat);
+        end
+    end
+    self.cut_off = others;
+end
+
+--- Keeps the seats when Jicofo has stopped, as in a shutdown of the whole shard.
+---@param room table
+function Meeting:lose_jicofo(room)
+    self:observe(room);
+    self.recovery:lose_jicofo(room, seat_timeout);
+end
+
+--- Discards what was kept for a browser that has entered.
+---@param session table
+function Meeting:arrive(session)
+    local seat_id, id_without_user = rooms.seat_id(self.jid, session);
+
+    for _, own_id in ipairs({ seat_id, id_without_user }) do
+        self.recovery.spare[own_id] = nil;
+        for n = #self.cut_off, 1, -1 do
+            if self.cut_off[n].id == own_id then table.remove(self.cut_off, n); end
+        end
     end
 end
 
@@ -154,32 +235,30 @@ function Meeting:is_protected()
     return (self.rules.password or self.rules.lobby or self.rules.moderated) ~= nil;
 end
 
---- Returns the ID of the seat that is reserved for a client.
----@param session table?
----@return string?
-function Meeting:reserved_id(session)
-    local seat_id, id_without_user = rooms.seat_id(self.jid, session);
-    if self.reserved[seat_id] then return seat_id; end
-
-    return self.reserved[id_without_user] and id_without_user;
-end
-
---- Returns the rights that are reserved for a client.
+--- Returns the seat that a client can take: one that is reserved, that of its stranded session, or a spare one.
 ---@param session table
----@return Rights?
+---@return Rights? rights
+---@return string? seat_id
+---@return string? stranded The real JID of the stranded session.
 function Meeting:reservation(session)
-    local tabs = self.reserved[self:reserved_id(session)];
-    return tabs and tabs[1];
+    local room = self.has_room and rooms.find(self.jid) or nil;
+
+    for _, seat_id in ipairs({ rooms.seat_id(self.jid, session) }) do
+        if self.reserved[seat_id] then return self.reserved[seat_id][1], seat_id; end
+
+        local rights, stranded = self.recovery:find(room, seat_id);
+        if rights then return rights, seat_id, stranded; end
+    end
+    return nil;
 end
 
---- Removes a client's reservation, which is valid only once.
+--- Gives a client its seat, which no other client can take afterwards.
 ---@param session table
 ---@return Rights?
 function Meeting:take_seat(session)
-    local seat_id = self:reserved_id(session);
-    local tabs = self.reserved[seat_id];
+    local rights, seat_id, stranded = self:reservation(session);
     local client = session.full_jid or "a component";
-    if not seat_id or not tabs then
+    if not rights or not seat_id then
         -- An ordinary join of an open room needs no seat.
         if not self:is_protected() and not next(self.reserved) then return nil; end
 
@@ -188,11 +267,17 @@ function Meeting:take_seat(session)
         return nil;
     end
 
-    self.outage = nil;
-    self:log_seat(seat_id, "granted", client .. (tabs[1].moderator and " returns as a moderator" or " returns"));
+    self:log_seat(seat_id, "granted", client .. (rights.moderator and " returns as a moderator" or " returns"));
 
-    if #tabs == 1 then self.reserved[seat_id] = nil; end
-    return table.remove(tabs, 1);
+    local tabs = self.reserved[seat_id];
+    if tabs then
+        table.remove(tabs, 1);
+        if #tabs == 0 then self.reserved[seat_id] = nil; end
+    elseif stranded then
+        self.recovery.unseated[stranded] = true;
+        self:start_waiting();
+    end
+    return rights;
 end
 
 --- Cancels the reservations of everybody else.
@@ -228,17 +313,32 @@ function Meeting:outdate_records()
 end
 
 --- Revokes the seat of a participant who has been kicked, including the reservations of its other tabs.
----@param session table
-function Meeting:revoke(session)
-    self:log_seat(rooms.seat_id(self.jid, session), "revoked", session.full_jid .. " was removed from the room");
-    self.reserved[self:reserved_id(session) or ""] = nil;
+---@param address string
+function Meeting:revoke(address)
+    local seat_id, id_without_user = rooms.seat_id(self.jid, prosody.full_sessions[address]);
+    seat_id = seat_id or self.recovery.closed[address];
+    self:log_seat(seat_id, "revoked", address .. " was removed from the room");
+
+    for _, own_id in ipairs({ seat_id, id_without_user }) do
+        self.reserved[own_id] = nil;
+        self.recovery:revoke(own_id);
+    end
+
+    self.away[address] = nil;
+    self.recovery:forget(address);
+    self.recovery.unseated[address] = true;
     self:outdate_records();
 end
 
 ---@return boolean
 function Meeting:expects_moderator()
-    for _, tabs in pairs(self.reserved_until and self.reserved or {}) do
+    if not self.reserved_until then return false; end
+
+    for _, tabs in pairs(self.reserved) do
         if tabs[1].moderator then return true; end
+    end
+    for _, spare in pairs(self.recovery.spare) do
+        if spare.rights.moderator then return true; end
     end
     return false;
 end
@@ -261,20 +361,22 @@ end
 --- Reads the current rules and rights from the room.
 ---@param room table
 function Meeting:observe(room)
-    local nicks = {};
     for address, away in pairs(self.away) do
         local now = time.monotonic();
         local is_switching = not rooms.is_in_breakout_room(room, address);
         away.deadline = is_switching and (away.deadline or now + SWITCH_TIMEOUT) or nil;
 
         local has_left = not prosody.full_sessions[address] or is_switching and now > away.deadline;
-        if has_left then self.away[address] = nil; else nicks[address] = away.nick; end
+        if has_left then
+            self.away[address] = nil;
+            self.recovery:depart(room, address, away.nick);
+        end
     end
-    for _, occupant in ipairs(rooms.participants(room)) do nicks[occupant.jid] = occupant.nick; end
+    self.recovery:expire();
 
     -- Only modules can change an empty room, for example for a guest who arrives early. That must not cancel seats.
     local rules = self:is_interrupted(room) and self.rules or rooms.read_rules(room);
-    local rights = rooms.read_rights(room, nicks);
+    local rights = rooms.read_rights(room, self.recovery:nicks(room));
 
     local is_outdated = not tasks.equals(rules, self.rules);
     for address, current in pairs(rights) do
@@ -285,6 +387,9 @@ function Meeting:observe(room)
     -- A new lock also applies to absent participants, whom a moderator cannot kick.
     if rules.password and rules.password ~= self.rules.password or rules.lobby and not self.rules.lobby then
         self:keep_only_moderators("revoked", "the room has a new password or lobby");
+        for seat_id, spare in pairs(self.recovery.spare) do
+            if not spare.rights.moderator then self.recovery.spare[seat_id] = nil; end
+        end
     end
 
     for address in pairs(self.rights) do
@@ -296,7 +401,7 @@ function Meeting:observe(room)
     self.rules = rules;
     self.rights = rights;
 
-    while self.cut_off[1] and time.monotonic() > self.cut_off[1].ends do
+    while self.cut_off[1] and time.monotonic() > self.cut_off[1].at + seat_timeout do
         self:log_seat(table.remove(self.cut_off, 1).id, "expired", "it was kept for a session that was cut off");
     end
 end
@@ -312,9 +417,7 @@ function Meeting:seats()
     local function add(seat_id, rights)
         if not seat_id or count >= MAX_SEATS then return; end
 
-        local tabs = seats[seat_id] or {};
-        table.insert(tabs, rights.moderator and 1 or #tabs + 1, rights);
-        seats[seat_id] = tabs;
+        add_seat(seats, seat_id, rights);
         count = count + 1;
     end
 
@@ -322,16 +425,33 @@ function Meeting:seats()
         for _, rights in ipairs(tabs) do add(seat_id, rights); end
     end
 
-    local already_reserved = self.outage and self.outage.is_reserved and self.outage.rights or {};
-    for address, rights in pairs(self.rights) do
-        local seat_id = rooms.seat_id(self.jid, prosody.full_sessions[address]);
-        if not (already_reserved[address] and self.reserved[seat_id]) then add(seat_id, rights); end
-    end
+    for address, rights in pairs(self.rights) do add(self.recovery:seat_id(address), rights); end
 
+    for seat_id, spare in pairs(self.recovery.spare) do
+        if not spare.needs_empty_room and not seats[seat_id] then add(seat_id, spare.rights); end
+    end
     for _, seat in ipairs(self.cut_off) do
         if seat.rules_id == self.rules_id and not seats[seat.id] then add(seat.id, seat.rights); end
     end
     return seats;
+end
+
+--- Notes that the room is gone. Participants in breakout rooms lose their way back.
+---@param room table
+function Meeting:lose_room(room)
+    for address, away in pairs(self.away) do self.recovery:depart(room, address, away.nick); end
+
+    self.has_room = false;
+    self.rights = {};
+    self.away = {};
+    self.elected = nil;
+end
+
+--- Cancels all seats, because a moderator has ended the meeting.
+function Meeting:terminate()
+    self:drop_reservations("revoked", "a moderator has ended the meeting");
+    self.recovery = Recovery.new(self);
+    self.cut_off = {};
 end
 
 --- Returns whether nobody is present or expected.

@@ -96,13 +96,16 @@ function plugins.around_pre_join(handlers, name, event)
     ---@return table?
     local function hold_refusal(stanza)
         local is_refusal = stanza.name == "presence" and stanza.attr.type == "error";
-        if not is_refusal or not meeting:reservation(session) then return stanza; end
+        if not is_refusal then return stanza; end
+
+        local rights, seat_id = meeting:reservation(session);
+        if not rights then return stanza; end
 
         local _, condition = stanza:get_error();
         module:log("info", "A module has refused a participant who returns to %s: %s", meeting.jid, condition);
         if not awaits_moderator(meeting) then return stanza; end
 
-        meeting:log_seat(meeting:reserved_id(session), "deferred", "the join is repeated when a moderator is back");
+        meeting:log_seat(seat_id, "deferred", "the join is repeated when a moderator is back");
         held[meeting] = held[meeting] or {};
         held[meeting][join.stanza.attr.from] = join;
         return nil;

@@ -37,6 +37,8 @@ local MIN_MACHINE_ID_BYTES = 16;
 ---@field desktop boolean?
 ---@field features table? The permissions that a moderator has inherited from another's token.
 
+local muc = module:depends "muc";
+
 local admins = module:get_option_inherited_set("admins", {}) / jid.prep;
 local recorder_prefixes = module:get_option_inherited_set("recorder_prefixes", {
     "recorder@recorder.", "jibria@recorder.", "jibrib@recorder.",
@@ -44,6 +46,14 @@ local recorder_prefixes = module:get_option_inherited_set("recorder_prefixes", {
 
 ---@class RoomLibrary
 local rooms = {};
+
+--- Returns a room, unless it is being destroyed.
+---@param room_jid string
+---@return table?
+function rooms.find(room_jid)
+    local room = muc.get_room_from_jid(room_jid);
+    return room and not room._data.destroyed and not room.destroying and room or nil;
+end
 
 --- Returns the name of the host on which a module serves this component.
 ---@param module_name string
@@ -130,7 +140,7 @@ function rooms.lacks_bridge(room)
     local presence = focus and focus:get_presence();
     if not presence or not presence:child_with_name("bridgeNotAvailable") then return false; end
 
-    return rooms.is_admin(focus.bare_jid) and rooms.is_occupied(room);
+    return rooms.is_admin(focus.bare_jid);
 end
 
 --- Returns the occupants other than Jicofo. They must not be modified.

@@ -36,18 +36,14 @@ local muc = module:depends "muc";
 
 ---@type table<string, Meeting>
 local meetings = {};
+-- The meetings that have ended with a broken connection. They continue if its replica turns out to be lost.
+---@type table<string, Meeting>
+local dormant = {};
 local scheduled = {};
 local is_stopping = false;
 
 ---@class Tracker
-local tracker = { meetings = meetings, counts = feed.counts };
-
----@param room_jid string
----@return table?
-function tracker.room(room_jid)
-    local room = muc.get_room_from_jid(room_jid);
-    return room and not room._data.destroyed and not room.destroying and room or nil;
-end
+local tracker = { meetings = meetings, counts = feed.counts, room = rooms.find };
 
 --- Returns whether a participant has returned to its seat, and waits for its turn to join.
 ---@param meeting Meeting
@@ -70,6 +66,7 @@ local function expire_seats(meeting, room)
     elseif is_due then
         meeting:keep_only_moderators("expired", "its participant has not returned in time");
         meeting.reserved_until = nil;
+        meeting.recovery:expire();
         if room and meeting:is_empty() then room:destroy(nil, "The meeting has been terminated"); end
     end
 
@@ -119,7 +116,10 @@ local function publish_changes(meeting, room)
     end
 
     meeting:announce();
-    if has_ended then meetings[meeting.jid] = nil; end
+    if has_ended then
+        meetings[meeting.jid] = nil;
+        dormant[meeting.jid] = meeting:has_casualties() and meeting or nil;
+    end
 end
 
 local update = tasks.guarded(publish_changes);
@@ -163,40 +163,47 @@ end
 ---@param elected string A bare JID.
 function tracker.postpone_election(meeting, elected)
     meeting.elected = elected;
-    if meeting.election_due or not tracker.pass_of(elected, meeting.jid) then return; end
+
+    local was_inside = tracker.pass_of(elected, meeting.jid) or meeting.recovery:is_survivor(elected);
+    if meeting.election_due or not was_inside then return; end
 
     meeting.election_due = now() + ELECTION_DELAY;
     module:add_timer(ELECTION_DELAY + 0.1, function() tracker.schedule(meeting.jid); end);
 end
 
---- Keeps the seat of a participant whose session ends while it is in a room.
+--- Notes the seat of a participant whose session ends while it is in a room.
 ---@param session table
 function tracker.end_session(session)
     local meeting = meetings[session.roompin_room];
     local room = meeting and meeting.has_room and tracker.room(meeting.jid);
-    if not room or not room:get_occupant_jid(session.full_jid) then return; end
+    if not room then return; end
 
-    if not rooms.is_offline(session) then
-        meeting:record_cut_off(session);
-    elseif feed.had_outage(RECOVERY_WINDOW) then
-        meeting:record_failure(not rooms.is_occupied(room));
+    local address = session.full_jid;
+    local recovery = meeting.recovery;
+    local away = meeting.away[address];
+    local nick = away and away.nick or room:get_occupant_jid(address);
+    if not nick then return; end
+
+    if not away and not rooms.is_offline(session) and not recovery:is_stranded(address) then
+        meeting:record_cut_off(session, recovery:read_rights(room, address, nick));
     end
+    recovery.closed[address] = recovery:seat_id(address);
+    if away then tracker.schedule(meeting.jid, true); end
 end
 
 --- Revokes the seat of a participant who is kicked from a meeting or from one of its breakout rooms.
 ---@param event table The muc-broadcast-presence event.
 function tracker.handle_kick(event)
-    local address = event.occupant.jid;
-    local session = not event.occupant.role and prosody.full_sessions[address];
-    if not session then return; end
+    if event.occupant.role then return; end
 
+    local address = event.occupant.jid;
+    local session = prosody.full_sessions[address] or {};
     local meeting = meetings[event.room.jid] or meetings[session.roompin_room];
     if not meeting or meeting.jid ~= event.room.jid and not meeting.away[address] then return; end
 
     for status in event.x:childtags("status") do
         if REMOVED[status.attr.code] then
-            meeting.away[address] = nil;
-            meeting:revoke(session);
+            meeting:revoke(address);
             tracker.schedule(meeting.jid, true);
         end
     end
@@ -235,6 +242,9 @@ local function apply_answer(room_jid, answer)
     local is_available = is_squatted or not rooms.is_occupied(room);
     local has_started = meeting and (meeting.revision > 0 or not meeting:is_empty());
     local is_newer = record and (not has_started or record.generation > meeting.generation);
+
+    -- The meeting has continued elsewhere, so the rights of those who are absent here may have changed.
+    if is_newer and meeting then meeting.recovery:revoke(); end
 
     if record and is_newer and is_available then
         meetings[room_jid] = nil;
@@ -276,7 +286,8 @@ end
 function tracker.resolve(room_jid, session)
     local meeting = meetings[room_jid];
     local is_running = meeting and rooms.is_occupied(tracker.room(room_jid));
-    local may_need_seat = is_running and meeting:is_protected() and not meeting:reservation(session)
+    local seat_id = is_running and select(2, meeting:reservation(session));
+    local may_need_seat = is_running and (seat_id or meeting:is_protected()) and not meeting.reserved[seat_id]
         and session.roompin_resolved ~= room_jid;
     if is_running and not may_need_seat or not async.ready() then return false; end
 
@@ -323,11 +334,37 @@ function tracker.pace_presence(event)
     return pacer.pace("presence/full", event, goes_first);
 end
 
-local function sweep()
-    -- Fetching a room by its JID would reorder Prosody's cache, and load the rooms that it has swapped out.
+--- Returns the rooms by JID. Fetching each would reorder Prosody's cache, and load those that it has swapped out.
+---@return table<string, table>
+local function live_rooms()
     local live = {};
     for room in muc.live_rooms() do live[room.jid] = room; end
+    return live;
+end
 
+local function handle_lost_replica()
+    local live = live_rooms();
+
+    -- A meeting that has started meanwhile keeps the room.
+    for room_jid, meeting in pairs(dormant) do
+        local is_used = live[room_jid] and live[room_jid]._data.roompin_used;
+        if not meetings[room_jid] and not is_used and meeting:has_casualties() then meetings[room_jid] = meeting; end
+    end
+    dormant = {};
+
+    for room_jid, meeting in pairs(meetings) do
+        meeting:lose_replica(meeting.has_room and live[room_jid] or nil);
+        attach(live[room_jid]);
+        if meeting.reserved_until then tracker.schedule(room_jid); end
+    end
+end
+
+local function sweep()
+    for room_jid, meeting in pairs(dormant) do
+        if not meeting:has_casualties() then dormant[room_jid] = nil; end
+    end
+
+    local live = live_rooms();
     local started = now();
     for room_jid, meeting in pairs(meetings) do
         local room = meeting.has_room and live[room_jid] or nil;
@@ -338,7 +375,9 @@ local function sweep()
     feed.counts.misrouted_rooms = 0;
     feed.counts.rooms_without_bridge = 0;
     for room_jid, room in pairs(live) do
-        if rooms.lacks_bridge(room) then feed.counts.rooms_without_bridge = feed.counts.rooms_without_bridge + 1; end
+        if rooms.lacks_bridge(room) and rooms.is_occupied(room) then
+            feed.counts.rooms_without_bridge = feed.counts.rooms_without_bridge + 1;
+        end
         if not meetings[room_jid] and room._data.roompin_misrouted and rooms.is_occupied(room) then
             feed.counts.misrouted_rooms = feed.counts.misrouted_rooms + 1;
         end
@@ -366,17 +405,20 @@ module:hook("muc-occupant-left", function(event)
     meeting.has_new_focus = meeting.has_new_focus or is_focus;
 
     if room.destroying then
-        meeting:drop_reservations("revoked", "a moderator has ended the meeting");
-    elseif is_focus and rooms.is_occupied(room) then
-        -- Jicofo has stopped, as in a shutdown of the whole shard, and all clients are about to reload.
-        meeting:observe(room);
-        meeting:record_failure(true);
-    elseif status == "unrecoverable_error" then
-        -- All clients leave like this, and reload, if the shard loses its bridges.
-        meeting:record_failure(not rooms.is_occupied(room));
+        meeting:terminate();
+    elseif is_focus then
+        -- BOSH clients look offline at this moment, because the presence has just ended their requests.
+        if room:has_occupant() or rooms.is_occupied(room) then meeting:lose_jicofo(room); end
     elseif status == "switch_room" and room._data.breakout_rooms then
         meeting.away[event.stanza.attr.from] = { nick = event.nick };
         meeting:log_seat(rooms.seat_id(room.jid, event.origin), "kept", "its participant switches to a breakout room");
+    else
+        -- A client leaves with the same status if only its own network fails, so Jicofo must confirm the failure.
+        local lacks_bridge = rooms.lacks_bridge(room);
+        if lacks_bridge then meeting:start_waiting(); end
+
+        local address = event.occupant.jid or event.stanza.attr.from;
+        meeting.recovery:depart(room, address, event.nick, lacks_bridge and status == "unrecoverable_error");
     end
 
     -- Later departures do not extend the delay, so that a busy room still publishes its arrivals.
@@ -399,12 +441,11 @@ module:hook("muc-room-destroyed", function(event)
     local meeting = meetings[event.room.jid];
     if not meeting then return; end
 
-    meeting.has_room = false;
-    meeting.rights = {};
-    meeting.away = {};
-    meeting.elected = nil;
+    meeting:lose_room(event.room);
     update(meeting);
 end, 10);
+
+module:hook("roompin-replica-lost", tasks.guarded(handle_lost_replica));
 
 module:hook("jitsi-metadata-updated", function(event) metadata.record(event.room, event.key); end, 100);
 for _, name in ipairs({ "muc-config-submitted", "jitsi-metadata-updated", "room-metadata-changed" }) do

@@ -66,6 +66,11 @@ impl Bosh {
         self.request("xmpp:restart='true'", "").await
     }
 
+    /// Ends the session with a last payload, as a page does when it is closed.
+    pub(crate) async fn terminate(&mut self, xml: &str) -> anyhow::Result<()> {
+        self.request("type='terminate'", xml).await
+    }
+
     /// Sends one element.
     pub(crate) async fn send(&mut self, xml: &str) -> anyhow::Result<()> {
         self.request("", xml).await

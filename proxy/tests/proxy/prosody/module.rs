@@ -4,10 +4,13 @@ mod admission;
 mod calls;
 mod feed;
 mod loader;
+mod outages;
 mod pace;
+mod parity;
 mod person;
 mod plugins;
 mod records;
+mod recovery;
 mod released;
 mod returns;
 mod rights;
@@ -15,6 +18,7 @@ mod rules_id;
 mod scripted;
 mod seats;
 mod site;
+mod stage;
 mod wait_for_host;
 
 use std::{fs, time::Duration};
@@ -390,8 +394,8 @@ async fn lock_survives_an_upgrade_of_all_replicas_after_the_shard_has_died() {
 async fn rules_survive_the_loss_of_the_bridges_and_apply_before_anybody_joins() {
     let site = Site::start().await;
     let [mut host, mut member] = locked(&site, "board").await;
+    host.tell_jicofo("lose-bridges").await;
     host.leave("unrecoverable_error").await;
-    member.until_moderator().await;
     member.leave("unrecoverable_error").await;
     site.sync("a").await;
     site.pin("board", "b").await;

@@ -17,9 +17,12 @@ local function leave(room_jid)
     module:send(st.presence({ from = JICOFO, to = room_jid .. "/focus", type = "unavailable" }));
 end
 
--- Moderators come first. The nickname makes the choice repeatable.
+-- The position of each occupant JID in the order of arrival.
+local arrivals = {};
+local presences = 0;
+
 local function rank(occupant)
-    return (occupant.role == "moderator" and "0" or "1") .. occupant.nick;
+    return occupant.role == "moderator" and 0 or arrivals[occupant.nick] or math.huge;
 end
 
 local function elect(room_jid)
@@ -41,6 +44,9 @@ end
 
 module:hook("presence/full", function(event)
     local from = event.stanza.attr.from;
+    presences = presences + 1;
+    arrivals[from] = not event.stanza.attr.type and (arrivals[from] or presences) or nil;
+
     if jid.resource(from) ~= "focus" then module:add_timer(0, function() elect(jid.bare(from)); end); end
     return true;
 end);

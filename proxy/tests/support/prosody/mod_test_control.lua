@@ -37,7 +37,7 @@ local function expire(address)
     if session.requests then return session:close(); end
 
     -- With stream management, the first call only starts the hibernation.
-    sessionmanager.destroy_session(session, "closed");
+    if not session.hibernating then sessionmanager.destroy_session(session, "closed"); end
     rawset(session, "resumption_token", nil);
     sessionmanager.destroy_session(session, "Hibernating too long");
 end
@@ -86,6 +86,7 @@ local commands = {
     set_members_only = function(_, _, room) room:set_members_only(true); end,
     create_lobby = function(_, _, room) prosody.events.fire_event("create-lobby-room", { room = room }); end,
     announce = function(_, _, room) room:broadcast_message(st.message({ type = "groupchat", from = room.jid })); end,
+    kick = function(nick, _, room) assert(room:set_role(true, nick, nil)); end,
     demote = function(_, session, room) room:set_affiliation(true, session.full_jid, "member"); end,
 
     -- Stands in for Jitsi's module, which sends the password to the visitor nodes.

@@ -44,7 +44,7 @@ impl Login {
     }
 }
 
-/// A browser, whose machine ID is derived from its name.
+/// A browser, whose machine ID is derived from its name. `ann.1` and `ann.2` are pages of the browser `ann`.
 pub(super) struct Person {
     pub(super) client: ResumableClient,
     pub(super) base: String,
@@ -74,6 +74,7 @@ impl Person {
     /// Returns whether Jicofo has opened the room.
     pub(super) async fn ask_jicofo(&mut self) -> bool {
         let Self { room, name, request, .. } = self;
+        let name = name.split('.').next().unwrap();
         let conference = format!(
             "<conference xmlns='http://jitsi.org/protocol/focus' room='{room}' machine-uid='{name:_<32}' {request}/>"
         );

@@ -113,10 +113,8 @@ async fn used_seat_does_not_return_with_a_record_that_was_already_applied() {
     let shard = Shard::start().await;
     let room = shard.room("board");
     room.answer(answer(&room, RULES_ID, (0, 1))).await;
-    room.admit("member", "").await.leave("").await;
-    assert_eq!(room.attempt("member").await, NEEDS_PASSWORD, "in the empty room");
-
     let _host = room.admit("host", "").await;
+    room.admit("member", "").await.leave("").await;
     assert_eq!(room.attempt("member").await, NEEDS_PASSWORD, "in the running meeting");
 
     room.answer(answer(&room, RULES_ID, (5, 1))).await;

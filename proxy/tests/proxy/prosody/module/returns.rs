@@ -8,6 +8,7 @@ use tokio::time::sleep;
 
 use super::{
     locked,
+    person::STEP_TIMEOUT,
     site::{MODERATOR, NEEDS_PASSWORD, PARTICIPANT, Person, Site},
 };
 use crate::{prosody::xml::Element, upgrade::upgrades::Upgrades};
@@ -143,6 +144,34 @@ async fn rules_are_kept_if_the_sessions_expire_while_all_replicas_are_away() {
 
     assert_eq!(site.person(1, "stranger", "board").await.enter("").await, NEEDS_PASSWORD);
     assert_eq!(host.come_back().await, MODERATOR);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn pages_that_reload_after_a_restart_of_all_replicas_take_over_from_their_old_sessions() {
+    let run = async |signal| {
+        let mut site = Site::start().await;
+        let [mut host, mut member] = locked(&site, "board").await;
+
+        for replica in &mut site.cluster.replicas {
+            replica.proxy.process.signal(signal);
+        }
+        for replica in &mut site.cluster.replicas {
+            replica.proxy.process.wait(2 * STEP_TIMEOUT).await;
+        }
+        join_all(site.cluster.replicas.iter_mut().map(|replica| replica.proxy.restart())).await;
+        site.cluster.wait_for_full_mesh().await;
+        site.pin("board", "a").await;
+        site.sync("a").await;
+
+        assert_eq!(site.person(1, "stranger", "board").await.enter("").await, NEEDS_PASSWORD);
+        for (person, role) in [(&mut member, PARTICIPANT), (&mut host, MODERATOR)] {
+            person.name += ".2";
+            assert_eq!(person.come_back().await, role, "{signal}");
+        }
+    };
+
+    join_all(["KILL", "TERM"].map(run)).await;
 }
 
 /// The seats expire after two minutes, which is longer than a step may take.

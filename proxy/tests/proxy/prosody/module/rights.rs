@@ -74,6 +74,8 @@ async fn approval_to_speak_returns_once_and_only_to_its_participant_and_meeting(
     let record = room.until_seats("guest", 1).await;
     assert_eq!(record["state"]["seats"][room.seat_id("speaker")], json!([{"audio": true}]));
 
+    // Without a moderator, the speaker would keep its seat for a reload.
+    let _host = room.admit("host", "").await;
     speaker.leave("").await;
     assert_eq!(speaker.enter("").await, PARTICIPANT);
     assert!(!speaker.has_received("approved").await);

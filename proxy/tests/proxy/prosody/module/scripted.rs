@@ -42,6 +42,7 @@ fn derive_key(purpose: &[u8]) -> LessSafeKey {
 pub(super) struct Replica {
     client: reqwest::Client,
     url: String,
+    follower: String,
     /// The answers by the room's JID. Any other room is pinned to the shard, and has no record.
     answers: Value,
 }
@@ -49,7 +50,7 @@ pub(super) struct Replica {
 impl Replica {
     /// Sends a poll with these fields in place of the defaults. Without `boot`, it returns all records at once.
     pub(super) async fn poll(&self, fields: Value) -> Value {
-        let mut request = json!({"follower": "first", "active": true, "answers": {}});
+        let mut request = json!({"follower": self.follower, "active": true, "answers": {}});
         request.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
 
         let nonce: [u8; 12] = rand::random();
@@ -65,6 +66,12 @@ impl Replica {
         let (nonce, data) = response.split_first_chunk_mut().unwrap();
         let text = key.open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), data).unwrap();
         serde_json::from_slice(text).unwrap()
+    }
+
+    /// Continues as a new process.
+    pub(super) async fn restart(&mut self) {
+        self.follower.push('+');
+        self.poll(json!({})).await;
     }
 
     /// Waits until the module asks about a room, and returns the lookup's ID.
@@ -99,7 +106,12 @@ impl Shard {
         let edit = |it| edit(it).replace("\"roompin\"", "'test_control'").replace("min = \"info\"", "min = 'debug'");
         let prosody = Prosody::as_jitsi("a", Prosody::MODULE, Some(KEY), edit).await;
 
-        let replica = Replica { client: client(), url: prosody.base() + "/http-bind", answers: json!({}) };
+        let replica = Replica {
+            client: client(),
+            url: prosody.base() + "/http-bind",
+            follower: "first".into(),
+            answers: json!({}),
+        };
         let replica = Arc::new(Mutex::new(replica));
         let polling = Arc::clone(&replica);
         let task = tokio::spawn(async move {
@@ -229,10 +241,16 @@ impl Room<'_> {
 impl Person {
     /// Sends a command to `mod_test_control.lua`.
     pub(super) async fn control(&mut self, command: &str, value: &str) {
+        self.query(command, value).await;
+    }
+
+    /// Like [`Self::control`], and returns the command's result.
+    pub(super) async fn query(&mut self, command: &str, value: &str) -> String {
         let id = rand::random::<u64>().to_string();
         let request = format!("<control xmlns='test' command='{command}' value='{value}' room='{}'/>", self.room);
         self.send("iq", &format!("type='set' id='{id}' to='{CONFERENCE}'"), &request).await;
-        self.until(command, |stanza| stanza.attribute("id") == Some(&id)).await;
+        let response = self.until(command, |stanza| stanza.attribute("id") == Some(&id)).await;
+        response.child("result").unwrap_or_else(|| panic!("{command}: {response:?}")).text.clone()
     }
 
     /// Ends the session without leaving the room, as a proxy does when it moves the room.

@@ -36,7 +36,7 @@ async fn decisions_are_logged_without_passwords_or_machine_ids() {
 
     for (name, expected) in [
         ("host", &["reserved", "granted"][..]),
-        ("member", &["reserved", "granted", "released"]),
+        ("member", &["reserved", "granted", "kept", "released"]),
         ("guest", &["refused", "revoked", "released"]),
         ("speaker", &["reserved", "expired"]),
         ("cohost", &["reserved", "kept", "expired"]),
@@ -237,6 +237,7 @@ async fn seat_of_a_closed_session_is_listed_once_until_it_expires_or_the_rules_c
 async fn session_that_expires_while_a_replica_polls_keeps_no_seat() {
     let shard = Shard::with_configuration(|it| it.replace("hibernation_time = 60", "hibernation_time = 1")).await;
     let room = shard.moved_room("board", password()).await;
+    let _host = room.admit("host", "").await;
     let mut guest = room.admit("guest", "secret").await;
     room.until_seats("guest", 1).await;
 
