@@ -318,7 +318,7 @@ impl Checker {
         self.state.update_rejoin(None);
 
         let in_service = set.iter().filter(|shard| !shard.is_withdrawn());
-        let logins = in_service.filter_map(|shard| self.state.assessment(&shard.name)?.login_hash).collect();
+        let logins = in_service.filter_map(|shard| self.state.assessment(&shard.name)?.trusted_login()).collect();
 
         let change = |shard: &Shard| {
             let fitness = self.assess(shard, is_site_served, &logins).filter(|fitness| *fitness != shard.fitness)?;

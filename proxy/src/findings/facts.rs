@@ -191,7 +191,7 @@ impl ShardFacts<'_> {
             Condition::Failed(shard.check_problem.clone().unwrap_or_else(|| shard.why.clone()))
         } else if let Some(check) = check.filter(|check| check.stops_meetings() && shard.slowness().is_none()) {
             Condition::Failed(check.describe_faults())
-        } else if shard.state == ShardState::Down {
+        } else if shard.state == ShardState::Down && !shard.only_carries_calls() {
             Condition::Failed(shard.why.clone())
         } else if self.tunnels > 0 || self.state_age >= DETECTION_DELAY && shard.can_start_meetings() {
             Condition::Working

@@ -162,8 +162,8 @@ pub(crate) struct Assessment {
     /// Whether the shard has ever been without a fault.
     pub(crate) has_passed: bool,
     /// A hash of the login and of the settings that the module reports for it, as they were last seen.
-    pub(super) login_hash: Option<u64>,
-    /// Whether `login_hash` differs from that of a shard in service.
+    login_hash: Option<u64>,
+    /// Whether `login_hash` differs from that of a shard in service, or has not been compared with any.
     pub(super) has_other_login: bool,
     /// A hash of those settings alone, which outlasts the connection to the module.
     settings_hash: Option<u64>,
@@ -283,7 +283,13 @@ impl Assessment {
 
         self.settings_hash = health.map(hash_login_settings).or_else(|| previous?.settings_hash);
         self.login_hash = access.map(|access| hash((access.login.as_str(), access.guests, self.settings_hash)));
-        self.has_other_login = previous.is_some_and(|previous| previous.has_other_login);
+        let has_changed = self.login_hash != previous.and_then(|previous| previous.login_hash);
+        self.has_other_login = has_changed || previous.is_some_and(|previous| previous.has_other_login);
+    }
+
+    /// Returns the login with which other shards are compared, unless it is itself in doubt.
+    pub(super) fn trusted_login(&self) -> Option<u64> {
+        if self.exposure.is_some() || self.suspicion.is_some() { None } else { self.login_hash }
     }
 
     /// Compares the login with those of the shards in service. The last result still applies when they are all gone.
@@ -406,6 +412,23 @@ mod tests {
             assert_eq!(ends_calls(assess(None, None, Observation::default(), health.clone())), expected, "{health}");
             assert!(!ends_calls(assess(None, None, slow.clone(), health)));
         }
+    }
+
+    #[test]
+    fn login_is_doubtful_until_it_has_matched_that_of_a_shard_in_service() {
+        let jitsi = Jitsi { login: Some(Login::Jwt), ..Jitsi::default() };
+        let next = |login, previous: Option<&Assessment>, in_service: Option<&Assessment>| {
+            let seen = Observation { access: Some(Access { login, guests: false }), ..Observation::default() };
+            let mut shard = Assessment::new(&jitsi, Arc::new(seen), None, previous);
+            shard.compare_login(&in_service.and_then(Assessment::trusted_login).into_iter().collect());
+            shard
+        };
+
+        let alone = next(Login::Jwt, None, None);
+        let matched = next(Login::Jwt, None, Some(&alone));
+        let beside_exposed = next(Login::Jwt, Some(&matched), Some(&next(Login::Open, None, None)));
+        let changed = next(Login::Password, Some(&matched), None);
+        assert_eq!([alone, matched, beside_exposed, changed].map(|it| it.has_other_login), [true, false, false, true]);
     }
 
     #[test]

@@ -21,8 +21,7 @@ use super::{
 use crate::{
     config::{AccessLog, Config, Extensions, Front, Jitsi, RouteAction, Tunnels, Upstream},
     meeting_check::RejoinPolicy,
-    routing::{PinOutcome, RequestTarget, Routed},
-    shards::connect::Timeouts,
+    routing::{RequestTarget, Routed},
     socket_options::LOST_PEER_TIMEOUT,
 };
 
@@ -113,15 +112,6 @@ impl Settings {
     /// Returns the time for which the request's server may be silent.
     pub(crate) fn response_timeout(&self, routed: &Routed) -> Duration {
         routed.service.as_ref().and_then(|service| service.forwarding.timeout).unwrap_or(self.upstream.response_timeout)
-    }
-
-    /// Returns the timeouts for a new connection. A room has only one shard, so it waits for a TLS handshake as it would
-    /// for a response. A service has no health checks, so a slow handshake makes its request try the next server.
-    pub(crate) fn connect_timeouts(&self, routed: &Routed) -> Timeouts {
-        let connect = self.upstream.connect_timeout;
-        let has_alternative = routed.service.is_some() || routed.pin == PinOutcome::SearchesBridge;
-
-        Timeouts { connect, handshake: if has_alternative { connect } else { self.upstream.response_timeout } }
     }
 
     /// Returns the time within which a shard's machine must acknowledge a request. If the machine has disappeared, a

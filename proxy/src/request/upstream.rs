@@ -1,24 +1,26 @@
 //! Opens connections to shards and services for tunnels and fast-path requests.
 
 mod attempts;
+mod connect;
 
 use std::{
-    io,
     net::SocketAddr,
     time::{Duration, Instant},
 };
 
 use tokio::{
     net::TcpStream,
-    time::{sleep, sleep_until, timeout},
+    time::{sleep_until, timeout},
 };
 
-pub(crate) use self::attempts::{Attempts, Next};
+pub(crate) use self::{
+    attempts::{Attempts, Next},
+    connect::{Connect, Failure},
+};
 use crate::{
-    local_error,
     request::{ProxyState, http1::refusal::Refusal, limits::ShardPermit},
-    routing::{PinOutcome, Routed, service::Service},
-    shards::connect::{ConnectError, ShardStream},
+    routing::{Routed, service::Service},
+    shards::connect::ShardStream,
     socket_options,
     tunnel_registry::HealthChange,
 };
@@ -28,8 +30,6 @@ use crate::{
 const SHARD_DOWN_USER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between TCP keepalives to a shard that is down.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval at which a request that waits for a connection checks whether it still needs that shard.
-const RECHECK_INTERVAL: Duration = Duration::from_millis(400);
 
 /// A new connection to a shard.
 #[derive(Debug)]
@@ -57,14 +57,8 @@ pub(crate) async fn dial(
         let address = next_address(shared, routed, permit, attempts).await?;
 
         let began = Instant::now();
-        let timeouts = shared.settings.load().connect_timeouts(routed);
-        let result = tokio::select! {
-            biased;
-            result = shared.connector_for(routed).connect_in_turn(address, client, timeouts) => result,
-            () = until_abandoned(shared, routed) => Err(io::Error::other("the shard is no longer in use").into()),
-        };
-        // Time in the queue does not use up the retries.
-        attempts.exclude(began.elapsed().saturating_sub(timeouts.connect));
+        let result = Connect::new(shared, routed, attempts).to(address, client).await;
+        exclude_queue_time(shared, attempts, began);
 
         match result {
             Ok(stream) => {
@@ -72,10 +66,8 @@ pub(crate) async fn dial(
                 shared.counters(routed).connected_in(took);
                 return Ok(Dialled { stream, address, took });
             }
-            Err(reason) => {
-                if let Some(refusal) = final_refusal(&reason, routed.service.is_some()) {
-                    return Err(refusal);
-                }
+            Err(Failure::Final(refusal)) => return Err(refusal),
+            Err(Failure::Retryable(reason)) => {
                 tracing::debug!(%address, attempt = attempts.count(), "connect failed: {reason}");
 
                 on_failure(routed);
@@ -85,36 +77,9 @@ pub(crate) async fn dial(
     }
 }
 
-/// Returns the response for an error that another attempt would not correct.
-pub(crate) fn final_refusal(error: &ConnectError, is_service: bool) -> Option<Refusal> {
-    match error {
-        ConnectError::Failed(error) => local_error::is_local(error).then_some(Refusal::Overloaded),
-        ConnectError::Stalled => (!is_service).then_some(Refusal::ShardTimeout),
-    }
-}
-
-/// Completes when the request's room has left its shard, or the shard is down for good.
-async fn until_abandoned(shared: &ProxyState, routed: &Routed) {
-    let routing = &shared.routing;
-
-    loop {
-        sleep(RECHECK_INTERVAL).await;
-
-        let is_abandoned = match routed.key() {
-            // After a hand-over, this process's pins are out of date.
-            Some(room) if routed.pin != PinOutcome::Previewed => {
-                routing.decider.is_local() && routing.has_left(room, routed.shard)
-            }
-            _ => routing
-                .router
-                .shards()
-                .get(routed.shard)
-                .is_some_and(|shard| !shard.can_carry_calls() && !shard.keeps_rooms(routing.clock.now())),
-        };
-        if is_abandoned {
-            return;
-        }
-    }
+/// Keeps a long wait in a shard's queue from using up the retries.
+pub(crate) fn exclude_queue_time(shared: &ProxyState, attempts: &mut Attempts, began: Instant) {
+    attempts.exclude(began.elapsed().saturating_sub(shared.settings.load().upstream.connect_timeout));
 }
 
 /// Reports a failed connection attempt. Once all addresses of the shard have failed, moves the request to another shard

@@ -152,13 +152,13 @@ impl ShardUpdates {
         for event in events {
             log_event(event);
         }
-        self.notify_tunnels(events);
         self.events.shards(events);
 
         // Read the shard set while holding the channel's lock. The admin API publishes concurrently, and the last
         // publisher must not store an older shard set.
         self.published.send_modify(|published| {
             let before = std::mem::replace(published, self.router.shards());
+            self.notify_tunnels(events, &before, published);
             self.notify_returns(&before, published);
             self.metrics.sync_shards(published);
         });
@@ -179,18 +179,30 @@ impl ShardUpdates {
 
     /// Notifies the tunnels when a shard goes down or recovers. Otherwise tunnels to an unresponsive host would stay
     /// open for a long time, and tunnels to a shard without a bridge would never close.
-    fn notify_tunnels(&self, events: &[ShardEvent]) {
-        let shards = self.router.shards();
-        let mut changes = HashMap::new();
+    fn notify_tunnels(&self, events: &[ShardEvent], before: &ShardSet, shards: &ShardSet) {
+        let mut affected = Vec::new();
         for event in events {
             let ShardEvent::Changed { shard, from, to, .. } = event else { continue };
-            let health_change = match (from, to) {
-                (_, ShardState::Down) => HealthChange::Down,
-                (ShardState::Down, _) => HealthChange::Recovered,
-                _ => continue,
-            };
-
             let Some(shard) = shards.by_name(shard.as_str()) else { continue };
+            match (from, to) {
+                (_, ShardState::Down) if !shard.only_carries_calls() => affected.push((shard, HealthChange::Down)),
+                (ShardState::Down, _) => affected.push((shard, HealthChange::Recovered)),
+                _ => {}
+            }
+        }
+
+        // A shard that is down can still carry calls. There is no event when that ends or begins again.
+        for old in before.iter().filter(|old| old.state == ShardState::Down) {
+            let Some(new) = shards.get(old.id).filter(|new| new.state == ShardState::Down) else { continue };
+            if old.only_carries_calls() && !new.can_carry_calls() {
+                affected.push((new, HealthChange::Down));
+            } else if !old.can_carry_calls() && new.only_carries_calls() {
+                affected.push((new, HealthChange::Recovered));
+            }
+        }
+
+        let mut changes = HashMap::new();
+        for (shard, health_change) in affected {
             if health_change == HealthChange::Down && shard.discovery == ShardState::Down {
                 // Unlike a failed health check, a down state from discovery is authoritative: the shard cannot host
                 // conferences, so close its tunnels.

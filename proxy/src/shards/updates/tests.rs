@@ -1,4 +1,4 @@
-use router_core::{shard::ShardSpec, time::Timestamp};
+use router_core::{shard::ShardSpec, shard_set::Fitness, time::Timestamp};
 
 use super::*;
 use crate::{config::ProbeTiming, fixtures};
@@ -30,6 +30,24 @@ async fn list_that_marks_a_shard_down_closes_its_tunnels_despite_a_later_list() 
     }
     drop(sender);
     fixtures::updates(&routing).run(inbox, routing.clock).await;
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    assert!(registered.tunnel().close_cause().is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn discovery_closes_the_tunnels_of_a_shard_that_only_carried_calls() {
+    let routing = fixtures::routing(&["a", "b"]);
+    let (router, updates, now) = (&routing.router, fixtures::updates(&routing), routing.clock.now());
+    let registered = routing.tunnels.register(None, router.shards().by_name("a").unwrap().id);
+
+    let failing = Fitness::Failing { why: "stopping".into(), ends_calls: false, is_unverified: false };
+    router.set_fitness(vec![(fixtures::name("a"), failing)], now);
+    let later = now + Duration::from_secs(30);
+    updates.publish(&router.handle(ShardInput::Tick, later));
+    assert_eq!(router.shards().by_name("a").unwrap().state, ShardState::Down);
+
+    let shards = vec![ShardSpec { state: ShardState::Down, ..fixtures::shard("a") }, fixtures::shard("b")];
+    updates.publish(&router.handle(fixtures::listed(shards), later));
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert!(registered.tunnel().close_cause().is_some());
 }

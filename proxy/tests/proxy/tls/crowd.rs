@@ -63,14 +63,30 @@ async fn crowd_that_waits_for_a_frozen_web_server_follows_its_room() {
     let proxy = proxy(&a.1, &b.1).await;
 
     a.0.signal("STOP");
-    let (tunnels, page, ()) =
-        tokio::join!(join_all((0..50).map(|_| proxy.tunnel("board"))), proxy.get("/board"), async {
-            sleep(Duration::from_secs(7)).await;
-            proxy.admin_request("POST", "/v1/shards/a/down").await;
-        });
+    let tunnels = join_all((0..50).map(|_| proxy.tunnel("board")));
+    let requests = [get("/board"), chunked("/http-bind?room=board", &["<body/>"])].map(|it| proxy.send_raw(it));
+    let (tunnels, responses, ()) = tokio::join!(tunnels, join_all(requests), async {
+        sleep(Duration::from_secs(7)).await;
+        proxy.admin_request("POST", "/v1/shards/a/down").await;
+    });
 
-    assert_eq!(page.shard.as_deref(), Some("b"));
+    for response in responses {
+        assert_eq!(response.stub(), "b");
+    }
     for mut tunnel in tunnels {
         assert_eq!(tunnel.shard_name().await, "b");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs nginx: make test-all"]
+async fn crowd_does_not_wait_for_a_frozen_web_server_if_its_shard_has_another() {
+    let (frozen, other) = tokio::join!(shard("a"), shard("a"));
+    let shards = format!("[{{name: a, addresses: ['{}', '{}']}}]", frozen.1.address(), other.1.address());
+    let proxy = TestProxy::start(&format!("shards: {{static: {shards}, tls: {{verify: false}}}}\n")).await;
+
+    frozen.0.signal("STOP");
+    for response in join_all((0..100).map(|_| proxy.send_raw(upgrade("board", "")))).await {
+        assert_eq!(response.status, 101);
     }
 }

@@ -137,6 +137,8 @@ local function lock(event)
     event.room:set_password("plugin");
 end
 
+-- Stands in for a long queue of the pacer.
+add_action("hold_presence", "presence/full", 1, function() return true; end);
 add_action("suspend_early", "muc-occupant-pre-join", 99, suspend);
 add_action("suspend", "muc-occupant-pre-join", 1, suspend);
 add_action("lock", "muc-occupant-pre-join", 1, lock);

@@ -18,7 +18,7 @@ use super::socket::{LentSocket, NewSession, Upstream};
 use crate::{
     request::{ProxyState, forward::context::RequestContext, upstream},
     routing::PinOutcome,
-    shards::connect::{Connector, OverTcp, ShardStream, Timeouts},
+    shards::connect::{OverTcp, ShardStream},
     socket_options,
 };
 
@@ -28,12 +28,11 @@ const WRITE_BUFFER_SIZE: usize = 1460;
 /// The connection for one attempt to forward a request.
 #[derive(Debug)]
 pub(super) struct Lease {
-    connector: Connector,
+    /// `None` for a connection from the pool.
+    connect: Option<upstream::Connect>,
     pub(super) address: SocketAddr,
     /// Source and destination for the PROXY header.
     client: Option<(SocketAddr, SocketAddr)>,
-    timeouts: Timeouts,
-    is_service: bool,
     delivery_timeout: Option<Duration>,
     /// Whether the connection came from the pool.
     pub(super) reused: bool,
@@ -57,11 +56,9 @@ impl Lease {
         let read_timeout = shared.settings.load().response_timeout(&ctx.routed);
 
         Arc::new(Self {
-            connector: shared.connector_for(&ctx.routed).clone(),
+            connect: pooled.is_none().then(|| upstream::Connect::new(shared, &ctx.routed, &ctx.attempts)),
             address,
             client: ctx.proxy_addresses,
-            timeouts: shared.settings.load().connect_timeouts(&ctx.routed),
-            is_service: ctx.routed.service.is_some(),
             delivery_timeout: shared.settings.load().delivery_timeout(&ctx.routed),
             reused: pooled.is_some(),
             upstream: Arc::new(Mutex::new(Upstream::new(
@@ -143,15 +140,12 @@ fn buffered(stream: ShardStream) -> BufWriter<ShardStream> {
 #[async_trait]
 impl l4::Connect for Lease {
     async fn connect(&self, _address: &PingoraAddr) -> Result<Stream> {
-        if !self.reused {
-            let stream = self.connector.connect_in_turn(self.address, self.client, self.timeouts).await;
-            if let Some(refusal) =
-                stream.as_ref().err().and_then(|error| upstream::final_refusal(error, self.is_service))
-            {
-                return Err(refusal).or_err(ConnectError, "connecting to the server");
-            }
+        if let Some(connect) = &self.connect {
+            let stream = connect.to(self.address, self.client).await.map_err(|failure| match failure {
+                upstream::Failure::Final(refusal) => Error::because(ConnectError, "connecting to the server", refusal),
+                upstream::Failure::Retryable(error) => Error::because(ConnectError, "connecting to the server", error),
+            })?;
 
-            let stream = stream.or_err(ConnectError, "connecting to the server")?;
             upstream::configure_for_requests(stream.tcp(), self.delivery_timeout);
             self.upstream.lock().stream = Some(buffered(stream));
         }

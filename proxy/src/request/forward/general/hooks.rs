@@ -182,6 +182,7 @@ impl ProxyHttp for PingoraHooks {
         self.shared.count(routed, RequestOutcome::ConnectFailed);
 
         error.set_retry(true);
+        upstream::exclude_queue_time(&self.shared, attempts, ctx.connect_started);
         upstream::fail_over(&self.shared, routed, permit, attempts).map_or_else(refuse, |()| error)
     }
 

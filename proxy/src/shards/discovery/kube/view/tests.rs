@@ -186,7 +186,10 @@ fn creation_time_comes_from_a_valid_annotation() {
     };
     let services = [annotated("a", "1800000000"), annotated("b", "yesterday"), service("c", &json!({}))];
 
-    assert_eq!(creation_times(&services, &source()), [(ShardName::new("a").unwrap(), Timestamp(1_800_000_000_000))]);
+    assert_eq!(
+        annotations(&services, &source(), &"test".into()).created,
+        [(ShardName::new("a").unwrap(), Timestamp(1_800_000_000_000))]
+    );
 }
 
 #[test]
