@@ -94,7 +94,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: Shard {{ $labels.shard }} of {{ $labels.job }} is down.
-            description: The shard's rooms move to other shards, and their participants have to reload.
+            description: The shard's rooms move to other shards, unless their calls still work.
             runbook: docs/alerts.md#roompinsharddown
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinsharddown
 

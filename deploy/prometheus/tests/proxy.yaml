@@ -175,7 +175,7 @@ tests:
           - exp_labels: {job: p, shard: s2, severity: critical}
             exp_annotations:
               summary: Shard s2 of p is down.
-              description: The shard's rooms move to other shards, and their participants have to reload.
+              description: The shard's rooms move to other shards, unless their calls still work.
               runbook: docs/alerts.md#roompinsharddown
               runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinsharddown
     promql_expr_test:
