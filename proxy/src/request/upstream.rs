@@ -19,7 +19,7 @@ pub(crate) use self::{
 };
 use crate::{
     request::{ProxyState, http1::refusal::Refusal, limits::ShardPermit},
-    routing::{Routed, service::Service},
+    routing::{PinOutcome, Routed, service::Service},
     shards::connect::ShardStream,
     socket_options,
     tunnel_registry::HealthChange,
@@ -127,6 +127,13 @@ pub(crate) async fn next_address(
     if let Some(service) = &routed.service {
         // Boxed, so that it does not enlarge the future of every request to a shard.
         return Box::pin(next_service_address(shared, service, attempts)).await;
+    }
+
+    // The room may have moved during a long attempt, after which the retry is due without a wait.
+    let is_retry = attempts.count() > 0 && routed.pin != PinOutcome::Previewed;
+    if is_retry && routed.key().is_some_and(|room| shared.routing.has_left(room, routed.shard)) {
+        attempts.take_untried();
+        Box::pin(shared.route_again(routed, permit)).await?;
     }
 
     // After a failure, the shard's other addresses are tried concurrently, because in sequence each could take a whole

@@ -2,6 +2,7 @@
 
 use super::Registry;
 use crate::{
+    shard::ShardState,
     shard_set::{Shard, ShardSet},
     time::Timestamp,
 };
@@ -19,7 +20,8 @@ impl Registry {
         }
 
         // A shard that was only returned to service does not suggest that the others are about to recover.
-        let mut withdrawn = before.iter().filter(|shard| shard.present && shard.is_withdrawn());
+        let mut withdrawn =
+            before.iter().filter(|shard| shard.operator.is_some() || shard.discovery != ShardState::Ready);
         if withdrawn.any(|shard| self.view.get(shard.id).is_some_and(Shard::takes_rooms)) {
             return;
         }

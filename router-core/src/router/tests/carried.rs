@@ -109,7 +109,7 @@ fn calls_without_a_local_tunnel_count_for_as_long_as_without_an_upgrade() {
         hand_over(&old, &new);
         assert!(has_call(&new));
 
-        for _ in 0..30 {
+        for _ in 0..70 {
             for fixture in [&mut old, &mut new] {
                 fixture.now = fixture.now + Duration::from_secs(1);
                 fixture.router.calls.lock().expire(fixture.now);
