@@ -176,7 +176,7 @@ local function report_losses()
 
     for _, follower in pairs(followers) do
         local is_silent = follower.is_late or uptime() - follower.seen > SILENCE_TIMEOUT;
-        if is_silent and follower.polled_at and not follower.is_lost then
+        if is_silent and not follower.is_lost then
             follower.is_lost = true;
             has_loss = true;
         end

@@ -107,7 +107,7 @@ end
 function jicofo.handle_election(event)
     local stanza = event.stanza;
     local meeting = tracker.meetings[stanza.attr.to];
-    local room = meeting and meeting.reserved_until and tracker.room(meeting.jid);
+    local room = meeting and meeting.recovery:is_active() and tracker.room(meeting.jid);
     if not room or jicofo_has_login or not rooms.is_admin(stanza.attr.from) then return; end
 
     local item = stanza.tags[1]:get_child("item");

@@ -332,12 +332,10 @@ end
 
 ---@return boolean
 function Meeting:expects_moderator()
-    if not self.reserved_until then return false; end
-
-    for _, tabs in pairs(self.reserved) do
+    for _, tabs in pairs(self.reserved_until and self.reserved or {}) do
         if tabs[1].moderator then return true; end
     end
-    for _, spare in pairs(self.recovery.spare) do
+    for _, spare in pairs(self.recovery:is_active() and self.recovery.spare or {}) do
         if spare.rights.moderator then return true; end
     end
     return false;

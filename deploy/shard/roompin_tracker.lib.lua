@@ -188,7 +188,13 @@ function tracker.end_session(session)
         meeting:record_cut_off(session, recovery:read_rights(room, address, nick));
     end
     recovery.closed[address] = recovery:seat_id(address);
-    if away then tracker.schedule(meeting.jid, true); end
+
+    -- The room fires no event for a participant in a breakout room.
+    if away then
+        meeting.away[address] = nil;
+        recovery:depart(room, address, nick);
+        tracker.schedule(meeting.jid);
+    end
 end
 
 --- Revokes the seat of a participant who is kicked from a meeting or from one of its breakout rooms.
@@ -369,7 +375,8 @@ local function sweep()
     for room_jid, meeting in pairs(meetings) do
         local room = meeting.has_room and live[room_jid] or nil;
         local is_due = started >= math.min(meeting.check_at or 0, meeting.reserved_until or math.huge);
-        if is_due and (room or not meeting.has_room) then update(meeting, room); end
+        local may_promote = meeting.elected and not meeting.recovery:is_active() and not rooms.has_moderator(room);
+        if (is_due or may_promote) and (room or not meeting.has_room) then update(meeting, room); end
     end
 
     feed.counts.misrouted_rooms = 0;

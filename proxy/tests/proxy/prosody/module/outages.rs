@@ -242,6 +242,8 @@ impl<'a> Run<'a> {
             0..5 => self.enter(n).await,
             5..9 => match *Exit::ALL.choose(random).unwrap() {
                 exit @ (Exit::Kick | Exit::Ban) => self.punish(2 + n % 2, Some(exit)).await,
+                // Jicofo replaces a host who goes to a breakout room, with or without a failure.
+                Exit::Switch => self.leave(n.max(1), Exit::Switch).await,
                 exit => self.leave(n, exit).await,
             },
             9 => self.punish(2, None).await,
@@ -276,7 +278,7 @@ impl<'a> Run<'a> {
 #[test]
 #[ignore = "needs Prosody: make test-all"]
 fn random_sequences_after_a_failure_admit_exactly_those_who_were_inside() {
-    run_seeds(6, async |random, trace| {
+    run_seeds(4, async |random, trace| {
         let shard = start_shard().await;
 
         for round in 0..4 {

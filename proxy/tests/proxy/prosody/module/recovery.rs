@@ -76,10 +76,28 @@ async fn session_that_responds_or_resumes_cannot_be_taken_over() {
 #[ignore = "needs Prosody: make test-all"]
 async fn spare_seat_ends_with_the_last_response() {
     let shard = start_shard().await;
+
+    for case in ["recovered", "fails-again"] {
+        let (mut stage, mut host, mut guest) = meet(&shard, case, Link::Resumable).await;
+        stage.lose_replica(&shard).await;
+        stage.leave(&mut guest, Exit::HangUp).await;
+        host.catch_up().await;
+
+        if case == "fails-again" {
+            stage.lose_replica(&shard).await;
+        }
+        assert_eq!(stage.attempt("guest").await, IN_LOBBY, "{case}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn participant_who_has_left_just_before_a_failure_has_no_seat() {
+    let shard = start_shard().await;
     let (mut stage, mut host, mut guest) = meet(&shard, "board", Link::Resumable).await;
-    stage.lose_replica(&shard).await;
     stage.leave(&mut guest, Exit::HangUp).await;
-    host.catch_up().await;
+    stage.admin.tell_jicofo("lose-bridges").await;
+    stage.leave(&mut host, Exit::FailedCall).await;
 
     assert_eq!(stage.attempt("guest").await, IN_LOBBY);
 }
@@ -88,19 +106,27 @@ async fn spare_seat_ends_with_the_last_response() {
 #[ignore = "needs Prosody: make test-all"]
 async fn kick_revokes_the_stranded_and_spare_seats_of_other_tabs() {
     let shard = start_shard().await;
-    let mut stage = Stage::new(&shard.prosody, "board").await;
-    let mut pages = Vec::new();
-    for browser in ["host", "guest", "guest", "guest"] {
-        pages.push(stage.open(browser, Link::Resumable, "").await.0);
-    }
-    stage.lock(Lock::Lobby).await;
-    stage.lose_replica(&shard).await;
 
-    stage.leave(&mut pages[1], Exit::HangUp).await;
-    stage.leave(&mut pages[2], Exit::Kick).await;
-    assert_eq!(stage.attempt("guest").await, IN_LOBBY);
-    stage.expire(&pages[3]).await;
-    assert_eq!(stage.attempt("guest").await, IN_LOBBY);
+    for case in ["lingering", "closed"] {
+        let mut stage = Stage::new(&shard.prosody, case).await;
+        let mut pages = Vec::new();
+        for browser in ["host", "guest", "guest", "guest"] {
+            pages.push(stage.open(browser, Link::WebSocket, "").await.0);
+        }
+        pages[2].control("on_join", "hold_presence").await;
+        stage.lock(Lock::Lobby).await;
+        stage.lose_replica(&shard).await;
+
+        stage.leave(&mut pages[1], Exit::HangUp).await;
+        if case == "closed" {
+            stage.expire(&pages[2]).await;
+        }
+        stage.leave(&mut pages[2], Exit::Kick).await;
+
+        assert_eq!(stage.attempt("guest").await, IN_LOBBY, "{case}");
+        stage.expire(&pages[3]).await;
+        assert_eq!(stage.attempt("guest").await, IN_LOBBY, "{case}");
+    }
 }
 
 #[tokio::test]
@@ -173,14 +199,16 @@ async fn lost_replica_does_not_replace_the_next_meeting_with_the_previous_one() 
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
-async fn stranded_session_has_no_seat_once_the_meeting_has_continued_elsewhere() {
+async fn stranded_and_spare_seats_end_once_the_meeting_has_continued_elsewhere() {
     let shard = start_shard().await;
-    let (mut stage, _host, _guest) = meet(&shard, "board", Link::Resumable).await;
+    let (mut stage, mut host, _guest) = meet(&shard, "board", Link::Resumable).await;
     stage.lose_replica(&shard).await;
+    stage.leave(&mut host, Exit::HangUp).await;
 
     let room = shard.room("board");
     room.answer(json!({"pinned": true, "record": room.record_with(&password())})).await;
     assert_eq!(stage.attempt("guest").await, IN_LOBBY);
+    assert_eq!(stage.attempt("host").await, IN_LOBBY);
 }
 
 #[tokio::test]
@@ -220,4 +248,17 @@ async fn survivor_takes_the_role_of_a_host_who_was_lost_with_a_replica() {
     stage.admin.control("skip", "21").await;
     stage.admin.control("announce", "").await;
     guest.until_moderator().await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn stranded_guest_gets_the_role_of_a_host_who_has_left_only_once_it_responds() {
+    let shard = start_shard().await;
+    let (mut stage, mut host, mut guest) = meet(&shard, "board", Link::Resumable).await;
+    stage.lose_replica(&shard).await;
+    stage.leave(&mut host, Exit::HangUp).await;
+    assert!(stage.describe().await.contains(&format!("{}={PARTICIPANT}", guest.name)));
+
+    guest.control("sweep", "").await;
+    assert!(stage.describe().await.contains(&format!("{}={MODERATOR}", guest.name)));
 }

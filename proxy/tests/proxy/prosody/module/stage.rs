@@ -81,7 +81,10 @@ pub(super) fn run_seeds(default_seeds: u64, test: impl AsyncFn(&mut StdRng, &mut
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let mut steps = Vec::new();
         let work = AssertUnwindSafe(|| runtime.block_on(test(&mut StdRng::seed_from_u64(seed), &mut steps)));
-        catch_unwind(work).map(|()| Counts::default()).map_err(|_| steps.join("\n"))
+        catch_unwind(work)
+            .map(|()| Counts::default())
+            .map_err(|_| steps.join("\n"))
+            .inspect_err(|steps| eprintln!("seed {seed}: {steps}"))
     };
     run_seeds_with_default(default_seeds, run, &[]);
 }
