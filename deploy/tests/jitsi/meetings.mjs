@@ -329,6 +329,31 @@ scenario("iframe API counts each participant once", async (meeting, ann, bob) =>
   assert.equal(await bob.page.evaluate("api.getNumberOfParticipants()"), 2);
 }, { isEmbedded: true });
 
+scenario("host and guest pass their lobby after a reboot of the only proxy", async (meeting, ann, bob) => {
+  await ann.do("conference.enableLobby()");
+  await bob.until((state) => state.hasLobby);
+
+  // The pages' own reloads come at random times. Their old sessions stay in the room for a minute.
+  await site.stopProxy();
+  await Promise.all([ann, bob].map((person) => person.page.goto("about:blank")));
+  await sleep(20_000);
+  await site.start();
+  site.pin(meeting.room, 0);
+
+  await ann.open(meeting.room, true);
+  await ann.until((state) => state.isModerator && state.hasLobby);
+  await bob.open(meeting.room);
+  await meeting.untilBothHear();
+
+  await ann.page.goto("about:blank");
+  await ann.open(meeting.room, true);
+  await ann.until((state) => state.isModerator && state.hears.includes("bob"));
+  assert.equal((await bob.state()).isModerator, false);
+
+  await meeting.guest("eve");
+  await ann.until((state) => state.knockers.join() === "eve");
+});
+
 scenario("loss of the shard is announced, and the locked meeting continues", async (meeting, ann, bob) => {
   await ann.do("conference.lock('secret')");
   await ann.do("conference.sendTextMessage('public')");

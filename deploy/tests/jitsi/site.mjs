@@ -1,6 +1,7 @@
 // Two shards behind the proxy. The proxy and the browsers run in this process's network namespace, which has no way out.
 import { spawn, spawnSync } from "node:child_process";
 import { createHmac, randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { copyFileSync, mkdirSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 
@@ -67,6 +68,13 @@ export class Site {
 
     const survives = () => this.status().includes("would survive the loss of its shard.");
     await until(() => `the site is ready:\n${this.status()}`, survives, 120_000);
+  }
+
+  /** Stops the proxy as a reboot does. `start` brings it back. */
+  async stopProxy() {
+    this.proxy.kill("SIGTERM");
+    await once(this.proxy, "exit");
+    this.proxy = undefined;
   }
 
   status() {
