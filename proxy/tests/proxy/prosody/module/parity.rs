@@ -117,7 +117,7 @@ async fn compare((shard, plain): &(Shard, Prosody), room: &str, steps: &[Step], 
 #[test]
 #[ignore = "needs Prosody: make test-all"]
 fn random_sequences_have_the_same_results_as_without_the_module() {
-    run_seeds(4, async |random, trace| {
+    run_seeds(8, async |random, trace| {
         let steps: Vec<_> = (0..80).map(|_| Step::random(random)).collect();
         compare(&start_both().await, "board", &steps, trace).await;
     });
