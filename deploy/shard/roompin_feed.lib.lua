@@ -352,6 +352,13 @@ function feed.has_followers()
     return next(followers) ~= nil;
 end
 
+--- Returns whether the latest health check has found a lost bridge, or none that works.
+---@return boolean
+function feed.has_bridge_failure()
+    local bridges = shard_health and shard_health.bridges;
+    return bridges ~= nil and (bridges.lost ~= nil or not bridges.working);
+end
+
 --- Returns whether all replicas have been away at some time in the last `seconds`.
 ---@param seconds number
 ---@return boolean

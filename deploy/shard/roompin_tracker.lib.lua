@@ -420,12 +420,14 @@ module:hook("muc-occupant-left", function(event)
         meeting.away[event.stanza.attr.from] = { nick = event.nick };
         meeting:log_seat(rooms.seat_id(room.jid, event.origin), "kept", "its participant switches to a breakout room");
     else
-        -- A client leaves with the same status if only its own network fails, so Jicofo must confirm the failure.
-        local lacks_bridge = rooms.lacks_bridge(room);
+        -- A client leaves with the same status if only its own network fails, so the shard must confirm the failure.
+        -- Jicofo may notice a vanished bridge only after the clients have given up.
+        local has_failed = status == "unrecoverable_error";
+        local lacks_bridge = rooms.lacks_bridge(room) or has_failed and feed.has_bridge_failure();
         if lacks_bridge then meeting:start_waiting(); end
 
         local address = event.occupant.jid or event.stanza.attr.from;
-        meeting.recovery:depart(room, address, event.nick, lacks_bridge and status == "unrecoverable_error");
+        meeting.recovery:depart(room, address, event.nick, lacks_bridge and has_failed);
     end
 
     -- Later departures do not extend the delay, so that a busy room still publishes its arrivals.

@@ -69,6 +69,9 @@ module:hook("iq/host", function(event)
     elseif request.name == "lose-bridges" then
         module:send(st.presence({ from = JICOFO, to = room_jid .. "/focus" })
             :tag("bridgeNotAvailable", { xmlns = "http://jitsi.org/protocol/focus" }));
+    elseif request.name == "await-bridges" then
+        module:send(st.presence({ from = JICOFO, to = "jvbbrewery@internal.meet.test/focus" })
+            :tag("x", { xmlns = MUC }));
     elseif request.name == "stay" then
         room.keeps_jicofo = true;
     elseif request.name == "promote-nobody" then

@@ -310,3 +310,23 @@ async fn seat_does_not_admit_a_banned_account() {
 
     assert_eq!(member.enter("").await, IN_LOBBY);
 }
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn room_stays_locked_if_clients_notice_a_lost_bridge_before_jicofo_does() {
+    let shard = Shard::with_configuration(|it| it.replace("\"roompin_brewery\"", "")).await;
+    let room = shard.room("board");
+    let mut host = room.admit("host", "").await;
+    room.until_record("a moderator", |record| record["state"].to_string().contains("\"moderator\":true")).await;
+    host.client.configure("roomsecret", "secret").await;
+    room.until_record("the password", |record| record["state"]["rules"]["password"] == "secret").await;
+    host.tell_jicofo("await-bridges").await;
+
+    let replica = shard.replica.lock().await;
+    assert_eq!(replica.poll(json!({"health": true})).await["health"]["bridges"], json!({}));
+    host.leave("unrecoverable_error").await;
+    drop(replica);
+
+    assert_eq!(room.attempt("stranger").await, NEEDS_PASSWORD);
+    assert_eq!(host.come_back().await, MODERATOR);
+}
