@@ -75,9 +75,9 @@ local shard_health;
 
 ---@class FeedLibrary
 local feed = {};
--- Numbers for the status of the proxies, which each page repeats.
+-- What each page repeats: numbers for the status of the proxies, and the set of rooms that get no bridge.
 ---@class Counts
-feed.counts = { refused_calls = 0, misrouted_rooms = 0, rooms_without_bridge = 0 };
+feed.counts = { refused_calls = 0, misrouted_rooms = 0, rooms_without_bridge = 0, failed_rooms = {} };
 
 --- Returns the seconds since the start, without those in which Prosody was stalled. The replicas' timeouts use this
 --- clock, because their requests wait unread during a stall.

@@ -1,5 +1,7 @@
--- Collects what shows whether a bridge receives media: its counters, and the addresses that it offers to participants.
+-- Collects what shows whether a bridge receives media: its counters, the addresses that it offers, and its refusals.
 
+---@module "roompin_room"
+local rooms = module:require "roompin_room";
 ---@module "roompin_tasks"
 local tasks = module:require "roompin_tasks";
 
@@ -35,6 +37,18 @@ local function read_candidates(event)
     if #addresses > 0 then offered[stanza.attr.from] = table.concat(addresses, " "); end
 end
 
+--- Marks a room whose conference a bridge has refused. Jicofo only tries again, so its participants see no error.
+---@param event table
+local function read_refusal(event)
+    local stanza = event.stanza;
+    local is_refusal = offered[stanza.attr.from] and stanza.attr.type == "error";
+    local request = is_refusal and stanza:get_child("conference-modify", COLIBRI);
+    local room_jid = request and request.attr.create == "true" and rooms.internal_jid(request.attr.name);
+
+    local room = room_jid and rooms.find(room_jid);
+    if room then room.roompin_is_refused = true; end
+end
+
 --- Returns a counter, unless the proxies could not read it.
 ---@param text string?
 ---@return number?
@@ -61,6 +75,7 @@ function media.report(bridges)
         if not watched_hosts[bridge.host] then
             watched_hosts[bridge.host] = true;
             module:hook_object_event(prosody.hosts[bridge.host].events, "iq/full", tasks.guarded(read_candidates), 100);
+            module:hook_object_event(prosody.hosts[bridge.host].events, "iq/full", tasks.guarded(read_refusal), 100);
         end
 
         local stats = bridge.stats;

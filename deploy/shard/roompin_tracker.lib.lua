@@ -81,7 +81,11 @@ end
 ---@param room table
 local function promote_elected(meeting, room)
     local elected = meeting.elected;
-    if not elected or meeting:has_moderator(room) then return; end
+    if not elected then return; end
+
+    -- Each absence of the moderators gets the whole delay.
+    if rooms.has_moderator(room) then meeting.election_due = nil; else tracker.postpone_election(meeting, elected); end
+    if meeting:has_moderator(room) then return; end
 
     -- Jitsi's moderation lets a new moderator speak only if the promotion has an actor.
     local focus = rooms.focus(room);
@@ -365,6 +369,21 @@ local function handle_lost_replica()
     end
 end
 
+--- Reports the rooms whose participants are connected, but cannot meet because of a fault of the bridges.
+---@param live table<string, table>
+local function report_failed_rooms(live)
+    local has_failure = feed.has_bridge_failure();
+    feed.counts.failed_rooms = {};
+
+    for room_jid, room in pairs(live) do
+        if not has_failure then
+            room.roompin_is_refused = nil;
+        elseif room.roompin_is_refused or rooms.lacks_bridge(room) then
+            feed.counts.failed_rooms[room_jid] = true;
+        end
+    end
+end
+
 local function sweep()
     for room_jid, meeting in pairs(dormant) do
         if not meeting:has_casualties() then dormant[room_jid] = nil; end
@@ -379,6 +398,7 @@ local function sweep()
         if (is_due or may_promote) and (room or not meeting.has_room) then update(meeting, room); end
     end
 
+    report_failed_rooms(live);
     feed.counts.misrouted_rooms = 0;
     feed.counts.rooms_without_bridge = 0;
     for room_jid, room in pairs(live) do

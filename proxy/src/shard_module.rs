@@ -207,6 +207,11 @@ impl Modules {
             }
         }
 
+        // This follows the records, on which it depends whether the participants may rejoin.
+        for jid in page.failed_rooms.keys() {
+            self.report_failed_call(self.identify(jid, shard).room, shard);
+        }
+
         let answer = move |(jid, id): (String, String)| {
             let meeting = self.identify(&jid, shard);
             let pinned = router.lookup(meeting.room, clock.now()).is_some_and(|view| view.pin.shard == *shard);
@@ -219,6 +224,19 @@ impl Modules {
             (id, Answer { pinned, moved, record })
         };
         page.lookups.into_iter().map(answer)
+    }
+
+    /// Sends the participants of a room without a bridge away, once the router lets the room leave. They see no error,
+    /// so they would not send the request that moves it.
+    fn report_failed_call(&self, room: RoomKey, shard: &ShardName) {
+        let Routing { router, clock, decider, tunnels, .. } = &*self.routing;
+        let shards = router.shards();
+        let Some(shard) = shards.by_name(shard.as_str()) else { return };
+
+        if router.call_failed(room, shard, clock.now()) && decider.is_local() && self.routing.has_left(room, shard.id) {
+            let tunnels_closing = tunnels.close_room(room, None);
+            tracing::debug!(%room, shard = %shard.name, tunnels_closing, "room gets no bridge, and leaves its shard");
+        }
     }
 
     /// Records the state of the connection to a shard's module. A change is logged, and updates the metric.

@@ -9,7 +9,7 @@ use router_core::shard::ShardState;
 
 use super::{
     Facts, Finding,
-    Severity::{Critical, Warning},
+    Severity::{Critical, Info, Warning},
     ShardFacts, list,
 };
 
@@ -73,11 +73,36 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         }
     }
 
+    for drained in facts.shards.iter().filter(|it| it.shard.operator == Some(ShardState::Draining)) {
+        found.extend(check_drained_login(drained, in_service()));
+    }
+
     let servers = group(&|it| it.server());
     for names in servers.values().filter(|names| names.len() > 1) {
         let cure = "Correct the addresses under shards, or the shard's nginx if it forwards to another's Prosody.";
         found.push(Warning.finding("configuration", format!("{} lead to the same server", list(names)), cure));
     }
+}
+
+/// Reports a difference in the login before an operator returns the shard to service.
+fn check_drained_login<'a>(
+    drained: &ShardFacts<'_>,
+    in_service: impl Iterator<Item = &'a ShardFacts<'a>>,
+) -> Option<Finding> {
+    if !drained.assessment.as_ref()?.has_other_login || drained.shard.state == ShardState::Down {
+        return None;
+    }
+
+    let expected = in_service.filter_map(ShardFacts::health).flat_map(|health| &health.settings);
+    let mut differing =
+        expected.filter(|(name, value)| drained.health().is_some_and(|own| own.settings.get(*name) != Some(value)));
+    let cause = match differing.next() {
+        Some((name, _)) => format!("it differs from the shards in service in Prosody's {name:.60}"),
+        None => "its login has not matched that of a shard in service".into(),
+    };
+
+    let cure = "Compare the shards' logins before you run 'ctl ready SHARD'.";
+    Some(Info.finding("shards_differ", cause, cure).about(&drained.shard.name))
 }
 
 /// Describes which shards have which value of `what`. Returns `None` if all shards agree.

@@ -164,7 +164,7 @@ pub(crate) struct Assessment {
     /// A hash of the login and of the settings that the module reports for it, as they were last seen.
     login_hash: Option<u64>,
     /// Whether `login_hash` differs from that of a shard in service, or has not been compared with any.
-    pub(super) has_other_login: bool,
+    pub(crate) has_other_login: bool,
     /// A hash of those settings alone, which outlasts the connection to the module.
     settings_hash: Option<u64>,
     stale_assessments: u32,

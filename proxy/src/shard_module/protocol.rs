@@ -76,6 +76,9 @@ pub(super) struct Page {
     pub(super) misrouted_rooms: u32,
     #[serde(default)]
     pub(super) rooms_without_bridge: u32,
+    /// The JIDs of the rooms that get no bridge while the bridges have a fault.
+    #[serde(default)]
+    pub(super) failed_rooms: BTreeMap<String, bool>,
     /// The changed records, by JID.
     pub(super) records: BTreeMap<String, Record>,
     /// The IDs of the lookups that this replica has not answered, by JID.

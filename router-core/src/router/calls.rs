@@ -43,6 +43,8 @@ pub(super) struct Calls {
     bosh: BTreeMap<(RoomKey, ShardId), BTreeMap<Option<u64>, Timestamp>>,
     /// An upper bound on the number of clients in `bosh`.
     bosh_clients: usize,
+    /// Rooms whose participants are connected but cannot meet, each with the time at which that report expires.
+    failed: BTreeMap<(RoomKey, ShardId), Timestamp>,
     /// Rooms whose requests wait for a conflict to be resolved, each with a deadline.
     contested: BTreeMap<RoomKey, Timestamp>,
     /// Rooms with a new tunnel to a shard other than the pinned one. `None` unless a cluster resolves such conflicts.
@@ -109,6 +111,8 @@ impl Calls {
             contested: _,
             displaced: _,
             bosh_clients: _,
+            // The shard repeats these reports.
+            failed: _,
         } = self;
 
         // The first of those reports may come after the first request, which would move a room without a call.
@@ -131,6 +135,7 @@ impl Calls {
 
     pub(super) fn expire(&mut self, now: Timestamp) {
         self.reports.retain(|_, until| now < *until);
+        self.failed.retain(|_, until| now < *until);
         self.contested.retain(|_, until| now < *until);
 
         self.bosh.retain(|_, clients| {
@@ -152,7 +157,7 @@ impl Calls {
             (*room, sessions.max(1).try_into().unwrap_or(u32::MAX))
         });
 
-        tunnels.chain(bosh).filter(|(_, count)| *count > 0)
+        tunnels.chain(bosh).filter(|(room, count)| *count > 0 && !self.failed.contains_key(room))
     }
 }
 
@@ -170,6 +175,16 @@ impl Router {
         }
 
         self.calls.lock().add_bosh(key, shard, session, now + BOSH_TTL);
+    }
+
+    /// Records a failing shard's report that one of its rooms cannot meet. The room's connections then do not count as a
+    /// call for a few seconds. Returns `false` if the shard is not failing, or the room is not pinned to it.
+    pub fn call_failed(&self, key: RoomKey, shard: &Shard, now: Timestamp) -> bool {
+        let applies = shard.only_carries_calls() && self.table.read(key, |slot| slot.shard() == shard.id) == Some(true);
+        if applies {
+            self.calls.lock().failed.insert((key, shard.id), now + 2 * REPORT_TTL);
+        }
+        applies
     }
 
     /// Returns the shards that have recently responded to a BOSH request through this process.
@@ -275,6 +290,10 @@ impl Router {
     /// the replica that carries the call.
     pub(super) fn has_call(&self, key: RoomKey, shard: &Shard, now: Timestamp) -> bool {
         let calls = self.calls.lock();
+        if calls.failed.contains_key(&(key, shard.id)) {
+            return false;
+        }
+
         let is_local = calls.participants((key, shard.id)..=(key, shard.id)).next().is_some();
         let mut reports = calls.reports.range((key, shard.id, ReplicaId(0))..=(key, shard.id, ReplicaId(u64::MAX)));
 

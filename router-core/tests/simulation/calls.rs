@@ -35,7 +35,7 @@ impl World {
         if self.check.orders.contains(&(room, target)) || self.check.orders.contains(&(room, None)) {
             return self.count("calls ended by an order");
         }
-        if !self.works_for(slot, shard) {
+        if !self.works_for(slot, shard) || self.is_refused(room, shard) {
             return;
         }
 

@@ -6,9 +6,10 @@
 use std::ops::Range;
 
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use router_core::{shard::ShardState, shard_set::Fitness};
+use router_core::{router::Route, shard::ShardState, shard_set::Fitness};
 
 use super::{
+    clients::key,
     faults::Fault,
     plan::{Arrival, BOOTED, Class, Plan},
     replica::shard_name,
@@ -70,6 +71,23 @@ impl World {
         };
         let results = self.shards.iter().map(|shard| shard.defect.map_or(Fitness::Fit, fitness));
         self.replicas[slot].router.set_fitness((0..).map(shard_name).zip(results).collect(), self.clock(slot));
+
+        // Jicofo keeps trying a stopping bridge, so the participants stay connected until the proxy sends them away.
+        for room in 0..ROOMS {
+            let router = &self.replicas[slot].router;
+            let (key, now, shards) = (key(self.plan.seed, room), self.clock(slot), router.shards());
+            let shard = shards.by_name(shard_name(0).as_str()).expect("no shard is removed");
+
+            let has_failed = self.is_refused(room, 0) && self.clients.tunnels(room).count() > 1;
+            if has_failed && router.call_failed(key, shard, now) && router.look(key, now) == Route::Lost(shard.id) {
+                self.close_tunnels(slot, key, None);
+            }
+        }
+    }
+
+    /// Returns whether the shard's bridge refuses the room's conference.
+    pub(crate) fn is_refused(&self, room: usize, shard: usize) -> bool {
+        self.shards[shard].defect == Some(Defect::StoppingBridge) && Phase::of(room) != Phase::InCall
     }
 
     /// Ends the meeting of a client's room if the shard cannot carry it. Its pages then reload.
@@ -81,7 +99,7 @@ impl World {
         let fails = match defect {
             Defect::DeadJicofo => true,
             Defect::LostBridge | Defect::UnhealthyBridge => present.len() > 1,
-            Defect::StoppingBridge => present.len() > 1 && Phase::of(room) != Phase::InCall,
+            Defect::StoppingBridge => false,
         };
         if fails {
             present.into_iter().for_each(|(client, ..)| self.reconnect(client, RELOAD_DELAY));

@@ -19,10 +19,10 @@ async fn session_keeps_its_own_room_unless_the_fault_has_ended_its_call() {
         let shards = Shards::start(OPEN, OPEN).await;
         let proxy = shards.proxy("", true).await;
         until_status(&proxy, 0, "Healthy").await;
-        proxy.put("call", "a").await;
+        proxy.put("board", "a").await;
         proxy.put("idle", "a").await;
 
-        let url = format!("{}/{}?room=call", proxy.base(), transport.endpoint().trim_start_matches('/'));
+        let url = format!("{}/{}?room=board", proxy.base(), transport.endpoint().trim_start_matches('/'));
         let mut session = Session::connect(transport, &url, None, async {}).await.unwrap();
         session.bind().await.unwrap();
 
@@ -32,12 +32,13 @@ async fn session_keeps_its_own_room_unless_the_fault_has_ended_its_call() {
         session.send_iq("get", DOMAIN, "<ping xmlns='urn:xmpp:ping'/>").await.unwrap();
 
         poll_until("the idle room moves", async || proxy.visit("idle").await, |shard| shard == "b").await;
-        assert_eq!(proxy.visit("call").await, expected, "{fault}");
+        assert_eq!(proxy.visit("board").await, expected, "{fault}");
     };
 
     let cases = [
         ("bridge-unhealthy", Transport::WebSocket, "b"),
         ("bridge-stopping", Transport::WebSocket, "a"),
+        ("bridge-stopping allocation-refused", Transport::Bosh, "b"),
         ("bad-gateway", Transport::Bosh, "a"),
     ];
     join_all(cases.map(check)).await;
@@ -55,6 +56,7 @@ async fn drained_shard_takes_the_rooms_of_the_last_one_only_if_it_has_the_same_s
         run(&proxy, "ctl status --wait").await;
         proxy.until_shard("b", why, |shard| shard["why"].to_string().contains(why)).await;
         assert_eq!(proxy.visit("board").await, "a");
+        assert_eq!(run(&proxy, "ctl status").await.1.contains("app_secret"), expected.is_none());
 
         shards.0.nginx.kill();
         proxy.until_state("a", "down").await;

@@ -55,6 +55,12 @@ module:add_timer(0, function()
         local name = has("allocation-fails") and "bridgeNotAvailable" or "conference-properties";
         module:send(presence("focus", false, "board@conference.meet.test"):tag(name));
     end
+    if has("allocation-refused") then
+        local from = "bridge@" .. module.host .. "/service";
+        local request = { xmlns = "jitsi:colibri2", name = "board@conference.meet.test", create = "true" };
+        module:send(st.iq({ type = "error", id = "x", from = from, to = BREWERY .. "/focus" })
+            :tag("conference-modify", request));
+    end
     module:send(presence("bridge", has("bridge-stopped")):add_child(stats));
     return 0.5;
 end);

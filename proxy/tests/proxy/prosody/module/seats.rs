@@ -330,3 +330,22 @@ async fn room_stays_locked_if_clients_notice_a_lost_bridge_before_jicofo_does() 
     assert_eq!(room.attempt("stranger").await, NEEDS_PASSWORD);
     assert_eq!(host.come_back().await, MODERATOR);
 }
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn member_who_returned_first_from_a_move_is_not_promoted_by_a_later_failure() {
+    let shard = Shard::start().await;
+    let room = shard.moved_room("board", password()).await;
+    let mut member = room.admit("member", "").await;
+    member.control("settle", "").await;
+    let mut host = room.admit("host", "").await;
+    host.control("skip", "50").await;
+    host.control("sweep", "").await;
+
+    host.tell_jicofo("lose-bridges").await;
+    host.leave("unrecoverable_error").await;
+    member.control("settle", "").await;
+    member.leave("unrecoverable_error").await;
+
+    assert_eq!(member.come_back().await, PARTICIPANT);
+}
