@@ -15,7 +15,7 @@ use super::{
     check::{Check, Success},
 };
 use crate::{
-    config::{HttpProbe, defaults::BOSH_PATH},
+    config::HttpProbe,
     local_error,
     local_error::LocalError,
     shards::{
@@ -125,10 +125,9 @@ impl<'a> Runner<'a> {
         if let Some(host) = &probe.host {
             request = request.header("Host", host);
         }
-        // An operator's own path may pass only because the shard redirects it to HTTPS.
-        if !probe.path.ends_with(BOSH_PATH) {
-            request = request.header(FORWARDED_PROTO, "");
-        }
+
+        // A check with another host or path than the site's may pass only because the shard redirects it to HTTPS.
+        let request = request.header(FORWARDED_PROTO, "");
 
         let status = connection.send(&request).await.map_err(ProbeError::from_http)?.status;
         if is_expected(probe, status) { Ok(status) } else { Err(ProbeError::Status(status)) }
