@@ -179,6 +179,8 @@ impl Router {
 
     /// Records a failing shard's report that one of its rooms cannot meet. The room's connections then do not count as a
     /// call for a few seconds. Returns `false` if the shard is not failing, or the room is not pinned to it.
+    ///
+    /// Other replicas' calls count until they have received the report too, because they would move the room back.
     pub fn call_failed(&self, key: RoomKey, shard: &Shard, now: Timestamp) -> bool {
         let applies = shard.only_carries_calls() && self.table.read(key, |slot| slot.shard() == shard.id) == Some(true);
         if applies {
@@ -271,7 +273,10 @@ impl Router {
 
     /// Counts a local call without a tunnel for as long as the other replicas would. Its client resumes within 3 s.
     pub(super) fn expect_tunnel(&self, key: RoomKey, shard: ShardId, now: Timestamp) {
-        self.calls.lock().add_report(key, shard, ReplicaId(self.decider.0), now + REPORT_TTL);
+        let mut calls = self.calls.lock();
+        if !calls.failed.contains_key(&(key, shard)) {
+            calls.add_report(key, shard, ReplicaId(self.decider.0), now + REPORT_TTL);
+        }
     }
 
     /// Postpones the removal of a shard that carries calls.
@@ -290,10 +295,6 @@ impl Router {
     /// the replica that carries the call.
     pub(super) fn has_call(&self, key: RoomKey, shard: &Shard, now: Timestamp) -> bool {
         let calls = self.calls.lock();
-        if calls.failed.contains_key(&(key, shard.id)) {
-            return false;
-        }
-
         let is_local = calls.participants((key, shard.id)..=(key, shard.id)).next().is_some();
         let mut reports = calls.reports.range((key, shard.id, ReplicaId(0))..=(key, shard.id, ReplicaId(u64::MAX)));
 
