@@ -316,6 +316,11 @@ local function handle_poll(body, supported)
     if request.health and not shard_health then check_health(); end
 
     merge_answers(request.follower, request.answers);
+    if request.exits then
+        followers[request.follower] = nil;
+        respond({ boot = boot, cursor = serial, records = {}, lookups = {} });
+    end
+
     complete_lookups();
     schedule_flush();
 

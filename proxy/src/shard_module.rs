@@ -22,6 +22,7 @@ use std::{collections::HashMap, sync::Arc, time::Instant};
 use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
 use router_core::{room::RoomKey, router::Route, shard::ShardName};
+use tokio::sync::watch;
 
 use self::{
     calls::RefusedCalls,
@@ -72,6 +73,8 @@ pub(crate) struct Modules {
     gaps: Mutex<Gaps>,
     refused_calls: Mutex<RefusedCalls>,
     refusal_log: LogThrottle,
+    /// Each task that follows a feed holds a receiver until it has signed off.
+    is_exiting: watch::Sender<bool>,
     metrics: ModuleMetrics,
 }
 
@@ -86,6 +89,7 @@ impl Modules {
             gaps: Mutex::new(Gaps::new(routing.clock.started())),
             refused_calls: Mutex::default(),
             refusal_log: LogThrottle::default(),
+            is_exiting: watch::Sender::default(),
             metrics: ModuleMetrics::new(routing.metrics.registry()),
         })
     }

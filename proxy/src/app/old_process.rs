@@ -64,7 +64,9 @@ impl OldProcess {
         let start = move || maintain_link(Arc::clone(&shared), link.take(), socket.clone(), room_key);
         let link_task = tokio::spawn(TASKS.restarting("upgrade link", start));
 
-        if !self.wait(signals).await {
+        if self.wait(signals).await {
+            self.shared.modules.sign_off().await;
+        } else {
             self.close_idle.send_replace(true);
             tracing::info!(
                 tunnels = self.shared.tunnels.open(), over = ?self.drain_window,

@@ -34,6 +34,7 @@ impl Carry for Modules {
             routing: _,
             settings: _,
             refusal_log: _,
+            is_exiting: _,
             metrics: _,
         } = self;
 

@@ -1,13 +1,13 @@
 //! The tasks that follow the shards' feeds.
 
-use std::{collections::HashSet, sync::Arc, time::Duration};
+use std::{collections::HashSet, future::pending, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use router_core::{shard::ShardName, shard_set::ShardSet};
 use tokio::{
     sync::watch,
     task::JoinSet,
-    time::{MissedTickBehavior, interval, sleep},
+    time::{MissedTickBehavior, interval, sleep, timeout},
 };
 
 use super::{
@@ -24,6 +24,8 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 const RECONNECT_DELAY: Duration = Duration::from_millis(500);
 /// Delay before another attempt, if the shard responds but its module is unusable.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
+/// Time for which an exiting process waits for the shards to confirm its last poll.
+const SIGN_OFF_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Keys = Arc<ArcSwap<Vec<Vec<u8>>>>;
 
@@ -73,6 +75,15 @@ pub(crate) async fn follow_shards(
     }
 }
 
+impl Modules {
+    /// Notifies the modules that this process exits without interrupting a client. They would otherwise take its
+    /// silence for a failure, and keep rooms locked for whoever is offline at that moment.
+    pub(crate) async fn sign_off(&self) {
+        self.is_exiting.send_replace(true);
+        let _ = timeout(SIGN_OFF_TIMEOUT, self.is_exiting.closed()).await;
+    }
+}
+
 /// Reads the key file. If it has become invalid, the previous keys stay in use.
 async fn reload_keys(modules: &Modules, keys: &Keys, last_problem: &mut Option<String>) {
     let Some(settings) = modules.settings.load_full() else { return };
@@ -111,9 +122,23 @@ impl Feed {
     /// Runs until the shard or the `shard_module` section is removed.
     async fn follow(self) {
         let follower = format!("{:016x}", rand::random::<u64>());
+        let mut is_exiting = self.modules.is_exiting.subscribe();
 
+        tokio::select! {
+            () = self.read_with_retries(&follower) => return,
+            _ = is_exiting.wait_for(|is_exiting| *is_exiting) => {}
+        }
+
+        if self.modules.status(&self.shard) == Some(Status::Connected) {
+            let _ = self.poll(&mut Session::default(), &Poll { follower, exits: true, ..Poll::default() }).await;
+        }
+        drop(is_exiting);
+        pending::<()>().await;
+    }
+
+    async fn read_with_retries(&self, follower: &str) {
         while self.modules.is_enabled() && self.modules.routing.router.shards().by_name(self.shard.as_str()).is_some() {
-            let poll = Poll { follower: follower.clone(), ..Poll::default() };
+            let poll = Poll { follower: follower.into(), ..Poll::default() };
             let Err(Failure(status, detail)) = self.read(poll).await;
 
             self.modules.set_status(&self.shard, status, &detail);

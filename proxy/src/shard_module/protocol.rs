@@ -135,6 +135,8 @@ pub(super) struct Poll {
     pub(super) active: bool,
     /// Whether the module should report the shard's health.
     pub(super) health: bool,
+    /// Whether this is the last poll of a process whose exit interrupts no client.
+    pub(super) exits: bool,
     /// The answers by the ID of their lookup.
     pub(super) answers: BTreeMap<String, Answer>,
 }

@@ -70,7 +70,7 @@ pub enum DiscoveryEvent {
 /// Callback for every [`DiscoveryEvent`]. It runs on the source's task and must not block.
 pub type DiscoveryEvents = Arc<dyn Fn(DiscoveryEvent) + Send + Sync>;
 
-/// What the controller states about the shards of a source.
+/// The controller's annotations on the shards of a discovery source.
 #[derive(Debug, Default)]
 pub(crate) struct Annotations {
     pub(crate) source: Arc<str>,

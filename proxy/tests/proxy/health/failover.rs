@@ -1,4 +1,4 @@
-//! Which rooms leave a failing shard, and where they go.
+//! Tests of which rooms leave a failing shard, and of their destinations.
 
 use futures_util::future::join_all;
 

@@ -132,6 +132,22 @@ async fn seats_are_kept_although_a_process_does_not_know_of_the_move() {
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
+async fn exit_of_the_old_process_after_an_upgrade_is_no_failure() {
+    let mut site = Site::start().await;
+    let mut host = site.host("board").await;
+    host.client.configure("roomsecret", "secret").await;
+
+    let mut upgrades = Upgrades::default();
+    upgrades.upgrade(site.cluster.proxy(0)).await;
+    host.client.disconnect().await;
+    assert!(site.cluster.replicas[0].proxy.process.wait(STEP_TIMEOUT).await.success());
+
+    // The lookup for this join would reveal a lost replica.
+    assert_eq!(host.come_back().await, NEEDS_PASSWORD);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn rules_are_kept_if_the_sessions_expire_while_all_replicas_are_away() {
     let mut site = Site::with_guests(|it| it.replace("hibernation_time = 60", "hibernation_time = 17")).await;
     let [mut host, _member] = locked(&site, "board").await;
