@@ -73,6 +73,11 @@ impl RiseFall {
         self.has_verdict.then(|| self.is_up())
     }
 
+    /// Returns whether the state is down, or the latest result was a failure.
+    pub(crate) fn has_failure(&self) -> bool {
+        self.level < self.max_level()
+    }
+
     fn max_level(&self) -> u32 {
         self.rise.saturating_add(self.fall - 1)
     }

@@ -12,8 +12,9 @@
 //! 2. Replicas agree once they have exchanged their pins, in any order. Every replicated pin goes through
 //!    [`Router::merge`], which keeps the greater of two pins.
 //! 3. A restart moves no room, because restored pins wait for their shards to be discovered.
-//! 4. A shard that is not ready gets no new room. A room leaves its shard only if the shard is down or removed, or an
-//!    operator moves the room. (The request that created a pin may still change it while no other request has used it.)
+//! 4. A shard that is not ready gets no new room. A room leaves its shard only if the shard is down or removed, if the
+//!    room has lost its media and the shard fails a check, or if an operator moves the room. (The request that created
+//!    a pin may still change it while no other request has used it.)
 //! 5. Memory is bounded: a full table rejects new rooms, and never evicts a room that is in use.
 
 mod calls;
@@ -21,6 +22,7 @@ mod carried;
 mod choose;
 mod compat;
 mod decide;
+mod media_loss;
 mod merge;
 mod outcome;
 mod pages;
@@ -46,6 +48,7 @@ use parking_lot::{Mutex, MutexGuard};
 use self::{calls::Calls, pages::Pages};
 pub use self::{
     carried::Carried,
+    media_loss::MediaReports,
     outcome::{Decision, Inserted, Merged, Outcome, PinError, PinView, Refusal, Restored, Route},
     replication::Cursor,
 };

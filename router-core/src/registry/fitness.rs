@@ -3,7 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::{Condition, LastResort, Registry, ShardEvent, ShardRecord};
-use crate::{shard::ShardName, shard_set::Fitness, time::Timestamp};
+use crate::{
+    shard::{ShardId, ShardName},
+    shard_set::Fitness,
+    time::Timestamp,
+};
 
 impl Registry {
     /// Stores new verdicts of the meeting check for the given shards, and returns the resulting events.
@@ -30,6 +34,13 @@ impl Registry {
         let mut events = Vec::new();
         self.refresh(now, &mut events);
         events
+    }
+
+    /// Returns the shards that fail any check of this replica at the moment.
+    pub(crate) fn failing_shards(&self) -> Vec<ShardId> {
+        let failing =
+            self.view.iter().filter(|shard| self.entries.get(&shard.name).is_some_and(ShardRecord::fails_check));
+        failing.map(|shard| shard.id).collect()
     }
 
     /// See [`crate::router::Router::set_last_resort`].

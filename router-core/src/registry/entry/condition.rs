@@ -9,7 +9,7 @@
 //! | has another fault that keeps meetings from starting for [`MOVE_DELAY`] | only if no shard works | likewise, unless they have a call |
 //! | is slow or unchecked, or may be too open | only if no other shard is in a better condition | stay |
 //!
-//! `router::calls` defines what a call is.
+//! `router::calls` defines what a call is. A room that has lost its media does not wait: see `router::media_loss`.
 
 use std::time::Duration;
 
@@ -85,6 +85,12 @@ impl ShardRecord {
             may_be_open: matches!(self.fitness, Some(Fitness::Suspect(_))),
             responsiveness: self.responsiveness,
         }
+    }
+
+    /// Returns whether any check fails at the moment. One failure is enough.
+    pub(in crate::registry) fn fails_check(&self) -> bool {
+        let is_unfit = self.fitness.as_ref().and_then(Fitness::fault).is_some();
+        is_unfit || self.slow_check().is_some() || self.probes().any(|(_, probe)| probe.check.has_failure())
     }
 
     /// Returns why the shard is not in the best possible condition.
