@@ -15,6 +15,8 @@ local jicofo = module:require "roompin_jicofo";
 local join = module:require "roompin_join";
 ---@module "roompin_plugins"
 local plugins = module:require "roompin_plugins";
+---@module "roompin_restart"
+local restart = module:require "roompin_restart";
 ---@module "roompin_tasks"
 local tasks = module:require "roompin_tasks";
 ---@module "roompin_tracker"
@@ -24,6 +26,7 @@ local tracker = module:require "roompin_tracker";
 jicofo.start(tracker);
 join.start(tracker);
 plugins.start(tracker);
+restart.start(tracker);
 
 --- Hooks the steps of a join, in the order in which they run. A step that returns true ends the event. The numbers in
 --- the comments are the priorities of Prosody's and Jitsi's own handlers.
@@ -88,6 +91,9 @@ end
 hook_join();
 module:hook_global("bosh-session", join.detect_gateway);
 module:hook("iq-set/bare/http://jabber.org/protocol/muc#admin:query", jicofo.handle_election, 20);
+module:hook("muc-broadcast-presence", tasks.guarded(restart.handle_presence), 90);
+-- Before smacks (-90) and c2s close the sessions.
+module:hook_global("server-stopping", restart.hide_shutdown, 900);
 
 -- Prosody activates its hosts in random order.
 module:hook_global("host-activated", hook_host);

@@ -296,6 +296,207 @@ if (typeof window === 'object' && window.document) (function () {
     return keys[type] >= move.at;
   }
 
+  // Reports to the proxy that the bridge has fallen silent, so that the room need not wait for its failing shard.
+  //
+  // Media also stop when everybody mutes, or the only speaker loses their network. So the page reports only if the bridge
+  // fails to respond to it too.
+
+  // Milliseconds without a packet after which the bridge is tested, and that it has to respond.
+  var PACKET_TIMEOUT = 500;
+  var RESPONSE_TIMEOUT = 500;
+  // Minimum milliseconds between two tests. A still screen share pauses all the time.
+  var TEST_INTERVAL = 3000;
+  // Milliseconds after the last packet at which the reports stop.
+  var REPORT_TIMEOUT = 15000;
+  // Milliseconds between two reports of a whole room, and the most between two of one page.
+  var REPORT_INTERVAL = 250;
+  var MAX_REPORT_INTERVAL = 4000;
+  // Milliseconds within which the proxy asks a connected page to rejoin its moved room.
+  var REQUEST_TIMEOUT = 1000;
+
+  /**
+   * The counters of the connection at the start of a test, and the time at which the bridge was sent a request.
+   * @typedef {{ received: number, requests: number }} Counters
+   * @typedef {{ start?: Counters, askedAt?: number, isLost?: boolean, isOver?: boolean, movedAt?: number }} Test
+   */
+
+  // The conference and the peer connection that have received the last packet.
+  /** @type {{ conference?: any, peer?: any, test?: Test, packetAt: number, testedAt: number, reportedAt: number }} */
+  var media = { packetAt: 0, testedAt: 0, reportedAt: 0 };
+
+  /** @param {RTCPeerConnection} peer @returns {boolean} */
+  function isReceiving(peer) {
+    var since = page.performance.timeOrigin + page.performance.now() - PACKET_TIMEOUT;
+    return peer.getReceivers().some(function (receiver) {
+      return receiver.getSynchronizationSources().some(function (source) { return source.timestamp > since; });
+    });
+  }
+
+  // The browser's own STUN requests come every few seconds.
+  /** @param {RTCStatsReport} statistics @returns {Counters} */
+  function readCounters(statistics) {
+    var counters = { received: 0, requests: 0 };
+    statistics.forEach(function (entry) {
+      if (entry.type !== 'candidate-pair') return;
+
+      counters.received += (entry.bytesReceived || 0) + (entry.responsesReceived || 0);
+      counters.requests += (entry.requestsSent || 0) + (entry.consentRequestsSent || 0);
+    });
+    return counters;
+  }
+
+  // A bridge channel that is a WebSocket would fail with the web server, and says nothing about media.
+  /** @returns {boolean} */
+  function greetBridge() {
+    var channel = media.conference.rtc._channel;
+    if (!channel || channel.mode !== 'datachannel' || !channel.isOpen()) return false;
+
+    channel._send({ colibriClass: 'ClientHello' });
+    return true;
+  }
+
+  /** @param {Test} test @param {Counters} counters @returns {void} */
+  function continueTest(test, counters) {
+    if (!test.start) {
+      test.start = counters;
+      if (guarded(greetBridge)()) test.askedAt = Date.now();
+    } else if (counters.received > test.start.received) {
+      test.isOver = true;
+    } else if (test.askedAt) {
+      test.isLost = Date.now() - test.askedAt >= RESPONSE_TIMEOUT;
+    } else if (counters.requests > test.start.requests) {
+      test.askedAt = Date.now();
+    }
+  }
+
+  // Jicofo ends the media session if the bridge has left.
+  /** @param {Test} test @returns {void} */
+  function testBridge(test) {
+    if (media.peer.signalingState === 'closed') return void (test.isLost = true);
+
+    media.peer.getStats().then(function (/** @type {RTCStatsReport} */ statistics) {
+      continueTest(test, readCounters(statistics));
+    }).catch(function () {});
+  }
+
+  /** @param {Test} test @param {any} conference @returns {void} */
+  function report(test, conference) {
+    var rules = currentRules(conference), link = conference.xmpp.connection;
+    var interval = Math.min(REPORT_INTERVAL * conference.getParticipantCount(), MAX_REPORT_INTERVAL);
+    if (!rules || !rules.seat || Date.now() - media.reportedAt < interval) return;
+
+    media.reportedAt = Date.now();
+    var url = withoutOwnParameters(link.service).replace(/^ws/, 'http') + '&roompin=media-lost&roompin-rules='
+      + encodeURIComponent(rules.id) + '&roompin-seat=' + encodeURIComponent(rules.seat);
+
+    page.fetch(url).then(function (/** @type {Response} */ response) { return response.text(); }).then(function (/** @type {string} */ text) {
+      if (text === 'moved\n' && !test.movedAt) test.movedAt = Date.now();
+    }).catch(function () {});
+  }
+
+  // The page's replica may have vanished with the shard, which the application would notice after half a minute. It then
+  // waits up to 3 s before it resumes. Later attempts keep their delay, because the application makes only three.
+  /** @param {Test} test @param {any} link @returns {void} */
+  function hastenResumption(test, link) {
+    if (!test.movedAt) return;
+
+    var isAbandoned = link.connected && Date.now() - test.movedAt > REQUEST_TIMEOUT;
+    if (isAbandoned && link._stropheConn.streamManagement.getResumeToken()) link.closeWebsocket();
+
+    var task = link._resumeTask;
+    if (!task._resumeTimeout || task.retryCount !== 1) return;
+
+    test.isOver = true;
+    task.cancelResume();
+    task.resumeConnection();
+  }
+
+  /** @returns {void} */
+  function watchMedia() {
+    var conference = feature('base/conference').conference;
+    if (!conference || conference.isP2PActive()) return void (media.conference = undefined);
+
+    var call = conference.jvbJingleSession, peer = call && call.peerconnection && call.peerconnection.peerconnection;
+    if (peer && isReceiving(peer)) {
+      return void Object.assign(media, { conference: conference, peer: peer, test: undefined, packetAt: Date.now() });
+    }
+    if (conference !== media.conference || Date.now() - media.packetAt > REPORT_TIMEOUT) return;
+
+    if (!media.test && Date.now() - media.testedAt >= TEST_INTERVAL) {
+      media.test = {};
+      media.testedAt = Date.now();
+    }
+    var test = media.test;
+    if (!test || test.isOver) return;
+
+    testBridge(test);
+    if (!test.isLost) return;
+
+    report(test, conference);
+    hastenResumption(test, conference.xmpp.connection);
+  }
+
+  // Warns a moderator whose action may have been lost in a failure of the shard. The application only logs that.
+
+  // The methods of a conference that take something away from its participants, or protect the room.
+  var ACTIONS = ['kickParticipant', 'muteParticipant', 'end', 'lock', 'enableLobby', 'enableAVModeration',
+    'avModerationReject', 'revokeOwner', 'stopRecording'];
+  // Milliseconds within which an action must be confirmed.
+  var CONFIRMATION_TIMEOUT = 2000;
+  // Milliseconds for which the warning stays once the meeting is connected again.
+  var WARNING_TTL = 10000;
+
+  // The actions that have no confirmation, each with its time, and the last time at which the meeting was interrupted.
+  /** @type {{ unconfirmed: { at: number }[], interruptedAt: number }} */
+  var actions = { unconfirmed: [], interruptedAt: 0 };
+
+  // Stanzas stay in order, so Jicofo's response to a ping shows that Prosody and Jicofo have handled the action.
+  /** @param {any} conference @returns {void} */
+  function awaitConfirmation(conference) {
+    var action = { at: Date.now() };
+    actions.unconfirmed.push(action);
+
+    // Without a connection, the application drops the action, but would send the ping later.
+    if (!conference.xmpp.connection.connected) return;
+
+    conference.xmpp.connection.ping.ping(conference.room.roomjid + '/focus', function () {
+      actions.unconfirmed = actions.unconfirmed.filter(function (other) { return other !== action; });
+    }, function () {}, WARNING_TTL);
+  }
+
+  /** @param {any} conference @returns {void} */
+  function watchModerator(conference) {
+    ACTIONS.forEach(function (name) {
+      var act = conference[name];
+      if (!act) return;
+
+      conference[name] = function () {
+        try {
+          return act.apply(conference, arguments);
+        } finally {
+          guarded(awaitConfirmation)(conference);
+        }
+      };
+    });
+  }
+
+  /** @returns {void} */
+  function warnOfLostActions() {
+    var conference = feature('base/conference').conference, isMoving = last.move !== undefined;
+    if (isMoving || conference && !conference.xmpp.connection.connected) actions.interruptedAt = Date.now();
+
+    // A moderator who has ended the meeting gets no confirmation.
+    actions.unconfirmed = actions.unconfirmed.filter(function (action) {
+      return (conference || isMoving) && Date.now() < Math.max(action.at, actions.interruptedAt) + WARNING_TTL;
+    });
+
+    var isOverdue = actions.unconfirmed.some(function (action) { return Date.now() > action.at + CONFIRMATION_TIMEOUT; });
+    showWhile('roompin-action', isOverdue, {
+      title: 'Your last action may not have taken effect',
+      description: 'The server has not confirmed it. Check the result, and repeat the action if necessary.'
+    });
+  }
+
   // Shows the script's notices, and hides those of the application that a move makes untrue.
 
   // The time until which arrivals and departures are not announced, and the site's own setting.
@@ -433,6 +634,80 @@ if (typeof window === 'object' && window.document) (function () {
     setTimeout(guarded(dispatch), 0, { type: 'HIDE_NOTIFICATION', uid: 'roompin' });
   }
 
+  // Tells the proxy what it needs for a rejoin, in case it has not observed the whole session.
+
+  // Milliseconds without a word from the server after which the page no longer rejoins by itself, as after a laptop's
+  // sleep. Prosody keeps a session for as long.
+  var SESSION_TIMEOUT = 60000;
+
+  /** @typedef {{ id: string, room: string, seat: string }} Rules */
+
+  // The shard module's last announcement, the last time at which the server was heard, and whether anybody has used
+  // end-to-end encryption.
+  /** @type {{ rules?: Rules, heardAt: number, wasEncrypted: boolean }} */
+  var session = { heardAt: 0, wasEncrypted: false };
+
+  /** @param {Element} message @returns {void} */
+  function readRules(message) {
+    var rules = message.querySelector('rules');
+    if (!rules) return;
+
+    var id = rules.getAttribute('id'), room = rules.getAttribute('room'), seat = rules.getAttribute('seat') || '';
+    session.rules = id && room && !rules.hasAttribute('waiting') ? { id: id, room: room, seat: seat } : undefined;
+  }
+
+  // A breakout room has no announcement of its own.
+  /** @param {any} conference @returns {Rules | undefined} */
+  function currentRules(conference) {
+    var rules = session.rules;
+    return rules && conference && conference.room && conference.room.roomjid === rules.room ? rules : undefined;
+  }
+
+  /** @returns {void} */
+  function watchSession() {
+    var conference = feature('base/conference').conference, link = last.connection && last.connection.xmpp.connection;
+
+    // The steps of a failed attempt to resume do not count.
+    if (link && link.connected) session.heardAt = Date.now() - link.getTimeSinceLastSuccess();
+    if (conference && usesEncryption(conference)) session.wasEncrypted = true;
+  }
+
+  /** @param {any} conference @returns {boolean} */
+  function usesEncryption(conference) {
+    return conference.isE2EEEnabled() || conference.getParticipants().some(function (/** @type {any} */ participant) {
+      return String(participant.getProperty('e2ee.enabled')) === 'true';
+    });
+  }
+
+  // The proxy decides about a session that it has observed by the same conditions.
+  /** @returns {string} */
+  function rejoinParameters() {
+    var conference = feature('base/conference').conference, rules = currentRules(conference);
+    if (!rules || !last.hasPromised || feature('base/config').iAmRecorder) return '';
+
+    var isRecent = Date.now() - session.heardAt < SESSION_TIMEOUT;
+    if (!isRecent || session.wasEncrypted || usesEncryption(conference)) return '';
+
+    return '&roompin-rules=' + encodeURIComponent(rules.id) + '&roompin-room=' + encodeURIComponent(rules.room);
+  }
+
+  /** @param {string} url @returns {string} */
+  function withoutOwnParameters(url) {
+    return url.replace(/&roompin-(rules|room)=[^&]*/g, '');
+  }
+
+  /** @param {any} connection @returns {void} */
+  function startSession(connection) {
+    session.rules = undefined;
+    session.wasEncrypted = false;
+
+    var strophe = connection.xmpp.connection._stropheConn, streams = strophe.streamManagement, resume = streams.resume;
+    streams.resume = function () {
+      strophe.service = withoutOwnParameters(strophe.service) + (guarded(rejoinParameters)() || '');
+      return resume.apply(streams, arguments);
+    };
+  }
+
   // Ends a screen share when a move begins, and offers to start it again.
 
   /** @returns {boolean} */
@@ -518,11 +793,10 @@ if (typeof window === 'object' && window.document) (function () {
     });
   }
 
-  // Only a server component has an address without a user and a resource.
   /** @param {Element} message @returns {void} */
   function readInterruption(message) {
     var notice = message.querySelector('interrupted');
-    if (!notice || /[@/]/.test(message.getAttribute('from') || '@')) return;
+    if (!notice) return;
 
     // Zero means that the meeting has resumed.
     var seconds = Number(notice.getAttribute('seconds'));
@@ -530,15 +804,9 @@ if (typeof window === 'object' && window.document) (function () {
     waits.lockedUntil = seconds > 0 ? Date.now() + 1000 * seconds : 0;
   }
 
-  /** @param {any} connection @returns {void} */
-  function watchConnection(connection) {
-    last.connection = connection;
+  /** @returns {void} */
+  function forgetInterruption() {
     waits.lockedUntil = 0;
-
-    connection.xmpp.connection.addHandler(function (/** @type {Element} */ message) {
-      guarded(readInterruption)(message);
-      return true;
-    }, NAMESPACE, 'message');
   }
 
   // Without a login page, the application stops reconnecting and does not say so.
@@ -597,6 +865,7 @@ if (typeof window === 'object' && window.document) (function () {
 
     guarded(rememberRoom)(conference);
     guarded(promiseToStopCapture)(conference);
+    guarded(watchModerator)(conference);
     conference.room.eventEmitter.prependListener(DESTROYED_EVENT, guarded(function (/** @type {string} */ reason) {
       if (reason === jid) leave(conference);
     }));
@@ -604,6 +873,27 @@ if (typeof window === 'object' && window.document) (function () {
 
     if (move && move.jid === jid) arrive(conference, move);
     showEncryptionWarning();
+  }
+
+  // Only a server component has an address without a user and a resource. An error echoes what the page has sent.
+  /** @param {Element} message @returns {void} */
+  function readMessage(message) {
+    if (/[@/]/.test(message.getAttribute('from') || '@') || message.getAttribute('type') === 'error') return;
+
+    guarded(readRules)(message);
+    readInterruption(message);
+  }
+
+  /** @param {any} connection @returns {void} */
+  function watchConnection(connection) {
+    last.connection = connection;
+    forgetInterruption();
+    guarded(startSession)(connection);
+
+    connection.xmpp.connection.addHandler(function (/** @type {Element} */ message) {
+      guarded(readMessage)(message);
+      return true;
+    }, NAMESPACE, 'message');
   }
 
   /** @returns {void} */
@@ -641,7 +931,9 @@ if (typeof window === 'object' && window.document) (function () {
 
     page.APP.store.subscribe(guarded(update));
     guarded(update)();
-    [updateNotices, watchRecordings, showArrivalsAndDepartures].forEach(function (step) { setInterval(guarded(step), 250); });
+
+    var steps = [updateNotices, warnOfLostActions, watchMedia, watchSession, watchRecordings, showArrivalsAndDepartures];
+    steps.forEach(function (step) { setInterval(guarded(step), 250); });
   });
 
 })();

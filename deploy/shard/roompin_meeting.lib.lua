@@ -202,7 +202,7 @@ function Meeting:lose_replica(room)
     self.cut_off = others;
 end
 
---- Keeps the seats when Jicofo has stopped, as in a shutdown of the whole shard.
+--- Keeps the seats when Jicofo has stopped, or has no bridge.
 ---@param room table
 function Meeting:lose_jicofo(room)
     self:observe(room);
@@ -510,7 +510,8 @@ function Meeting:end_wait()
     self.outsiders = {};
 end
 
---- Sends the rules ID to the clients, which ignore it. Their proxy compares it with its record before a rejoin.
+--- Sends each client the ID of the rules, which its proxy compares with the record before a rejoin. The script in
+--- config.js also needs the ID of the seat, to report lost media.
 function Meeting:announce()
     local told = {};
 
@@ -523,10 +524,14 @@ function Meeting:announce()
         -- A waiting guest must not rejoin if it would take the seat of another tab.
         local seat_id = rooms.seat_id(self.jid, prosody.full_sessions[address]);
         local has_seat = self.published ~= nil and self.published.seats[seat_id] ~= nil;
-        if not seat_id or has_seat == is_waiting or not self:is_protected() then return; end
+        if not seat_id or has_seat == is_waiting then return; end
 
-        local waiting = is_waiting and "true" or nil;
-        notify(address, "rules", { id = self.rules_id, room = rooms.public_jid(self.jid), waiting = waiting });
+        notify(address, "rules", {
+            id = self.rules_id,
+            room = rooms.public_jid(self.jid),
+            waiting = is_waiting and "true" or nil,
+            seat = not is_waiting and seat_id or nil,
+        });
     end
 
     for address in pairs(self.rights) do

@@ -103,6 +103,7 @@ pub struct Metrics {
     /// Requests that are waiting for their room's shard to recover.
     pub(crate) requests_waiting: IntGauge,
     pub(crate) rejoin_requests: IntCounter,
+    pub(crate) media_loss_moves: IntCounter,
     /// Number of requests that were redirected to HTTPS although an untrusted peer had marked them as HTTPS in
     /// `X-Forwarded-Proto`, which suggests a redirect loop. The address is that of the latest such peer.
     pub(crate) redirect_loops: Mutex<(u64, Option<IpAddr>)>,
@@ -248,12 +249,17 @@ impl Metrics {
             rejoin_requests: reg::counter(
                 to,
                 "roompin_rejoin_requests_total",
-                "Clients that were asked to rejoin a moved room (tunnels.rejoin).",
+                "Clients that were asked to rejoin after a move or a restart (tunnels.rejoin).",
+            ),
+            media_loss_moves: reg::counter(
+                to,
+                "roompin_media_loss_moves_total",
+                "Rooms that left a failing shard at once, because most of their participants had lost their media.",
             ),
             requests_waiting: reg::gauge(
                 to,
                 "roompin_requests_waiting",
-                "Requests waiting for their room's shard to recover (probes.grace).",
+                "Requests waiting for their room's shard to recover or to restart.",
             ),
             config_reloads: Counters::new(|result| reloads.with_label_values(&[result])),
             config_last_reload: last_reload,

@@ -15,6 +15,8 @@ use crate::{events::Events, metrics::Metrics, tunnel_registry::Tunnels};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
     ShardDown,
+    /// The room has not waited until its shard is down, as after a loss of media.
+    ShardFailing,
     /// The request that had just placed the room could not connect to its shard.
     Unreachable,
     Unpinned,
@@ -27,6 +29,7 @@ impl Cause {
     fn as_str(self) -> &'static str {
         match self {
             Self::ShardDown => "the shard is down or removed",
+            Self::ShardFailing => "the shard fails a check",
             Self::Unreachable => "the shard could not be reached",
             Self::Unpinned => "evacuated or unpinned",
             Self::Operator => "pinned by an operator",
@@ -90,6 +93,8 @@ impl Moves {
             Cause::Unreachable
         } else if shards.get(from).is_none_or(|shard| shard.state == ShardState::Down) {
             Cause::ShardDown
+        } else if self.router.fails_check(from) {
+            Cause::ShardFailing
         } else {
             Cause::Unpinned
         };

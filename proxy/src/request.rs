@@ -10,6 +10,7 @@ mod info;
 mod join_steps;
 pub(crate) mod limits;
 pub(crate) mod list_reload;
+mod media_loss;
 pub(crate) mod pool;
 mod room_api;
 mod routes;

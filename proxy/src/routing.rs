@@ -3,6 +3,7 @@
 
 mod bridges;
 pub(crate) mod decider;
+mod media_loss;
 pub(crate) mod overrides;
 pub(crate) mod service;
 mod spellings;

@@ -14,10 +14,15 @@ mod gaps;
 mod identity;
 mod metrics;
 mod protocol;
+mod restarts;
 mod rules;
 mod store;
 
-use std::{collections::HashMap, sync::Arc, time::Instant};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+    time::Instant,
+};
 
 use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
@@ -60,6 +65,8 @@ pub(crate) struct ShardReport {
     /// The rooms with participants for which Jicofo has found no bridge.
     pub(crate) rooms_without_bridge: u32,
     pub(crate) health: Option<Health>,
+    /// The time since which meetings can start on the shard. It is in the future while that is still uncertain.
+    pub(crate) operational_since: Option<Instant>,
 }
 
 /// What this process knows from the modules of all shards.
@@ -147,6 +154,12 @@ impl Modules {
         !destinations.is_empty() && self.rules(room, outlook.as_ref(), true) == Rules::Kept
     }
 
+    /// Returns the IDs of the seats in the room's meeting whose rules have this ID.
+    pub(crate) fn seats(&self, room: RoomKey, rules: &str) -> Option<BTreeSet<String>> {
+        let record = self.store.lock().record_with_rules(room, rules)?;
+        record.seats()
+    }
+
     /// Returns the state of a room's rules. See [`Evidence`] for the arguments.
     fn rules(&self, room: RoomKey, record: Option<&Outlook>, has_module: bool) -> Rules {
         let gaps = self.update_gaps();
@@ -193,6 +206,7 @@ impl Modules {
         }
 
         let report = ShardReport {
+            operational_since: restarts::operational_since(&page, self.report(shard).as_deref(), now),
             boot: page.boot,
             version: page.version,
             proxies: page.proxies,

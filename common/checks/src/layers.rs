@@ -36,7 +36,7 @@ const PROXY: &[&[&str]] = &[
 const REQUEST: &[&[&str]] = &[
     &["list_reload", "serve"],
     &["forward", "tunnel"],
-    &["access_log", "join_steps", "upstream"],
+    &["access_log", "join_steps", "media_loss", "upstream"],
     &["shared", "ProxyState"],
     &["grace"],
     &["pool", "settings"],

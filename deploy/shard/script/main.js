@@ -1,15 +1,18 @@
 // Follows the application through a move, and calls the other parts.
 
-import { DESTROYED_EVENT, RESTORE_TIMEOUT, SETTLE_DELAY, dispatch, feature, guarded, last, page } from './application.js';
+import { DESTROYED_EVENT, NAMESPACE, RESTORE_TIMEOUT, SETTLE_DELAY, dispatch, feature, guarded, last, page } from './application.js';
 import { promiseToStopCapture, stopCapture } from './capture.js';
 import { restoreChat } from './chat.js';
 import { hideMutedNotice, rememberDevices, restoreDevices } from './devices.js';
 import { interruptTyping, releaseKey, watchKey } from './keyboard.js';
+import { watchMedia } from './media.js';
+import { warnOfLostActions, watchModerator } from './moderation.js';
 import { hideArrivalsAndDepartures, hideByTitle, quiet, showArrivalsAndDepartures } from './notices.js';
 import { closeRecorder, reportRecordings, watchRecordings } from './recordings.js';
 import { hideEncryptionWarning, isAboutToReload, muteAfterReload, prepareReload, rememberRoom, showEncryptionWarning } from './reload.js';
+import { readRules, startSession, watchSession } from './session.js';
 import { askToShare } from './sharing.js';
-import { reportExpiredToken, updateNotices, watchConnection } from './waiting.js';
+import { forgetInterruption, readInterruption, reportExpiredToken, updateNotices } from './waiting.js';
 /** @import { Move } from './application.js' */
 
 // Waiting guests knock again with new IDs.
@@ -59,6 +62,7 @@ function watchConference(conference) {
 
   guarded(rememberRoom)(conference);
   guarded(promiseToStopCapture)(conference);
+  guarded(watchModerator)(conference);
   conference.room.eventEmitter.prependListener(DESTROYED_EVENT, guarded(function (/** @type {string} */ reason) {
     if (reason === jid) leave(conference);
   }));
@@ -66,6 +70,27 @@ function watchConference(conference) {
 
   if (move && move.jid === jid) arrive(conference, move);
   showEncryptionWarning();
+}
+
+// Only a server component has an address without a user and a resource. An error echoes what the page has sent.
+/** @param {Element} message @returns {void} */
+function readMessage(message) {
+  if (/[@/]/.test(message.getAttribute('from') || '@') || message.getAttribute('type') === 'error') return;
+
+  guarded(readRules)(message);
+  readInterruption(message);
+}
+
+/** @param {any} connection @returns {void} */
+function watchConnection(connection) {
+  last.connection = connection;
+  forgetInterruption();
+  guarded(startSession)(connection);
+
+  connection.xmpp.connection.addHandler(function (/** @type {Element} */ message) {
+    guarded(readMessage)(message);
+    return true;
+  }, NAMESPACE, 'message');
 }
 
 /** @returns {void} */
@@ -103,5 +128,7 @@ setTimeout(function start() {
 
   page.APP.store.subscribe(guarded(update));
   guarded(update)();
-  [updateNotices, watchRecordings, showArrivalsAndDepartures].forEach(function (step) { setInterval(guarded(step), 250); });
+
+  const steps = [updateNotices, warnOfLostActions, watchMedia, watchSession, watchRecordings, showArrivalsAndDepartures];
+  steps.forEach(function (step) { setInterval(guarded(step), 250); });
 });

@@ -1,6 +1,6 @@
 // Explains why the participant is waiting: for the connection, for a move, or outside an interrupted meeting.
 
-import { NAMESPACE, feature, guarded, last } from './application.js';
+import { feature, last } from './application.js';
 import { showWhile, warn } from './notices.js';
 
 // Milliseconds after which a move has failed. The shard module keeps a seat for two minutes.
@@ -42,11 +42,10 @@ export function updateNotices() {
   });
 }
 
-// Only a server component has an address without a user and a resource.
 /** @param {Element} message @returns {void} */
-function readInterruption(message) {
+export function readInterruption(message) {
   const notice = message.querySelector('interrupted');
-  if (!notice || /[@/]/.test(message.getAttribute('from') || '@')) return;
+  if (!notice) return;
 
   // Zero means that the meeting has resumed.
   const seconds = Number(notice.getAttribute('seconds'));
@@ -54,15 +53,9 @@ function readInterruption(message) {
   waits.lockedUntil = seconds > 0 ? Date.now() + 1000 * seconds : 0;
 }
 
-/** @param {any} connection @returns {void} */
-export function watchConnection(connection) {
-  last.connection = connection;
+/** @returns {void} */
+export function forgetInterruption() {
   waits.lockedUntil = 0;
-
-  connection.xmpp.connection.addHandler(function (/** @type {Element} */ message) {
-    guarded(readInterruption)(message);
-    return true;
-  }, NAMESPACE, 'message');
 }
 
 // Without a login page, the application stops reconnecting and does not say so.

@@ -130,8 +130,8 @@ export class Page {
     this.runTimers();
   }
 
-  /** `room` sets further fields of the room, such as `locked`. */
-  join({ moderated = {}, metadata = {}, isEncrypted = false, roomjid = ROOM, event = "xmpp.muc_destroyed", ...room } = {}) {
+  /** `room` sets further fields of the room, such as `locked`, and `methods` those of the conference. */
+  join({ moderated = {}, metadata = {}, isEncrypted = false, roomjid = ROOM, event = "xmpp.muc_destroyed", methods, ...room } = {}) {
     const presence = new Set();
     const eventEmitter = new EventEmitter().on(event, () => {});
     const avModeration = { _moderationEnabledByType: moderated };
@@ -144,6 +144,7 @@ export class Page {
       getBreakoutRooms: () => ({ isBreakoutRoom: () => roomjid.includes("@breakout.") }),
       isE2EEEnabled: () => isEncrypted,
       isModerator: () => false,
+      ...methods,
     };
 
     this.setConference(undefined, this.conference);

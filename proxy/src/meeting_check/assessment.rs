@@ -390,6 +390,7 @@ mod tests {
             boot: String::new(),
             version: None,
             proxies: 1,
+            operational_since: None,
             health: serde_json::from_value(health).unwrap(),
         };
         Assessment::new(&jitsi, Arc::new(seen), Some(&report), None)

@@ -2,7 +2,9 @@
 //!
 //! The state contains the room's name, which must not be revealed to the other replicas. It is therefore encrypted with
 //! a key derived from the session ID, so only the replica to which the client presents that ID can read it. If the
-//! state is lost, the client has to reload the page when its room moves.
+//! state is lost, a client without Roompin's script has to reload the page when its room moves.
+//!
+//! Reports of lost media are shared in the same way, as empty states.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -40,6 +42,11 @@ pub(crate) struct SessionKey([u8; 32]);
 impl SessionKey {
     pub(crate) fn new(id: &[u8]) -> Self {
         Self(blake3::derive_key("roompin suspended session", id))
+    }
+
+    /// Returns the key under which a participant's report of lost media is shared.
+    pub(crate) fn of_report(seat: &str) -> Self {
+        Self(blake3::derive_key("roompin report of lost media", seat.as_bytes()))
     }
 
     fn index(self) -> Index {
@@ -116,6 +123,12 @@ impl SuspendedSessions {
     pub(crate) fn get(&self, key: SessionKey) -> Option<Vec<u8>> {
         let sealed = self.table.lock().get(key.index(), Instant::now())?;
         key.open(&sealed)
+    }
+
+    /// Returns the time since this replica has received the latest state for a key.
+    pub(crate) fn age(&self, key: SessionKey) -> Option<Duration> {
+        let expiry = self.table.lock().states.get(&key.index())?.1;
+        SESSION_TTL.checked_sub(expiry.checked_duration_since(Instant::now())?)
     }
 
     /// Stores a session's state on this replica and all others.

@@ -18,7 +18,10 @@ use crate::{
     routing::{Location, RequestTarget, Routing},
 };
 
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Time for which a participant waits for its shard to restart if the room has nowhere else to go. It is enough for a
+/// reboot, and less than the two minutes for which the shard module keeps a seat.
+pub(super) const RESTART_TIMEOUT: Duration = Duration::from_secs(100);
 /// Additional time that a request waits after the shard's grace period, because that period starts slightly later on
 /// other replicas.
 const EXTRA_DELAY: Duration = Duration::from_secs(1);
@@ -51,6 +54,22 @@ pub(super) async fn wait_for_shard(
             Err(Refusal::Awaited) if Instant::now() < deadline || is_contested(routing, target) => {}
             location => return location,
         }
+    }
+}
+
+/// Waits until the room has a shard, for up to [`RESTART_TIMEOUT`] after `started`. This is for a client that resumes
+/// its session, because it reloads after three refusals although its call may still work.
+pub(super) async fn wait_for_restart(routing: &Routing, room: RoomKey, started: std::time::Instant) {
+    let has_shard = || match routing.router.look(room, routing.clock.now()) {
+        Route::Pinned(_) => true,
+        Route::Awaited(_) => false,
+        Route::Lost(_) | Route::Unknown => routing.router.any(0, None).is_some(),
+    };
+    let _waiting = GaugeGuard::new(&routing.metrics.requests_waiting);
+
+    // After a hand-over, this process's view is out of date.
+    while !has_shard() && routing.decider.is_local() && started.elapsed() < RESTART_TIMEOUT {
+        sleep(POLL_INTERVAL).await;
     }
 }
 

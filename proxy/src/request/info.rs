@@ -3,6 +3,7 @@
 use std::{borrow::Cow, net::IpAddr};
 
 use ipnet::IpNet;
+use percent_encoding::percent_decode;
 use router_core::room::Request;
 
 use super::{
@@ -69,6 +70,16 @@ impl<'a> RequestInfo<'a> {
 
     pub(crate) fn is_from_browser(&self) -> bool {
         self.user_agent.starts_with(b"Mozilla/")
+    }
+
+    /// Returns the raw value of the first query parameter that starts with `prefix`.
+    pub(crate) fn parameter(&self, prefix: &[u8]) -> Option<&'a [u8]> {
+        self.url.query?.split(|&byte| byte == b'&').find_map(|pair| pair.strip_prefix(prefix))
+    }
+
+    /// Like [`Self::parameter`], with percent-encoding removed. Returns `None` if the result is not UTF-8.
+    pub(crate) fn decoded_parameter(&self, prefix: &[u8]) -> Option<Cow<'a, str>> {
+        percent_decode(self.parameter(prefix)?).decode_utf8().ok()
     }
 
     /// Returns the client's address; see [`limits::client_address`].

@@ -30,6 +30,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
+pub(super) use self::xmpp::is_known_resumption;
 use self::{
     handshake::{UpgradeError, UpgradeResponse},
     outcome::AttemptOutcome,
@@ -43,6 +44,7 @@ use crate::{
     request::{
         ProxyState, access_log,
         access_log::{EndedRequest, Served},
+        grace::{RESTART_TIMEOUT, wait_for_restart},
         http1::{
             client::ClientStream, forwarded::Origin, linger::close_gracefully, refusal::Refusal, response::set_headers,
             response_body::ResponseBody, transport::Transport, upstream_head,
@@ -120,7 +122,9 @@ fn count(shared: &ProxyState, routed: &Routed, for_shard: TunnelOutcome, for_rou
 /// Opens a tunnel and spawns its task, or sends an error response and closes the connection.
 pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut upgrade: Upgrade<'_>) {
     let time_limit = shared.settings.load().tunnels.handshake_timeout;
-    let mut deadline = Instant::now() + UPGRADE_RETRY_TIMEOUT;
+    let is_resuming = is_known_resumption(shared, upgrade.request);
+    let mut deadline =
+        if is_resuming { upgrade.started + RESTART_TIMEOUT } else { Instant::now() + UPGRADE_RETRY_TIMEOUT };
     let mut searched = Vec::new();
     let arrival = upgrade.routed.key().and_then(|room| shared.tunnels.arrivals.begin(room));
 
@@ -146,7 +150,7 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
         }
 
         tokio::select! {
-            () = sleep(RETRY_DELAY) => {}
+            () = wait_before_retry(shared, &upgrade, is_resuming) => {}
             () = client.disconnected() => break AttemptOutcome::ClientGone,
         }
 
@@ -205,6 +209,14 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut
         AttemptOutcome::ClientGone => {
             count(shared, &upgrade.routed, TunnelOutcome::ClientGone, RequestOutcome::ClientGone);
         }
+    }
+}
+
+async fn wait_before_retry(shared: &ProxyState, upgrade: &Upgrade<'_>, is_resuming: bool) {
+    sleep(RETRY_DELAY).await;
+
+    if is_resuming && let Some(room) = upgrade.routed.key() {
+        wait_for_restart(&shared.routing, room, upgrade.started).await;
     }
 }
 
@@ -351,9 +363,10 @@ async fn start(
         && result.is_ok()
         && client_bytes.is_empty()
         && let Some(room) = routed.key()
-        && xmpp.resumes_after_move(shared, (room, routed.shard), request)
+        && xmpp.resumes_after_failure(shared, (room, routed.shard), request)
     {
-        let login = xmpp.observe_resumption(&mut client, &mut shard, &mut response.rest, time_limit, shared, room);
+        let pin = (room, routed.shard);
+        let login = xmpp.observe_resumption(&mut client, &mut shard, &mut response.rest, time_limit, shared, pin);
         result = Box::pin(login).await;
     } else if let Some(xmpp) = &mut xmpp {
         xmpp.scan_shard(&response.rest);

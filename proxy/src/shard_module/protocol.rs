@@ -1,13 +1,13 @@
 //! The messages of the module's feed, and their encryption.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use aws_lc_rs::{
     aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
     hmac,
 };
 use router_core::room::RoomKey;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::IgnoredAny};
 
 use crate::joining::BridgeCounters;
 
@@ -42,12 +42,22 @@ pub(super) struct Record {
     pub(super) protections: Protections,
     /// Whether a participant is connected.
     pub(super) occupied: bool,
-    /// The meeting's rules and each participant's rights (seats), in a format that only the module interprets. It is
-    /// empty if the meeting has ended.
+    /// The meeting's rules and each participant's rights (seats), as JSON. The proxy reads only the IDs of the seats.
+    /// It is empty if the meeting has ended.
     pub(super) state: String,
 }
 
 impl Record {
+    pub(super) fn seats(&self) -> Option<BTreeSet<String>> {
+        #[derive(Deserialize)]
+        struct State {
+            seats: BTreeMap<String, IgnoredAny>,
+        }
+
+        let state: State = serde_json::from_str(&self.state).ok()?;
+        Some(state.seats.into_keys().collect())
+    }
+
     pub(super) fn bytes(&self) -> usize {
         let protections: usize = self.protections.keys().map(|name| name.len() + size_of::<String>()).sum();
         RECORD_OVERHEAD + self.rules.len() + protections + self.state.len()

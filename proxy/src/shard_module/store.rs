@@ -228,6 +228,12 @@ impl Store {
         Some(record)
     }
 
+    /// Returns the current record of the room's meeting whose rules have this ID.
+    pub(super) fn record_with_rules(&self, room: RoomKey, rules: &str) -> Option<Arc<Record>> {
+        let mut records = self.meetings.range(meetings_of(room)).filter_map(|(_, meeting)| meeting.current.as_ref());
+        records.find(|current| current.record.rules == rules).map(|current| Arc::clone(&current.record))
+    }
+
     /// Returns the outlook of the room's meeting whose rules have the ID `rules`. If `rules` is `None`, returns that of
     /// the room's meeting with the most protections.
     pub(super) fn outlook(&self, room: RoomKey, rules: Option<&str>, destinations: &[ShardName]) -> Option<Outlook> {

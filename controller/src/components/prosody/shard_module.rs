@@ -42,6 +42,7 @@ const FILES: &[(&str, &str)] = files![
     "roompin_pacer.lib.lua",
     "roompin_plugins.lib.lua",
     "roompin_recovery.lib.lua",
+    "roompin_restart.lib.lua",
     "roompin_room.lib.lua",
     "roompin_tasks.lib.lua",
     "roompin_tracker.lib.lua",

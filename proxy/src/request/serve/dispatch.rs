@@ -17,6 +17,7 @@ use crate::{
     request::{
         bosh,
         forward::RequestContext,
+        grace::wait_for_restart,
         http1::{
             client::ClientStream,
             head::{Head, HeadError, Simple},
@@ -28,6 +29,7 @@ use crate::{
         room_api::Api,
         routes::{Arrival, Decision, Reply},
         settings::Settings,
+        tunnel::is_known_resumption,
     },
 };
 
@@ -162,7 +164,15 @@ impl ConnectionHandler {
                     self.admit_room(&mut Target::Session(session.clone().unwrap_or_default()), source, true)?;
                     Box::pin(shared.route_session(target, session)).await?
                 } else {
+                    if let Some(reply) = self.media_loss_reply(request, &target).await {
+                        self.record_reply(&reply, request, arrival.peer, started);
+                        return Err(NotForwarded::Reply(reply));
+                    }
+
                     self.admit_room(&mut target.target, source, head.websocket || is_post)?;
+                    if head.websocket {
+                        self.await_restart(client, request, &target.target, started).await?;
+                    }
                     shared.route(target).await?
                 }
             }
@@ -222,5 +232,26 @@ impl ConnectionHandler {
         ctx.simple = simple;
         ctx.forwards_expect = needs_continue;
         Ok(ctx)
+    }
+
+    /// Holds an attempt to resume a session while its room has no shard.
+    async fn await_restart(
+        &self,
+        client: &mut impl Requester,
+        request: &RequestInfo<'_>,
+        target: &Target,
+        started: Instant,
+    ) -> Result<(), NotForwarded> {
+        let Target::Room(name) = target else { return Ok(()) };
+        if !is_known_resumption(&self.shared, request) {
+            return Ok(());
+        }
+
+        let routing = &self.shared.routing;
+        tokio::select! {
+            biased;
+            () = Box::pin(wait_for_restart(routing, routing.room_key(name), started)) => Ok(()),
+            () = client.gone() => Err(NotForwarded::ClientGone),
+        }
     }
 }

@@ -3,6 +3,7 @@
 use std::{net::SocketAddr, time::Instant};
 
 use http::HeaderValue;
+use router_core::room::Target;
 
 use super::ConnectionHandler;
 use crate::{
@@ -18,10 +19,11 @@ use crate::{
             response::LocalResponse,
         },
         info::{GeneratedId, RequestInfo},
+        media_loss,
         routes::{Arrival, Decision, ProcessState, Reply, ReplyKind},
         settings::Settings,
     },
-    routing::Routed,
+    routing::{RequestTarget, Routed},
 };
 
 impl ConnectionHandler {
@@ -58,6 +60,21 @@ impl ConnectionHandler {
         let content_type = HeaderValue::from_static("text/xml; charset=utf-8");
         let response = LocalResponse::uncached(200, content_type, bosh::CALL_REFUSAL);
         Some(Box::new(Reply { response, kind: ReplyKind::Denied, route: None }))
+    }
+
+    /// Returns the reply to a page's report of lost media, or `None` for any other request.
+    pub(super) async fn media_loss_reply(
+        &self,
+        request: &RequestInfo<'_>,
+        target: &RequestTarget,
+    ) -> Option<Box<Reply>> {
+        let Target::Room(name) = &target.target else { return None };
+        if !media_loss::is_report(request) {
+            return None;
+        }
+
+        let response = Box::pin(media_loss::respond(&self.shared, request, name, &target.releases)).await;
+        Some(Box::new(Reply { response, kind: ReplyKind::Content, route: None }))
     }
 
     /// Updates the metrics and writes the access log line for a response of the proxy itself.

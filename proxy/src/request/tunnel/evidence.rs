@@ -20,6 +20,8 @@ const E2EE_ENABLED: &str = "jitsi_participant_e2ee.enabled";
 const SELF_PRESENCE: &str = "110";
 /// Status code of a notice that the room's configuration has changed.
 const CONFIGURATION_CHANGED: &str = "104";
+/// Stands for any media type whose moderation may have begun while the session was not observed.
+const UNKNOWN_MEDIA: &str = "unknown";
 
 /// Searchers for the strings that reveal whether a stanza must be parsed. Building one costs more than a search.
 struct Markers {
@@ -77,13 +79,13 @@ pub(super) struct Evidence {
     incomplete: bool,
 }
 
-/// The access rules that the shard module has announced for a protected room. The client either has a seat in that room
+/// The access rules that the shard module has announced for a room. The client either has a seat in that room
 /// (the right to return with its role), or waits in its lobby.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-struct Rules {
-    id: Box<str>,
-    room: Box<str>,
+pub(super) struct Rules {
+    pub(super) id: Box<str>,
+    pub(super) room: Box<str>,
 }
 
 /// A component's JSON message. Its other fields can hold anything that a participant has entered, and are skipped.
@@ -152,6 +154,16 @@ impl Evidence {
 
     pub(super) fn mark_incomplete(&mut self) {
         self.incomplete = true;
+    }
+
+    /// Records that the session continues after a part that was not observed. `declared` is the announcement that the
+    /// client's page has received last. The client can then rejoin only if the room keeps those rules, or later ones.
+    pub(super) fn skip_gap(&mut self, declared: Option<Rules>) {
+        let Some(rules) = declared else { return self.mark_incomplete() };
+
+        self.room = Some(rules.room.clone());
+        self.rules = Some(Box::new(rules));
+        self.moderated.insert(UNKNOWN_MEDIA.into());
     }
 
     /// Records a presence that the client has sent. It takes effect without waiting for the shard's echo, which a

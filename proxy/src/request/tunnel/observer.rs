@@ -4,7 +4,7 @@ use roxmltree::{Document, Node, ParsingOptions};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    evidence::{Evidence, Verdict},
+    evidence::{Evidence, Rules, Verdict},
     messages::{Message, MessageReader},
 };
 use crate::replicas::sessions::SessionKey;
@@ -37,6 +37,9 @@ pub(super) struct Observer {
     /// The saved state of the session that the request's URL names. It is kept until the shard responds to the client's
     /// attempt to resume that session.
     previous: Option<Box<(SessionKey, Suspended)>>,
+    /// The rules that the page names in the URL with which it resumes. They are used if `previous` is missing or may be
+    /// outdated.
+    pub(super) declared: Option<Box<Rules>>,
     /// Whether the client has yet to respond to the proxy's request for an acknowledgement.
     pub(super) awaits_ack: bool,
     /// Whether the shard, as opposed to the client, has interrupted this tunnel.
@@ -107,7 +110,7 @@ impl Observer {
                     self.received(name, text, matches!(message, Message::Text(_)));
                 }
                 b"enabled" => self.parse(text, Self::enable_resumption),
-                b"resumed" => self.previous = None,
+                b"resumed" => self.end_resumption(),
                 b"failed" => self.fail_resumption(),
                 _ => {}
             }
@@ -151,11 +154,16 @@ impl Observer {
     fn enable_resumption(&mut self, enabled: Node<'_, '_>) {
         self.key = enabled.attribute("id").map(|id| SessionKey::new(id.as_bytes()));
         self.stanzas = 0;
+        self.end_resumption();
+    }
+
+    fn end_resumption(&mut self) {
         self.previous = None;
+        self.declared = None;
     }
 
     /// Handles the client's `<resume>` request by adopting the previous tunnel's evidence. If the client has handled
-    /// more stanzas than that tunnel observed, the evidence is marked as incomplete instead.
+    /// more stanzas than that tunnel observed, there is a gap instead.
     fn resume(&mut self, request: Node<'_, '_>) {
         self.key = request.attribute("previd").map(|id| SessionKey::new(id.as_bytes()));
         self.stanzas = request.attribute("h").and_then(|handled| handled.parse().ok()).unwrap_or(u32::MAX);
@@ -163,17 +171,21 @@ impl Observer {
         let previous = self.previous.as_deref().filter(|(key, _)| self.key == Some(*key));
         match previous {
             Some((_, suspended)) if self.stanzas <= suspended.stanzas => self.evidence = suspended.evidence.clone(),
-            _ => self.evidence.mark_incomplete(),
+            _ => self.skip_gap(),
         }
     }
 
-    /// Handles a failed resumption. Unless the shard itself interrupted the previous tunnel, the evidence is marked as
-    /// incomplete, because the room may have been locked while the client was away.
+    /// Handles a failed resumption. Unless the shard itself interrupted the previous tunnel, there is a gap, because
+    /// the room may have been locked while the client was away.
     fn fail_resumption(&mut self) {
         self.key = None;
         if !self.previous.take().is_some_and(|previous| previous.1.shard_failed) {
-            self.evidence.mark_incomplete();
+            self.skip_gap();
         }
+    }
+
+    fn skip_gap(&mut self) {
+        self.evidence.skip_gap(self.declared.as_deref().cloned());
     }
 }
 

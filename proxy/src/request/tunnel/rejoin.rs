@@ -106,11 +106,6 @@ impl Participant {
     }
 }
 
-/// Returns the raw value of the first query parameter that starts with `prefix`.
-pub(super) fn parameter<'a>(request: &RequestInfo<'a>, prefix: &[u8]) -> Option<&'a [u8]> {
-    request.url.query?.split(|&byte| byte == b'&').find_map(|pair| pair.strip_prefix(prefix))
-}
-
 /// Returns the frame that carries out a verdict. It is empty for a reload.
 pub(super) fn frame(verdict: Verdict<'_>) -> Vec<u8> {
     // The attribute `jid` names a room to go to (XEP-0045 §10.9), so a client that must leave does not get it.

@@ -1,6 +1,9 @@
 //! Tests of which rooms leave a failing shard, and of their destinations.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
+use tokio::time::timeout;
 
 use super::{
     run,
@@ -69,4 +72,28 @@ async fn drained_shard_takes_the_rooms_of_the_last_one_only_if_it_has_the_same_s
     };
 
     join_all([("right", "is a last resort", Some("b")), ("old", "is not a last resort", None)].map(check)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn refusal_to_resume_waits_until_jicofo_and_a_bridge_are_back() {
+    let check = async |fault: &str| {
+        let shards = Shards::start(OPEN, OPEN).await;
+        let configuration = shards.configuration("", true) + "tunnels: {rejoin: {muc_domains: [muc.test]}}\n";
+        let proxy = TestProxy::start(&configuration).await;
+        run(&proxy, "ctl down b").await;
+        shards.0.set_fault(fault);
+        until_status(&proxy, 2, "no meeting can start").await;
+
+        let query = "room=board&previd=lost&roompin-rules=id&roompin-room=board@muc.test";
+        let url = format!("{}/xmpp-websocket?{query}", proxy.base());
+        let mut session = Session::connect(Transport::WebSocket, &url, None, async {}).await.unwrap();
+        session.send("<resume xmlns='urn:xmpp:sm:3' previd='lost' h='0'/>").await.unwrap();
+        assert!(timeout(Duration::from_secs(4), session.receive()).await.is_err(), "{fault}");
+
+        shards.0.set_fault("");
+        session.expect("failed").await.unwrap();
+    };
+
+    join_all(["jicofo-stopped", "bridge-stopped"].map(check)).await;
 }

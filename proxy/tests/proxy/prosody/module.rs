@@ -12,6 +12,7 @@ mod plugins;
 mod records;
 mod recovery;
 mod released;
+mod restarts;
 mod returns;
 mod rights;
 mod rules_id;
@@ -108,7 +109,9 @@ async fn locked(site: &Site, room: &str) -> [Person; 2] {
     host.client.configure("roomsecret", "secret").await;
     member.until_announced().await;
     site.sync("a").await;
-    host.catch_up().await;
+    for person in [&mut host, &mut member] {
+        person.has_received("").await;
+    }
     [host, member]
 }
 
@@ -147,9 +150,8 @@ async fn outsiders_stay_out_and_the_moderator_keeps_the_role() {
         assert!(site.preview(1, "lobby").await["text"].to_string().contains("The room keeps its lobby"));
 
         site.interrupt(event, &ROOMS.map(|(room, _)| room)).await;
-        let is_silent = matches!(event, Event::Move | Event::Kill);
         let checks = meetings.iter_mut().map(async |meeting| {
-            let expected = [is_silent, is_silent, is_silent && meeting.refusal == IN_LOBBY, false];
+            let expected = [true, true, meeting.refusal == IN_LOBBY, false];
             assert_eq!(meeting.rejoin_requests().await, expected, "{event:?}, {}", meeting.room);
             meeting.assert_restored(&site).await;
         });
@@ -178,9 +180,9 @@ async fn nobody_enters_without_a_click_if_a_module_is_missing_or_has_the_wrong_k
     };
 
     for broken in [None, Some(OTHER_KEY)] {
-        let events = [Event::Move, Event::Kill, Event::Restart("KILL")];
-        let runs = events.map(|event| [run([broken, Some(KEY)], event), run([Some(KEY), broken], event)]);
-        join_all(runs.into_iter().flatten()).await;
+        let moves = [Event::Move, Event::Kill];
+        let runs = moves.map(|event| [run([broken, Some(KEY)], event), run([Some(KEY), broken], event)]);
+        join_all(runs.into_iter().flatten().chain([run([broken, Some(KEY)], Event::Restart("KILL"))])).await;
     }
 }
 
@@ -325,7 +327,7 @@ async fn seat_survives_a_breakout_room_and_a_stop_of_jicofo() {
     let kick = "<query xmlns='http://jabber.org/protocol/muc#admin'><item nick='kicked' role='none'/></query>";
     member.client.session.send_iq("set", BREAKOUT, kick).await.unwrap();
 
-    host.tell_jicofo("stop").await;
+    host.announce_failure("stop").await;
     host.leave("").await;
 
     assert_eq!(site.person(1, "stranger", "board").await.enter("").await, NEEDS_PASSWORD);
@@ -394,7 +396,7 @@ async fn lock_survives_an_upgrade_of_all_replicas_after_the_shard_has_died() {
 async fn rules_survive_the_loss_of_the_bridges_and_apply_before_anybody_joins() {
     let site = Site::start().await;
     let [mut host, mut member] = locked(&site, "board").await;
-    host.tell_jicofo("lose-bridges").await;
+    host.announce_failure("lose-bridges").await;
     host.leave("unrecoverable_error").await;
     member.leave("unrecoverable_error").await;
     site.sync("a").await;

@@ -27,7 +27,7 @@ pub(crate) struct ResumableClient {
     pub(super) room: String,
     pub(super) jid: String,
     /// Further parameters of the URL, each with its `&`.
-    query: String,
+    pub(super) query: String,
     /// Stream management ID used to resume the session.
     pub(super) id: String,
     /// A stanza that the client sends as soon as it has resumed.
@@ -161,7 +161,8 @@ impl ResumableClient {
 
     /// Reconnects and resumes the session, reporting `handled` stanzas as processed.
     pub(super) async fn resume(&mut self, base: &str, handled: u32) -> anyhow::Result<()> {
-        self.session = Self::connect(base, &self.room, &self.user, &format!("&previd={}", self.id)).await?;
+        let query = format!("{}&previd={}", self.query, self.id);
+        self.session = Self::connect(base, &self.room, &self.user, &query).await?;
         timeout(STEP_TIMEOUT, self.session.stream().resume(&self.id, handled.into())).await?.map(drop)
     }
 }

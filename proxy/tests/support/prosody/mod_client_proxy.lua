@@ -69,6 +69,10 @@ module:hook("iq/host", function(event)
     elseif request.name == "lose-bridges" then
         module:send(st.presence({ from = JICOFO, to = room_jid .. "/focus" })
             :tag("bridgeNotAvailable", { xmlns = "http://jitsi.org/protocol/focus" }));
+    elseif request.name == "end-resumption" then
+        for _, occupant in room:each_occupant() do
+            rawset(prosody.full_sessions[occupant.jid], "resumption_token", nil);
+        end
     elseif request.name == "await-bridges" then
         module:send(st.presence({ from = JICOFO, to = "jvbbrewery@internal.meet.test/focus" })
             :tag("x", { xmlns = MUC }));

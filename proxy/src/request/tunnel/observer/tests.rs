@@ -275,3 +275,27 @@ fn closed_session_and_unanswered_resumption_leave_no_evidence() {
     let resume = Step::Client("<resume previd='s' h='2'/>".into());
     assert!(play(Observer::resuming(key, &state), &[resume]).suspend().is_none());
 }
+
+#[test]
+fn declared_rules_bridge_a_gap_only_if_the_room_keeps_them() {
+    let declared = || Some(Box::new(Rules { id: "declared".into(), room: ROOM.into() }));
+    let resume = || Step::Client("<resume previd='s' h='2'/>".into());
+    let (key, state) = in_open_room().suspend().unwrap();
+
+    for (has_state, response) in [(false, "<resumed/>"), (false, "<failed/>"), (true, "<failed/>")] {
+        for (later, kept, rejoins) in [
+            (vec![], "declared", true),
+            (vec![open(ROOM)], "other", false),
+            (vec![rules("muc.test", "later", "")], "declared", false),
+            (vec![rules("muc.test", "later", "")], "later", true),
+            (vec![sent_presence(E2EE)], "declared", false),
+        ] {
+            let observer = if has_state { Observer::resuming(key, &state) } else { Observer::default() };
+            let observer =
+                play(Observer { declared: declared(), ..observer }, &[resume(), Step::Shard(response.into())]);
+
+            let observer = play(observer, &later);
+            assert_eq!(observer.verdict(|id| id == kept) == Verdict::Rejoin(ROOM), rejoins, "{response}, {later:?}");
+        }
+    }
+}

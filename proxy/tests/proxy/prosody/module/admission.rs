@@ -27,7 +27,7 @@ async fn client_with_the_nickname_of_jicofo_is_an_ordinary_participant() {
     let mut host = room.admit("host", "").await;
     let mut namesake = room.person("focus").await;
     assert!(namesake.ask_jicofo().await);
-    host.tell_jicofo("stop").await;
+    host.announce_failure("stop").await;
     assert_eq!(namesake.join(&room.jid, "secret").await, PARTICIPANT);
 
     // Its departure is no outage, which would reserve everybody's seat.

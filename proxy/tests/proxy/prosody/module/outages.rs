@@ -126,7 +126,15 @@ impl<'a> Run<'a> {
         for (browser, _) in self.browsers.iter_mut().zip(hits).rev().filter(|(_, is_hit)| *is_hit) {
             browser.state = State::Expected;
             browser.ghost = browser.page.take();
-            self.stage.leave(browser.ghost.as_mut().unwrap(), exit).await;
+
+            // The module disconnects a client that can resume, before it hears that its call has failed.
+            let ghost = browser.ghost.as_mut().unwrap();
+            if exit == Exit::FailedCall && browser.link == Link::Resumable {
+                ghost.client.wait_for_disconnect().await;
+                self.stage.settle().await;
+            } else {
+                self.stage.leave(ghost, exit).await;
+            }
         }
 
         // Jicofo replaces moderators whose sessions end before the module can know of a failure.

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -86,6 +87,12 @@ impl Person {
     pub(super) async fn tell_jicofo(&mut self, command: &str) {
         let request = format!("<{command} xmlns='test' room='{}'/>", self.room);
         self.client.session.send_iq("set", "focus.meet.test", &request).await.unwrap();
+    }
+
+    /// Makes Jicofo fail in a room whose clients cannot resume their sessions. They stay connected, and learn of it.
+    pub(super) async fn announce_failure(&mut self, command: &str) {
+        self.tell_jicofo("end-resumption").await;
+        self.tell_jicofo(command).await;
     }
 
     /// Asks Jicofo for the room and joins it. Returns the role, or the reason for the refusal.
@@ -211,9 +218,18 @@ impl Person {
             .await;
     }
 
-    /// Waits until the module has published this client's seat in a protected room, or knows that it waits.
+    /// Waits until the module has published this client's seat in the room, or knows that it waits.
     pub(super) async fn until_announced(&mut self) {
         self.until("the rules", |stanza| stanza.child("rules").is_some()).await;
+    }
+
+    /// Returns an attribute of the module's latest announcement, encoded for a URL.
+    pub(super) async fn announced(&mut self, name: &str) -> String {
+        self.until_announced().await;
+        self.has_received("").await;
+
+        let rules = self.seen.iter().rev().find_map(|stanza| stanza.child("rules")).unwrap();
+        utf8_percent_encode(rules.attribute(name).unwrap(), NON_ALPHANUMERIC).to_string()
     }
 
     /// Returns whether the shard has sent `text` by now. Unlike [`Self::has_seen`], this reads what is under way.

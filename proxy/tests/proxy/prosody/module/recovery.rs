@@ -96,7 +96,7 @@ async fn participant_who_has_left_just_before_a_failure_has_no_seat() {
     let shard = start_shard().await;
     let (mut stage, mut host, mut guest) = meet(&shard, "board", Link::Resumable).await;
     stage.leave(&mut guest, Exit::HangUp).await;
-    stage.admin.tell_jicofo("lose-bridges").await;
+    stage.admin.announce_failure("lose-bridges").await;
     stage.leave(&mut host, Exit::FailedCall).await;
 
     assert_eq!(stage.attempt("guest").await, IN_LOBBY);
@@ -216,7 +216,7 @@ async fn stranded_and_spare_seats_end_once_the_meeting_has_continued_elsewhere()
 async fn session_that_outlasts_a_stop_of_jicofo_cannot_be_taken_over_for_ever() {
     let shard = start_shard().await;
     let (mut stage, _host, _guest) = meet(&shard, "board", Link::Resumable).await;
-    stage.admin.tell_jicofo("stop").await;
+    stage.admin.announce_failure("stop").await;
     stage.admin.control("skip", "121").await;
     stage.admin.control("sweep", "").await;
 

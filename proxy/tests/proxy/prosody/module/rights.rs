@@ -54,7 +54,7 @@ async fn each_new_jicofo_learns_of_the_moderation() {
     let mut member = room.admit("member", "").await;
     assert_eq!(notices(), 1);
 
-    member.tell_jicofo("stop").await;
+    member.announce_failure("stop").await;
     room.admit("guest", "").await;
     assert!(notices() > 1);
 }

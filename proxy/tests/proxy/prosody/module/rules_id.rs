@@ -113,5 +113,5 @@ async fn id_is_announced_only_to_clients_that_would_return_to_the_same_place() {
     let open = shard.room("open");
     let mut guest = open.admit("guest", "").await;
     open.until_seats("guest", 1).await;
-    assert!(!guest.has_received("rules").await);
+    assert!(guest.has_received(&open.seat_id("guest")).await);
 }

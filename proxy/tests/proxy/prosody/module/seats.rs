@@ -267,7 +267,7 @@ async fn outage_reserves_no_seat_that_was_lost_after_an_earlier_failed_call() {
             _ => {}
         }
 
-        host.tell_jicofo("stop").await;
+        host.announce_failure("stop").await;
         assert_eq!(guest.come_back().await, NEEDS_PASSWORD, "{event}");
     }
 }
@@ -278,7 +278,7 @@ async fn outage_does_not_double_the_seats_of_those_who_are_still_present() {
     let shard = Shard::start().await;
     let room = shard.moved_room("board", password()).await;
     let [mut host, _member, _guest] = meet(&room).await;
-    host.tell_jicofo("stop").await;
+    host.announce_failure("stop").await;
 
     host.client.configure("roomsecret", "").await;
     assert_eq!(room.seats(&room.record().await, "host"), 1);
@@ -293,7 +293,7 @@ async fn seat_of_a_token_needs_a_token() {
     user.control("set_token", "inline").await;
     assert_eq!(user.enter("secret").await, PARTICIPANT);
 
-    user.tell_jicofo("stop").await;
+    user.announce_failure("stop").await;
     user.leave("").await;
     assert_eq!(user.come_back().await, NEEDS_PASSWORD);
     user.control("set_token", "inline").await;
@@ -342,7 +342,7 @@ async fn member_who_returned_first_from_a_move_is_not_promoted_by_a_later_failur
     host.control("skip", "50").await;
     host.control("sweep", "").await;
 
-    host.tell_jicofo("lose-bridges").await;
+    host.announce_failure("lose-bridges").await;
     host.leave("unrecoverable_error").await;
     member.control("settle", "").await;
     member.leave("unrecoverable_error").await;

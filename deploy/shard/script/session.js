@@ -1,0 +1,75 @@
+// Tells the proxy what it needs for a rejoin, in case it has not observed the whole session.
+
+import { feature, guarded, last } from './application.js';
+
+// Milliseconds without a word from the server after which the page no longer rejoins by itself, as after a laptop's
+// sleep. Prosody keeps a session for as long.
+const SESSION_TIMEOUT = 60000;
+
+/** @typedef {{ id: string, room: string, seat: string }} Rules */
+
+// The shard module's last announcement, the last time at which the server was heard, and whether anybody has used
+// end-to-end encryption.
+/** @type {{ rules?: Rules, heardAt: number, wasEncrypted: boolean }} */
+const session = { heardAt: 0, wasEncrypted: false };
+
+/** @param {Element} message @returns {void} */
+export function readRules(message) {
+  const rules = message.querySelector('rules');
+  if (!rules) return;
+
+  const id = rules.getAttribute('id'), room = rules.getAttribute('room'), seat = rules.getAttribute('seat') || '';
+  session.rules = id && room && !rules.hasAttribute('waiting') ? { id: id, room: room, seat: seat } : undefined;
+}
+
+// A breakout room has no announcement of its own.
+/** @param {any} conference @returns {Rules | undefined} */
+export function currentRules(conference) {
+  const rules = session.rules;
+  return rules && conference && conference.room && conference.room.roomjid === rules.room ? rules : undefined;
+}
+
+/** @returns {void} */
+export function watchSession() {
+  const conference = feature('base/conference').conference, link = last.connection && last.connection.xmpp.connection;
+
+  // The steps of a failed attempt to resume do not count.
+  if (link && link.connected) session.heardAt = Date.now() - link.getTimeSinceLastSuccess();
+  if (conference && usesEncryption(conference)) session.wasEncrypted = true;
+}
+
+/** @param {any} conference @returns {boolean} */
+function usesEncryption(conference) {
+  return conference.isE2EEEnabled() || conference.getParticipants().some(function (/** @type {any} */ participant) {
+    return String(participant.getProperty('e2ee.enabled')) === 'true';
+  });
+}
+
+// The proxy decides about a session that it has observed by the same conditions.
+/** @returns {string} */
+function rejoinParameters() {
+  const conference = feature('base/conference').conference, rules = currentRules(conference);
+  if (!rules || !last.hasPromised || feature('base/config').iAmRecorder) return '';
+
+  const isRecent = Date.now() - session.heardAt < SESSION_TIMEOUT;
+  if (!isRecent || session.wasEncrypted || usesEncryption(conference)) return '';
+
+  return '&roompin-rules=' + encodeURIComponent(rules.id) + '&roompin-room=' + encodeURIComponent(rules.room);
+}
+
+/** @param {string} url @returns {string} */
+export function withoutOwnParameters(url) {
+  return url.replace(/&roompin-(rules|room)=[^&]*/g, '');
+}
+
+/** @param {any} connection @returns {void} */
+export function startSession(connection) {
+  session.rules = undefined;
+  session.wasEncrypted = false;
+
+  const strophe = connection.xmpp.connection._stropheConn, streams = strophe.streamManagement, resume = streams.resume;
+  streams.resume = function () {
+    strophe.service = withoutOwnParameters(strophe.service) + (guarded(rejoinParameters)() || '');
+    return resume.apply(streams, arguments);
+  };
+}

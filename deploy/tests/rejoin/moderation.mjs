@@ -1,0 +1,39 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { ConnectedPage } from "./link.mjs";
+import { ROOM } from "./page.mjs";
+
+const isWarned = (page) => page.notices().includes("Your last action may not have taken effect");
+
+test("moderator is warned unless Jicofo confirms the action, or the meeting has ended", () => {
+  for (const [afterwards, expected] of [
+    [() => {}, true],
+    [(page) => page.pings.find(({ to }) => to === `${ROOM}/focus`).respond(), false],
+    [(page) => page.setConference(undefined), false],
+  ]) {
+    const page = new ConnectedPage();
+    page.conference.kickParticipant("eve");
+    afterwards(page);
+
+    page.wait(2500);
+    assert.equal(isWarned(page), expected, String(afterwards));
+  }
+});
+
+test("warning about an action without a connection outlasts the outage and the rejoin", () => {
+  const page = new ConnectedPage();
+  page.link.connected = false;
+  page.conference.kickParticipant("eve");
+  page.wait(30_000);
+  assert.deepEqual(page.pings, []);
+
+  page.leave();
+  page.wait(15_000);
+  page.join();
+  page.wait(5000);
+  assert(isWarned(page));
+
+  page.wait(6000);
+  assert(!isWarned(page));
+});

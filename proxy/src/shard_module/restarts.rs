@@ -1,0 +1,76 @@
+//! Detects that a part of a shard restarts, and when meetings can start there again.
+
+use std::time::{Duration, Instant};
+
+use router_core::shard::ShardId;
+
+use super::{Modules, ShardReport, Status, protocol::Page};
+
+/// Time after which a shard counts as operational although its module knows nothing about the bridges. Either they use
+/// another XMPP server, or Jicofo has yet to join their room.
+const UNKNOWN_BRIDGES_DELAY: Duration = Duration::from_secs(2);
+
+impl Modules {
+    /// Returns the time since the shard's last outage ended, which is zero during an outage. A new connection to the
+    /// module counts as the end of one. Returns `None` if the shard has no usable module.
+    pub(crate) fn uptime(&self, shard: ShardId) -> Option<Duration> {
+        let shards = self.routing.router.shards();
+        let name = shards.name(shard)?;
+        if !self.is_enabled() || self.status(name).is_some_and(Status::is_unusable) {
+            return None;
+        }
+
+        let since = self.report(name).and_then(|report| report.operational_since);
+        Some(since.map_or(Duration::ZERO, |since| since.elapsed()))
+    }
+}
+
+/// Returns the value of [`ShardReport::operational_since`] after a page.
+pub(super) fn operational_since(page: &Page, previous: Option<&ShardReport>, now: Instant) -> Option<Instant> {
+    let health = page.health.as_ref();
+    let bridges = health.and_then(|health| health.bridges.as_ref());
+
+    // A bridge is `recovering` if Jicofo may avoid it, which is only a suspicion.
+    let lacks_bridge =
+        bridges.is_some_and(|states| !states.contains_key("working") && !states.contains_key("recovering"));
+    if lacks_bridge || health.is_some_and(|health| health.jicofo == Some(false)) {
+        return None;
+    }
+
+    let latest = if bridges.is_some() { now } else { now + UNKNOWN_BRIDGES_DELAY };
+    let earlier =
+        previous.filter(|previous| previous.boot == page.boot).and_then(|previous| previous.operational_since);
+    Some(earlier.map_or(latest, |earlier| earlier.min(latest)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::fixtures::{self, name};
+
+    #[tokio::test]
+    async fn uptime_restarts_with_prosody_jicofo_and_the_last_bridge() {
+        let modules = Modules::new(&Arc::new(fixtures::routing(&["a"])));
+        let receive = |boot: &str, jicofo: bool, bridges: Value| {
+            let health = json!({"jicofo": jicofo, "bridges": bridges});
+            let page =
+                json!({"boot": boot, "cursor": 0, "supported": {}, "records": {}, "lookups": {}, "health": health});
+            modules.exchange(&name("a"), serde_json::from_value(page).unwrap()).for_each(drop);
+            modules.report(&name("a")).unwrap().operational_since
+        };
+        let working = || json!({"working": 1, "lost": 1});
+
+        assert!(receive("1", true, Value::Null).unwrap() > Instant::now());
+        let first = receive("1", true, working());
+        assert!(first.unwrap() <= Instant::now());
+        assert_eq!(receive("1", true, json!({"recovering": 1})), first);
+        assert!(receive("2", true, working()) > first);
+
+        assert_eq!(receive("2", false, working()), None);
+        assert_eq!(receive("2", true, json!({"stopping": 1, "lost": 1})), None);
+    }
+}

@@ -1,0 +1,139 @@
+//! Tests that restarts end in a silent rejoin, and that a room without media does not wait for its shard.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::{sleep, timeout};
+
+use super::{
+    locked,
+    person::STEP_TIMEOUT,
+    site::{CURRENT, Event, MODERATOR, NEEDS_PASSWORD, PARTICIPANT, Person, Site},
+};
+use crate::{prosody::session::Session, support::until};
+
+impl Person {
+    /// Adds the latest rules to the URL with which the client resumes, as the script for `config.js` does.
+    async fn declare_rules(&mut self) {
+        let (id, room) = (self.announced("id").await, self.announced("room").await);
+        self.client.query = format!("&roompin-rules={id}&roompin-room={room}");
+    }
+
+    /// Returns the path with which the script reports lost media.
+    async fn report(&mut self) -> String {
+        let (id, seat) = (self.announced("id").await, self.announced("seat").await);
+        format!("/xmpp-websocket?room=board&roompin=media-lost&roompin-rules={id}&roompin-seat={seat}")
+    }
+
+    /// Fails if the client receives a presence before it loses its connection.
+    async fn assert_silent_disconnect(&mut self) {
+        while let Ok(stanza) = timeout(STEP_TIMEOUT, self.client.session.receive()).await.unwrap() {
+            assert_ne!(stanza.name, "presence", "{}: {stanza:?}", self.name);
+        }
+    }
+}
+
+async fn assert_restored(site: &Site, [host, member]: &mut [Person; 2]) {
+    assert_eq!(site.person(1, "stranger", "board").await.enter("").await, NEEDS_PASSWORD);
+    assert_eq!(member.come_back().await, PARTICIPANT);
+    assert_eq!(host.come_back().await, MODERATOR);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn stop_of_prosody_jicofo_or_the_bridges_looks_like_a_lost_connection() {
+    let run = async |failure| {
+        let mut site = Site::start().await;
+        let mut people = locked(&site, "board").await;
+
+        if failure == "prosody" {
+            site.interrupt(Event::Restart("TERM"), &[]).await;
+        } else {
+            site.person(0, "bystander", "board").await.tell_jicofo(failure).await;
+
+            // The bridge would not learn of this kick.
+            let kick = "<query xmlns='http://jabber.org/protocol/muc#admin'><item nick='member' role='none'/></query>";
+            people[0].send("iq", "type='set' id='kick' to='board@conference.meet.test'", kick).await;
+        }
+
+        join_all(people.iter_mut().map(Person::assert_silent_disconnect)).await;
+        assert_eq!(join_all(people.iter_mut().map(Person::is_asked_to_rejoin)).await, [true; 2], "{failure}");
+        assert_restored(&site, &mut people).await;
+        assert_eq!(people[0].client.shard(), "a", "{failure}");
+    };
+
+    join_all(["prosody", "stop", "lose-bridges"].map(run)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn participants_wait_for_the_only_shard_beyond_the_grace_period() {
+    let mut site = Site::with_edited_shards(CURRENT, |configuration| configuration).await;
+    let mut people = locked(&site, "board").await;
+    site.cluster.proxy(0).admin_request("POST", "/v1/shards/b/down").await;
+
+    site.shards[0].process.kill();
+    let restart = async {
+        sleep(Duration::from_secs(12)).await;
+        site.shards[0].process.restart();
+    };
+    let (are_asked, ()) = tokio::join!(join_all(people.iter_mut().map(Person::is_asked_to_rejoin)), restart);
+
+    assert_eq!(are_asked, [true; 2]);
+    assert_restored(&site, &mut people).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn page_rejoins_with_its_own_facts_if_the_proxy_has_missed_a_part_of_its_session() {
+    let run = async |(gap, is_outdated): (&str, bool)| {
+        let mut site = Site::start().await;
+        let [mut host, mut member] = locked(&site, "board").await;
+        member.declare_rules().await;
+        let _old_network: Session;
+
+        if is_outdated {
+            host.client.configure("roomsecret", "new").await;
+            site.sync("a").await;
+        }
+
+        if gap == "network" {
+            _old_network = std::mem::replace(&mut member.client.session, Session::Closed);
+            member.client.resume(&member.base, 0).await.unwrap();
+            site.pin("board", "b").await;
+        } else {
+            site.cluster.replicas[1].proxy.process.kill();
+            site.shards[0].process.kill();
+            member.base = site.cluster.proxy(0).base();
+        }
+
+        assert_eq!(member.is_asked_to_rejoin().await, !is_outdated, "{gap}");
+    };
+
+    join_all([("network", false), ("replica", false), ("replica", true)].map(run)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn room_leaves_a_frozen_shard_at_once_only_if_most_of_its_own_participants_have_lost_their_media() {
+    let site = Site::with_edited_shards(CURRENT, |configuration| configuration).await;
+    let mut people = locked(&site, "board").await;
+    let reports = [people[0].report().await, people[1].report().await];
+    let send = async |replica: usize, report: &str| site.cluster.proxy(replica).get(report).await.body == "moved\n";
+
+    assert!(!send(0, &reports[0]).await && !send(1, &reports[1]).await && !send(0, &reports[0]).await);
+    sleep(Duration::from_secs(7)).await;
+
+    site.shards[0].process.signal("STOP");
+    site.cluster.proxy(0).until_state("a", "draining").await;
+    let forged = [reports[1].replace("seat=", "seat=x"), reports[1].replace("rules=", "rules=x")];
+    for report in [&reports[0], &forged[0], &forged[1], &reports[0]] {
+        assert!(!send(0, report).await, "{report}");
+    }
+
+    // Each replica receives the reports of only one participant.
+    until("the room moves", async || send(0, &reports[0]).await | send(1, &reports[1]).await).await;
+    assert_eq!(join_all(people.iter_mut().map(Person::is_asked_to_rejoin)).await, [true; 2]);
+    assert_restored(&site, &mut people).await;
+    assert_eq!(people[0].client.shard(), "b");
+}
