@@ -5,10 +5,11 @@ import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Person, launchBrowser } from "./person.mjs";
-import { HAS_SCTP, until } from "./shard.mjs";
+import { HAS_SCTP, run, until } from "./shard.mjs";
 import { Site } from "./site.mjs";
 
 const RECONNECTING = "Reconnecting…";
+const UNCONFIRMED = "Your last action may not have taken effect";
 /** Milliseconds after which the shard module has reported an arrival, and the application has announced a departure. */
 const REPORT_DELAY = 3500;
 
@@ -329,6 +330,62 @@ scenario("iframe API counts each participant once", async (meeting, ann, bob) =>
   assert.equal(await bob.page.evaluate("api.getNumberOfParticipants()"), 2);
 }, { isEmbedded: true });
 
+scenario("kick during a restart of Prosody or Jicofo fails visibly, and the meeting continues", async (meeting, ann, bob) => {
+  const [shard] = site.shards;
+  await ann.do("conference.lock('secret')");
+
+  for (const name of ["prosody", "jicofo"]) {
+    await meeting.move([ann, bob], async () => {
+      await shard.stop("SIGTERM", [name]);
+      await ann.do("conference.kickParticipant(idOf('bob'))");
+      await ann.until((state) => state.notices.includes(UNCONFIRMED) && state.hears === "bob");
+      await shard.start();
+    });
+
+    await meeting.untilBothHear();
+    await ann.until((state) => state.isLocked && state.isModerator && state.notices.includes(UNCONFIRMED));
+    await ann.until((state) => !state.notices.includes(UNCONFIRMED));
+  }
+
+  await ann.forget();
+  await ann.do("conference.muteParticipant(idOf('bob'))");
+  await ann.until((state) => state.hears === "");
+  await sleep(REPORT_DELAY);
+  assert(!(await ann.state()).pastNotices.includes(UNCONFIRMED));
+});
+
+scenario("participants rejoin although the proxy has restarted since they joined", async (meeting, ann) => {
+  await ann.do("conference.lock('secret')");
+  await site.stopProxy();
+  await site.start();
+  await ann.do("conference.xmpp.connection.connected || new Promise((resolve) => setTimeout(resolve, 10_000))");
+
+  await meeting.move();
+  await meeting.untilBothHear();
+});
+
+scenario("room stays if only its media stop, or if everybody is muted while nginx is away", async (meeting, ann, bob) => {
+  const [shard] = site.shards;
+  const { id } = await bob.state();
+  const firewall = (rules) => run("ip", "netns", "exec", shard.name, "nft", rules);
+
+  firewall("table ip test { chain output { type filter hook output priority 0; udp sport 10000 drop; }; }");
+  await until("the reports", () => site.log().includes("lost: 2, participants: 2"));
+  await sleep(2000);
+  firewall("delete table ip test");
+  await meeting.untilBothHear();
+
+  // The reports expire meanwhile.
+  await sleep(7000);
+  await Promise.all([ann, bob].map((person) => person.do("APP.conference.muteAudio(true)")));
+  await shard.stop("SIGTERM", ["nginx"]);
+  await sleep(3000);
+  await shard.start();
+
+  await sleep(8000);
+  assert.deepEqual([(await bob.state()).id, site.shardOf(meeting.room)], [id, shard]);
+});
+
 scenario("host and guest pass their lobby after a reboot of the only proxy", async (meeting, ann, bob) => {
   await ann.do("conference.enableLobby()");
   await bob.until((state) => state.hasLobby);
@@ -359,8 +416,8 @@ scenario("loss of the shard is announced, and the locked meeting continues", asy
   await ann.do("conference.sendTextMessage('public')");
 
   await meeting.move([ann, bob], async () => {
-    site.shards[0].kill();
-    await bob.until((state) => state.notices.includes(RECONNECTING) && state.id);
+    await site.shards[0].kill();
+    await bob.until((state) => state.pastNotices.includes(RECONNECTING));
   });
   await meeting.untilBothHear();
 

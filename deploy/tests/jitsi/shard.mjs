@@ -1,6 +1,7 @@
 // A shard from the templates of Jitsi's Debian packages, in its own network namespace. Hosts have tokens, and guests wait for them.
 import assert from "node:assert/strict";
 import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { copyFileSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -44,8 +45,18 @@ function fill(template, replacements) {
   return text;
 }
 
+/** Creates a network namespace that is attached to the site's bridge. */
+export function createHost(name, address) {
+  run("ip", "netns", "add", name);
+  run("ip", "link", "add", name, "master", "br0", "up", "type", "veth", "peer", "name", "eth0", "netns", name);
+  for (const command of ["link set lo up", `address add ${address}/24 dev eth0`, "link set eth0 up"]) {
+    run("ip", "-n", name, ...command.split(" "));
+  }
+}
+
 export class Shard {
-  processes = [];
+  /** The running programs by their names. */
+  processes = new Map();
 
   /** `site` is the directory with the certificate and the module's key. */
   constructor(number, site) {
@@ -55,12 +66,7 @@ export class Shard {
     this.directory = `${site}/${this.name}`;
     mkdirSync(`${this.directory}/data`, { recursive: true });
 
-    run("ip", "netns", "add", this.name);
-    run("ip", "link", "add", this.name, "master", "br0", "up", "type", "veth", "peer", "name", "eth0", "netns", this.name);
-    for (const command of ["link set lo up", `address add ${this.address}/24 dev eth0`, "link set eth0 up"]) {
-      run("ip", "-n", this.name, ...command.split(" "));
-    }
-
+    createHost(this.name, this.address);
     this.configureProsody();
     this.configureJava();
     this.configureWeb();
@@ -91,7 +97,7 @@ export class Shard {
       log = { info = "*console" }
       modules_enabled = { "disco", "roster", "saslauth", "tls", "ping" }
       modules_disabled = { "s2s" }
-      roompin_key_file = "${this.site}/shard.key"
+      roompin_key_file = "${this.site}/module.key"
       ${jitsi}
       VirtualHost "guest.${DOMAIN}"
         authentication = "jitsi-anonymous"
@@ -163,8 +169,10 @@ export class Shard {
   }
 
   launch(name, ...command) {
+    if (this.processes.has(name)) return;
+
     const log = openSync(`${this.directory}/${name}.log`, "a");
-    this.processes.push(spawn("ip", ["netns", "exec", this.name, ...command], { stdio: ["ignore", log, log] }));
+    this.processes.set(name, spawn("ip", ["netns", "exec", this.name, ...command], { stdio: ["ignore", log, log] }));
   }
 
   launchJava(name, main) {
@@ -177,10 +185,9 @@ export class Shard {
     return spawnSync("ip", ["netns", "exec", this.name, "curl", "--silent", "--max-time", "3", url], { encoding: "utf8" }).stdout;
   }
 
-  /** Starts all programs unless they are running, and waits until Jicofo has a bridge. */
+  /** Starts the programs that are not running, and waits until Jicofo has a bridge. */
   async start() {
-    if (this.processes.length > 0) return;
-
+    run("ip", "link", "set", this.name, "master", "br0");
     this.launch("prosody", "prosody", "-F", "--config", `${this.directory}/prosody.cfg.lua`);
     this.launch("nginx", "nginx", "-p", this.directory, "-c", "nginx.conf");
     await until(`Prosody starts, see ${this.directory}`, () => this.get("127.0.0.1:5280"), START_TIMEOUT);
@@ -191,7 +198,32 @@ export class Shard {
     await until(`Jicofo finds the bridge, see ${this.directory}`, hasBridge, START_TIMEOUT);
   }
 
+  /** Sends a signal to some programs, or to all, and waits until they have exited. */
+  stop(signal, names = [...this.processes.keys()]) {
+    return Promise.all(names.map((name) => {
+      const process = this.processes.get(name);
+      this.processes.delete(name);
+      process.kill(signal);
+      return once(process, "exit");
+    }));
+  }
+
   kill() {
-    this.processes.splice(0).forEach((process) => process.kill("SIGKILL"));
+    return this.stop("SIGKILL");
+  }
+
+  /** Does what `systemctl restart` does. */
+  async restart(...names) {
+    await this.stop("SIGTERM", names);
+    await this.start();
+  }
+
+  /** Suspends all programs. The kernel still accepts connections. */
+  freeze() {
+    this.processes.forEach((process) => process.kill("SIGSTOP"));
+  }
+
+  unplug() {
+    run("ip", "link", "set", this.name, "nomaster");
   }
 }

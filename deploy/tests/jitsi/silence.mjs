@@ -1,57 +1,109 @@
-// Measures how long two participants do not hear each other, when their room is moved and when its shard is killed.
+// Measures how long the three participants of a locked meeting do not hear each other after each kind of event.
+import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Person, launchBrowser, warmUp } from "./person.mjs";
+import { Person, launchBrowser } from "./person.mjs";
 import { Site } from "./site.mjs";
 
-const RUNS = Number(process.env.RUNS ?? 10);
+const RUNS = Number(process.env.RUNS ?? 5);
+const SELECTED = new RegExp(process.env.SCENARIO ?? "");
+const ROOM = "board";
+const JAVA = ["jicofo", "jitsi-videobridge"];
+/** Milliseconds after which the shard module has reported a rejoin, and pages have resumed after a short outage. */
+const SETTLE_DELAY = 6000;
+const REJOIN_TIMEOUT = 120_000;
 
-const site = new Site();
+const site = new Site({ hasReplica: true });
+
+/** Each event gets the meeting's shard and the other one. */
+const EVENTS = [
+  { name: "an operator moves the room", run: (_, other) => site.pin(ROOM, site.shards.indexOf(other)) },
+  { name: "the same, to a shard's first conference", isCold: true, run: (_, other) => site.pin(ROOM, site.shards.indexOf(other)) },
+  { name: "Prosody restarts", run: (shard) => shard.restart("prosody") },
+  { name: "Jicofo restarts", run: (shard) => shard.restart("jicofo") },
+  { name: "the shard reboots", run: (shard) => shard.stop("SIGTERM") },
+  { name: "Jicofo and the bridge restart", run: (shard) => shard.restart(...JAVA) },
+  { name: "the shard is killed", run: (shard) => shard.kill() },
+  { name: "the shard is unplugged", run: (shard) => shard.unplug(), leavesDebris: true },
+  { name: "the shard is frozen", run: (shard) => shard.freeze(), leavesDebris: true },
+  { name: "Jicofo is lost", run: (shard) => shard.stop("SIGKILL", ["jicofo"]) },
+  { name: "the only bridge is lost", run: (shard) => shard.stop("SIGKILL", ["jitsi-videobridge"]) },
+  { name: "the shard and the replica are killed", run: (shard) => Promise.all([shard.kill(), site.loseProxy()]) },
+  { name: "nginx restarts", keepsSessions: true, run: (shard) => shard.restart("nginx") },
+  { name: "the proxy restarts", keepsSessions: true, run: () => site.stopProxy().then(() => site.start()) },
+  { name: "the only shard restarts", isOnly: true, run: (shard) => shard.restart(...shard.processes.keys()) },
+];
+
 await site.start();
 const browser = await launchBrowser();
 
-const [ann, bob] = [await Person.create(browser, "ann"), await Person.create(browser, "bob")];
-const untilBothHear = () => Promise.all([ann.until((it) => it.hears === "bob"), bob.until((it) => it.hears === "ann")]);
+const people = await Promise.all(["ann", "bob", "cat"].map((name) => Person.create(browser, name)));
+const [host] = people;
+const states = () => Promise.all(people.map((person) => person.state()));
 
-site.pin("board", 0);
-await ann.open("board", true);
-await bob.open("board");
-await untilBothHear();
-await ann.do("conference.lock('secret')");
-
-let current = 0;
-
-/** Returns the longer silence of the two participants, in seconds. Afterwards, the room is on the other shard. */
-async function measure(event) {
-  await sleep(5000);
-  await Promise.all([ann.forget(), bob.forget()]);
-
-  event();
-  current = 1 - current;
-  await ann.until((state) => state.hears === "");
-  await untilBothHear();
-
-  const states = [await ann.state(), await bob.state()];
-  return Math.max(...states.flatMap((state) => Object.values(state.silences))) / 1000;
+function untilAllHear() {
+  const others = (person) => people.filter((it) => it !== person).map((it) => it.name).join();
+  return Promise.all(people.map((person) => person.until((state) => state.hears === others(person), REJOIN_TIMEOUT)));
 }
 
-function report(name, seconds) {
-  const sorted = seconds.toSorted((a, b) => a - b);
+/** Runs `action`, and waits until the meeting works again. A page that reloads stays on its prejoin screen. */
+async function interrupt(action, keepsSessions) {
+  await sleep(SETTLE_DELAY);
+  await Promise.all(people.map((person) => person.forget()));
+  const ids = (await states()).map((state) => state.id);
+
+  await action();
+  if (keepsSessions) await sleep(SETTLE_DELAY);
+  const isBack = (state, n) => state.id && (state.id === ids[n]) === Boolean(keepsSessions);
+  await Promise.all(people.map((person, n) => person.until((state) => isBack(state, n), REJOIN_TIMEOUT)));
+  await untilAllHear();
+
+  for (const person of people) {
+    await person.until((state) => state.isLocked && state.hasLobby && state.isModerator === (person === host));
+  }
+}
+
+/** Returns the longest silence in seconds. Afterwards, both shards work and have had a conference. */
+async function measure({ run, isCold, isOnly, keepsSessions, leavesDebris }) {
+  const shard = site.shardOf(ROOM);
+  const other = site.shards.find((it) => it !== shard);
+  if (isCold) await other.kill().then(() => site.start());
+  if (isOnly) site.ctl("down", other.name);
+
+  await interrupt(() => run(shard, other), keepsSessions);
+  const silence = Math.max(...(await states()).flatMap((state) => Object.values(state.silences))) / 1000;
+  const hasMoved = site.shardOf(ROOM) !== shard;
+  assert(!keepsSessions || !hasMoved, "the room has moved");
+
+  if (isOnly) site.ctl("ready", other.name);
+  if (leavesDebris) await shard.kill();
+  await site.start();
+  if (hasMoved) await interrupt(() => site.pin(ROOM, site.shards.indexOf(shard)));
+  return { silence, hasMoved };
+}
+
+function report(name, results) {
+  const sorted = results.map((result) => result.silence).toSorted((a, b) => a - b);
   const median = (sorted[(RUNS - 1) >> 1] + sorted[RUNS >> 1]) / 2;
-  console.log(`${name}: median ${median.toFixed(1)} s of ${sorted.map((it) => it.toFixed(1)).join(", ")}`);
+  const moves = results.filter((result) => result.hasMoved).length;
+  console.log(`${name}: median ${median.toFixed(1)} s of ${sorted.map((it) => it.toFixed(1)).join(", ")}; moves: ${moves}`);
 }
 
-await warmUp(browser, site, 1);
-const moves = [];
-while (moves.length < RUNS) moves.push(await measure(() => site.pin("board", 1 - current)));
-report("move", moves);
+try {
+  site.pin(ROOM, 0);
+  for (const person of people) await person.open(ROOM, person === host);
+  await untilAllHear();
+  await host.do("conference.lock('secret')");
+  await host.do("conference.enableLobby()");
+  await interrupt(() => site.pin(ROOM, 1));
 
-const kills = [];
-while (kills.length < RUNS) {
-  if (kills.length > 0) await site.start().then(() => warmUp(browser, site, 1 - current));
-  kills.push(await measure(() => site.shards[current].kill()));
+  for (const event of EVENTS.filter(({ name }) => SELECTED.test(name))) {
+    const results = [];
+    while (results.length < RUNS) results.push(await measure(event));
+    report(event.name, results);
+  }
+} finally {
+  await Promise.all(people.map((person) => person.close("silence")));
+  await browser.close();
+  site.stop();
 }
-report("killed shard", kills);
-
-await browser.close();
-site.stop();

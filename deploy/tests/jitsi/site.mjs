@@ -2,13 +2,17 @@
 import { spawn, spawnSync } from "node:child_process";
 import { createHmac, randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { copyFileSync, mkdirSync, openSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, copyFileSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 
-import { APP_ID, APP_SECRET, DOMAIN, SITE_PATH, Shard, run, until } from "./shard.mjs";
+import { APP_ID, APP_SECRET, DOMAIN, SITE_PATH, Shard, createHost, run, until } from "./shard.mjs";
 
 export const DIRECTORY = resolve("target/jitsi/site");
 const PROXY = process.env.PROXY || `${process.env.CARGO_TARGET_DIR ?? "target"}/debug/roompin-proxy`;
+const CONFIG = `${DIRECTORY}/roompin.yaml`;
+const ADDRESS = "10.0.0.1";
+const REPLICA_ADDRESS = "10.0.0.2";
+const LOG_LEVEL = "info,proxy::request::tunnel=debug,proxy::request::media_loss=debug";
 
 /** Returns a host's token for any room. */
 export function token(id) {
@@ -22,7 +26,7 @@ function createNetwork() {
   mkdirSync("/run/netns", { recursive: true });
   run("mount", "-t", "tmpfs", "tmpfs", "/run/netns");
 
-  for (const command of ["link set lo up", "link add br0 up type bridge", "address add 10.0.0.1/24 dev br0"]) {
+  for (const command of ["link set lo up", "link add br0 up type bridge", `address add ${ADDRESS}/24 dev br0`]) {
     run("ip", ...command.split(" "));
   }
 }
@@ -33,61 +37,106 @@ function createKeys() {
     "-addext", `subjectAltName=DNS:${DOMAIN},DNS:auth.${DOMAIN}`, "-keyout", `${base}.key`, "-out", `${base}.crt`);
 
   for (const kind of ["key", "crt"]) copyFileSync(`${base}.${kind}`, `${DIRECTORY}/auth.${DOMAIN}.${kind}`);
-  writeFileSync(`${DIRECTORY}/shard.key`, randomBytes(32).toString("hex"), { mode: 0o600 });
+
+  // `init` keeps an existing key.
+  writeFileSync(`${DIRECTORY}/module.key`, randomBytes(32).toString("hex"), { mode: 0o600 });
 }
 
 export class Site {
-  constructor() {
+  /** The running replicas by their addresses. */
+  proxies = new Map();
+
+  /** With `hasReplica`, a second proxy runs in a namespace of its own. Browsers use it only after `loseProxy`. */
+  constructor({ hasReplica = false } = {}) {
     rmSync(DIRECTORY, { recursive: true, force: true });
-    mkdirSync(DIRECTORY, { recursive: true });
+    mkdirSync(`${DIRECTORY}/replica`, { recursive: true });
     createNetwork();
     createKeys();
-    this.shards = [1, 2].map((number) => new Shard(number, DIRECTORY));
 
-    writeFileSync(`${DIRECTORY}/roompin.yaml`, JSON.stringify({
-      listen: ":443",
-      tls: { listen: ":443", certificates: [{ chain: `${DOMAIN}.crt`, key: `${DOMAIN}.key` }] },
-      shards: {
-        static: this.shards.map(({ name, address }) => ({ name, address: `${address}:443` })),
-        tls: { verify: false, sni: DOMAIN },
-      },
-      jitsi: { domain: DOMAIN, path: `${SITE_PATH}/`, login: "jwt", guests: true },
-      admin: { room_names: true },
-      tunnels: { rejoin: true },
-      shard_module: { key_file: "shard.key" },
-      log: { level: "info,proxy::request::tunnel=debug", access: "off" },
-    }));
+    this.hasReplica = hasReplica;
+    if (hasReplica) createHost("replica", REPLICA_ADDRESS);
+    this.shards = [1, 2].map((number) => new Shard(number, DIRECTORY));
+  }
+
+  /** Lets `init` write the configuration, which needs running shards. */
+  configure() {
+    const options = ["--certificate", `${DIRECTORY}/${DOMAIN}.crt`, "--key", `${DIRECTORY}/${DOMAIN}.key`, "--config", CONFIG];
+    if (this.hasReplica) options.push("--replica", REPLICA_ADDRESS);
+
+    run(PROXY, "init", DOMAIN + SITE_PATH, ...this.shards.map((shard) => shard.address), ...options);
+    appendFileSync(CONFIG, `admin: { room_names: true }\nlog: { level: "${LOG_LEVEL}", access: off }\n`);
+
+    // Each replica keeps its state beside its configuration.
+    for (const name of this.hasReplica ? ["roompin.yaml", "module.key", "mesh.key"] : []) {
+      copyFileSync(`${DIRECTORY}/${name}`, `${DIRECTORY}/replica/${name}`);
+    }
+  }
+
+  launch(address, directory, ...prefix) {
+    if (this.proxies.has(address)) return;
+
+    const log = openSync(`${directory}/proxy.log`, "a");
+    const [program, ...values] = [...prefix, PROXY, "run", "--config", `${directory}/roompin.yaml`];
+    this.proxies.set(address, spawn(program, values, { stdio: ["ignore", log, log] }));
   }
 
   /** Starts whatever is not running, and waits until a meeting would survive the loss of a shard. */
   async start() {
     await Promise.all(this.shards.map((shard) => shard.start()));
+    if (!existsSync(CONFIG)) this.configure();
 
-    const log = openSync(`${DIRECTORY}/proxy.log`, "a");
-    this.proxy ??= spawn(PROXY, ["run", "--config", `${DIRECTORY}/roompin.yaml`], { stdio: ["ignore", log, log] });
+    this.launch(ADDRESS, DIRECTORY);
+    if (this.hasReplica) this.launch(REPLICA_ADDRESS, `${DIRECTORY}/replica`, "ip", "netns", "exec", "replica");
 
     const survives = () => this.status().includes("would survive the loss of its shard.");
     await until(() => `the site is ready:\n${this.status()}`, survives, 120_000);
+    run("nft", "flush ruleset");
   }
 
-  /** Stops the proxy as a reboot does. `start` brings it back. */
-  async stopProxy() {
-    this.proxy.kill("SIGTERM");
-    await once(this.proxy, "exit");
-    this.proxy = undefined;
+  /** Stops the first proxy, by default as a reboot does. `start` brings it back. */
+  async stopProxy(signal = "SIGTERM") {
+    const proxy = this.proxies.get(ADDRESS);
+    this.proxies.delete(ADDRESS);
+
+    proxy.kill(signal);
+    await once(proxy, "exit");
+  }
+
+  /** Kills the first proxy, and sends new connections to the other one, as a load balancer does. */
+  async loseProxy() {
+    await this.stopProxy("SIGKILL");
+    run("nft", `table ip site { chain output { type nat hook output priority -100; ip daddr ${ADDRESS} tcp dport 443 dnat to ${REPLICA_ADDRESS}; }; }`);
+  }
+
+  log() {
+    return readFileSync(`${DIRECTORY}/proxy.log`, "utf8");
   }
 
   status() {
     return spawnSync(PROXY, ["ctl", "status"], { encoding: "utf8" }).stdout;
   }
 
+  /** Runs a program beside the first replica that is running. */
+  run(...command) {
+    return this.proxies.has(ADDRESS) ? run(...command) : run("ip", "netns", "exec", "replica", ...command);
+  }
+
+  ctl(...values) {
+    return this.run(PROXY, "ctl", "--yes", ...values);
+  }
+
   /** Places or moves a room. `index` is that of the shard. */
   pin(room, index) {
-    run(PROXY, "ctl", "--yes", "pin", `${SITE_PATH}/${room}`.slice(1), this.shards[index].name);
+    this.ctl("pin", `${SITE_PATH}/${room}`.slice(1), this.shards[index].name);
+  }
+
+  shardOf(room) {
+    const { shard } = JSON.parse(this.run("curl", "--silent", `127.0.0.1:9090/v1/rooms${SITE_PATH}/${room}`));
+    return this.shards.find(({ name }) => name === shard);
   }
 
   stop() {
-    this.proxy?.kill("SIGKILL");
+    this.proxies.forEach((proxy) => proxy.kill("SIGKILL"));
     this.shards.forEach((shard) => shard.kill());
   }
 }
