@@ -93,7 +93,7 @@ module:hook_global("bosh-session", join.detect_gateway);
 module:hook("iq-set/bare/http://jabber.org/protocol/muc#admin:query", jicofo.handle_election, 20);
 module:hook("muc-broadcast-presence", tasks.guarded(restart.handle_presence), 90);
 -- Before smacks (-90) and c2s close the sessions.
-module:hook_global("server-stopping", restart.hide_shutdown, 900);
+module:hook_global("server-stopping", tasks.guarded(restart.hide_shutdown), 900);
 
 -- Prosody activates its hosts in random order.
 module:hook_global("host-activated", hook_host);

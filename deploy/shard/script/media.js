@@ -92,7 +92,8 @@ function report(test, conference) {
 
   media.reportedAt = Date.now();
   const url = withoutOwnParameters(link.service).replace(/^ws/, 'http') + '&roompin=media-lost&roompin-rules='
-    + encodeURIComponent(rules.id) + '&roompin-seat=' + encodeURIComponent(rules.seat);
+    + encodeURIComponent(rules.id) + '&roompin-seat=' + encodeURIComponent(rules.seat)
+    + '&roompin-silence=' + (Date.now() - media.packetAt);
 
   page.fetch(url).then(function (/** @type {Response} */ response) { return response.text(); }).then(function (/** @type {string} */ text) {
     if (text === 'moved\n' && !test.movedAt) test.movedAt = Date.now();

@@ -15,7 +15,7 @@ async function losingItsBridge(options) {
 test("page reports a silent bridge within two seconds, and stops after fifteen", async () => {
   const page = await losingItsBridge();
   await page.run(2000);
-  assert.deepEqual(new Set(page.reports), new Set([REPORT]));
+  assert.equal(page.reports[0], `${REPORT}&roompin-silence=1000`);
 
   await page.run(14_000);
   page.reports = [];

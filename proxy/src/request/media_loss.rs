@@ -3,7 +3,7 @@
 //! A report names the room's rules and the participant's seat. The shard module sends both only to that participant, so
 //! a stranger's report does not count. The replicas share the reports, because each page may reach another one.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use http::HeaderValue;
 use router_core::{
@@ -19,19 +19,44 @@ use super::{
 };
 use crate::replicas::sessions::SessionKey;
 
-/// Time for which a report counts. A page repeats it at least every 4 s.
-const REPORT_TTL: Duration = Duration::from_secs(6);
 /// Minimum interval at which a participant's report is sent to the other replicas.
 const SHARE_INTERVAL: Duration = Duration::from_secs(1);
-/// Time after a move in which pages learn of it. They stop reporting after 15 s.
-const MOVE_TTL: Duration = Duration::from_secs(15);
+
+/// A report of a room's participant.
+struct Report {
+    seat: String,
+    all_seats: BTreeSet<String>,
+    /// The time since the page's last packet.
+    silence: Duration,
+}
+
+impl Report {
+    /// Returns `None` if the request is not from a participant.
+    fn read(shared: &ProxyState, request: &RequestInfo<'_>, room: RoomKey) -> Option<Self> {
+        let silence = Duration::from_millis(request.decoded_parameter(b"roompin-silence=")?.parse().ok()?);
+        let seat = request.decoded_parameter(b"roompin-seat=")?.into_owned();
+        let all_seats = shared.modules.seats(room, &request.decoded_parameter(b"roompin-rules=")?)?;
+
+        all_seats.contains(&seat).then_some(Self { seat, all_seats, silence })
+    }
+
+    /// Stores this report on all replicas, and counts those of the whole room.
+    fn share(&self, shared: &ProxyState, since_move: Option<Duration>) -> MediaReports {
+        let age = |seat: &String| shared.sessions.age(SessionKey::of_report(seat));
+        if age(&self.seat).is_none_or(|age| age >= SHARE_INTERVAL) {
+            shared.sessions.publish(SessionKey::of_report(&self.seat), &[], shared.routing.cluster.as_ref());
+        }
+
+        MediaReports::count(self.all_seats.iter().map(age), since_move)
+    }
+}
 
 pub(super) fn is_report(request: &RequestInfo<'_>) -> bool {
     request.parameter(b"roompin=") == Some(b"media-lost")
 }
 
-/// Counts a report, and moves the room if that is due. The response says whether the room has just moved, in which case
-/// the page gives up a connection that may lead to a lost replica.
+/// Counts a report, and moves the room if that is due. The response says whether the room has moved since the page's
+/// last packet. The page then gives up its connection, which may lead to a lost replica.
 pub(super) async fn respond(
     shared: &ProxyState,
     request: &RequestInfo<'_>,
@@ -39,35 +64,24 @@ pub(super) async fn respond(
     releases: &Releases,
 ) -> LocalResponse {
     let routing = &shared.routing;
-    let room = routing.room_key(name);
-    let Some(reports) = count(shared, request, room) else { return response(false) };
-    tracing::debug!(%room, ?reports, "participant has lost its media");
+    let (room, now) = (routing.room_key(name), routing.clock.now());
+    let Some((report, view)) = Report::read(shared, request, room).zip(routing.router.lookup(room, now)) else {
+        return response(false);
+    };
 
-    if reports.is_majority()
-        && let Some(view) = routing.router.lookup(room, routing.clock.now())
-    {
+    // A late report must not count against the new shard, which may be busy with the returning crowd.
+    let since_move = view.pin.moved_at().map(|moved| now.since(moved));
+    if since_move.is_some_and(|since_move| since_move < report.silence) {
+        return response(true);
+    }
+
+    let reports = report.share(shared, since_move);
+    tracing::debug!(%room, ?reports, "participant has lost its media");
+    if reports.is_majority() {
         shared.report_failure(view.shard);
     }
-    routing.move_after_media_loss(name, releases, reports).await;
 
-    let now = routing.clock.now();
-    let moved = routing.router.lookup(room, now).and_then(|view| view.pin.moved_at());
-    response(moved.is_some_and(|moved| now.since(moved) < MOVE_TTL))
-}
-
-/// Stores a report, and returns all of the room's. Returns `None` if the report is not from a participant.
-fn count(shared: &ProxyState, request: &RequestInfo<'_>, room: RoomKey) -> Option<MediaReports> {
-    let rules = request.decoded_parameter(b"roompin-rules=")?;
-    let seat = request.decoded_parameter(b"roompin-seat=")?;
-    let seats = shared.modules.seats(room, &rules).filter(|seats| seats.contains(&*seat))?;
-
-    let is_newer_than =
-        |seat: &str, limit| shared.sessions.age(SessionKey::of_report(seat)).is_some_and(|age| age < limit);
-    if !is_newer_than(&seat, SHARE_INTERVAL) {
-        shared.sessions.publish(SessionKey::of_report(&seat), &[], shared.routing.cluster.as_ref());
-    }
-
-    Some(seats.iter().map(|seat| is_newer_than(seat, REPORT_TTL)).collect())
+    response(routing.move_after_media_loss(name, releases, reports).await)
 }
 
 fn response(has_moved: bool) -> LocalResponse {

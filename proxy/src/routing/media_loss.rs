@@ -9,17 +9,22 @@ use router_core::{
 use super::Routing;
 
 impl Routing {
-    /// Moves the room if the router decides so.
-    pub(crate) async fn move_after_media_loss(&self, name: &RoomName, releases: &Releases, reports: MediaReports) {
+    /// Moves the room if the router decides so, and returns whether it has.
+    pub(crate) async fn move_after_media_loss(
+        &self,
+        name: &RoomName,
+        releases: &Releases,
+        reports: MediaReports,
+    ) -> bool {
         let room = self.room_key(name);
         let preference = self.preference(room, name, releases);
         let destination =
             self.router.destination_after_media_loss(room, reports, self.clock.now(), preference.as_ref());
-        let Some(destination) = destination else { return };
+        let Some(destination) = destination else { return false };
 
         // Several replicas can get here at once. The room is therefore placed like a new one, by its owner.
         if self.unpin(room).await != Ok(true) {
-            return;
+            return false;
         }
         tracing::info!(%room, ?reports, "room leaves its failing shard at once, because it has lost its media");
         self.metrics.media_loss_moves.inc();
@@ -32,5 +37,6 @@ impl Routing {
             self.notify_haproxy(room, name, shard, pin);
         }
         self.tunnels.close_room(room, placed.map(|(shard, _)| shard));
+        true
     }
 }

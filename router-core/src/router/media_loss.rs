@@ -3,8 +3,13 @@
 //! Rooms wait for a failing shard because their calls may still work. That does not apply to such a room, so a single
 //! failed check is enough to move it. Neither the reports nor that check would move it alone.
 
+use std::time::Duration;
+
 use super::Router;
 use crate::{preference::Preference, room::RoomKey, shard::ShardId, time::Timestamp};
+
+/// Time for which a report counts. A page repeats it at least every 4 s.
+const REPORT_TTL: Duration = Duration::from_secs(6);
 
 /// The participants of a room who have recently reported the loss of their media.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -13,17 +18,18 @@ pub struct MediaReports {
     participants: usize,
 }
 
-impl FromIterator<bool> for MediaReports {
-    /// Takes one value for each participant, which is true if that participant has reported.
-    fn from_iter<I: IntoIterator<Item = bool>>(reports: I) -> Self {
-        reports.into_iter().fold(Self::default(), |sum, has_reported| Self {
-            lost: sum.lost + usize::from(has_reported),
+impl MediaReports {
+    /// Counts the reports that are still valid. `ages` has the age of each participant's latest report, if it has made
+    /// one. A report from before the room's last move concerns another shard.
+    pub fn count(ages: impl IntoIterator<Item = Option<Duration>>, since_move: Option<Duration>) -> Self {
+        let max_age = since_move.map_or(REPORT_TTL, |since_move| since_move.min(REPORT_TTL));
+
+        ages.into_iter().fold(Self::default(), |sum, age| Self {
+            lost: sum.lost + usize::from(age.is_some_and(|age| age < max_age)),
             participants: sum.participants + 1,
         })
     }
-}
 
-impl MediaReports {
     /// Returns whether most participants have reported. Fewer may have a fault in their own network.
     #[must_use]
     pub fn is_majority(self) -> bool {

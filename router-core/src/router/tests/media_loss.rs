@@ -15,7 +15,7 @@ impl Fixture {
     /// Returns the destination of a room of four on shard `a`.
     fn destination(&self, reporters: usize) -> Option<ShardId> {
         self.router.pin(key(1), &name("a"), self.now).unwrap();
-        let reports = (0..4).map(|n| n < reporters).collect();
+        let reports = MediaReports::count((0..4).map(|n| (n < reporters).then_some(secs(1))), None);
         self.router.destination_after_media_loss(key(1), reports, self.now, None)
     }
 }
@@ -46,4 +46,12 @@ fn room_without_media_goes_only_to_a_shard_in_service_that_passes_its_checks() {
 
     fixture.operator(fixture.id("c"), ShardState::Draining);
     assert_eq!(fixture.destination(4), None);
+}
+
+#[test]
+fn report_counts_only_while_it_is_recent_and_newer_than_the_last_move() {
+    for (age, since_move, counts) in [(5, None, true), (6, None, false), (2, Some(3), true), (4, Some(3), false)] {
+        let reports = MediaReports::count([Some(secs(age))], since_move.map(secs));
+        assert_eq!(reports.is_majority(), counts, "{age}, {since_move:?}");
+    }
 }

@@ -22,7 +22,9 @@ impl Person {
     /// Returns the path with which the script reports lost media.
     async fn report(&mut self) -> String {
         let (id, seat) = (self.announced("id").await, self.announced("seat").await);
-        format!("/xmpp-websocket?room=board&roompin=media-lost&roompin-rules={id}&roompin-seat={seat}")
+        format!(
+            "/xmpp-websocket?room=board&roompin=media-lost&roompin-rules={id}&roompin-seat={seat}&roompin-silence=1000"
+        )
     }
 
     /// Fails if the client receives a presence before it loses its connection.
@@ -136,4 +138,7 @@ async fn room_leaves_a_frozen_shard_at_once_only_if_most_of_its_own_participants
     assert_eq!(join_all(people.iter_mut().map(Person::is_asked_to_rejoin)).await, [true; 2]);
     assert_restored(&site, &mut people).await;
     assert_eq!(people[0].client.shard(), "b");
+
+    // A page learns of the move only if it has had no media since.
+    assert!(send(1, &(reports[1].clone() + "00")).await && !send(1, &reports[1].replace("=1000", "=0")).await);
 }
