@@ -23,10 +23,11 @@ test("page reports a silent bridge within two seconds, and stops after fifteen",
   assert.deepEqual([page.reports, page.link.connected], [[], true]);
 });
 
-test("page reports nothing if everybody is muted, the call is peer-to-peer, or media return", async () => {
+test("page reports nothing if everybody is muted, the call is peer-to-peer, or it has rejoined or hears again", async () => {
   for (const [name, change] of [
     ["muted", (page) => (page.isBridgeAlive = true)],
     ["peer-to-peer", (page) => (page.isP2P = true)],
+    ["rejoin", (page) => page.setConference({ ...page.conference, jvbJingleSession: undefined })],
     ["return", (page) => page.run(750).then(() => (page.packetAt = undefined))],
   ]) {
     const page = await losingItsBridge();
@@ -63,4 +64,14 @@ test("page gives up its connection once, and only if the room has moved", async 
   page.link.connected = true;
   await page.run(2500);
   assert.deepEqual([page.link.connected, page.resumptions], [true, 1]);
+});
+
+test("page does not hasten its last attempts to resume", async () => {
+  const page = await losingItsBridge();
+  page.link.closeWebsocket();
+  page.link._resumeTask.retryCount = 2;
+  page.response = "moved\n";
+
+  await page.run(5000);
+  assert.equal(page.resumptions, 0);
 });

@@ -24,6 +24,7 @@ test("page that must not rejoin by itself names no rules", () => {
     ["another's encryption", {}, encrypt],
     ["earlier encryption", {}, (page) => [encrypt(page), page.wait(250), (page.properties = {})]],
     ["recorder", {}, (page) => (page.state["features/base/config"].iAmRecorder = true)],
+    ["new session", {}, (page) => [(page.state["features/base/connection"].connection = { ...page.conference }), page.update()]],
     ["lobby", {}, (page) => page.announce({ waiting: "true" })],
     ["sleep", {}, (page) => [(page.heardAt = page.now), page.wait(61_000)]],
     ["failed attempts", {}, (page) => [(page.link.connected = false), page.wait(61_000)]],
