@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Person, launchBrowser } from "./person.mjs";
+import { until } from "./shard.mjs";
 import { Site } from "./site.mjs";
 
 const RUNS = Number(process.env.RUNS ?? 5);
@@ -78,6 +79,7 @@ async function measure({ run, isCold, isOnly, keepsSessions, leavesDebris }) {
   if (isOnly) site.ctl("ready", other.name);
   if (leavesDebris) await shard.kill();
   await site.start();
+  await until("the shard accepts rooms", () => !site.ctl("shards").includes("draining"));
   if (hasMoved) await interrupt(() => site.pin(ROOM, site.shards.indexOf(shard)));
   return { silence, hasMoved };
 }
