@@ -42,6 +42,7 @@ pub(crate) use self::{
     connection::{FEED_HEADER, Status, is_feed_header},
     follow::follow_shards,
     protocol::Health,
+    restarts::Uptime,
     store::{Loss, Outlook, TransferredRecord},
 };
 use crate::{

@@ -56,7 +56,7 @@ pub(super) fn is_report(request: &RequestInfo<'_>) -> bool {
 }
 
 /// Counts a report, and moves the room if that is due. The response says whether the room has moved since the page's
-/// last packet. The page then gives up its connection, which may lead to a lost replica.
+/// last packet. If so, the page closes its WebSocket, because the replica at the other end may have failed too.
 pub(super) async fn respond(
     shared: &ProxyState,
     request: &RequestInfo<'_>,

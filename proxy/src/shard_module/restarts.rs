@@ -10,18 +10,28 @@ use super::{Modules, ShardReport, Status, protocol::Page};
 /// another XMPP server, or Jicofo has yet to join their room.
 const UNKNOWN_BRIDGES_DELAY: Duration = Duration::from_secs(2);
 
+/// For how long meetings have been able to start on a shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Uptime {
+    /// The shard has no usable module.
+    Unknown,
+    /// The module cannot be reached, or reports that Jicofo or the bridges are missing.
+    InOutage,
+    /// The time since the last outage ended. A new connection to the module counts as the end of one.
+    Running(Duration),
+}
+
 impl Modules {
-    /// Returns the time since the shard's last outage ended, which is zero during an outage. A new connection to the
-    /// module counts as the end of one. Returns `None` if the shard has no usable module.
-    pub(crate) fn uptime(&self, shard: ShardId) -> Option<Duration> {
+    pub(crate) fn uptime(&self, shard: ShardId) -> Uptime {
         let shards = self.routing.router.shards();
-        let name = shards.name(shard)?;
+        let Some(name) = shards.name(shard) else { return Uptime::Unknown };
         if !self.is_enabled() || self.status(name).is_some_and(Status::is_unusable) {
-            return None;
+            return Uptime::Unknown;
         }
 
         let since = self.report(name).and_then(|report| report.operational_since);
-        Some(since.map_or(Duration::ZERO, |since| since.elapsed()))
+        let elapsed = since.and_then(|since| Instant::now().checked_duration_since(since));
+        elapsed.map_or(Uptime::InOutage, Uptime::Running)
     }
 }
 

@@ -20,7 +20,8 @@ const E2EE_ENABLED: &str = "jitsi_participant_e2ee.enabled";
 const SELF_PRESENCE: &str = "110";
 /// Status code of a notice that the room's configuration has changed.
 const CONFIGURATION_CHANGED: &str = "104";
-/// Stands for any media type whose moderation may have begun while the session was not observed.
+/// A placeholder in `Evidence::moderated` after a gap. It keeps the room from counting as open, in a form that replicas
+/// of earlier releases understand.
 const UNKNOWN_MEDIA: &str = "unknown";
 
 /// Searchers for the strings that reveal whether a stanza must be parsed. Building one costs more than a search.
@@ -163,7 +164,14 @@ impl Evidence {
 
         self.room = Some(rules.room.clone());
         self.rules = Some(Box::new(rules));
-        self.moderated.insert(UNKNOWN_MEDIA.into());
+        self.require_announced_rules();
+    }
+
+    /// If the shard module has announced rules, lets the client rejoin only with them, even if the room was open.
+    pub(super) fn require_announced_rules(&mut self) {
+        if self.rules.is_some() {
+            self.moderated.insert(UNKNOWN_MEDIA.into());
+        }
     }
 
     /// Records a presence that the client has sent. It takes effect without waiting for the shard's echo, which a

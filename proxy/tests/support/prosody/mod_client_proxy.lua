@@ -73,6 +73,9 @@ module:hook("iq/host", function(event)
         for _, occupant in room:each_occupant() do
             rawset(prosody.full_sessions[occupant.jid], "resumption_token", nil);
         end
+    elseif request.name == "cut-connection" then
+        local occupant = room:get_occupant_by_nick(room_jid .. "/" .. request.attr.nick);
+        prosody.full_sessions[occupant.jid].conn:close();
     elseif request.name == "await-bridges" then
         module:send(st.presence({ from = JICOFO, to = "jvbbrewery@internal.meet.test/focus" })
             :tag("x", { xmlns = MUC }));

@@ -29,6 +29,7 @@ use crate::{
         },
     },
     routing::Routing,
+    shard_module::Uptime,
 };
 
 /// Time after a move or a restart in which a client that fails to resume is asked to rejoin. A laptop that wakes up
@@ -84,7 +85,11 @@ impl XmppSession {
             return false;
         }
 
-        let has_restarted = shared.modules.uptime(shard).is_some_and(|uptime| uptime < RECENT_MOVE_TTL);
+        let has_restarted = match shared.modules.uptime(shard) {
+            Uptime::Unknown => false,
+            Uptime::InOutage => true,
+            Uptime::Running(elapsed) => elapsed < RECENT_MOVE_TTL,
+        };
         has_restarted || has_just_moved(&shared.routing, room, shard, shared.routing.clock.now())
     }
 
@@ -108,6 +113,7 @@ impl XmppSession {
             while let Some(length) = FrameScanner::default().scan_message(to_client) {
                 let text = text_of(&to_client[..length]).filter(|text| text.contains("urn:xmpp:sm:3"));
                 if text.is_some_and(|text| text.starts_with("<failed ")) {
+                    self.require_rules(shared, shard_id);
                     self.hold_refusal(client, shared, room, shard_id).await?;
                     return self.replace_refusal(client, to_client, time_limit, shared, room).await;
                 } else if text.is_some_and(|text| text.starts_with("<resumed ")) {
@@ -142,6 +148,15 @@ impl XmppSession {
         Ok(())
     }
 
+    /// A moderator may have removed the absent client, or ended the meeting. Only a shard with the module shows that.
+    fn require_rules(&mut self, shared: &ProxyState, shard: ShardId) {
+        if let Some(observer) = &mut self.observer
+            && shared.modules.uptime(shard) != Uptime::Unknown
+        {
+            observer.evidence.require_announced_rules();
+        }
+    }
+
     /// Waits until a meeting can start on the shard, or the room has left it. The client's call continues meanwhile,
     /// whereas its page would reload if Jicofo or the bridges were not back.
     async fn hold_refusal(
@@ -152,8 +167,7 @@ impl XmppSession {
         shard: ShardId,
     ) -> io::Result<()> {
         let is_in_room = self.observer.as_ref().is_some_and(|observer| observer.evidence.is_in_room());
-        let must_wait =
-            || shared.modules.uptime(shard) == Some(Duration::ZERO) && !shared.routing.has_left(room, shard);
+        let must_wait = || shared.modules.uptime(shard) == Uptime::InOutage && !shared.routing.has_left(room, shard);
         if !is_in_room || !must_wait() {
             return Ok(());
         }

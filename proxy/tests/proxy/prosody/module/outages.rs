@@ -127,7 +127,7 @@ impl<'a> Run<'a> {
             browser.state = State::Expected;
             browser.ghost = browser.page.take();
 
-            // The module disconnects a client that can resume, before it hears that its call has failed.
+            // A client that can resume does not learn of the failed call, because the module disconnects it first.
             let ghost = browser.ghost.as_mut().unwrap();
             if exit == Exit::FailedCall && browser.link == Link::Resumable {
                 ghost.client.wait_for_disconnect().await;

@@ -69,6 +69,30 @@ async fn stop_of_prosody_jicofo_or_the_bridges_looks_like_a_lost_connection() {
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
+async fn restart_does_not_undo_a_kick_that_the_participant_of_an_open_room_has_missed() {
+    let mut site = Site::start().await;
+    let mut host = site.host("board").await;
+    let mut members = [site.person(0, "stays", "board").await, site.person(0, "kicked", "board").await];
+    for member in &mut members {
+        assert_eq!(member.enter("").await, PARTICIPANT);
+        let query = "<query xmlns='http://jabber.org/protocol/disco#info'/>";
+        member.client.session.send_iq("get", &member.room, query).await.unwrap();
+    }
+
+    // The shard cuts the connection, as a restart of nginx does.
+    let [stays, kicked] = &mut members;
+    host.tell_jicofo("cut-connection nick='kicked'").await;
+    kicked.client.wait_for_disconnect().await;
+    assert!(host.administer("nick='kicked' role='none'").await);
+    site.sync("a").await;
+    stays.catch_up().await;
+
+    site.interrupt(Event::Restart("TERM"), &[]).await;
+    assert_eq!(join_all(members.iter_mut().map(Person::is_asked_to_rejoin)).await, [true, false]);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn participants_wait_for_the_only_shard_beyond_the_grace_period() {
     let mut site = Site::with_edited_shards(CURRENT, |configuration| configuration).await;
     let mut people = locked(&site, "board").await;
