@@ -17,6 +17,7 @@ mod simulation {
     pub(super) mod clients;
     pub(super) mod faults;
     mod load;
+    mod media_loss;
     mod meetings;
     mod membership;
     pub(super) mod net;
