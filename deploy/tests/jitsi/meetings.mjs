@@ -5,7 +5,7 @@ import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Person, launchBrowser } from "./person.mjs";
-import { HAS_SCTP, run, until } from "./shard.mjs";
+import { HAS_SCTP, until } from "./shard.mjs";
 import { Site } from "./site.mjs";
 
 const RECONNECTING = "Reconnecting…";
@@ -367,7 +367,7 @@ scenario("participants rejoin although the proxy has restarted since they joined
 scenario("room stays if only its media stop, or if everybody is muted while nginx is away", async (meeting, ann, bob) => {
   const [shard] = site.shards;
   const { id } = await bob.state();
-  const firewall = (rules) => run("ip", "netns", "exec", shard.name, "nft", rules);
+  const firewall = (rules) => shard.run("nft", rules);
 
   firewall("table ip test { chain output { type filter hook output priority 0; udp sport 10000 drop; }; }");
   await until("the reports", () => site.log().includes("lost: 2, participants: 2"));

@@ -1,9 +1,10 @@
-// A shard from the templates of Jitsi's Debian packages, in its own network namespace. Hosts have tokens, and guests wait for them.
+// A shard from the templates of Jitsi's Debian packages, prepared by `roompin-shard setup`, in its own network and mount
+// namespaces. Hosts have tokens, and guests wait for them.
 import assert from "node:assert/strict";
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { copyFileSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
-import { resolve } from "node:path";
+import { chmodSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 export const DOMAIN = "meet.example.org";
@@ -13,9 +14,15 @@ export const SITE_PATH = process.env.SITE_PATH ?? "";
 export const HAS_SCTP = !process.env.COLIBRI_WEBSOCKETS;
 export const APP_ID = "test";
 export const APP_SECRET = "secret";
+export const BRIDGE_CONFIG = "/etc/jitsi/videobridge/jvb.conf";
 
+const JICOFO_CONFIG = "/etc/jitsi/jicofo/jicofo.conf";
+/** These hide the machine's services, and any Jitsi or Roompin that is installed on it. */
+const EMPTY_DIRECTORIES = [
+  "/run", "/etc/jitsi", "/etc/roompin", "/etc/nginx/conf.d", "/etc/nginx/sites-enabled", "/etc/prosody/conf.avail", "/etc/prosody/conf.d",
+  "/var/lib/prosody", "/var/lib/roompin-shard",
+];
 const SHARE = `${process.env.JITSI}/usr/share`;
-const MODULE = resolve(process.env.MODULE ?? "deploy/shard");
 const START_TIMEOUT = 180_000;
 
 /** Runs a program to its end, and returns its output. */
@@ -64,55 +71,76 @@ export class Shard {
     this.address = `10.0.0.1${number}`;
     this.site = site;
     this.directory = `${site}/${this.name}`;
-    mkdirSync(`${this.directory}/data`, { recursive: true });
+    this.namespaces = [`--net=/run/netns/${this.name}`, `--mount=${this.directory}/namespace`];
 
     createHost(this.name, this.address);
+    this.createFileSystem();
     this.configureProsody();
     this.configureJava();
     this.configureWeb();
+
+    this.run("dpkg", "--install", resolve(process.env.SHARD_PACKAGE));
+    this.run("roompin-shard", "setup", "--name", this.name, "--proxy", "10.0.0.0/29", "--key-file", `${site}/module.key`,
+      "--public-host", this.address);
   }
 
-  write(name, text) {
-    writeFileSync(`${this.directory}/${name}`, text);
+  /** Runs a program on the shard. */
+  run(...command) {
+    return run("nsenter", ...this.namespaces, ...command);
+  }
+
+  append(path, input) {
+    this.run("mkdir", "-p", dirname(path));
+    execFileSync("nsenter", [...this.namespaces, "tee", "--append", path], { input, stdio: ["pipe", "ignore", "inherit"] });
+  }
+
+  /** Gives the shard this machine's files with Jitsi's, and keeps all its changes and logs in its own directory. */
+  createFileSystem() {
+    mkdirSync(this.directory);
+    chmodSync(this.directory, 0o777);
+    writeFileSync(`${this.directory}/namespace`, "");
+    run("unshare", `--mount=${this.directory}/namespace`, "true");
+
+    const mount = (path, ...options) => this.run("mount", "--no-mtab", "--mkdir", ...options, path);
+    for (const name of ["etc", "usr", "var"]) {
+      const [upper, work] = ["changes", "work"].map((kind) => `${this.directory}/${kind}/${name}`);
+      run("mkdir", "-p", upper, work);
+      mount(`/${name}`, "-t", "overlay", "-o", `lowerdir=/${name},upperdir=${upper},workdir=${work}`, "overlay");
+    }
+
+    for (const path of EMPTY_DIRECTORIES) mount(path, "-t", "tmpfs", "-o", "mode=755", "tmpfs");
+    for (const name of ["nginx", "prosody"]) mount(`/var/log/${name}`, "--bind", this.directory);
+    mount("/usr/share/jitsi-meet", "--bind", `${SHARE}/jitsi-meet`);
+    this.run("install", "-d", "--owner=prosody", "/run/prosody", "/var/lib/prosody");
   }
 
   configureProsody() {
-    const plugins = [`${SHARE}/jitsi-meet/prosody-plugins`, MODULE, resolve("deploy/debian/shard")];
     const jitsi = fill("jitsi-meet-prosody/prosody.cfg.lua-jvb.example", [
       ["jitmeet.example.com", DOMAIN],
       ["focusUser", "focus"],
-      ["/etc/prosody/certs", this.site],
-      ['"/usr/share/jitsi-meet/prosody-plugins/"', plugins.map((path) => JSON.stringify(path)).join()],
-      [`host = "${DOMAIN}"`, `host = "${this.address}"`],
       ['authentication = "jitsi-anonymous"', `authentication = "token"; app_id = "${APP_ID}"; app_secret = "${APP_SECRET}"`],
       ['"muc_lobby_rooms";', '"muc_lobby_rooms"; "persistent_lobby";'],
       ['"muc_password_whitelist";', '"muc_password_whitelist"; "token_verification"; "muc_wait_for_host";'],
       ["muc_password_whitelist = {", `token_verification_allowlist = { "guest.${DOMAIN}" }; muc_password_whitelist = {`],
     ]);
 
-    this.write("prosody.cfg.lua", `
-      run_as_root = true
-      data_path = "${this.directory}/data"
-      certificates = "${this.site}"
-      log = { info = "*console" }
-      modules_enabled = { "disco", "roster", "saslauth", "tls", "ping" }
-      modules_disabled = { "s2s" }
-      roompin_key_file = "${this.site}/module.key"
-      ${jitsi}
+    this.append(`/etc/prosody/conf.avail/${DOMAIN}.cfg.lua`, `${jitsi}
       VirtualHost "guest.${DOMAIN}"
         authentication = "jitsi-anonymous"
         modules_enabled = { "smacks" }
-        c2s_require_encryption = false
-      ${readFileSync("deploy/debian/shard/roompin.cfg.lua", "utf8")}`);
+        c2s_require_encryption = false`);
+    this.run("ln", "-s", `../conf.avail/${DOMAIN}.cfg.lua`, "/etc/prosody/conf.d");
 
-    const prosodyctl = (...values) => run("prosodyctl", "--config", `${this.directory}/prosody.cfg.lua`, ...values);
-    for (const account of ["focus", "jvb"]) prosodyctl("register", account, `auth.${DOMAIN}`, "secret");
-    prosodyctl("mod_roster_command", "subscribe", `focus.${DOMAIN}`, `focus@auth.${DOMAIN}`);
+    const keys = [DOMAIN, `auth.${DOMAIN}`].flatMap((host) => [`${this.site}/${host}.crt`, `${this.site}/${host}.key`]);
+    this.run("install", "--owner=prosody", ...keys, "/etc/prosody/certs");
+
+    for (const account of ["focus", "jvb"]) this.run("prosodyctl", "register", account, `auth.${DOMAIN}`, "secret");
+    this.run("prosodyctl", "mod_roster_command", "subscribe", `focus.${DOMAIN}`, `focus@auth.${DOMAIN}`);
   }
 
   /** The bridge's defaults would contact STUN servers and a cloud's metadata address. */
   configureJava() {
-    this.write("jicofo.conf", `jicofo {
+    this.append(JICOFO_CONFIG, `jicofo {
       xmpp.client {
         hostname = "127.0.0.1", client-proxy = "focus.${DOMAIN}", xmpp-domain = "${DOMAIN}", domain = "auth.${DOMAIN}"
         username = focus, password = secret, disable-certificate-verification = true
@@ -121,7 +149,7 @@ export class Shard {
       sctp.enabled = ${HAS_SCTP}
     }`);
 
-    this.write("jitsi-videobridge.conf", `videobridge {
+    this.append(BRIDGE_CONFIG, `videobridge {
       apis.xmpp-client.configs.shard {
         HOSTNAME = "127.0.0.1", DOMAIN = "auth.${DOMAIN}", USERNAME = jvb, PASSWORD = secret
         MUC_JIDS = "jvbbrewery@internal.auth.${DOMAIN}", MUC_NICKNAME = bridge, DISABLE_CERTIFICATE_VERIFICATION = true
@@ -129,7 +157,7 @@ export class Shard {
       http-servers.public.port = 9090
       health.require-valid-address = false
       sctp.enabled = ${HAS_SCTP}
-      websockets { enabled = ${!HAS_SCTP}, tls = true, domain = "${DOMAIN}:443", server-id = "${this.name}" }
+      websockets { enabled = ${!HAS_SCTP}, tls = true, domain = "${DOMAIN}:443" }
       load-management.load-measurements.cpu-usage { load-threshold = 1000, recovery-threshold = 999 }
     }
     ice4j.harvest.mapping { aws.enabled = false, stun.addresses = [] }`);
@@ -140,17 +168,14 @@ export class Shard {
       ["jitsi-meet.example.com", DOMAIN],
       [`://${DOMAIN}/`, `://${DOMAIN}${SITE_PATH}/`],
     ]);
-    this.write("config.js", `${config}
+    this.append(`/etc/jitsi/meet/${DOMAIN}-config.js`, `${config}
       config.hosts.anonymousdomain = 'guest.${DOMAIN}';
       config.p2p = { enabled: false, stunServers: [] };
       config.disableThirdPartyRequests = true;`);
-    run(`${MODULE}/rejoin-script`, "add", `${this.directory}/config.js`);
+    this.run("cp", `${this.site}/${DOMAIN}.crt`, `${this.site}/${DOMAIN}.key`, "/etc/jitsi/meet");
 
-    const site = fill("jitsi-meet-web-config/jitsi-meet.example", [
+    this.append(`/etc/nginx/sites-enabled/${DOMAIN}.conf`, fill("jitsi-meet-web-config/jitsi-meet.example", [
       ["jitsi-meet.example.com", DOMAIN],
-      [`/etc/jitsi/meet/${DOMAIN}-config.js`, `${this.directory}/config.js`],
-      ["/etc/jitsi/meet", this.site],
-      ["/usr/share/jitsi-meet", `${SHARE}/jitsi-meet`],
       ["gzip on;", `gzip off; ${SITE_PATH && `rewrite ^${SITE_PATH}(/.*) $1;`}`],
       ["listen [::]", "# listen [::]"],
       ["location = /xmpp-websocket {", `location ^~ /colibri-ws/ {
@@ -160,25 +185,20 @@ export class Shard {
           proxy_set_header Connection upgrade;
         }
         location = /xmpp-websocket {`],
-    ]).replaceAll("/var/log/nginx", this.directory);
-
-    const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((kind) => `${kind}_temp_path ${kind};`);
-    copyFileSync("/etc/nginx/mime.types", `${this.directory}/mime.types`);
-    this.write("nginx.conf", `daemon off; master_process off; pid nginx.pid; error_log stderr; events {}
-      http { include mime.types; access_log off; ${temporary.join(" ")}\n${site}\n}`);
+    ]));
   }
 
   launch(name, ...command) {
     if (this.processes.has(name)) return;
 
-    const log = openSync(`${this.directory}/${name}.log`, "a");
-    this.processes.set(name, spawn("ip", ["netns", "exec", this.name, ...command], { stdio: ["ignore", log, log] }));
+    const log = openSync(`${this.directory}/${name}.out`, "a");
+    this.processes.set(name, spawn("nsenter", [...this.namespaces, ...command], { stdio: ["ignore", log, log] }));
   }
 
-  launchJava(name, main) {
+  launchJava(name, main, configuration) {
     const options = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.net.preferIPv4Stack=true"];
     const classes = `${SHARE}/${name}/${name}.jar:${SHARE}/${name}/lib/*`;
-    this.launch(name, "java", ...options, `-Dconfig.file=${this.directory}/${name}.conf`, "-cp", classes, main);
+    this.launch(name, "java", ...options, `-Dconfig.file=${configuration}`, "-cp", classes, main);
   }
 
   get(url) {
@@ -188,12 +208,12 @@ export class Shard {
   /** Starts the programs that are not running, and waits until Jicofo has a bridge. */
   async start() {
     run("ip", "link", "set", this.name, "master", "br0");
-    this.launch("prosody", "prosody", "-F", "--config", `${this.directory}/prosody.cfg.lua`);
-    this.launch("nginx", "nginx", "-p", this.directory, "-c", "nginx.conf");
+    this.launch("prosody", "setpriv", "--reuid=prosody", "--regid=prosody", "--init-groups", "prosody", "-F");
+    this.launch("nginx", "nginx", "-g", "daemon off; master_process off;");
     await until(`Prosody starts, see ${this.directory}`, () => this.get("127.0.0.1:5280"), START_TIMEOUT);
 
-    this.launchJava("jicofo", "org.jitsi.jicofo.Main");
-    this.launchJava("jitsi-videobridge", "org.jitsi.videobridge.MainKt");
+    this.launchJava("jicofo", "org.jitsi.jicofo.Main", JICOFO_CONFIG);
+    this.launchJava("jitsi-videobridge", "org.jitsi.videobridge.MainKt", BRIDGE_CONFIG);
     const hasBridge = () => /"operational_bridge_count": *1/.test(this.get("127.0.0.1:8888/stats"));
     await until(`Jicofo finds the bridge, see ${this.directory}`, hasBridge, START_TIMEOUT);
   }

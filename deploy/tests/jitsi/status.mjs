@@ -1,11 +1,10 @@
 // What the status reports after one test call on a site whose bridge cannot be reached.
 import assert from "node:assert/strict";
-import { appendFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Person, launchBrowser } from "./person.mjs";
-import { run, until } from "./shard.mjs";
+import { BRIDGE_CONFIG, until } from "./shard.mjs";
 import { Site } from "./site.mjs";
 
 /** An address for documentation, to which the namespaces have no route. */
@@ -15,10 +14,10 @@ const site = new Site();
 let browser;
 
 before(async () => {
-  const { directory, address } = site.shards[1];
-  appendFileSync(`${directory}/jitsi-videobridge.conf`, `
+  const shard = site.shards[1];
+  shard.append(BRIDGE_CONFIG, `
     videobridge.ice.advertise-private-candidates = false
-    ice4j.harvest.mapping.static-mappings = [{ local-address = "${address}", public-address = "${WRONG_ADDRESS}" }]`);
+    ice4j.harvest.mapping.static-mappings = [{ local-address = "${shard.address}", public-address = "${WRONG_ADDRESS}" }]`);
 
   await site.start();
   browser = await launchBrowser();
@@ -47,7 +46,7 @@ async function callWithoutMedia(context, index, address) {
 }
 
 test("blocked UDP is named until media flows", async (context) => {
-  const firewall = (rules) => run("ip", "netns", "exec", site.shards[0].name, "nft", rules);
+  const firewall = (rules) => site.shards[0].run("nft", rules);
   firewall("table inet test { chain input { type filter hook input priority 0; udp dport 10000 drop; }; }");
   const [ann] = await callWithoutMedia(context, 0, site.shards[0].address);
 
