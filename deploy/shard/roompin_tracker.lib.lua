@@ -382,6 +382,13 @@ local function report_failed_rooms(live)
             feed.counts.failed_rooms[room_jid] = true;
         end
     end
+    if not has_failure then return; end
+
+    -- Jicofo needs no bridge for one participant. That one must not keep the room here while the others wait.
+    for room_jid, meeting in pairs(meetings) do
+        local is_waiting = meeting:expects_anybody() and #rooms.participants(live[room_jid]) < 2;
+        if is_waiting then feed.counts.failed_rooms[room_jid] = true; end
+    end
 end
 
 local function sweep()

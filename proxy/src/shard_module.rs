@@ -26,7 +26,11 @@ use std::{
 
 use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
-use router_core::{room::RoomKey, router::Route, shard::ShardName};
+use router_core::{
+    room::RoomKey,
+    router::Route,
+    shard::{ShardId, ShardName},
+};
 use tokio::sync::watch;
 
 use self::{
@@ -227,8 +231,8 @@ impl Modules {
         }
 
         // This follows the records, on which it depends whether the participants may rejoin.
-        for jid in page.failed_rooms.keys() {
-            self.report_failed_call(self.identify(jid, shard).room, shard);
+        if let Some(known) = router.shards().by_name(shard.as_str()) {
+            page.failed_rooms.keys().for_each(|jid| self.report_failed_call(self.identify(jid, shard).room, known.id));
         }
 
         let answer = move |(jid, id): (String, String)| {
@@ -247,10 +251,10 @@ impl Modules {
 
     /// Sends the participants of a room without a bridge away, once the router lets the room leave. They see no error,
     /// so they would not send the request that moves it.
-    fn report_failed_call(&self, room: RoomKey, shard: &ShardName) {
+    pub(crate) fn report_failed_call(&self, room: RoomKey, shard: ShardId) {
         let Routing { router, clock, decider, tunnels, .. } = &*self.routing;
         let shards = router.shards();
-        let Some(shard) = shards.by_name(shard.as_str()) else { return };
+        let Some(shard) = shards.get(shard) else { return };
 
         if router.call_failed(room, shard, clock.now()) && decider.is_local() && self.routing.has_left(room, shard.id) {
             let tunnels_closing = tunnels.close_room(room, None);

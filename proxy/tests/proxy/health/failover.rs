@@ -74,6 +74,16 @@ async fn drained_shard_takes_the_rooms_of_the_last_one_only_if_it_has_the_same_s
     join_all([("right", "is a last resort", Some("b")), ("old", "is not a last resort", None)].map(check)).await;
 }
 
+/// Tries to resume a session in the room `board`, as a page with the script does.
+async fn resume_lost_session(proxy: &TestProxy) -> Session {
+    let query = "room=board&previd=lost&roompin-rules=id&roompin-room=board@muc.test";
+    let url = format!("{}/xmpp-websocket?{query}", proxy.base());
+
+    let mut session = Session::connect(Transport::WebSocket, &url, None, async {}).await.unwrap();
+    session.send("<resume xmlns='urn:xmpp:sm:3' previd='lost' h='0'/>").await.unwrap();
+    session
+}
+
 #[tokio::test]
 #[ignore = "needs Prosody and nginx: make test-all"]
 async fn refusal_to_resume_waits_until_jicofo_and_a_bridge_are_back() {
@@ -85,10 +95,7 @@ async fn refusal_to_resume_waits_until_jicofo_and_a_bridge_are_back() {
         shards.0.set_fault(fault);
         until_status(&proxy, 2, "no meeting can start").await;
 
-        let query = "room=board&previd=lost&roompin-rules=id&roompin-room=board@muc.test";
-        let url = format!("{}/xmpp-websocket?{query}", proxy.base());
-        let mut session = Session::connect(Transport::WebSocket, &url, None, async {}).await.unwrap();
-        session.send("<resume xmlns='urn:xmpp:sm:3' previd='lost' h='0'/>").await.unwrap();
+        let mut session = resume_lost_session(&proxy).await;
         assert!(timeout(Duration::from_secs(4), session.receive()).await.is_err(), "{fault}");
 
         shards.0.set_fault("");
@@ -96,4 +103,23 @@ async fn refusal_to_resume_waits_until_jicofo_and_a_bridge_are_back() {
     };
 
     join_all(["jicofo-stopped", "bridge-stopped"].map(check)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn lost_sessions_do_not_keep_their_room_on_a_shard_whose_jicofo_finds_no_bridge() {
+    let shards = Shards::start(OPEN, OPEN).await;
+    let configuration = shards.configuration("", true) + "tunnels: {rejoin: {muc_domains: [muc.test]}}\n";
+    let proxy = TestProxy::start(&configuration).await;
+    until_status(&proxy, 1, "2 of 2 shards ready").await;
+    proxy.put("board", "a").await;
+
+    shards.0.set_fault("jicofo-absent");
+    until_status(&proxy, 2, "unknown to Jicofo").await;
+    let mut sessions = [resume_lost_session(&proxy).await, resume_lost_session(&proxy).await];
+
+    for session in &mut sessions {
+        assert_eq!(timeout(Duration::from_secs(60), session.receive()).await.unwrap().unwrap().name, "failed");
+    }
+    assert_eq!(proxy.visit("board").await, "b");
 }

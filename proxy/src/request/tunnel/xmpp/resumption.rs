@@ -183,6 +183,11 @@ impl XmppSession {
                 return Err(io::ErrorKind::ConnectionAborted.into());
             }
         }
+
+        // This tunnel is about to be registered. If it counted as a call, the room would stay after all.
+        if shared.routing.has_left(room, shard) {
+            shared.modules.report_failed_call(room, shard);
+        }
         Ok(())
     }
 
