@@ -76,6 +76,10 @@ local function hook_host(name)
         if not event.session.resumption_token then tracker.end_session(event.session); end
     end), 10);
 
+    if component == "muc" and name:match("^internal[.-]") then
+        module:hook_object_event(events, "presence/full", restart.confirm_departure, 1);
+    end
+
     if component == "muc" then
         module:hook_object_event(events, "muc-broadcast-presence", tracker.handle_kick, 100);
     elseif component == "client_proxy" then

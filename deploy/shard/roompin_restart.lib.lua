@@ -4,7 +4,9 @@
 -- asks it to rejoin once a shard can take the meeting.
 
 local filters = require "util.filters";
+local jid = require "util.jid";
 local sessionmanager = require "core.sessionmanager";
+local st = require "util.stanza";
 local uuid = require "util.uuid";
 
 ---@module "roompin_room"
@@ -85,6 +87,24 @@ function restart.handle_presence(event)
         isolate(session);
         module:add_timer(DISCONNECT_DELAY, tasks.guarded(function() disconnect(session); end));
     end
+end
+
+--- Confirms that Jicofo has left a brewery in which it was before Prosody restarted. It joins again only afterwards.
+--- Prosody would not respond, so Jicofo would wait for 15 seconds, and might then give up its bridges for good.
+---@param event table The presence/full event of a MUC component.
+---@return boolean?
+function restart.confirm_departure(event)
+    local from, to = event.stanza.attr.from, event.stanza.attr.to;
+    if event.stanza.attr.type ~= "unavailable" or not rooms.is_admin(from) then return nil; end
+
+    local room = prosody.hosts[jid.host(to)].modules.muc.get_room_from_jid(jid.bare(to));
+    if room and room:get_occupant_by_real_jid(from) then return nil; end
+
+    event.origin.send(st.presence({ from = to, to = from, id = event.stanza.attr.id, type = "unavailable" })
+        :tag("x", { xmlns = "http://jabber.org/protocol/muc#user" })
+        :tag("item", { affiliation = "none", role = "none" }):up()
+        :tag("status", { code = "110" }));
+    return true;
 end
 
 ---@param meeting_tracker Tracker

@@ -3,14 +3,19 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use super::{
     locked,
     person::STEP_TIMEOUT,
+    scripted::{Shard, password},
     site::{CURRENT, Event, MODERATOR, NEEDS_PASSWORD, PARTICIPANT, Person, Site},
 };
-use crate::{prosody::session::Session, support::until};
+use crate::{
+    prosody::session::Session,
+    support::{poll_until, until},
+};
 
 impl Person {
     /// Adds the latest rules to the URL with which the client resumes, as the script for `config.js` does.
@@ -165,4 +170,39 @@ async fn room_leaves_a_frozen_shard_at_once_only_if_most_of_its_own_participants
 
     // A page learns of the move only if it has had no media since.
     assert!(send(1, &(reports[1].clone() + "00")).await && !send(1, &reports[1].replace("=1000", "=0")).await);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn room_counts_as_failed_without_a_bridge_only_while_its_call_cannot_have_started() {
+    let shard = Shard::with_configuration(|it| it.replace("\"roompin_brewery\"", "")).await;
+    let (waiting, running, new) = (
+        shard.moved_room("waiting", password()).await,
+        shard.moved_room("running", password()).await,
+        shard.room("new"),
+    );
+
+    let mut outsider = waiting.person("outsider").await;
+    assert_eq!(outsider.enter("").await, NEEDS_PASSWORD);
+    let _people = [running.admit("host", "").await, running.admit("member", "").await, new.admit("host", "").await];
+    outsider.tell_jicofo("await-bridges").await;
+
+    let failed_rooms = async || shard.replica.lock().await.poll(json!({"health": true})).await["failed_rooms"].clone();
+    let rooms = poll_until("a failed room", failed_rooms, |rooms| *rooms != json!({})).await;
+    assert_eq!(rooms, json!({&waiting.jid: true}));
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn jicofo_gets_a_response_when_it_leaves_the_brewery_of_an_earlier_prosody() {
+    let as_admin = |it: String| it.replace("\"focus@focus.meet.test\"", "'focus@focus.meet.test', 'jicofo@meet.test'");
+    let shard = Shard::with_configuration(|it| as_admin(it).replace("\"roompin_brewery\"", "")).await;
+    let mut jicofo = Person::log_in(shard.prosody.base(), "jicofo", "board").await;
+    jicofo.tell_jicofo("await-bridges").await;
+
+    // Only the first room exists.
+    for nick in ["jvbbrewery@internal.meet.test/jicofo", "jibribrewery@internal.meet.test/jicofo"] {
+        jicofo.send("presence", &format!("to='{nick}' type='unavailable'"), "").await;
+        timeout(STEP_TIMEOUT, jicofo.until_left(nick)).await.unwrap();
+    }
 }
