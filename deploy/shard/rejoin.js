@@ -117,7 +117,7 @@ if (typeof window === 'object' && window.document) (function () {
     if (message.lobbyChat || message.isModerated || message.isDeleted) return;
 
     if (!isUnderstood(message)) {
-      return show('roompin-messages', { title: 'The meeting has moved, and some chat messages could not be kept' });
+      return show('roompin-messages', { title: 'The meeting was interrupted, and some chat messages could not be kept' });
     }
 
     dispatch(Object.assign({}, message, {
@@ -151,7 +151,7 @@ if (typeof window === 'object' && window.document) (function () {
       || latest.privateMessage && { name: latest.messageType === 'local' ? latest.recipient : latest.displayName };
 
     if (recipient) {
-      show('roompin-chat', { title: 'The meeting has moved', description: 'To continue a private chat, choose its recipient again.' });
+      show('roompin-chat', { title: 'The meeting was interrupted', description: 'To continue a private chat, choose its recipient again.' });
     }
 
     var participant = recipient ? { id: formerAddress(''), name: recipient.name, isVisitor: true } : undefined;
@@ -216,7 +216,7 @@ if (typeof window === 'object' && window.document) (function () {
     if (conference !== last.conference || !conference.room) return;
     var own = page.APP.conference, kept = protections(conference);
     var lost = move.protections.filter(function (name) { return kept.indexOf(name) < 0; });
-    if (lost.length && Date.now() - joinedAt > SETTLE_DELAY) return warn('The meeting has moved and lost its ' + lost.join(', '));
+    if (lost.length && Date.now() - joinedAt > SETTLE_DELAY) return warn('The meeting was interrupted and lost its ' + lost.join(', '));
 
     // Under moderation, Jicofo mutes a participant on the bridge when it starts the media session.
     var awaitsBridge = /moderation/.test(kept.join()) && !conference.isModerator() && !conference.jvbJingleSession;
@@ -561,9 +561,15 @@ if (typeof window === 'object' && window.document) (function () {
   /** @returns {void} */
   function watchRecordings() {
     feature('recording').sessionDatas.forEach(function (/** @type {any} */ session) {
-      if (session.status === 'on') recordings[session.mode === 'stream' ? 'liveStreaming' : 'recording'] = Date.now();
+      if (session.status === 'on') noteRunning(session.mode === 'stream' ? 'liveStreaming' : 'recording');
     });
-    if (feature('transcribing').isTranscribing) recordings.transcribing = Date.now();
+    if (feature('transcribing').isTranscribing) noteRunning('transcribing');
+  }
+
+  /** @param {string} kind @returns {void} */
+  function noteRunning(kind) {
+    recordings[kind] = Date.now();
+    showWhile('roompin-' + kind, false, {});
   }
 
   /** @param {any} conference @param {Move} move @returns {void} */
@@ -571,7 +577,7 @@ if (typeof window === 'object' && window.document) (function () {
     Object.keys(recordings).forEach(function (kind) {
       var hasStopped = recordings[kind] > move.at - SETTLE_DELAY;
       if (hasStopped && conference.isModerator()) {
-        show('roompin-' + kind, { titleKey: kind + '.off', description: 'The meeting has moved. Start it again if you need it.' });
+        show('roompin-' + kind, { titleKey: kind + '.off', description: 'The meeting was interrupted. Start it again if you need it.' });
       }
       delete recordings[kind];
     });
@@ -742,12 +748,12 @@ if (typeof window === 'object' && window.document) (function () {
 
   /** @param {Move} move @returns {void} */
   function askToShare(move) {
-    if (!move.wasSharing) return show('roompin-share', { title: 'The meeting has moved, and your audio is no longer shared' });
+    if (!move.wasSharing) return show('roompin-share', { title: 'The meeting was interrupted, and your audio is no longer shared' });
 
     // The application shows no buttons on a warning.
     show('roompin-share', {
       appearance: 'normal',
-      title: 'The meeting has moved, and your screen is no longer shared',
+      title: 'The meeting was interrupted, and your screen is no longer shared',
       customActionNameKey: ['dialog.shareYourScreen'],
       customActionHandler: [guarded(share)]
     });

@@ -29,7 +29,7 @@ function addMessage(message, isRead) {
   if (message.lobbyChat || message.isModerated || message.isDeleted) return;
 
   if (!isUnderstood(message)) {
-    return show('roompin-messages', { title: 'The meeting has moved, and some chat messages could not be kept' });
+    return show('roompin-messages', { title: 'The meeting was interrupted, and some chat messages could not be kept' });
   }
 
   dispatch(Object.assign({}, message, {
@@ -63,7 +63,7 @@ function reopenChat(chat) {
     || latest.privateMessage && { name: latest.messageType === 'local' ? latest.recipient : latest.displayName };
 
   if (recipient) {
-    show('roompin-chat', { title: 'The meeting has moved', description: 'To continue a private chat, choose its recipient again.' });
+    show('roompin-chat', { title: 'The meeting was interrupted', description: 'To continue a private chat, choose its recipient again.' });
   }
 
   const participant = recipient ? { id: formerAddress(''), name: recipient.name, isVisitor: true } : undefined;

@@ -61,7 +61,7 @@ export function restoreDevices(conference, move, joinedAt) {
   if (conference !== last.conference || !conference.room) return;
   const own = page.APP.conference, kept = protections(conference);
   const lost = move.protections.filter(function (name) { return kept.indexOf(name) < 0; });
-  if (lost.length && Date.now() - joinedAt > SETTLE_DELAY) return warn('The meeting has moved and lost its ' + lost.join(', '));
+  if (lost.length && Date.now() - joinedAt > SETTLE_DELAY) return warn('The meeting was interrupted and lost its ' + lost.join(', '));
 
   // Under moderation, Jicofo mutes a participant on the bridge when it starts the media session.
   const awaitsBridge = /moderation/.test(kept.join()) && !conference.isModerator() && !conference.jvbJingleSession;

@@ -1,7 +1,7 @@
 // Keeps recorders out of a moved room, and tells its moderators which recordings have stopped.
 
 import { SETTLE_DELAY, feature } from './application.js';
-import { show } from './notices.js';
+import { show, showWhile } from './notices.js';
 /** @import { Move } from './application.js' */
 
 // The last time at which each kind of recording was running, by the name of its texts.
@@ -17,9 +17,15 @@ export function closeRecorder() {
 /** @returns {void} */
 export function watchRecordings() {
   feature('recording').sessionDatas.forEach(function (/** @type {any} */ session) {
-    if (session.status === 'on') recordings[session.mode === 'stream' ? 'liveStreaming' : 'recording'] = Date.now();
+    if (session.status === 'on') noteRunning(session.mode === 'stream' ? 'liveStreaming' : 'recording');
   });
-  if (feature('transcribing').isTranscribing) recordings.transcribing = Date.now();
+  if (feature('transcribing').isTranscribing) noteRunning('transcribing');
+}
+
+/** @param {string} kind @returns {void} */
+function noteRunning(kind) {
+  recordings[kind] = Date.now();
+  showWhile('roompin-' + kind, false, {});
 }
 
 /** @param {any} conference @param {Move} move @returns {void} */
@@ -27,7 +33,7 @@ export function reportRecordings(conference, move) {
   Object.keys(recordings).forEach(function (kind) {
     const hasStopped = recordings[kind] > move.at - SETTLE_DELAY;
     if (hasStopped && conference.isModerator()) {
-      show('roompin-' + kind, { titleKey: kind + '.off', description: 'The meeting has moved. Start it again if you need it.' });
+      show('roompin-' + kind, { titleKey: kind + '.off', description: 'The meeting was interrupted. Start it again if you need it.' });
     }
     delete recordings[kind];
   });

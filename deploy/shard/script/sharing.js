@@ -35,12 +35,12 @@ function share() {
 
 /** @param {Move} move @returns {void} */
 export function askToShare(move) {
-  if (!move.wasSharing) return show('roompin-share', { title: 'The meeting has moved, and your audio is no longer shared' });
+  if (!move.wasSharing) return show('roompin-share', { title: 'The meeting was interrupted, and your audio is no longer shared' });
 
   // The application shows no buttons on a warning.
   show('roompin-share', {
     appearance: 'normal',
-    title: 'The meeting has moved, and your screen is no longer shared',
+    title: 'The meeting was interrupted, and your screen is no longer shared',
     customActionNameKey: ['dialog.shareYourScreen'],
     customActionHandler: [guarded(share)]
   });

@@ -190,7 +190,7 @@ scenario("browser returns muted from a breakout room, and a mobile app hangs up"
   await app.until((state) => state.hears === "bob");
 
   await meeting.move([ann]);
-  await until("the app hangs up", () => app.log.some((line) => /conference.destroyed.*The meeting has moved/.test(line)));
+  await until("the app hangs up", () => app.log.some((line) => /conference.destroyed.*The meeting was interrupted/.test(line)));
 
   await bob.page.locator('[data-testid="prejoin.joinMeeting"]').dispatchEvent("click", {}, { timeout: 90_000 });
   assert.equal((await bob.until((state) => state.hears === "ann")).hasMicrophone, false);
@@ -278,7 +278,7 @@ scenario("private message that a move interrupts reaches nobody", async (meeting
 
   const [host, guest] = [await ann.state(), await bob.state()];
   assert.deepEqual([host.chat, host.isChatOpen, guest.isChatOpen], [[], true, true]);
-  assert(guest.chat.includes("and more") && guest.notices.includes("The meeting has moved"), JSON.stringify(guest));
+  assert(guest.chat.includes("and more") && guest.notices.includes("The meeting was interrupted"), JSON.stringify(guest));
 });
 
 scenario("long avatar and odd messages make nobody else reload", async (meeting, ann, bob) => {

@@ -8,7 +8,7 @@ test("end of shared audio is announced", () => {
   page.state["features/screen-share"].desktopAudioTrack = { stopStream() {}, async dispose() {} };
   page.leave();
   page.join();
-  assert.deepEqual(page.notices(), ["The meeting has moved, and your audio is no longer shared"]);
+  assert.deepEqual(page.notices(), ["The meeting was interrupted, and your audio is no longer shared"]);
 });
 
 test("first presence promises to stop capturing, unless the script would miss the move", () => {

@@ -14,7 +14,7 @@ test("chat returns only to the same room, without the old IDs and the lobby's me
     page.join({ roomjid });
     assert.deepEqual(page.messages().map((it) => `${it.message} ${it.hasRead} ${Boolean(it.isFromVisitor)}`), expected);
     page.messages().forEach((it) => assert.match(it.participantId, /^board@conference.meet.test\/\w+[xy]$/));
-    assert.deepEqual(page.notices(), expected.length ? ["The meeting has moved"] : []);
+    assert.deepEqual(page.notices(), expected.length ? ["The meeting was interrupted"] : []);
   }
 });
 
@@ -23,7 +23,7 @@ test("deleted message stays deleted, and one with an unknown mark is left out wi
     [{ isEdited: true, editedAt: 1, isHidden: false }, ["a true", "b false"], []],
     [{ isModerated: true, moderationReason: "secret" }, ["a true"], []],
     [{ isDeleted: true, retractedBy: "x" }, ["a true"], []],
-    [{ isHidden: true }, ["a true"], ["The meeting has moved, and some chat messages could not be kept"]],
+    [{ isHidden: true }, ["a true"], ["The meeting was interrupted, and some chat messages could not be kept"]],
   ]) {
     const page = new Page();
     page.state["features/chat"] = { messages: [{ message: "a" }, { message: "b", ...marks }], unreadMessagesCount: 1 };

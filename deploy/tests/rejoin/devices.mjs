@@ -107,7 +107,7 @@ test("devices stay off, with a warning, if the room has lost a protection", () =
     page.leave();
     page.join(after);
     page.wait(11_000);
-    assert.deepEqual([page.devices(), page.notices()], [[], [`The meeting has moved and lost its ${name}`]]);
+    assert.deepEqual([page.devices(), page.notices()], [[], [`The meeting was interrupted and lost its ${name}`]]);
   }
 });
 

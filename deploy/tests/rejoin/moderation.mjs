@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { ConnectedPage } from "./link.mjs";
-import { ROOM } from "./page.mjs";
+import { Page, ROOM } from "./page.mjs";
 
 const isWarned = (page) => page.notices().includes("Your last action may not have taken effect");
 
@@ -36,4 +36,23 @@ test("warning about an action without a connection outlasts the outage and the r
 
   page.wait(6000);
   assert(!isWarned(page));
+});
+
+test("notice of a stopped recording disappears when a new one starts", () => {
+  const page = new Page();
+  const record = (...sessionDatas) => {
+    page.state["features/recording"] = { sessionDatas };
+    page.wait(250);
+  };
+  page.join({ methods: { isModerator: () => true } });
+  record({ mode: "file", status: "on" });
+
+  page.leave();
+  record();
+  page.join({ methods: { isModerator: () => true } });
+  page.wait(250);
+  assert.deepEqual(page.notices(), ["recording.off"]);
+
+  record({ mode: "file", status: "on" });
+  assert.deepEqual(page.notices(), []);
 });

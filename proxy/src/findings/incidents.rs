@@ -193,7 +193,7 @@ impl Incident {
         let Losses { disconnected, resumed, rejoined, moved_rooms, .. } = self.losses;
         let text = format!("{} of this replica lost the connection", count(disconnected, "participant"));
 
-        let counts = [("rooms moved", moved_rooms), ("resumed", resumed), ("rejoined on another shard", rejoined)];
+        let counts = [("rooms moved", moved_rooms), ("resumed", resumed), ("rejoined", rejoined)];
         let counts = counts.into_iter().filter(|(_, number)| *number > 0);
         let counts: Vec<_> = counts.map(|(name, number)| format!("{name} through this replica: {number}")).collect();
 
@@ -219,7 +219,7 @@ impl Incident {
         let rejoined = rejoined.min(disconnected);
         let resumed = resumed.min(disconnected - rejoined);
         let cut = disconnected - rejoined - resumed;
-        format!("{text} (resumed: {resumed}, rejoined on another shard: {rejoined}, cut off: {cut})")
+        format!("{text} (resumed: {resumed}, rejoined: {rejoined}, cut off: {cut})")
     }
 }
 
@@ -249,7 +249,7 @@ mod tests {
         at(80, true, [107, 0, 4, 2]);
 
         let expected = "the shard failed at 00:01:00 UTC for 20 s (refused); 2 rooms moved, and 7 participants lost the \
-                        connection (resumed: 1, rejoined on another shard: 4, cut off: 2)";
+                        connection (resumed: 1, rejoined: 4, cut off: 2)";
         assert_eq!(at(85, true, [110, 1, 4, 2]), expected);
         assert_eq!(at(3000, true, [200, 9, 9, 9]), expected);
 
@@ -271,7 +271,7 @@ mod tests {
         assert_eq!(
             incidents.findings(false).map(|finding| finding.cause).collect::<String>(),
             "the shard failed at 00:00:01 UTC (refused); 7 participants of this replica lost the connection \
-             (rejoined on another shard through this replica: 4)"
+             (rejoined through this replica: 4)"
         );
     }
 }

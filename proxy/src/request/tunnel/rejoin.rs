@@ -111,7 +111,7 @@ pub(super) fn frame(verdict: Verdict<'_>) -> Vec<u8> {
     // The attribute `jid` names a room to go to (XEP-0045 §10.9), so a client that must leave does not get it.
     let (room, destroy) = match verdict {
         Verdict::Reload(_) => return Vec::new(),
-        Verdict::Leave(room) => (room, "<destroy><reason>The meeting has moved</reason></destroy>".into()),
+        Verdict::Leave(room) => (room, "<destroy><reason>The meeting was interrupted</reason></destroy>".into()),
         Verdict::Rejoin(room) => (room, format!("<destroy jid=\"{0}\"><reason>{0}</reason></destroy>", escape(room))),
     };
 
