@@ -447,22 +447,49 @@ if (typeof window === 'object' && window.document) (function () {
   // Milliseconds for which the warning stays once the meeting is connected again.
   var WARNING_TTL = 10000;
 
-  // The actions that have no confirmation, each with its time, and the last time at which the meeting was interrupted.
-  /** @type {{ unconfirmed: { at: number }[], interruptedAt: number }} */
+  /**
+   * `isHandled` tells whether the server has handled the action. `mute` has the arguments of a request to mute.
+   * @typedef {{ at: number, conference: any, isHandled?: boolean, mute?: { id: string, kind: string } }} Action
+   */
+
+  // The actions that have no confirmation, and the last time at which the meeting was interrupted.
+  /** @type {{ unconfirmed: Action[], interruptedAt: number }} */
   var actions = { unconfirmed: [], interruptedAt: 0 };
 
   // Stanzas stay in order, so Jicofo's response to a ping shows that Prosody and Jicofo have handled the action.
-  /** @param {any} conference @returns {void} */
-  function awaitConfirmation(conference) {
-    var action = { at: Date.now() };
+  /** @param {any} conference @param {string} name @param {IArguments} values @returns {void} */
+  function awaitConfirmation(conference, name, values) {
+    /** @type {Action} */
+    var action = { at: Date.now(), conference: conference };
+    if (name === 'muteParticipant') action.mute = { id: values[0], kind: values[1] || 'audio' };
     actions.unconfirmed.push(action);
 
     // Without a connection, the application drops the action, but would send the ping later.
     if (!conference.xmpp.connection.connected) return;
 
     conference.xmpp.connection.ping.ping(conference.room.roomjid + '/focus', function () {
-      actions.unconfirmed = actions.unconfirmed.filter(function (other) { return other !== action; });
+      action.isHandled = true;
     }, function () {}, WARNING_TTL);
+  }
+
+  /** @param {any} participant @param {string} kind Either `audio`, `video` or `desktop`. @returns {boolean} */
+  function isSending(participant, kind) {
+    var sources = participant.getSources().get(kind === 'audio' ? 'audio' : 'video');
+
+    return Array.from(sources ? sources.values() : []).some(function (/** @type {any} */ source) {
+      return !source.muted && (source.videoType === 'desktop') === (kind === 'desktop');
+    });
+  }
+
+  // Jicofo only passes a request to mute on. If its recipient is offline, a restart discards the request.
+  /** @param {Action} action @param {any} conference @returns {boolean} */
+  function isConfirmed(action, conference) {
+    if (!action.isHandled) return false;
+    if (!action.mute) return true;
+    if (action.conference !== conference) return false;
+
+    var participant = conference.getParticipantById(action.mute.id);
+    return !participant || !guarded(isSending)(participant, action.mute.kind);
   }
 
   /** @param {any} conference @returns {void} */
@@ -475,7 +502,7 @@ if (typeof window === 'object' && window.document) (function () {
         try {
           return act.apply(conference, arguments);
         } finally {
-          guarded(awaitConfirmation)(conference);
+          guarded(awaitConfirmation)(conference, name, arguments);
         }
       };
     });
@@ -488,13 +515,14 @@ if (typeof window === 'object' && window.document) (function () {
 
     // A moderator who has ended the meeting gets no confirmation.
     actions.unconfirmed = actions.unconfirmed.filter(function (action) {
-      return (conference || isMoving) && Date.now() < Math.max(action.at, actions.interruptedAt) + WARNING_TTL;
+      var isRecent = Date.now() < Math.max(action.at, actions.interruptedAt) + WARNING_TTL;
+      return (conference || isMoving) && isRecent && !isConfirmed(action, conference);
     });
 
     var isOverdue = actions.unconfirmed.some(function (action) { return Date.now() > action.at + CONFIRMATION_TIMEOUT; });
     showWhile('roompin-action', isOverdue, {
       title: 'Your last action may not have taken effect',
-      description: 'The server has not confirmed it. Check the result, and repeat the action if necessary.'
+      description: 'It has not been confirmed. Check the result, and repeat the action if necessary.'
     });
   }
 

@@ -7,6 +7,7 @@ const SERVICE = "wss://meet.test/xmpp-websocket?room=board";
 export class ConnectedPage extends Page {
   /** The properties of the one other participant. */
   properties = {};
+  participants = {};
   pings = [];
   reports = [];
   response = "received\n";
@@ -60,7 +61,9 @@ export class ConnectedPage extends Page {
       isP2PActive: () => Boolean(this.isP2P),
       getParticipants: () => [{ getProperty: (name) => this.properties[name] }],
       getParticipantCount: () => 2,
+      getParticipantById: (id) => this.participants[id],
       kickParticipant() {},
+      muteParticipant() {},
     };
   }
 

@@ -38,6 +38,30 @@ test("warning about an action without a connection outlasts the outage and the r
   assert(!isWarned(page));
 });
 
+test("mute is confirmed only when its recipient has obeyed or left", () => {
+  const sending = (type, source) => ({ getSources: () => new Map([[type, new Map([["eve-0", source]])]]) });
+
+  for (const [kind, eve, isMoving, expected] of [
+    [undefined, sending("audio", { muted: false }), false, true],
+    ["audio", sending("audio", { muted: true }), false, false],
+    ["video", sending("video", { muted: false, videoType: "camera" }), false, true],
+    ["video", sending("video", { muted: false, videoType: "desktop" }), false, false],
+    ["desktop", sending("video", { muted: false, videoType: "desktop" }), false, true],
+    ["video", sending("audio", { muted: false }), false, false],
+    ["audio", undefined, false, false],
+    ["audio", undefined, true, true],
+  ]) {
+    const page = new ConnectedPage();
+    page.participants.eve = eve;
+    page.conference.muteParticipant("eve", kind);
+    page.pings[0].respond();
+
+    if (isMoving) page.leave();
+    page.wait(2500);
+    assert.equal(isWarned(page), expected, JSON.stringify([kind, isMoving]));
+  }
+});
+
 test("notice of a stopped recording disappears when a new one starts", () => {
   const page = new Page();
   const record = (...sessionDatas) => {
