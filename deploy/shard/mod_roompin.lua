@@ -77,7 +77,7 @@ local function hook_host(name)
     end), 10);
 
     if component == "muc" and name:match("^internal[.-]") then
-        module:hook_object_event(events, "presence/full", restart.confirm_departure, 1);
+        module:hook_object_event(events, "presence/full", restart.reject_departure, 1);
     end
 
     if component == "muc" then

@@ -89,21 +89,20 @@ function restart.handle_presence(event)
     end
 end
 
---- Confirms that Jicofo has left a brewery in which it was before Prosody restarted. It joins again only afterwards.
---- Prosody would not respond, so Jicofo would wait for 15 seconds, and might then give up its bridges for good.
+--- Tells Jicofo that it is not in the brewery that it leaves after a restart of Prosody. It joins again only after a
+--- response, or after 15 seconds. Prosody sends this error only if no bridge has created the room yet.
+---
+--- A confirmation instead of the error would block Jicofo's whole connection, because of a deadlock in Smack 4.4.
 ---@param event table The presence/full event of a MUC component.
 ---@return boolean?
-function restart.confirm_departure(event)
+function restart.reject_departure(event)
     local from, to = event.stanza.attr.from, event.stanza.attr.to;
     if event.stanza.attr.type ~= "unavailable" or not rooms.is_admin(from) then return nil; end
 
     local room = prosody.hosts[jid.host(to)].modules.muc.get_room_from_jid(jid.bare(to));
-    if room and room:get_occupant_by_real_jid(from) then return nil; end
+    if not room or room:get_occupant_by_real_jid(from) then return nil; end
 
-    event.origin.send(st.presence({ from = to, to = from, id = event.stanza.attr.id, type = "unavailable" })
-        :tag("x", { xmlns = "http://jabber.org/protocol/muc#user" })
-        :tag("item", { affiliation = "none", role = "none" }):up()
-        :tag("status", { code = "110" }));
+    event.origin.send(st.error_reply(event.stanza, "cancel", "item-not-found"));
     return true;
 end
 

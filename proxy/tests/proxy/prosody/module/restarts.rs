@@ -200,9 +200,6 @@ async fn jicofo_gets_a_response_when_it_leaves_the_brewery_of_an_earlier_prosody
     let mut jicofo = Person::log_in(shard.prosody.base(), "jicofo", "board").await;
     jicofo.tell_jicofo("await-bridges").await;
 
-    // Only the first room exists.
-    for nick in ["jvbbrewery@internal.meet.test/jicofo", "jibribrewery@internal.meet.test/jicofo"] {
-        jicofo.send("presence", &format!("to='{nick}' type='unavailable'"), "").await;
-        timeout(STEP_TIMEOUT, jicofo.until_left(nick)).await.unwrap();
-    }
+    jicofo.send("presence", "to='jvbbrewery@internal.meet.test/jicofo' type='unavailable'", "").await;
+    assert_eq!(jicofo.join_result("jvbbrewery@internal.meet.test").await, "item-not-found");
 }
