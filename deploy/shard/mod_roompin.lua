@@ -15,6 +15,8 @@ local jicofo = module:require "roompin_jicofo";
 local join = module:require "roompin_join";
 ---@module "roompin_plugins"
 local plugins = module:require "roompin_plugins";
+---@module "roompin_reconnect"
+local reconnect = module:require "roompin_reconnect";
 ---@module "roompin_restart"
 local restart = module:require "roompin_restart";
 ---@module "roompin_tasks"
@@ -59,6 +61,20 @@ local function hook_join()
     module:hook("muc-occupant-joined", join.finish, -3);
 end
 
+---@param host table The MUC component in which Jicofo finds its bridges and recorders.
+local function hook_breweries(host)
+    module:hook_object_event(host.events, "presence/full", function(event)
+        return reconnect.handle_presence(host.modules.muc, event);
+    end, 1);
+    module:hook_object_event(host.events, "iq-get/bare/http://jabber.org/protocol/muc#owner:query",
+        reconnect.handle_query, 1);
+
+    -- Before `hide_shutdown` drops Jicofo's traffic.
+    module:hook_global("server-stopping", tasks.guarded(function()
+        reconnect.announce_shutdown(host.modules.muc);
+    end), 910);
+end
+
 ---@param name string
 local function hook_host(name)
     local events = prosody.hosts[name].events;
@@ -76,9 +92,7 @@ local function hook_host(name)
         if not event.session.resumption_token then tracker.end_session(event.session); end
     end), 10);
 
-    if component == "muc" and name:match("^internal[.-]") then
-        module:hook_object_event(events, "presence/full", restart.reject_departure, 1);
-    end
+    if component == "muc" and name:match("^internal[.-]") then hook_breweries(prosody.hosts[name]); end
 
     if component == "muc" then
         module:hook_object_event(events, "muc-broadcast-presence", tracker.handle_kick, 100);

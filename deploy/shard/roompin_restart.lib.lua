@@ -4,9 +4,7 @@
 -- asks it to rejoin once a shard can take the meeting.
 
 local filters = require "util.filters";
-local jid = require "util.jid";
 local sessionmanager = require "core.sessionmanager";
-local st = require "util.stanza";
 local uuid = require "util.uuid";
 
 ---@module "roompin_room"
@@ -87,23 +85,6 @@ function restart.handle_presence(event)
         isolate(session);
         module:add_timer(DISCONNECT_DELAY, tasks.guarded(function() disconnect(session); end));
     end
-end
-
---- Tells Jicofo that it is not in the brewery that it leaves after a restart of Prosody. It joins again only after a
---- response, or after 15 seconds. Prosody sends this error only if no bridge has created the room yet.
----
---- A confirmation instead of the error would block Jicofo's whole connection, because of a deadlock in Smack 4.4.
----@param event table The presence/full event of a MUC component.
----@return boolean?
-function restart.reject_departure(event)
-    local from, to = event.stanza.attr.from, event.stanza.attr.to;
-    if event.stanza.attr.type ~= "unavailable" or not rooms.is_admin(from) then return nil; end
-
-    local room = prosody.hosts[jid.host(to)].modules.muc.get_room_from_jid(jid.bare(to));
-    if not room or room:get_occupant_by_real_jid(from) then return nil; end
-
-    event.origin.send(st.error_reply(event.stanza, "cancel", "item-not-found"));
-    return true;
 end
 
 ---@param meeting_tracker Tracker

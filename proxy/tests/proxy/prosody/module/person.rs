@@ -57,7 +57,7 @@ pub(super) struct Person {
     /// Additional attributes of the request to Jicofo.
     pub(super) request: &'static str,
     /// The stanzas that were read since the last attempt to enter.
-    seen: Vec<Element>,
+    pub(super) seen: Vec<Element>,
 }
 
 impl Person {

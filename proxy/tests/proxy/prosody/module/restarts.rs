@@ -194,12 +194,40 @@ async fn room_counts_as_failed_without_a_bridge_only_while_its_call_cannot_have_
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
-async fn jicofo_gets_a_response_when_it_leaves_the_brewery_of_an_earlier_prosody() {
-    let as_admin = |it: String| it.replace("\"focus@focus.meet.test\"", "'focus@focus.meet.test', 'jicofo@meet.test'");
+async fn jicofo_returns_to_its_brewery_whichever_of_its_threads_comes_first() {
+    const BREWERY: &str = "jvbbrewery@internal.meet.test";
+    let as_admin = |it: String| it.replace("\"focus@focus.meet.test\"", "'focus@focus.meet.test', 'focus@meet.test'");
     let shard = Shard::with_configuration(|it| as_admin(it).replace("\"roompin_brewery\"", "")).await;
-    let mut jicofo = Person::log_in(shard.prosody.base(), "jicofo", "board").await;
-    jicofo.tell_jicofo("await-bridges").await;
+    let mut bridge = Person::log_in(shard.prosody.base(), "bridge", "board").await;
+    let mut jicofo = Person::log_in(shard.prosody.base(), "focus", "board").await;
+    bridge.join(BREWERY, "").await;
 
-    jicofo.send("presence", "to='jvbbrewery@internal.meet.test/jicofo' type='unavailable'", "").await;
-    assert_eq!(jicofo.join_result("jvbbrewery@internal.meet.test").await, "item-not-found");
+    let nick = format!("{BREWERY}/focus");
+    let leave = async |jicofo: &mut Person| {
+        jicofo.seen.clear();
+        jicofo.send("presence", &format!("to='{nick}' type='unavailable' id='leave'"), "").await;
+    };
+    let join = async |jicofo: &mut Person| {
+        jicofo.seen.clear();
+        jicofo.join(BREWERY, "").await;
+    };
+
+    // If Jicofo leaves first, it waits for a response.
+    leave(&mut jicofo).await;
+    assert_eq!(jicofo.join_result(BREWERY).await, "item-not-found");
+
+    // Otherwise, the departure must not undo the join.
+    join(&mut jicofo).await;
+    leave(&mut jicofo).await;
+    assert!(!jicofo.has_received("unavailable").await);
+
+    // The request for the configuration completes the join.
+    let query = "<query xmlns='http://jabber.org/protocol/muc#owner'/>";
+    jicofo.client.session.send_iq("get", BREWERY, query).await.unwrap();
+    leave(&mut jicofo).await;
+    jicofo.until_left(&nick).await;
+
+    join(&mut jicofo).await;
+    shard.prosody.process.signal("TERM");
+    jicofo.until_left(&nick).await;
 }
