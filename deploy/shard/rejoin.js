@@ -391,7 +391,7 @@ if (typeof window === 'object' && window.document) (function () {
       + '&roompin-silence=' + (Date.now() - media.packetAt);
 
     page.fetch(url).then(function (/** @type {Response} */ response) { return response.text(); }).then(function (/** @type {string} */ text) {
-      if (text === 'moved\n' && !test.movedAt) test.movedAt = Date.now();
+      if (text.trim() === 'moved' && !test.movedAt) test.movedAt = Date.now();
     }).catch(function () {});
   }
 

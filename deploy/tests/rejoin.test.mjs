@@ -1,6 +1,7 @@
 // The tests of deploy/shard/rejoin.js.
 import "./rejoin/capture.mjs";
 import "./rejoin/chat.mjs";
+import "./rejoin/delivery.mjs";
 import "./rejoin/devices.mjs";
 import "./rejoin/keyboard.mjs";
 import "./rejoin/media.mjs";

@@ -96,7 +96,7 @@ function report(test, conference) {
     + '&roompin-silence=' + (Date.now() - media.packetAt);
 
   page.fetch(url).then(function (/** @type {Response} */ response) { return response.text(); }).then(function (/** @type {string} */ text) {
-    if (text === 'moved\n' && !test.movedAt) test.movedAt = Date.now();
+    if (text.trim() === 'moved' && !test.movedAt) test.movedAt = Date.now();
   }).catch(function () {});
 }
 
