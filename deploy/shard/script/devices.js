@@ -56,12 +56,30 @@ function isStillWanted(type, move) {
   return wanted[type] && !hasUsedShortcut(type, move) && !hasTrack;
 }
 
+/** @param {any} conference @param {Move} move @returns {string[]} */
+function lostProtections(conference, move) {
+  const kept = protections(conference);
+  return move.protections.filter(function (name) { return kept.indexOf(name) < 0; });
+}
+
+// An overloaded page can give up before it has read the room's settings. Its devices still stay off.
+/** @param {any} conference @param {Move} move @param {number} deadline @returns {void} */
+function withdrawWarning(conference, move, deadline) {
+  if (conference !== last.conference || !conference.room) return;
+
+  if (!lostProtections(conference, move).length) dispatch({ type: 'HIDE_NOTIFICATION', uid: 'roompin' });
+  else if (Date.now() < deadline) setTimeout(guarded(withdrawWarning), 250, conference, move, deadline);
+}
+
 /** @param {any} conference @param {Move} move @param {number} joinedAt @returns {void} */
 export function restoreDevices(conference, move, joinedAt) {
   if (conference !== last.conference || !conference.room) return;
   const own = page.APP.conference, kept = protections(conference);
-  const lost = move.protections.filter(function (name) { return kept.indexOf(name) < 0; });
-  if (lost.length && Date.now() - joinedAt > SETTLE_DELAY) return warn('The meeting was interrupted and lost its ' + lost.join(', '));
+  const lost = lostProtections(conference, move);
+  if (lost.length && Date.now() - joinedAt > SETTLE_DELAY) {
+    warn('The meeting was interrupted and lost its ' + lost.join(', '));
+    return withdrawWarning(conference, move, Date.now() + SETTLE_DELAY);
+  }
 
   // Under moderation, Jicofo mutes a participant on the bridge when it starts the media session.
   const awaitsBridge = /moderation/.test(kept.join()) && !conference.isModerator() && !conference.jvbJingleSession;

@@ -111,6 +111,20 @@ test("devices stay off, with a warning, if the room has lost a protection", () =
   }
 });
 
+test("slow page withdraws its warning if the room reports its protection soon afterwards", () => {
+  for (const [delay, notices] of [[11_000, 0], [21_000, 1]]) {
+    const page = new Page();
+    page.join({ locked: true });
+    page.leave();
+    page.join();
+
+    page.wait(delay);
+    page.conference.room.locked = true;
+    page.wait(1000);
+    assert.deepEqual([page.devices(), page.notices().length], [[], notices]);
+  }
+});
+
 test("devices come on when the room reports its protection, unless the page has gone to another room", () => {
   for (const hasSwitched of [false, true]) {
     const page = new Page();
