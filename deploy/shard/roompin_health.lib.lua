@@ -42,7 +42,8 @@ local ping_id = id.medium();
 ---@class Peer
 ---@field silence number The checks since the oldest unanswered ping.
 ---@field is_refused boolean? Whether Prosody could not deliver the last ping.
----@field avoided_until number?
+---@field avoided_until number? The time until which Jicofo may avoid the bridge.
+---@field rejected_until number? The same, if Jicofo has said that it has no bridge.
 
 ---@type table<string, Peer>
 local peers = {};
@@ -59,6 +60,11 @@ tasks.every(1, function()
         for _, peer in pairs(peers) do peer.avoided_until = now() + JICOFO_PENALTY; end
     end
     last_tick = now();
+end);
+
+-- An overloaded bridge can respond to pings, but not to Jicofo.
+module:hook("roompin-no-bridge", function()
+    for _, peer in pairs(peers) do peer.rejected_until = now() + JICOFO_PENALTY; end
 end);
 
 -- `send_iq` does not recognise a response that client_proxy has rewritten.
@@ -114,7 +120,10 @@ local function bridge_state(occupant, values, previous)
 
     if values.healthy == "false" then return "unhealthy"; end
     if values.graceful_shutdown == "true" or values.shutting_down == "true" then return "stopping"; end
-    return now() < (peers[occupant.jid].avoided_until or 0) and "recovering" or "working";
+
+    local peer = peers[occupant.jid];
+    if now() < (peer.rejected_until or 0) then return "rejected by Jicofo"; end
+    return now() < (peer.avoided_until or 0) and "recovering" or "working";
 end
 
 --- Counts the bridges by their state. Returns nothing if they seem to use another server.
@@ -258,6 +267,12 @@ function health.check()
     if now() >= configuration.expires then configuration = read_configuration(); end
 
     local jicofo = prosody.hosts[focus] and ping(focus, previous);
+
+    -- A new Jicofo tries all bridges again.
+    if peers[focus] and peers[focus].is_refused then
+        for _, peer in pairs(previous) do peer.rejected_until = nil; end
+    end
+
     local bridges = {};
     local counts = count_bridges(previous, jicofo, bridges);
 

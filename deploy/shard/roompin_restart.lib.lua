@@ -62,7 +62,12 @@ function restart.handle_presence(event)
     local is_focus = occupant.nick == room.jid .. "/focus" and rooms.is_admin(occupant.bare_jid);
     if not is_focus or not meeting or not meeting.has_room or room.destroying then return; end
 
-    local has_failed = not occupant.role or event.stanza:child_with_name("bridgeNotAvailable");
+    -- Jicofo repeats the element in each presence, until it has found a bridge for this room.
+    local lacks_bridge = occupant.role and event.stanza:child_with_name("bridgeNotAvailable") ~= nil;
+    local is_news = lacks_bridge and not room.roompin_lacked_bridge;
+    room.roompin_lacked_bridge = lacks_bridge;
+
+    local has_failed = not occupant.role or lacks_bridge;
     if not has_failed or not rooms.is_occupied(room) then return; end
 
     local sessions = {};
@@ -77,6 +82,7 @@ function restart.handle_presence(event)
     local cause = occupant.role and "has no bridge" or "has left";
     module:log("info", "Interrupting %d sessions in %s, because Jicofo %s", #sessions, room.jid, cause);
     meeting:lose_jicofo(room);
+    if is_news then module:fire_event("roompin-no-bridge", {}); end
 
     -- The room may outlast the interruption, and the bridge refuses a second conference with the same ID.
     if not occupant.role and room._data.meetingId then room._data.meetingId = uuid.generate(); end

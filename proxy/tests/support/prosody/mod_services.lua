@@ -97,3 +97,8 @@ module:hook("iq/full", function(event)
     if event.stanza.attr.type == "get" and not has("bridge-frozen") then module:send(st.reply(event.stanza)); end
     return true;
 end);
+
+-- An error in response to its own presence would remove an occupant from the brewery.
+for _, name in ipairs({ "presence/full", "message/full" }) do
+    module:hook(name, function() return true; end, -1);
+end

@@ -231,3 +231,25 @@ async fn jicofo_returns_to_its_brewery_whichever_of_its_threads_comes_first() {
     shard.prosody.process.signal("TERM");
     jicofo.until_left(&nick).await;
 }
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn bridge_that_responds_to_pings_does_not_count_while_jicofo_rejects_it() {
+    let with_bridge = |text: String| {
+        let text = text.replace("\"focus@focus.meet.test\"", "'focus@focus.meet.test', 'focus@auth.meet.test'");
+        text.replace("\"roompin_brewery\"", "") + "\nComponent 'auth.meet.test' 'services'"
+    };
+    let shard = Shard::with_configuration(with_bridge).await;
+
+    let room = shard.room("board");
+    let (_host, mut outsider) = (room.admit("host", "").await, room.person("outsider").await);
+    let request = json!({"health": true, "follower": "check", "active": false});
+    let until_bridge_is = async |state: &str| {
+        let bridges = async || shard.replica.lock().await.poll(request.clone()).await["health"]["bridges"].take();
+        poll_until(state, bridges, |bridges| *bridges == json!({state: 1})).await;
+    };
+
+    until_bridge_is("working").await;
+    outsider.tell_jicofo("lose-bridges").await;
+    until_bridge_is("rejected by Jicofo").await;
+}
