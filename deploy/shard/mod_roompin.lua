@@ -103,6 +103,8 @@ local function hook_host(name)
         module:hook_object_event(events, "message/host", function(event)
             tracker.schedule(event.origin.roompin_room, true);
         end, 5);
+    elseif prosody.hosts[name].type == "local" then
+        module:hook_object_event(events, "iq/host", jicofo.finish_opening, 5);
     end
 end
 

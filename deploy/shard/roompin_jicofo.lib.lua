@@ -92,8 +92,15 @@ function jicofo.handle_response(event)
     local login = conference and conference:get_child_with_attr("property", nil, "name", "authentication");
     if login then jicofo_has_login = login.attr.value == "true"; end
 
+    return jicofo.finish_opening(event);
+end
+
+--- Consumes a response to this module's request. While Jicofo is offline, client_proxy responds in its place.
+---@param event table
+---@return boolean?
+function jicofo.finish_opening(event)
     for _, opening in pairs(openings) do
-        if opening.id == stanza.attr.id then
+        if opening.id == event.stanza.attr.id then
             opening.resolve();
             return true;
         end

@@ -51,9 +51,17 @@ module:hook("presence/full", function(event)
     return true;
 end);
 
+local is_offline = false;
+
 module:hook("iq/host", function(event)
     local stanza = event.stanza;
     if stanza.attr.type ~= "set" then return true; end
+
+    if is_offline then
+        is_offline = false;
+        module:send(st.error_reply(stanza, "cancel", "service-unavailable"));
+        return true;
+    end
 
     local request = stanza.tags[1];
     local room_jid = request.attr.room;
@@ -79,6 +87,8 @@ module:hook("iq/host", function(event)
     elseif request.name == "await-bridges" then
         module:send(st.presence({ from = JICOFO, to = "jvbbrewery@internal.meet.test/focus" })
             :tag("x", { xmlns = MUC }));
+    elseif request.name == "miss-request" then
+        is_offline = true;
     elseif request.name == "stay" then
         room.keeps_jicofo = true;
     elseif request.name == "promote-nobody" then

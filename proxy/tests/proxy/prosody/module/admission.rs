@@ -244,3 +244,16 @@ async fn visitor_nodes_get_the_password_of_a_room_that_was_requested_over_http()
     room.until_seats("host", 1).await;
     assert_eq!(shard.log_lines("Visitors need the password secret").len(), 1);
 }
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn request_while_jicofo_is_offline_does_not_delay_the_next() {
+    let shard = Shard::start().await;
+    let room = shard.moved_room("hosted", json!({"lobby": true})).await;
+    let mut guest = room.person("guest").await;
+
+    guest.tell_jicofo("miss-request").await;
+    assert!(!guest.ask_jicofo().await);
+    assert!(shard.log_lines("Jicofo has not responded").is_empty());
+    assert_eq!(guest.enter("").await, IN_LOBBY);
+}
