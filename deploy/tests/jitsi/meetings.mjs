@@ -5,7 +5,7 @@ import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Person, launchBrowser } from "./person.mjs";
-import { HAS_SCTP, until } from "./shard.mjs";
+import { DOMAIN, HAS_SCTP, until } from "./shard.mjs";
 import { Site } from "./site.mjs";
 
 const RECONNECTING = "Reconnecting…";
@@ -352,6 +352,19 @@ scenario("kick during a restart of Prosody or Jicofo fails visibly, and the meet
   await ann.until((state) => state.hears === "");
   await sleep(REPORT_DELAY);
   assert(!(await ann.state()).pastNotices.includes(UNCONFIRMED));
+});
+
+scenario("room leaves a shard whose bridge responds to pings, but not to Jicofo", async (meeting, ann, bob) => {
+  const [working, overloaded] = site.shards;
+  overloaded.run("prosodyctl", "shell", `>prosody.hosts["internal.auth.${DOMAIN}"].events.add_handler("iq/full",
+    function(event) return event.stanza:child_with_name("conference-modify") and true end, 100)`);
+  await ann.do("conference.lock('secret')");
+
+  await meeting.move();
+  await until("the room returns", () => site.shardOf(meeting.room) === working, 90_000);
+  await meeting.untilBothHear();
+  assert((await bob.state()).isLocked);
+  await overloaded.kill();
 });
 
 scenario("participants rejoin although the proxy has restarted since they joined", async (meeting, ann) => {

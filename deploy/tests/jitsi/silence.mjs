@@ -64,11 +64,17 @@ async function interrupt(action, keepsSessions) {
   }
 }
 
+/** A shard counts as slow for a while after its start. */
+async function repair() {
+  await site.start();
+  await until("both shards accept rooms", () => !site.ctl("shards").includes("draining"), REJOIN_TIMEOUT);
+}
+
 /** Returns the longest silence in seconds. Afterwards, both shards work and have had a conference. */
 async function measure({ run, isCold, isOnly, keepsSessions, leavesDebris }) {
   const shard = site.shardOf(ROOM);
   const other = site.shards.find((it) => it !== shard);
-  if (isCold) await other.kill().then(() => site.start());
+  if (isCold) await other.kill().then(repair);
   if (isOnly) site.ctl("down", other.name);
 
   await interrupt(() => run(shard, other), keepsSessions);
@@ -78,8 +84,7 @@ async function measure({ run, isCold, isOnly, keepsSessions, leavesDebris }) {
 
   if (isOnly) site.ctl("ready", other.name);
   if (leavesDebris) await shard.kill();
-  await site.start();
-  await until("the shard accepts rooms", () => !site.ctl("shards").includes("draining"));
+  await repair();
   if (hasMoved) await interrupt(() => site.pin(ROOM, site.shards.indexOf(shard)));
   return { silence, hasMoved };
 }
