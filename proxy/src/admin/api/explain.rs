@@ -161,7 +161,7 @@ fn why(pinned: Option<&ShardName>, target: Option<&ShardName>, candidates: &[Can
 pub(crate) fn path_of(text: &str) -> &str {
     let Some((_, rest)) = text.split_once("://") else { return text };
     let path = rest.split_once('/').map_or("", |(_, path)| path);
-    path.split(['?', '#']).next().unwrap_or_default()
+    path.split(['?', '#']).next().unwrap_or_default().trim_end_matches('/')
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! `/v1/rooms`: looks up, pins, moves and unpins rooms.
 
+mod copied;
 pub(in crate::admin) mod list;
 
 use std::str::FromStr;
@@ -230,8 +231,7 @@ impl Room {
             return Ok(Some(Self { key, text: text.into(), name: None }));
         }
 
-        let (tenant, room) = text.rsplit_once('/').unwrap_or(("", text));
-        let name = RoomName::new(tenant, room);
+        let name = Self::name_in(state, text);
         if name.room().is_empty() {
             return Ok(None);
         }
@@ -245,6 +245,23 @@ impl Room {
             }
             _ => Ok(Some(Self { key, text: name.to_string(), name: Some(name) })),
         }
+    }
+
+    /// Takes `text` literally if such a room is pinned, and otherwise also accepts a link or a JID.
+    fn name_in(state: &AdminState, text: &str) -> RoomName {
+        let parse = |path: &str| {
+            let (tenant, room) = path.rsplit_once('/').unwrap_or(("", path));
+            RoomName::new(tenant, room)
+        };
+
+        let (routing, literal) = (&state.routing, parse(text));
+        if routing.router.lookup(routing.likeliest_key(&literal), routing.clock.now()).is_some() {
+            return literal;
+        }
+
+        let settings = state.settings.load();
+        let domain = settings.jitsi.as_ref().map(|jitsi| jitsi.domain.as_str());
+        copied::room_path(text, domain).as_deref().map_or(literal, parse)
     }
 
     /// Returns the keys of the pinned rooms that start with `text`, the 8-digit short key that the status page and the

@@ -2,6 +2,7 @@
 
 use std::{
     env,
+    io::{Read, Write},
     net::{Ipv4Addr, SocketAddr, TcpStream},
     path::{Path, PathBuf},
     time::Duration,
@@ -12,14 +13,15 @@ use clap::Args;
 use super::client::{CtlError, Target};
 use crate::config::{Admin, address::parse_listen, defaults::ADMIN_ADDRESS, secret};
 
-/// Timeout for testing whether a port of this machine accepts connections.
+/// Timeout for testing whether a port of this machine belongs to a proxy.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const MAX_PROBE_BYTES: u64 = 2048;
 
 /// Options that `ctl` and `reload` share.
 #[derive(Args, Debug, Default)]
 pub(crate) struct Connection {
     /// Address of the admin port. Defaults to the address in --config, ROOMPIN_ADMIN or the default configuration file,
-    /// or else to 127.0.0.1:9090. If that port is open, `ctl` prefers it to the default configuration file.
+    /// or else to 127.0.0.1:9090. If a proxy has that port, `ctl` prefers it to the default configuration file.
     #[arg(short, long, value_name = "HOST:PORT", global = true)]
     address: Option<String>,
     /// File with the token required for changes (admin.token_file). Alternatively, set ROOMPIN_TOKEN to the token.
@@ -37,7 +39,7 @@ pub(crate) struct Connection {
 pub(super) enum Prefer {
     /// The port in the file. A reload must never reach a proxy that was started with another file.
     File,
-    /// The default address, if it accepts connections. Scripts written for earlier releases rely on this, for example
+    /// The default address, if a proxy has it. Scripts written for earlier releases rely on this, for example
     /// to reach a forwarded port.
     DefaultAddress,
 }
@@ -68,7 +70,7 @@ impl Connection {
                 let admin = Admin::load(default_file).map_err(|errors| problem = Some(errors.to_string())).ok();
                 admin.filter(|admin| {
                     let configured = reachable(admin.address);
-                    if prefer == Prefer::File || configured == default_address || !is_open(default_address) {
+                    if prefer == Prefer::File || configured == default_address || !may_be_proxy(default_address) {
                         return true;
                     }
                     let file = default_file.display();
@@ -95,8 +97,17 @@ impl Connection {
     }
 }
 
-fn is_open(address: SocketAddr) -> bool {
-    TcpStream::connect_timeout(&address, PROBE_TIMEOUT).is_ok()
+/// Returns whether a port accepts connections, and does not respond like another program. A forwarded port can be slow.
+fn may_be_proxy(address: SocketAddr) -> bool {
+    let Ok(mut stream) = TcpStream::connect_timeout(&address, PROBE_TIMEOUT) else { return false };
+
+    let mut response = Vec::new();
+    let _ = stream.set_read_timeout(Some(PROBE_TIMEOUT));
+    let _ = stream.write_all(format!("GET /v1/shards HTTP/1.0\r\nHost: {address}\r\n\r\n").as_bytes());
+    let _ = stream.take(MAX_PROBE_BYTES).read_to_end(&mut response);
+
+    let response = String::from_utf8_lossy(&response);
+    response.is_empty() || response.split(' ').nth(1) == Some("200") && response.contains("application/json")
 }
 
 /// Returns the address at which a local client reaches a socket that listens on `listen`.
@@ -109,6 +120,7 @@ fn normalize(address: &str) -> String {
     let address = address.trim().trim_start_matches("http://").trim_end_matches('/');
     match parse_listen(address) {
         Some(listen) if listen.ip().is_unspecified() => reachable(listen).to_string(),
+        _ if address.eq_ignore_ascii_case("localhost") => ADMIN_ADDRESS.to_string(),
         _ => address.to_owned(),
     }
 }
@@ -123,10 +135,22 @@ mod tests {
 
     #[test]
     fn port_and_url_forms_are_normalized() {
-        for address in ["9090", ":9090", "*:9090", "0.0.0.0:9090", "http://127.0.0.1:9090/"] {
+        for address in ["localhost", "9090", ":9090", "*:9090", "0.0.0.0:9090", "http://127.0.0.1:9090/"] {
             assert_eq!(normalize(address), "127.0.0.1:9090");
         }
         assert_eq!(normalize("proxy.example:9090"), "proxy.example:9090");
+    }
+
+    #[tokio::test]
+    async fn other_program_on_the_default_port_is_recognised() {
+        for (path, expected) in [("/v1/shards", true), ("/other", false)] {
+            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let address = listener.local_addr().unwrap();
+            let routes = axum::Router::new().route(path, axum::routing::get(async || axum::Json([0])));
+            tokio::spawn(axum::serve(listener, routes).into_future());
+
+            assert_eq!(tokio::task::spawn_blocking(move || may_be_proxy(address)).await.unwrap(), expected);
+        }
     }
 
     #[test]

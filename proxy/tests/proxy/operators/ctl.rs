@@ -181,3 +181,20 @@ async fn terminal_is_asked_only_about_a_change_that_can_succeed() {
     }
     assert!(proxy.shard("a").await["operator"].is_null());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn room_is_recognised_in_a_link_or_a_jid() {
+    let (proxy, _shard) = TestProxy::with_stub("jitsi: {domain: meet.example}\n").await;
+
+    for (text, room) in [
+        ("Meet.example/Team", "team"),
+        ("https://meet.example/Team/", "team"),
+        ("meet.example/acme/Team#config.a=1", "acme/team"),
+        ("team@conference.meet.example/focus", "team"),
+        ("team@conference.acme.meet.example", "acme/team"),
+        ("%5Bacme%5Dteam%40muc.meet.jitsi", "acme/team"),
+        ("acme.org/team", "acme.org/team"),
+    ] {
+        assert_eq!(line(&ctl_text(proxy.admin(), &["explain", text]), "room"), room, "{text}");
+    }
+}
