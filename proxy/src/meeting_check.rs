@@ -37,7 +37,7 @@ use tokio::{
 pub(crate) use self::{
     application::Application,
     assessment::{Access, Assessment},
-    fault::Fault,
+    fault::{Fault, LOOP_CURE},
     obstacle::Obstacle,
     rejoin::RejoinPolicy,
     site_config::SiteConfig,

@@ -9,7 +9,7 @@ use super::{
     Severity::{Critical, Info, Warning},
     ShardFacts, joins, meeting,
 };
-use crate::{metrics::CheckFailure, shard_module::Status};
+use crate::{meeting_check::LOOP_CURE, metrics::CheckFailure, shard_module::Status};
 
 /// Grace period in which all replicas notice the same failure, and in which the first check results arrive.
 const SETTLING_DELAY: Duration = Duration::from_secs(5);
@@ -141,6 +141,7 @@ fn cure_for(facts: &ShardFacts<'_>) -> &'static str {
         CheckFailure::Connection => {
             "Check that the shard's machine and its nginx are running, and check its address and the firewall."
         }
+        CheckFailure::Loop => LOOP_CURE,
         CheckFailure::Overload => {
             "Check nginx's error log and worker_connections, and exempt the proxies from limit_req and limit_conn."
         }

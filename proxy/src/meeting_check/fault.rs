@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) const LOOP_CURE: &str = "The shard's address leads back to the proxy. Use the server's own address.";
+
 /// A fault that the meeting check found on a shard. Its `Display` text describes the cause to the operator.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum Fault {
@@ -59,6 +61,7 @@ impl Fault {
             }
             Self::NoIncludes => "Add 'ssi on;' to nginx's site.",
             Self::MissingComma(_) => "Add the comma. Browsers show an empty page until then.",
+            Self::Handshake(508) => LOOP_CURE,
             Self::Handshake(500..) => "Start Prosody, and check proxy_pass in nginx's location for /xmpp-websocket.",
             Self::Handshake(404) => {
                 "Enable Prosody's websocket module, and check that jitsi.domain is the site's domain and that nginx \

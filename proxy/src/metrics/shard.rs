@@ -122,6 +122,8 @@ pub(crate) enum CheckFailure {
     Prosody,
     /// The shard refuses the request, or lacks its path.
     Request,
+    /// The request has come back to the proxy.
+    Loop,
 }
 
 /// A health check result as shown on the status page and in the API.

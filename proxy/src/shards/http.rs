@@ -8,7 +8,7 @@ mod head;
 #[cfg(test)]
 mod tests;
 
-use std::{io, mem};
+use std::{io, mem, sync::LazyLock};
 
 use bytes::BytesMut;
 use futures_util::FutureExt;
@@ -26,6 +26,9 @@ pub(crate) const FORWARDED_PROTO: &str = "X-Forwarded-Proto";
 const READ_BYTES: usize = 2_048;
 /// Maximum size of a body that is discarded so that the connection can be reused.
 const MAX_DISCARDED_BYTES: usize = 128 * 1_024;
+
+/// The name of this process in the `CDN-Loop` header, by which it recognises a shard's address that leads back to it.
+pub(crate) static OWN_NAME: LazyLock<String> = LazyLock::new(|| format!("roompin-{:016x}", rand::random::<u64>()));
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HttpError {
@@ -59,6 +62,7 @@ impl Request {
             .header("Accept", "*/*")
             .header(FORWARDED_PROTO, "https")
             .header("Authorization", credentials.unwrap_or_default())
+            .header("CDN-Loop", &OWN_NAME)
     }
 
     /// Adds or replaces a header. One with an empty value is not sent.

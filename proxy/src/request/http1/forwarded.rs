@@ -3,13 +3,12 @@
 //! Values from a trusted peer (the ingress that terminates TLS) are kept and extended. Values from any other peer are
 //! replaced, so that a client cannot spoof the address that Prosody's rate limits use.
 
-use std::{
-    net::{IpAddr, SocketAddr},
-    sync::LazyLock,
-};
+use std::net::{IpAddr, SocketAddr};
 
 use http::{HeaderName, HeaderValue};
 use ipnet::IpNet;
+
+pub(crate) use crate::shards::http::OWN_NAME;
 
 use crate::shard_module::is_feed_header;
 
@@ -26,9 +25,6 @@ pub(crate) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id"
 /// Header in which proxies record their names to detect forwarding loops (RFC 8586). `Via` would also work, but nginx
 /// does not compress responses to requests that have it.
 pub(crate) const LOOP: HeaderName = HeaderName::from_static("cdn-loop");
-
-/// The name of this process in the `CDN-Loop` header.
-pub(crate) static OWN_NAME: LazyLock<String> = LazyLock::new(|| format!("roompin-{:016x}", rand::random::<u64>()));
 
 /// Maximum length in bytes of a forwarded `X-Forwarded-For` list. A longer list is cut at the start, because the first
 /// entries come from the client, whereas proxies append theirs.

@@ -80,6 +80,7 @@ impl ProbeError {
     pub(crate) fn category(&self) -> CheckFailure {
         match self {
             Self::Status(429 | 500 | 503) => CheckFailure::Overload,
+            Self::Status(508) => CheckFailure::Loop,
             Self::Status(501..) | Self::Timeout(_) => CheckFailure::Prosody,
             Self::Status(401..) => CheckFailure::Request,
             _ => CheckFailure::Connection,

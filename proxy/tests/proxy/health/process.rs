@@ -46,6 +46,24 @@ async fn optional_check_reports_the_latest_error_and_fails_after_a_404() {
 }
 
 #[tokio::test]
+async fn shard_that_leads_back_to_the_proxy_is_named_before_any_client_fails() {
+    let port = Port::reserve();
+    let listener = tokio::net::TcpListener::bind(port.address()).await.unwrap();
+    let (probes, shard) = ("probes: {http: {path: /http-bind}}\n", stub("b").await);
+    let proxy = TestProxy::for_shards(&[("a", port.address()), ("b", shard.addr)], probes).await;
+
+    let front = proxy.front();
+    tokio::spawn(async move {
+        while let Ok((mut check, _)) = listener.accept().await {
+            tokio::spawn(async move {
+                tokio::io::copy_bidirectional(&mut check, &mut tokio::net::TcpStream::connect(front).await?).await
+            });
+        }
+    });
+    until_status(&proxy, 2, "address leads back to the proxy").await;
+}
+
+#[tokio::test]
 async fn check_can_have_its_own_port() {
     let sidecar = Port::reserve();
     let status = server(&sidecar, 500).await;
