@@ -28,6 +28,7 @@ The package installs the contents of docs/ in /usr/share/doc/roompin/.";
 
 pub(super) const INIT: &str = "\
 Examples:
+  roompin-proxy init meet.example.org    # on an existing Jitsi server
   roompin-proxy init meet.example.org 10.0.0.11 10.0.0.12 --acme me@example.org
   roompin-proxy init meet.example.org a=10.0.0.11:8000 b=10.0.0.12:8000 \\
       --behind 127.0.0.1 --config roompin.yaml

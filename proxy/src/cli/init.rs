@@ -4,6 +4,7 @@ mod advice;
 mod args;
 mod files;
 mod inquiry;
+mod local;
 mod service_access;
 mod template;
 
@@ -63,6 +64,8 @@ struct Plan<'a> {
     host: Host,
     /// The addresses of all replicas, starting with this one.
     proxies: Vec<IpAddr>,
+    /// `None` unless the proxy shares this machine with its Jitsi.
+    local_ports: Option<local::Ports>,
 }
 
 /// Executes `init` and returns its exit code.
@@ -79,6 +82,10 @@ pub(super) fn run(options: &Init, out: &mut impl Write, err: &mut impl Write) ->
 
 fn initialise(options: &Init, out: &mut impl Write, err: &mut impl Write) -> Result<(), InitError> {
     let path = options.config_file();
+    let host = Host::of(&path);
+    if options.shares_machine() {
+        local::check(options, host)?;
+    }
     let mut files = NewFiles::beside(&path)?;
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -86,11 +93,16 @@ fn initialise(options: &Init, out: &mut impl Write, err: &mut impl Write) -> Res
     let site = runtime.block_on(inquiry::ask(options))?;
 
     let proxies = proxies(options, &site)?;
-    let plan = Plan { options, site, host: Host::of(&path), proxies };
+    let local_ports = options.shares_machine().then(local::Ports::choose);
+    let plan = Plan { options, site, host, proxies, local_ports };
+    refuse_own_port(&plan)?;
     let text = template::render(&plan);
 
     files.add_keys(&template::keys(options))?;
-    let checked = Checked::parse(&text, &path)?;
+
+    // nginx's certificates are not copied yet, so `roompin-shard setup` validates the rest of such a file.
+    let validated = if options.shares_machine() { &template::for_inquiry(options) } else { &text };
+    let checked = Checked::parse(validated, &path)?;
     if plan.host == Host::Systemd {
         service_access::check(&checked, options)?;
     }
@@ -98,6 +110,28 @@ fn initialise(options: &Init, out: &mut impl Write, err: &mut impl Write) -> Res
 
     let _ = report_warnings(&path, &checked.loaded.warnings, err);
     let _ = write!(out, "{}", advice::render(&plan, &written));
+    Ok(())
+}
+
+/// Refuses a shard on this machine that has a port on which the proxy would listen.
+fn refuse_own_port(plan: &Plan<'_>) -> Result<(), InitError> {
+    let options = plan.options;
+    if options.shares_machine() || !options.terminates_tls() {
+        return Ok(());
+    }
+
+    for shard in &plan.site.shards {
+        let ip = shard.resolved.ip();
+        let is_own = ip.is_loopback() || own_address_towards(shard.resolved).is_ok_and(|own| own == ip);
+
+        if is_own && [80, options.site.port].contains(&shard.resolved.port()) {
+            return Err(InitError::Usage(format!(
+                "{} is on this machine, and the proxy needs that port.\nTo share the machine with its Jitsi, run \
+                 'roompin-proxy init {}' without shards and certificates.",
+                shard.address, options.site.host
+            )));
+        }
+    }
     Ok(())
 }
 

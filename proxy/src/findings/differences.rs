@@ -60,11 +60,12 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         let sides: BTreeSet<_> = hashes.values().map(|shards| format!("[{}]", list(shards))).collect();
         if sides.len() > 1 {
             let cause = format!("the shards differ in Prosody's {name:.60}: {}", list(&Vec::from_iter(sides)));
-            let finding = Warning.finding(
-                "shards_differ",
-                cause,
-                "Configure all shards alike, because a room can open on any of them.",
-            );
+            let cure = match name.as_str() {
+                "accounts" => "Copy the accounts to all shards: docs/install-debian.md#accounts-and-settings.",
+                _ => "Configure all shards alike, because a room can open on any of them.",
+            };
+
+            let finding = Warning.finding("shards_differ", cause, cure);
             found.push(match name.as_str() {
                 "app_id" | "app_secret" => Finding { severity: Critical, ..finding },
                 "accounts" => finding.after(CHANGE_DELAY),

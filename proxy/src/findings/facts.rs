@@ -47,7 +47,8 @@ pub(crate) struct Settings {
     /// The index of a route that keeps all requests from the shards.
     pub(super) closing_route: Option<usize>,
     pub(crate) terminates_tls: bool,
-    pub(super) relays_turn: bool,
+    /// Whether the proxy relays TURN, or shares its machine with a shard and thus with its TURN server.
+    pub(super) may_serve_turn: bool,
     pub(super) reads_room_parameter: bool,
     /// The settings that must be equal on all replicas.
     pub(crate) shared: BTreeMap<String, String>,
@@ -59,6 +60,8 @@ impl Settings {
         let jitsi = extensions.jitsi.as_ref();
         let rejoin = RejoinPolicy::new(config, extensions);
         let muc_domains = if rejoin.is_automatic { "auto".into() } else { format!("{:?}", rejoin.muc_domains) };
+        let has_local_shard =
+            config.shards.fixed.iter().flat_map(|it| it.addresses.iter()).any(|it| it.ip().is_loopback());
 
         let [parameter, other_parameters] = ROOM_SETTINGS;
         let shared = [
@@ -78,7 +81,7 @@ impl Settings {
             jitsi: jitsi.cloned(),
             sources: if config.shards.is_empty() { Vec::new() } else { source_names(&config.shards).collect() },
             terminates_tls: config.tls.is_some(),
-            relays_turn: config.tls.as_ref().is_some_and(|tls| tls.relays.turn.is_some()),
+            may_serve_turn: config.tls.as_ref().is_some_and(|tls| tls.relays.turn.is_some() || has_local_shard),
             reads_room_parameter: rooms.other_parameters.iter().chain([&rooms.parameter]).any(|name| name == "room"),
             shared: shared.map(|(name, value)| (name.into(), describe(value))).into(),
             rejoin,

@@ -165,12 +165,19 @@ fn check_prosody(settings: &Settings, health: &Health, shard: &Assessment, found
         let cause = "Prosody sees a proxy's address for all clients, so they share its rate limits";
         let cure = "Run 'roompin-shard setup' there, with --proxy for each proxy. Without that package, add the proxies \
                     to nginx's set_real_ip_from, with real_ip_header X-Forwarded-For, and nginx to Prosody's \
-                    trusted_proxies. Set X-Forwarded-For to $remote_addr in location /xmpp-websocket.";
+                    trusted_proxies. Set X-Forwarded-For to $remote_addr in location /xmpp-websocket. If a stream server \
+                    shares port 443 with TURN, give the proxy the site's own port, usually 4444.";
         found.push(Warning.finding("configuration", cause, cure));
     }
 
+    if shard.seen.refuses_clients {
+        let cause = "nginx refuses a client from an outside address with status 403";
+        let cure = "Unless the site is only for your network, remove allow and deny. They apply to each participant.";
+        found.push(Info.finding("configuration", cause, cure));
+    }
+
     let host = settings.jitsi.as_ref().map_or("", Jitsi::host_name);
-    if health.has(&format!("turn {host}")) && !settings.relays_turn {
+    if health.has(&format!("turn {host}")) && !settings.may_serve_turn {
         let cause = format!("Prosody advertises STUN or TURN at {host}, which leads to the proxy");
         let cure = "Unless a TURN server runs there, use the shard's public name in Prosody's external_services.";
         found.push(Info.finding("not_checked", cause, cure));

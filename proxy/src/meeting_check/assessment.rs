@@ -83,6 +83,8 @@ pub(crate) struct Observation {
     pub(crate) needs_guest_domain: bool,
     /// Whether Prosody receives the client's address that the proxy forwards.
     pub(crate) sees_clients: Option<bool>,
+    /// Whether the web server admits the proxy, but not the client's address that the check forwards.
+    pub(crate) refuses_clients: bool,
     pub(super) jicofo: Option<bool>,
     /// Whether Jicofo has ever responded over XMPP at its current address.
     pub(super) has_found_jicofo: bool,

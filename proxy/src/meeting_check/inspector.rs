@@ -234,13 +234,14 @@ impl Inspector {
                 .header(FEED_HEADER, "1")
                 .header("x-forwarded-for", CLIENT)
                 .header("x-real-ip", CLIENT);
-            let (_, address) = match web.send(target, &request, MAX_FILE_BYTES).await {
+            let (status, address) = match web.send(target, &request, MAX_FILE_BYTES).await {
                 Err(timeout @ Failure::Fault(Fault::Timeout(_))) => return Err(timeout),
                 result => result.unwrap_or_default(),
             };
 
             let is_address = String::from_utf8_lossy(&address).parse::<IpAddr>().is_ok();
             self.seen.sees_clients = is_address.then(|| address == CLIENT.as_bytes());
+            self.seen.refuses_clients = status == 403;
         }
 
         if target.has_module

@@ -2,10 +2,12 @@
 
 use std::{net::SocketAddr, time::Instant};
 
+use http::Method;
+
 use super::{
-    Application, Obstacle,
+    Application, Fault, Obstacle, SiteConfig,
     assessment::{Access, Observation},
-    client::{TIMEOUT, Target},
+    client::{TIMEOUT, Target, Web},
     inspector::Inspector,
 };
 use crate::{config::Jitsi, shards::connect::Connector};
@@ -13,11 +15,14 @@ use crate::{config::Jitsi, shards::connect::Connector};
 /// What a shard has revealed about itself.
 #[derive(Clone, Debug)]
 pub(crate) struct Survey {
-    pub(crate) access: Access,
+    /// `None` if the site has only BOSH.
+    pub(crate) access: Option<Access>,
     pub(crate) xmpp_domain: String,
     /// `hosts.muc`, if it can be read from `config.js`.
     pub(crate) muc_domain: Option<String>,
     pub(crate) application: Application,
+    /// Whether Jitsi is served at the root, and takes the site's path for a tenant.
+    pub(crate) is_path_a_tenant: bool,
 }
 
 /// The reason why a shard cannot be described.
@@ -46,18 +51,39 @@ impl Survey {
 
         let seen = &inspector.seen;
         check_host(seen, jitsi)?;
-        if seen.is_refused() {
+
+        let lacks_websocket = matches!(seen.connection_fault, Some(Fault::Handshake(200 | 404)));
+        let has_only_bosh = lacks_websocket && seen.site.is_unset("websocket");
+        if !has_only_bosh && (seen.is_refused() || seen.access.is_none()) {
             return Err(explain(seen));
         }
-        let access = seen.access.ok_or_else(|| explain(seen))?;
 
         Ok(Self {
-            access,
+            access: seen.access,
             xmpp_domain: seen.site.xmpp_domain(jitsi).into(),
             muc_domain: seen.site.get("hosts.muc").map(String::from),
             application: Application::read(target).await.unwrap_or_default(),
+            is_path_a_tenant: is_path_a_tenant(target, &seen.site).await,
         })
     }
+
+    pub(crate) fn describe_login(&self) -> String {
+        self.access.map_or_else(|| "not tested".into(), |access| access.to_string())
+    }
+}
+
+/// Jitsi serves `config.js` in any folder, with the folder's name in `hosts.muc`.
+async fn is_path_a_tenant(target: Target<'_>, site: &SiteConfig) -> bool {
+    if target.jitsi.path.is_empty() {
+        return false;
+    }
+
+    let jitsi = &Jitsi { path: String::new(), ..target.jitsi.clone() };
+    let response = Web::default().fetch(Target { jitsi, ..target }, Method::GET, "/config.js").await;
+    let Ok((200, config)) = response else { return false };
+
+    let root = SiteConfig::parse(&String::from_utf8_lossy(&config));
+    root.get("hosts.muc").is_some_and(|muc| Some(muc) != site.get("hosts.muc"))
 }
 
 /// Refuses a shard that belongs to another site. This is also how a mistyped domain shows.

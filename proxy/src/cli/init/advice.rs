@@ -18,6 +18,16 @@ pub(super) fn render(plan: &Plan<'_>, written: &Written) -> String {
         return format!("{}{}\n{next}", findings(plan, written), limits(plan));
     }
 
+    if plan.options.shares_machine() {
+        return format!(
+            "{}{}\nNothing else has changed yet. The next command gives nginx's ports to the proxy, and interrupts \
+             running\nmeetings once. Add --dry-run to see its changes first.\n  sudo roompin-shard setup{} --restart\n",
+            findings(plan, written),
+            limits(plan),
+            load_balancers(plan)
+        );
+    }
+
     let parts = [
         findings(plan, written),
         limits(plan),
@@ -33,8 +43,11 @@ fn findings(plan: &Plan<'_>, written: &Written) -> String {
     let mut text = String::new();
 
     for Shard { name, address, survey, .. } in &plan.site.shards {
-        text +=
-            &format!("{name}: {scheme}://{address}, XMPP domain {}, login: {}\n", survey.xmpp_domain, survey.access);
+        text += &format!(
+            "{name}: {scheme}://{address}, XMPP domain {}, login: {}\n",
+            survey.xmpp_domain,
+            survey.describe_login()
+        );
     }
 
     text += "Jicofo, the bridges and the secrets of the login are checked later, by 'ctl status'.\n";
@@ -59,12 +72,26 @@ fn limits(plan: &Plan<'_>) -> String {
     if shards.len() < 2 {
         notes.push("A meeting can survive the loss of its shard only if there is a second one.".into());
     }
+    if plan.site.access.is_none() {
+        notes.push(
+            "A shard has only BOSH, so its login was not tested. 'roompin-shard setup' turns on the WebSocket. Set \
+             jitsi.login, so that a shard without that login gets no rooms."
+                .into(),
+        );
+    }
+    if shards.iter().any(|shard| shard.survey.is_path_a_tenant) {
+        notes.push(format!(
+            "Jitsi also responds at /, so {} seems to be a room or a tenant. If it is, delete the configuration, and \
+             repeat the command without that path.",
+            options.site.path
+        ));
+    }
 
     for Shard { name, survey, .. } in shards {
         let cause = match (survey.application, &survey.muc_domain) {
             (Application::TooOld, _) => "Jitsi Meet is older than release 10590",
             (Application::Unknown, _) => "the web application is not recognised",
-            (_, None) => "hosts.muc cannot be read from config.js",
+            (_, None) if !survey.is_path_a_tenant => "hosts.muc cannot be read from config.js",
             _ => continue,
         };
         notes.push(format!("On {name}, {cause}, so moved participants will reload. 'ctl status' has the cure."));
@@ -81,14 +108,17 @@ fn prepare_shards(plan: &Plan<'_>, written: &Written) -> String {
     );
 
     let proxies = plan.proxies.iter().map(|ip| format!(" --proxy {ip}"));
-    let fronts = plan.options.behind.iter().filter(|network| !network.addr().is_loopback());
-    let fronts = fronts.map(|network| format!(" --load-balancer {}", template::network(network)));
-    let trusted: String = proxies.chain(fronts).collect();
+    let trusted: String = proxies.chain([load_balancers(plan)]).collect();
 
     for Shard { name, address, .. } in &plan.site.shards {
         text += &format!("On {address}:\n  sudo roompin-shard setup --name {name}{trusted} --key-file - --restart\n");
     }
     text
+}
+
+fn load_balancers(plan: &Plan<'_>) -> String {
+    let fronts = plan.options.behind.iter().filter(|network| !network.addr().is_loopback());
+    fronts.map(|network| format!(" --load-balancer {}", template::network(network))).collect::<Vec<_>>().concat()
 }
 
 fn prepare_replicas(plan: &Plan<'_>, written: &Written) -> String {
@@ -120,9 +150,12 @@ fn start(plan: &Plan<'_>, config_file: &Path) -> String {
     };
 
     let site = &plan.options.site.host;
-    let first =
-        if plan.options.acme.is_some() { format!("Point {site} at this machine, and start") } else { "Start".into() };
-    format!("{first} the proxy:\n  {command}\n")
+    let steps = match (&plan.options.acme, &plan.options.certificate) {
+        (Some(_), None) => format!("Point {site} at this machine, and start the proxy"),
+        (Some(_), Some(_)) => format!("Start the proxy, and then point {site} at this machine"),
+        (None, _) => "Start the proxy".into(),
+    };
+    format!("{steps}:\n  {command}\n")
 }
 
 fn paths<'a>(paths: impl Iterator<Item = &'a PathBuf>, separator: &str) -> String {

@@ -1,7 +1,7 @@
 //! The command line of `init`.
 
 use std::{
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     path::PathBuf,
 };
 
@@ -17,25 +17,26 @@ pub(in crate::cli) struct Init {
     #[arg(value_name = "DOMAIN", value_parser = SiteName::parse)]
     pub(super) site: SiteName,
     /// A shard, as HOST, HOST:PORT or NAME=HOST:PORT. The default names are shard-1, shard-2 and so on. Without a
-    /// port, those of Jitsi's packages and containers are tried.
-    #[arg(value_name = "SHARD", required = true, value_parser = ShardArgument::parse)]
+    /// port, those of Jitsi's packages and containers are tried. Without a shard, the proxy shares this machine with
+    /// its Jitsi, and uses nginx's certificates.
+    #[arg(value_name = "SHARD", value_parser = ShardArgument::parse)]
     pub(super) shards: Vec<ShardArgument>,
 
     /// Serve HTTPS with a certificate from Let's Encrypt, whose terms of service you accept with this option.
-    #[arg(long, value_name = "EMAIL", group = "front")]
+    #[arg(long, value_name = "EMAIL")]
     pub(super) acme: Option<String>,
-    /// Serve HTTPS with this certificate chain (PEM).
-    #[arg(long, value_name = "FILE", group = "front", value_parser = absolute_path)]
+    /// Serve HTTPS with this certificate chain (PEM). With --acme, it is served until the first one is issued.
+    #[arg(long, value_name = "FILE", value_parser = absolute_path)]
     pub(super) certificate: Option<String>,
     /// The private key of --certificate, unless it is in the same file.
     #[arg(long, value_name = "FILE", requires = "certificate", value_parser = absolute_path)]
     pub(super) key: Option<String>,
-    /// Serve plain HTTP to a load balancer or web server that terminates TLS, at this address or in this network. May
-    /// be repeated.
-    #[arg(long, value_name = "ADDRESS", group = "front", value_parser = network)]
+    /// Trust a load balancer, web server or CDN at this address or in this network. Without a certificate, the proxy
+    /// serves plain HTTP to it. May be repeated.
+    #[arg(long, value_name = "ADDRESS", value_parser = network)]
     pub(super) behind: Vec<IpNet>,
     /// Share the rooms with another proxy at this IP address. May be repeated.
-    #[arg(long = "replica", value_name = "IP")]
+    #[arg(long = "replica", value_name = "IP", value_parser = ip_address)]
     pub(super) replicas: Vec<IpAddr>,
     /// This machine's IP address, as the shards and replicas see it. Needed only behind NAT, as in a container.
     #[arg(long, value_name = "IP")]
@@ -66,7 +67,12 @@ impl Init {
     }
 
     pub(super) fn terminates_tls(&self) -> bool {
-        self.acme.is_some() || self.certificate.is_some()
+        self.acme.is_some() || self.certificate.is_some() || self.shares_machine()
+    }
+
+    /// Returns whether the proxy will take the ports of the Jitsi on this machine.
+    pub(super) fn shares_machine(&self) -> bool {
+        self.shards.is_empty()
     }
 }
 
@@ -85,7 +91,13 @@ impl SiteName {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let text = text.split_once("://").map_or(text, |(_, rest)| rest).trim_end_matches('/');
         let (authority, path) = text.split_at(text.find('/').unwrap_or(text.len()));
-        let (host, port) = split_port(authority).map_err(|_| "expected a host such as meet.example.org, in ASCII")?;
+        if !authority.is_ascii()
+            && let Ok(url) = reqwest::Url::parse(&format!("https://{authority}"))
+        {
+            return Err(format!("write the name in ASCII, as Jitsi's configuration does: {}", url.authority()));
+        }
+
+        let (host, port) = split_port(authority).map_err(|_| "expected a host such as meet.example.org")?;
 
         Ok(Self { host, port: port.unwrap_or(Self::HTTPS_PORT), path: path.into() })
     }
@@ -109,6 +121,8 @@ pub(super) struct ShardArgument {
 
 impl ShardArgument {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
+        refuse_list(text, "")?;
+
         let (name, address) = match text.split_once('=') {
             Some((name, address)) => (Some(ShardName::new(name).map_err(|error| error.to_string())?), address),
             None => (None, text),
@@ -135,9 +149,29 @@ fn split_port(text: &str) -> Result<(String, Option<u16>), &'static str> {
     Ok((host, port))
 }
 
-fn network(text: &str) -> Result<IpNet, &'static str> {
+fn network(text: &str) -> Result<IpNet, String> {
+    refuse_list(text, "--behind ")?;
+    if text == "localhost" {
+        return Ok(IpAddr::from(Ipv4Addr::LOCALHOST).into());
+    }
+
     let network = text.parse::<IpNet>().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
-    network.map(|network| network.trunc()).map_err(|_| "expected an IP address, or a network such as 10.0.0.0/24")
+    Ok(network.map_err(|_| "expected an IP address, or a network such as 10.0.0.0/24")?.trunc())
+}
+
+fn ip_address(text: &str) -> Result<IpAddr, String> {
+    refuse_list(text, "--replica ")?;
+    text.parse().map_err(|_| "expected an IP address".into())
+}
+
+/// Fails with the correct form if `text` is a list with commas.
+fn refuse_list(text: &str, option: &str) -> Result<(), String> {
+    if !text.contains(',') {
+        return Ok(());
+    }
+
+    let items: Vec<_> = text.split_terminator(',').map(|item| format!("{option}{}", item.trim())).collect();
+    Err(format!("write it without commas: {}", items.join(" ")))
 }
 
 /// Makes a path absolute, because paths in the configuration are relative to that file.

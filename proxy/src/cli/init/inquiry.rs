@@ -10,22 +10,24 @@ use std::{
 use common::net::is_private;
 use futures_util::future::join_all;
 
-use super::{Init, InitError, args::ShardArgument, template};
+use super::{Init, InitError, args::ShardArgument, local, template};
 use crate::{
     config::{Checked, Jitsi, shard_tls::ClientTls},
     meeting_check::{Access, Survey, SurveyError},
     shards::connect::Connector,
 };
 
-/// The ports of Jitsi's Debian packages and of docker-jitsi-meet, in the order of preference.
-const TLS_PORTS: [u16; 2] = [443, 8443];
-const PLAIN_PORTS: [u16; 2] = [8000, 80];
+/// The ports of Jitsi's Debian packages and of docker-jitsi-meet, in the order of preference. A site has 4444 if a
+/// `stream` server shares 443 with TURN, which would hide the proxy's address.
+const TLS_PORTS: &[u16] = &[4444, 443, 8443];
+const PLAIN_PORTS: &[u16] = &[8000, 80];
 
 /// The shards, which have the same protocol and login.
 pub(super) struct Site {
     pub(super) shards: Vec<Shard>,
     pub(super) uses_tls: bool,
-    pub(super) access: Access,
+    /// `None` if a shard lacks the WebSocket through which the login is tested.
+    pub(super) access: Option<Access>,
 }
 
 #[derive(Clone, Debug)]
@@ -60,12 +62,13 @@ pub(super) async fn ask(options: &Init) -> Result<Site, InitError> {
     secure.set(ClientTls::from_shards(&checked.loaded.config.shards).map_err(InitError::Usage)?);
     let connectors = if options.shard_ca.is_some() { vec![secure] } else { vec![secure, plain] };
 
+    let shards = if options.shares_machine() { vec![local::shard()] } else { options.shards.clone() };
     let mut resolved = Vec::new();
-    for shard in &options.shards {
+    for shard in &shards {
         resolved.push(resolve(shard, options).await?);
     }
 
-    let inquiries = options.shards.iter().zip(&resolved).enumerate().map(async |(index, (shard, ips))| Inquiry {
+    let inquiries = shards.iter().zip(&resolved).enumerate().map(async |(index, (shard, ips))| Inquiry {
         name: shard.name.as_ref().map_or_else(|| format!("shard-{}", index + 1), ToString::to_string),
         host: shard.host.clone(),
         ip: ips[0],
@@ -77,6 +80,13 @@ pub(super) async fn ask(options: &Init) -> Result<Site, InitError> {
 /// Returns the shard's addresses, of which there is at least one.
 async fn resolve(shard: &ShardArgument, options: &Init) -> Result<Vec<IpAddr>, InitError> {
     let host = &shard.host;
+    if *host == options.site.host && !options.site.is_ip_address() && host != "localhost" {
+        return Err(InitError::Usage(format!(
+            "{host} will lead to the proxy, so it cannot name a shard.\nUse that server's IP address. If it is this \
+             machine, name no shard."
+        )));
+    }
+
     let found = tokio::net::lookup_host(format!("{host}:0")).await;
     let ips: Vec<_> = found.into_iter().flatten().map(|address| address.ip().to_canonical()).collect();
     if ips.is_empty() {
@@ -125,11 +135,13 @@ pub(super) fn conclude(inquiries: &[Inquiry]) -> Result<Site, String> {
         return Err(format!("the shards must all serve HTTPS or all serve plain HTTP{}", describe_groups(protocols)));
     };
 
-    require_equal(&shards, "login", |survey| survey.access.to_string())?;
+    let tested: Vec<_> = shards.iter().filter(|shard| shard.survey.access.is_some()).cloned().collect();
+    require_equal(&tested, "login", Survey::describe_login)?;
     require_equal(&shards, "XMPP domain", |survey| survey.xmpp_domain.to_ascii_lowercase())?;
     require_distinct(&shards)?;
 
-    let access = shards.first().ok_or("no shard is given")?.survey.access;
+    // The shard that is not tested may be the one with the intended login.
+    let access = if tested.len() == shards.len() { tested.first().and_then(|it| it.survey.access) } else { None };
     Ok(Site { shards, uses_tls, access })
 }
 

@@ -7,14 +7,19 @@ use ipnet::IpNet;
 use super::{
     Init, Plan,
     files::{Host, Key},
+    local::Ports,
 };
 use crate::config::{Login, defaults};
 
 /// The port for plain HTTP, which needs no privileges.
 pub(super) const PLAIN_PORT: u16 = 8080;
 
-/// Returns the keys that the configuration names.
+/// Returns the keys that the configuration names, or will name after `roompin-shard invite`.
 pub(super) fn keys(options: &Init) -> Vec<Key> {
+    if options.shares_machine() {
+        return vec![Key::Module, Key::Mesh];
+    }
+
     match (options.replicas.is_empty(), &options.acme) {
         (true, _) => vec![Key::Module],
         (false, None) => vec![Key::Module, Key::Mesh],
@@ -38,6 +43,9 @@ pub(super) fn render(plan: &Plan<'_>) -> String {
 
 fn front(plan: &Plan<'_>) -> String {
     let options = plan.options;
+    if let Some(ports) = plan.local_ports {
+        return in_front_of_nginx(options, ports);
+    }
     if options.terminates_tls() {
         return https(plan);
     }
@@ -59,13 +67,29 @@ fn front(plan: &Plan<'_>) -> String {
     )
 }
 
+fn in_front_of_nginx(options: &Init, Ports { http, admin, .. }: Ports) -> String {
+    let trusted = list(options.behind.iter().map(network));
+
+    format!(
+        "# roompin-shard copies nginx's certificates, and adds lines to this file. Keep the form of its lists.\n\
+         listen: [\":80\", \":443\"]\nfront: {{ trusted_proxies: {trusted} }}\n\
+         tls:\n  listen: \":443\"\n  certificates: [{{ directory: nginx-certificates }}]\n\
+         # nginx still handles plain HTTP, including the challenges that renew certificates.\n\
+         routes:\n  - {{ listen: \":80\", to: \"127.0.0.1:{http}\" }}\n\
+         # The default port, 9090, is also the bridge's.\n\
+         admin: {{ address: \"127.0.0.1:{admin}\" }}\n"
+    )
+}
+
 fn https(plan: &Plan<'_>) -> String {
     let options = plan.options;
     let port = options.site.port;
     let redirect = if port == 443 { "true".into() } else { port.to_string() };
+    let trusted = list(options.behind.iter().map(network));
+
     let mut text = format!(
-        "# Browsers connect directly, so no X-Forwarded-For header is trusted.\n\
-         listen: [\":80\", \":{port}\"]\nfront: {{ redirect_https: {redirect}, trusted_proxies: [] }}\n\
+        "# Only trusted proxies may name a client's address in X-Forwarded-For.\n\
+         listen: [\":80\", \":{port}\"]\nfront: {{ redirect_https: {redirect}, trusted_proxies: {trusted} }}\n\
          tls:\n  listen: \":{port}\"\n"
     );
 
@@ -90,13 +114,14 @@ fn shards(plan: &Plan<'_>) -> String {
         "# Pins and the shards' settings refer to these names, so do not change them.\nshards:\n  static:\n",
     );
     for shard in &plan.site.shards {
-        text += &format!("    - {{ name: {}, address: {} }}\n", scalar(&shard.name), scalar(&shard.address));
+        let address = plan.local_ports.map_or(shard.address.clone(), |ports| format!("127.0.0.1:{}", ports.https));
+        text += &format!("    - {{ name: {}, address: {} }}\n", scalar(&shard.name), scalar(&address));
     }
 
     if !plan.site.uses_tls {
         return text;
     }
-    if plan.options.shard_ca.is_none() {
+    if plan.options.shard_ca.is_none() && plan.local_ports.is_none() {
         text +=
             "  # Any certificate is accepted. If others can intercept this traffic, replace verify with ca: FILE.\n";
     }
@@ -112,10 +137,11 @@ fn shard_tls(options: &Init) -> String {
 }
 
 fn jitsi(plan: &Plan<'_>) -> String {
-    let access = plan.site.access;
     let mut text = format!("# Checks on each shard that a meeting can start.\njitsi:\n{}", site(plan.options));
 
     text += "  # open, jwt or password. A shard that admits more people gets no rooms.\n";
+    let Some(access) = plan.site.access else { return text + "  # login: password\n" };
+
     text += &format!("  login: {}\n", access.login.as_str());
     if access.login != Login::Open {
         text += &format!("  guests: {}\n", access.guests);

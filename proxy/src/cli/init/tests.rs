@@ -26,7 +26,8 @@ fn options(arguments: &str) -> Init {
 /// Returns a shard that serves Jitsi at the given ports, and nothing at the others.
 fn inquiry(number: u8, ports: &[u16], login: Login) -> Inquiry {
     let survey = Survey {
-        access: Access { login, guests: true },
+        access: Some(Access { login, guests: true }),
+        is_path_a_tenant: false,
         xmpp_domain: "meet.jitsi".into(),
         muc_domain: Some("muc.meet.jitsi".into()),
         application: Application::Rejoins,
@@ -45,7 +46,7 @@ fn inquiry(number: u8, ports: &[u16], login: Login) -> Inquiry {
 fn plan(options: &Init, host: Host) -> Plan<'_> {
     let site = conclude(&[1, 2].map(|number| inquiry(number, &[443], Login::Password))).unwrap();
     let proxies = [IpAddr::from([10, 0, 0, 1])].into_iter().chain(options.replicas.clone()).collect();
-    Plan { options, site, host, proxies }
+    Plan { options, site, host, proxies, local_ports: None }
 }
 
 #[test]
@@ -66,6 +67,60 @@ fn arguments_are_accepted_as_people_paste_them() {
 
     let site = SiteName::parse("https://Meet.Example.org:8443/meet/").unwrap();
     assert_eq!((site.authority().as_str(), site.path.as_str()), ("meet.example.org:8443", "/meet"));
+}
+
+#[test]
+fn refused_argument_is_shown_in_its_correct_form() {
+    for (arguments, expected) in [
+        ("meet.example.org 10.0.0.1,10.0.0.2", "commas: 10.0.0.1 10.0.0.2"),
+        ("meet.example.org a --behind 10.0.0.1,10.0.0.2", "--behind 10.0.0.1 --behind 10.0.0.2"),
+        ("meet.example.org a --replica 10.0.0.1,10.0.0.2", "--replica 10.0.0.1 --replica 10.0.0.2"),
+        ("büro.example a", "xn--bro-hoa.example"),
+    ] {
+        let error = Command::try_parse_from(["init"].into_iter().chain(arguments.split(' '))).err().unwrap();
+        assert!(error.to_string().contains(expected), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn shard_that_would_be_the_proxy_itself_is_refused() {
+    let error = inquiry::ask(&options("meet.example.org Meet.example.org")).await.err().unwrap();
+    assert!(error.to_string().contains("will lead to the proxy"), "{error}");
+
+    let options = options("meet.example.org 10.0.0.11 --acme a@example.org");
+    let mut plan = plan(&options, Host::Systemd);
+    plan.site.shards.truncate(1);
+
+    for (port, is_refused) in [(80, true), (443, true), (8443, false)] {
+        plan.site.shards[0].resolved = ([127, 0, 0, 1], port).into();
+        assert_eq!(refuse_own_port(&plan).is_err(), is_refused, "{port}");
+    }
+}
+
+#[test]
+fn existing_certificate_can_be_combined_with_acme_and_a_cdn() {
+    let options = options("meet.example.org a --certificate /a.pem --acme a@example.org --behind 203.0.113.0/24");
+    let text = template::render(&plan(&options, Host::Systemd));
+
+    for setting in ["chain: /a.pem", "email: a@example.org", "trusted_proxies: [203.0.113.0/24]"] {
+        assert!(text.contains(setting), "{text}");
+    }
+}
+
+/// The tests of `roompin-shard` edit the same file.
+#[test]
+fn shared_machine_gets_the_file_that_setup_expects() {
+    let own = options("meet.test");
+    let local_ports = Some(local::Ports { http: 8480, https: 8443, admin: 9091 });
+    let mut plan = Plan { local_ports, ..plan(&own, Host::Systemd) };
+    plan.site.shards.truncate(1);
+
+    assert_eq!(template::render(&plan), include_str!("../../../../deploy/tests/shard-setup/roompin.yaml"));
+
+    assert!(local::check(&own, Host::Systemd).is_ok() && local::check(&own, Host::Container).is_err());
+    for rest in [" --acme a@example.org", " --replica 10.0.0.2", "/room", ":8443", " --config /etc/roompin/a.yaml"] {
+        assert!(local::check(&options(&format!("meet.test{rest}")), Host::Systemd).is_err(), "{rest}");
+    }
 }
 
 #[test]
@@ -92,7 +147,7 @@ fn shards_that_differ_in_their_login_or_are_the_same_are_refused() {
 
 #[test]
 fn every_combination_of_options_is_valid_and_turns_everything_on() {
-    let fronts = ["", " --acme a@example.org", " --behind 127.0.0.1", " --behind 10.1.2.3/16 --behind ::1"];
+    let fronts = ["", " --acme a@example.org", " --behind localhost", " --behind 10.1.2.3/16 --behind ::1"];
     let sites = ["meet.example.org", "meet.example.org:8443/meet"];
 
     for (front, site) in fronts.into_iter().flat_map(|front| sites.map(|site| (front, site))) {

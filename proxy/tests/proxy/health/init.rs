@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use tokio::process::Command;
 
 use super::{
-    shard::{OPEN, OPTIONAL_TOKEN, PASSWORD, RECENT_APPLICATION, Shards, TOKEN, WITH_GUESTS},
+    shard::{OPEN, OPTIONAL_TOKEN, PASSWORD, RECENT_APPLICATION, SITE, Shard, Shards, TOKEN, WITH_GUESTS},
     survival::SURVIVES,
     until_status,
 };
@@ -83,4 +83,26 @@ async fn nothing_is_written_unless_the_shards_are_known_to_form_the_site() {
         assert!(code == exit_code && output.contains(text), "{arguments}: {code}: {output}");
         assert_eq!(fs::read_dir(&directory).unwrap().count(), 0, "{arguments}");
     }
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn link_to_a_room_and_site_with_only_bosh_are_recognised() {
+    let site = format!("rewrite ^/Team/(index.html|libs/.*) /$1; location /Team/ {{}} {SITE}");
+    let shard = Shard::with_site("a", OPEN, &site).await;
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("roompin.yaml");
+
+    let config = fs::read_to_string(shard.root.join("config.js")).unwrap();
+    fs::create_dir(shard.root.join("Team")).unwrap();
+    fs::write(shard.root.join("Team/config.js"), config + "config.hosts.muc = tenant();").unwrap();
+    let (_, output) = init(directory.path(), &format!("https://meet.example/Team {}", shard.address())).await;
+    assert!(output.contains("/Team seems to be a room") && !output.contains("hosts.muc"), "{output}");
+
+    fs::remove_file(&file).unwrap();
+    shard.set_fault("no-location");
+    shard.append_to_config_js("config.websocket = '';");
+    let (code, output) = init(directory.path(), &format!("meet.example {}", shard.address())).await;
+    assert!(code == 0 && output.contains("has only BOSH"), "{output}");
+    assert!(!fs::read_to_string(file).unwrap().contains("\n  login:"));
 }

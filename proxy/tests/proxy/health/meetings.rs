@@ -283,6 +283,9 @@ async fn mistakes_in_the_configuration_are_named() {
         until_status(&proxy, exit_code, text).await;
     }
 
+    shards.0.set_fault("intranet");
+    until_status(&proxy, 1, "a: nginx refuses a client from an outside address").await;
+
     shards.0.set_fault("untrusted");
     until_status(&proxy, 1, "a: Prosody sees a proxy's address").await;
 

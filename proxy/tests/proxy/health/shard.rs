@@ -29,6 +29,9 @@ pub(super) const SITE: &str = "root .; ssi on;
     if (-f $document_root/rate-limit) { rewrite ^/http-bind /rate-limit; }
     set $client $http_x_forwarded_for;
     if (-f $document_root/untrusted) { set $client $remote_addr; }
+    if (-f $document_root/intranet) { set $refused $http_x_forwarded_for; }
+    uninitialized_variable_warn off;
+    if ($refused) { return 403; }
     location = /http-bind { proxy_pass http://PROSODY; proxy_set_header X-Forwarded-For $client; }
     location = /bad-gateway { return 502; }
     location = /forbidden { deny all; }
@@ -93,7 +96,7 @@ impl Shard {
     pub(super) fn set_fault(&self, fault: &str) {
         fs::write(self.prosody.key_file().with_file_name("faults"), fault).unwrap();
 
-        for name in ["no-location", "bad-gateway", "forbidden", "rate-limit", "untrusted"] {
+        for name in ["no-location", "bad-gateway", "forbidden", "rate-limit", "untrusted", "intranet"] {
             let path = self.root.join(name);
             let _ = if name == fault { fs::write(path, "") } else { fs::remove_file(path) };
         }

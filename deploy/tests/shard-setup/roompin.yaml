@@ -1,0 +1,36 @@
+# Written by 'roompin-proxy init'. All settings: docs/reference/configuration.md.
+# Validate changes with 'roompin-proxy check', and apply them with 'roompin-proxy reload'.
+
+# roompin-shard copies nginx's certificates, and adds lines to this file. Keep the form of its lists.
+listen: [":80", ":443"]
+front: { trusted_proxies: [] }
+tls:
+  listen: ":443"
+  certificates: [{ directory: nginx-certificates }]
+# nginx still handles plain HTTP, including the challenges that renew certificates.
+routes:
+  - { listen: ":80", to: "127.0.0.1:8480" }
+# The default port, 9090, is also the bridge's.
+admin: { address: "127.0.0.1:9091" }
+
+# Pins and the shards' settings refer to these names, so do not change them.
+shards:
+  static:
+    - { name: shard-1, address: "127.0.0.1:8443" }
+  tls: { verify: false, sni: meet.test, alpn: [http/1.1] }
+
+# Checks on each shard that a meeting can start.
+jitsi:
+  domain: meet.test
+  # open, jwt or password. A shard that admits more people gets no rooms.
+  login: password
+  guests: true
+
+# If a shard fails, browsers rejoin on another one without a reload.
+tunnels: { rejoin: true }
+# The meeting keeps its password, lobby and moderators. All shards need this key.
+shard_module: { key_file: module.key }
+# If no other shard is left, a drained one takes the meeting.
+rooms: { fail_over_to_drained: true }
+# Rooms keep their shards when the proxy restarts.
+snapshot: on
