@@ -1,5 +1,6 @@
 """A shard's /etc in a temporary directory. deploy/tests/shard.sh tests the whole program with nginx and Prosody."""
 
+import subprocess
 import tempfile
 import unittest
 from pathlib import Path
@@ -48,6 +49,14 @@ class ShardTest(unittest.TestCase):
     def link(self, name, target):
         (self.etc / name).parent.mkdir(parents=True, exist_ok=True)
         (self.etc / name).symlink_to(self.etc / target)
+
+    def issue_certificate(self, days=90):
+        """Installs a certificate for meet.test from an authority, and returns its path."""
+        create = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+        site = "-keyout jitsi/meet/meet.test.key -out jitsi/meet/meet.test.crt -CA ca.crt -CAkey ca.key"
+        for rest in ["-subj /CN=authority -keyout ca.key -out ca.crt", f"-subj /CN=meet.test -days {days} {site}"]:
+            subprocess.run(f"{create} {rest}".split(), cwd=self.etc, check=True, capture_output=True)
+        return self.etc / "jitsi/meet/meet.test.crt"
 
     def shard(self, **options):
         return Shard(Options(**{"name": "shard-1", "proxies": ["10.0.0.1"], **options}), self.etc)

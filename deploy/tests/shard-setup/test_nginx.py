@@ -70,11 +70,11 @@ class ClientAddress(ShardTest):
             (";", "unexpected"),
         ]:
             self.write(SITE, original.replace(ROOT, f"{ROOT}{line}\n"))
-            self.assert_stops(client_address, f"{SITE}:15: .*{message}", load_balancers=["10.1.0.1"])
+            self.assert_stops(client_address, f"{SITE}:16: .*{message}", load_balancers=["10.1.0.1"])
 
     def test_header_that_a_client_controls_is_refused(self):
         self.replace(SITE, "$remote_addr", "$http_x_forwarded_for")
-        self.assert_stops(client_address, f"{SITE}:25: ")
+        self.assert_stops(client_address, f"{SITE}:26: ")
 
     def test_inherited_headers_are_not_cancelled(self):
         self.replace(SITE, ROOT, f"{ROOT}proxy_set_header A b;\nlocation /a/http-bind {{ proxy_pass http://a; }}\n")
@@ -82,7 +82,7 @@ class ClientAddress(ShardTest):
 
     def test_block_on_one_line_is_refused(self):
         self.replace(SITE, ROOT, f"{ROOT}location /a/http-bind {{ proxy_pass http://a; }}\n")
-        self.assert_stops(client_address, f"{SITE}:15: cannot add a line")
+        self.assert_stops(client_address, f"{SITE}:16: cannot add a line")
 
     def test_file_that_nginx_would_not_read_is_refused(self):
         self.replace("nginx/nginx.conf", "include conf.d/*.conf;", "")

@@ -8,7 +8,7 @@ from unittest.mock import patch
 from roompin_shard import files, options, report
 from roompin_shard.files import Change, File, Link
 from roompin_shard.problem import Problem
-from roompin_shard.steps import certificate, module
+from roompin_shard.steps import module, renewal
 from support import PROSODY, PROSODY_LINK, SITE, ShardTest
 
 KEY = "0123456789abcdef" * 4
@@ -100,7 +100,7 @@ class Reports(ShardTest):
         ]:
             self.write(name, text)
             shard = self.shard()
-            with patch.object(certificate, "ACME_SH_HOMES", [self.etc / "acme"]):
-                certificate.report(shard)
+            with patch.object(renewal, "ACME_SH_HOMES", [self.etc / "acme"]):
+                renewal.plan(shard)
             self.assertEqual([advice in note for note in shard.notes], [True] if advice else [], text)
             (self.etc / name).unlink()

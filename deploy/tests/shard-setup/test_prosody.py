@@ -2,17 +2,18 @@
 
 from unittest.mock import patch
 
+from roompin_shard import network
 from roompin_shard.files import Link
 from roompin_shard.problem import Problem
 from roompin_shard.steps import link, module, rejoin, turn
-from support import CONFIG_JS, PROSODY, PROSODY_LINK, ShardTest
+from support import CONFIG_JS, PROSODY, PROSODY_LINK, SITE, ShardTest
 
 STUN = '{ type = "stun", host = "meet.test", port = 3478 };'
 
 
 class Turn(ShardTest):
     def plan_with_addresses(self, addresses):
-        with patch.object(turn, "interface_addresses", return_value=["127.0.0.1", "10.0.0.11", *addresses]):
+        with patch.object(network, "interface_addresses", return_value=["127.0.0.1", "10.0.0.11", *addresses]):
             return self.plan(turn)
 
     def test_only_entries_that_would_reach_the_proxy_by_mistake_change(self):
@@ -59,6 +60,20 @@ class Turn(ShardTest):
         self.assertEqual(self.plan(turn, domain="meet.test"), {})
         self.assertIn("if other.test will lead to the proxy", self.notes)
 
+    def test_working_turn_over_tls_is_given_up_only_with_consent(self):
+        self.replace(PROSODY, STUN, '{ type = "turns", host = "meet.test", port = 5349 }')
+        self.write("turnserver.conf", f"use-auth-secret\ncert={self.issue_certificate()}\n")
+        for host in ["shard.test", "203.0.113.5"]:
+            self.assert_stops(turn, "would stop working.*--skip turn-tls", public_host=host)
+
+        self.write(PROSODY, self.plan(turn, public_host="shard.test", skipped=["turn-tls"])[PROSODY])
+        self.assertEqual(self.plan(turn, public_host="shard.test"), {}, "an earlier run has already broken it")
+
+    def test_entry_on_the_port_of_the_proxy_and_private_address_are_reported(self):
+        self.replace(PROSODY, STUN, STUN + '{ type = "turns", host = "meet.test", port = "443" }')
+        self.plan(turn, public_host="10.0.0.11")
+        self.assertRegex(self.notes, "Set tls.turn.*\n10.0.0.11 is a private address")
+
     def test_domain_is_refused_as_the_public_host(self):
         self.assert_stops(turn, "will lead to the proxy", public_host="meet.test")
 
@@ -80,6 +95,16 @@ class Rejoin(ShardTest):
             text = self.plan(rejoin)[CONFIG_JS]
             self.assertRegex(text, r"'' /\* roompin-shard set '', was .NAME. \*/")
             self.assertEqual(text.count("roompin-shard"), 1)
+
+    def test_byte_order_mark_and_carriage_returns_are_accepted(self):
+        self.write(CONFIG_JS, "\ufeffvar config = { // Comment\r deploymentInfo: { shard: 'a' } };\r")
+        self.assertIn("shard: ''", self.plan(rejoin)[CONFIG_JS])
+
+    def test_file_that_nginx_serves_is_edited(self):
+        self.write("own.js", "var config = { deploymentInfo: { shard: 'a' } };")
+        self.replace(SITE, "alias /etc/jitsi/meet/meet.test-config.js", "alias $script")
+        self.replace(SITE, "proxy_http_version", f"set $script {self.etc}/own.js; proxy_http_version")
+        self.assertIn("own.js", self.plan(rejoin))
 
     def test_comments_and_reads_are_left_alone(self):
         code = """// deploymentInfo: { shard: 'a' },

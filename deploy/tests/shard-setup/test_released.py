@@ -31,7 +31,7 @@ class Released(ShardTest):
     def test_setup_with_the_saved_options_changes_nothing(self):
         for _, saved in self.shards():
             shard = Shard(saved.options, self.etc)
-            commands.plan(shard, saved, None)
+            commands.plan(shard, saved, None, commands.Mode())
 
             changes = shard.workspace.changes()
             self.assertEqual([change.path for change in changes if change.before.text != change.after.text], [])

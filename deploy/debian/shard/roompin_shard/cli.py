@@ -1,4 +1,4 @@
-"""Parses the command line, and reports errors."""
+"""Runs the selected command, and reports errors."""
 
 import argparse
 import fcntl
@@ -7,38 +7,20 @@ import io
 import os
 import signal
 import sys
-from collections.abc import Callable
-from pathlib import Path
-from typing import NoReturn
+from dataclasses import replace
 
-from . import commands, files, options, report, state
-from .options import Options
+from . import commands, files, options, proxy_config, report, state
+from .arguments import create_parser
+from .options import LocalProxy, Options
+from .pairing import commands as pairing
 from .problem import Problem, Refusal
+from .shard import Shard
+from .state import State
 from .steps import module
 
-_VERSION = Path(__file__).resolve().parent.parent / "version"
+MAX_INVITATION_BYTES = 256 << 20
+
 _LOCK = "/run/roompin-shard.lock"
-
-_SETUP = """\
-Prepares this Jitsi Meet as a shard, and installs the key of the shard module.
-If any step fails, nothing is changed. A later run remembers the options.
-
-steps that --skip accepts:
-  link            repair a file in Prosody's conf.d that is a copy, not a link
-  client-address  make nginx and Prosody see the client's address
-  connections     raise nginx's limits on connections and open files
-  bridge          name the bridge after the shard, if it uses WebSockets
-  turn            advertise the shard's own host for STUN and TURN
-  rejoin          hide the shard's name, which would make moved clients reload
-  jigasi          send incoming telephone calls through the proxy"""
-_EXAMPLE = """\
-example:
-  sudo roompin-shard setup --name shard-1 --proxy 10.0.0.1 --key-file - --restart"""
-
-
-class _Parser(argparse.ArgumentParser):
-    def error(self, message: str) -> NoReturn:
-        self.exit(os.EX_USAGE, f"{report.paragraph('error', message)}\nSee `{self.prog} --help`.\n")
 
 
 def main() -> int:
@@ -51,7 +33,7 @@ def main() -> int:
             stream.reconfigure(errors="backslashreplace", line_buffering=True)
 
     try:
-        _run(_parser().parse_args())
+        _run(create_parser().parse_args())
     except Refusal as refusal:
         for message, steps in refusal.problems.items():
             _print_error(message)
@@ -60,7 +42,10 @@ def main() -> int:
         print("Nothing was changed.", file=sys.stderr)
     except files.RollbackFailed as error:
         _print_error(f"The command failed, and could not restore {error}. Remove the cause, and run it again.")
-    except (Problem, OSError) as error:
+    except Problem as problem:
+        for message in problem.args:
+            _print_error(message)
+    except OSError as error:
         _print_error(str(error))
     except KeyboardInterrupt:
         return 130
@@ -73,6 +58,14 @@ def _run(arguments: argparse.Namespace) -> None:
     if os.geteuid() != 0:
         raise Problem("Run this command with sudo. Only root can read Jitsi's configuration.")
 
+    # These take no lock. A reload of nginx runs the first, also during `setup`.
+    if arguments.command == "copy-certificates":
+        commands.copy_certificates(state.load())
+        return
+    if arguments.command == "list-scripts":
+        sys.stdout.writelines(f"{path}\n" for path in Shard(Options()).config_scripts)
+        return
+
     with open(_LOCK, "w", opener=lambda path, flags: os.open(path, flags, 0o600)) as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -83,14 +76,45 @@ def _run(arguments: argparse.Namespace) -> None:
         mode = commands.Mode(arguments.dry_run, arguments.restart)
         if arguments.command == "undo":
             commands.undo(stored, mode)
-            return
+        elif arguments.command == "invite":
+            pairing.invite(stored, arguments.address, arguments.output, mode)
+        elif arguments.command == "join":
+            with sys.stdin.buffer if arguments.file == "-" else open(arguments.file, "rb") as file:
+                pairing.join(stored, file.read(MAX_INVITATION_BYTES), mode)
+        else:
+            _setup(stored, arguments, replace(mode, use_conf_avail=arguments.use_conf_avail))
 
-        stored.options = merge(stored.options, arguments)
-        for option, value in (("--name", stored.options.name), ("--proxy", stored.options.proxies)):
-            if not value:
-                arguments.parser.error(f"the first run needs {option}")
-        keys = None if arguments.key_file is None else _read_keys(arguments.key_file)
-        commands.setup(stored, keys, mode, use_conf_avail=arguments.use_conf_avail)
+
+def _setup(stored: State, arguments: argparse.Namespace, mode: commands.Mode) -> None:
+    is_first_run = not stored.options.name
+    chosen = stored.options = merge(stored.options, arguments)
+    shard = Shard(chosen)
+
+    if chosen.local or is_first_run and proxy_config.is_local(shard.etc):
+        _use_local_proxy(shard, arguments)
+    elif arguments.alone:
+        arguments.parser.error("--alone has no effect, because this machine has no proxy of its own")
+    elif proxy_config.is_local(shard.etc):
+        raise Problem("This shard is set up for a proxy on another machine. Run `roompin-shard undo` first.")
+
+    for option, value in (("--name", chosen.name), ("--proxy", chosen.proxies)):
+        if not value:
+            arguments.parser.error(f"the first run needs {option}, or `roompin-proxy init DOMAIN` on this machine")
+
+    keys = None if arguments.key_file is None else _read_keys(arguments.key_file)
+    commands.setup(shard, stored, module.local_keys() if chosen.local else keys, mode)
+
+
+def _use_local_proxy(shard: Shard, arguments: argparse.Namespace) -> None:
+    chosen = shard.options
+    if arguments.name or arguments.proxy or arguments.key_file:
+        arguments.parser.error("omit --name, --proxy and --key-file, because this machine's proxy provides them")
+    if not chosen.local and not arguments.restart and not arguments.dry_run:
+        arguments.parser.error("the first run needs --restart, which interrupts this server's meetings once")
+
+    chosen.name = proxy_config.ProxyConfig(shard).shard_name
+    chosen.domain = shard.domain.lower()
+    chosen.use_local_proxy(LocalProxy() if arguments.alone or not chosen.local else chosen.local)
 
 
 def merge(remembered: Options, arguments: argparse.Namespace) -> Options:
@@ -109,6 +133,7 @@ def merge(remembered: Options, arguments: argparse.Namespace) -> Options:
         public_host="" if public_host == options.NONE else public_host,
         domain=arguments.domain or remembered.domain,
         skipped=values(arguments.skip, remembered.skipped),
+        local=remembered.local,
     )
 
 
@@ -129,98 +154,6 @@ def _read_keys(name: str) -> list[str]:
     except OSError as error:
         # The argument is not repeated, because it may be the key itself.
         raise Problem(f"Cannot read --key-file: {error.strerror}. Give a path, or - to paste the key.") from error
-
-
-def _parser() -> argparse.ArgumentParser:
-    parser = _Parser(
-        prog="roompin-shard",
-        description="Prepares a Jitsi Meet from Debian's packages as a shard behind Roompin.",
-        epilog=_EXAMPLE,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        allow_abbrev=False,
-    )
-    version = files.read_text(_VERSION).strip() or "(not installed from a package)"
-    parser.add_argument("--version", action="version", version=f"roompin-shard {version}")
-    subparsers = parser.add_subparsers(dest="command", metavar="COMMAND", title="commands", required=True)
-
-    setup = subparsers.add_parser(
-        "setup",
-        help="prepare this shard",
-        description=_SETUP,
-        epilog=_EXAMPLE,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        allow_abbrev=False,
-    )
-    setup.set_defaults(parser=setup)
-    _add_setup_options(setup)
-
-    undo = subparsers.add_parser(
-        "undo",
-        help="revert the changes of setup",
-        description="Reverts the changes of setup, and keeps all other changes to the same files.",
-        allow_abbrev=False,
-    )
-    for command in (setup, undo):
-        command.add_argument("--dry-run", action="store_true", help="show the changes as a diff, and make none")
-        command.add_argument(
-            "--restart", action="store_true", help="restart the services that need it, which interrupts meetings"
-        )
-    return parser
-
-
-def _add_setup_options(setup: argparse.ArgumentParser) -> None:
-    setup.add_argument("--name", type=_checked(options.shard_name), help="the name that the proxy has for this shard")
-    setup.add_argument(
-        "--proxy",
-        action="append",
-        type=_checked(options.network),
-        metavar="ADDRESS",
-        help="the address or CIDR from which a proxy connects; repeat it for each proxy",
-    )
-    setup.add_argument(
-        "--load-balancer",
-        action="append",
-        type=_checked(lambda text: text if text == options.NONE else options.network(text)),
-        metavar="ADDRESS",
-        help="the address or CIDR of a load balancer in front of the proxies; repeat it, or forget all with 'none'",
-    )
-    setup.add_argument(
-        "--key-file",
-        metavar="FILE",
-        help="a copy of the proxy's /etc/roompin/module.key, or - to read its text from standard input",
-    )
-    setup.add_argument(
-        "--public-host",
-        type=_checked(options.host),
-        metavar="HOST",
-        help="the DNS name or IPv4 address at which participants reach this shard for STUN and TURN; the default, "
-        "and 'none', is the machine's public address",
-    )
-    setup.add_argument("--domain", type=_checked(options.host), help="Jitsi's domain, if this machine has several")
-    setup.add_argument(
-        "--skip",
-        action="append",
-        choices=[*options.STEPS, options.NONE],
-        metavar="STEP",
-        help="leave a step to you; repeat it, or forget all with 'none'",
-    )
-    setup.add_argument(
-        "--use-conf-avail",
-        action="store_true",
-        help="restore the link in Prosody's conf.d although the copy there differs from the file in conf.avail",
-    )
-
-
-def _checked(check: Callable[[str], str]) -> Callable[[str], str]:
-    """Makes argparse print the message of a check's ValueError."""
-
-    def convert(text: str) -> str:
-        try:
-            return check(text)
-        except ValueError as error:
-            raise argparse.ArgumentTypeError(f"{text!r}: {error}") from error
-
-    return convert
 
 
 def _print_error(message: str) -> None:

@@ -2,16 +2,18 @@
 
 import time
 from collections.abc import Callable
-from contextlib import suppress
-from dataclasses import dataclass
+from contextlib import nullcontext, suppress
+from dataclasses import dataclass, field
 from pathlib import Path
 
-from . import files, report, services
+from . import files, network, report, services
 from .files import Change
 from .problem import Problem, Refusal
+from .proxy_config import CERTIFICATES
 from .shard import OWN_NGINX_FILE, Shard
 from .state import STATE_FILE, State
 from .steps import (
+    access_rules,
     bridge,
     certificate,
     client_address,
@@ -19,48 +21,89 @@ from .steps import (
     jigasi,
     link,
     module,
+    peer,
+    ports,
     rejoin,
+    renewal,
     turn,
+    websocket,
+    xmpp_clients,
 )
-from .workspace import Workspace
+from .switch import Switch
 
 
 @dataclass(frozen=True)
 class Mode:
-    dry_run: bool
-    restart: bool
+    dry_run: bool = False
+    restart: bool = False
+    use_conf_avail: bool = False
 
 
-def setup(state: State, keys: list[str] | None, mode: Mode, *, use_conf_avail: bool) -> None:
-    shard = Shard(state.options)
-    plan(shard, state, keys, use_conf_avail=use_conf_avail)
+@dataclass(frozen=True)
+class Outcome:
+    changes: list[Change]
+    notes: list[str]
+    # The Unix time at which each service's configuration was last changed.
+    changed_at: dict[str, float]
+    # The services that have already loaded their changes.
+    switched: list[str] = field(default_factory=list)
+
+
+def setup(shard: Shard, state: State, keys: list[str] | None, mode: Mode) -> None:
+    switch = Switch(shard.domain) if state.options.local else None
+    with switch.reverting() if switch else nullcontext():
+        outcome = apply(shard, state, keys, mode, switch, [])
+    finish(outcome, mode)
+
+
+def apply(
+    shard: Shard, state: State, keys: list[str] | None, mode: Mode, switch: Switch | None, copies: list[Change]
+) -> Outcome:
+    """Makes the changes of `setup`. `copies` are those that `join` has just made."""
+    plan(shard, state, keys, mode)
     changes = shard.workspace.changes()
     state.edited_paths = shard.workspace.edited_paths()
-    state.changed_at |= _changed_now(changes)
-
-    if not mode.dry_run:
-        _commit_setup(changes, state, module.key_path(shard))
+    state.changed_at |= changed_now(changes)
 
     # Prosody loads the module only when it starts, so an installation or upgrade of the package counts as a change.
     prosody_changed_at = max(state.changed_at.get(services.PROSODY, 0), services.module_installed_at())
-    _finish(changes, shard.notes, {**state.changed_at, services.PROSODY: prosody_changed_at}, mode)
+    changed_at = {**state.changed_at, services.PROSODY: prosody_changed_at}
+
+    def activate() -> None:
+        if switch:
+            # Neither reload interrupts a meeting, and the two must agree on their ports.
+            reloads = [unit for unit in (services.NGINX, services.PROXY) if unit in changed_now(copies + changes)]
+            switch.to_proxy(list(dict.fromkeys(reloads + (services.outdated(changed_at) if mode.restart else []))))
+
+    if not mode.dry_run:
+        _commit_setup(changes, state, module.key_path(shard), activate)
+
+    copied = {copy.path for copy in copies}
+    listed = copies + [change for change in changes if change.path not in copied]
+    return Outcome(listed, shard.notes, changed_at, switch.units if switch else [])
 
 
-def plan(shard: Shard, state: State, keys: list[str] | None, *, use_conf_avail: bool = False) -> None:
+def plan(shard: Shard, state: State, keys: list[str] | None, mode: Mode) -> None:
     """Runs all steps, so that the operator learns of every problem at once."""
     steps: dict[str, Callable[[Shard], None]] = {
         # The later steps must see the file that Prosody will read.
-        "link": lambda shard: link.plan(shard, discard_differences=use_conf_avail),
+        "link": lambda shard: link.plan(shard, discard_differences=mode.use_conf_avail),
         "module": module.check_loader,
         "key": lambda shard: module.plan_key(shard, state, keys),
         "client-address": client_address.plan,
+        "access-rules": access_rules.plan,
         "connections": connections.plan,
+        "websocket": lambda shard: websocket.plan(shard, may_restart=mode.restart),
         "bridge": bridge.plan,
         "turn": turn.plan,
         "rejoin": rejoin.plan,
         "jigasi": jigasi.plan,
-        "certificate": certificate.report,
+        "xmpp-clients": xmpp_clients.plan,
+        "renewal": renewal.plan,
     }
+    if shard.options.local:
+        steps |= {"ports": ports.plan, "certificate": certificate.plan, "peer": peer.plan}
+
     # Without a domain, no step can run.
     _ = shard.domain
 
@@ -71,7 +114,8 @@ def plan(shard: Shard, state: State, keys: list[str] | None, *, use_conf_avail: 
         try:
             step(shard)
         except Problem as problem:
-            failed_steps.setdefault(str(problem), []).append(name)
+            for message in problem.args:
+                failed_steps.setdefault(message, []).append(name)
     if failed_steps:
         raise Refusal(failed_steps)
 
@@ -81,7 +125,7 @@ def plan(shard: Shard, state: State, keys: list[str] | None, *, use_conf_avail: 
     shard.workspace.put(shard.etc / OWN_NGINX_FILE, shard.own_nginx_file(), services.NGINX)
 
 
-def _commit_setup(changes: list[Change], state: State, key: Path) -> None:
+def _commit_setup(changes: list[Change], state: State, key: Path, activate: Callable[[], None]) -> None:
     with_nginx = any(change.service == services.NGINX for change in changes)
     # The repair of the link may replace a file that Prosody rejects.
     repairs_link = any(isinstance(change.after, files.Link) for change in changes)
@@ -96,26 +140,56 @@ def _commit_setup(changes: list[Change], state: State, key: Path) -> None:
                 f"Prosody cannot read {key}. Give the file the group prosody and the mode 640, and let that group "
                 f"enter its directory."
             )
+        activate()
 
     # The state is written first, so that `undo` also works after a power failure in the middle.
     stored = Change(STATE_FILE, files.read(STATE_FILE), state.to_file())
     STATE_FILE.parent.mkdir(mode=0o700, exist_ok=True)
-    _commit([stored, *changes] if stored.before != stored.after else changes, validate)
+    commit([stored, *changes] if stored.before != stored.after else changes, validate)
+
+
+def copy_certificates(state: State) -> None:
+    if not state.options.local:
+        return
+
+    shard = Shard(state.options)
+    certificate.plan(shard)
+    for change in shard.workspace.changes():
+        if change.path.parent == shard.etc / CERTIFICATES:
+            files.write(change.path, change.after)
+            print(report.summary(change))
 
 
 def undo(state: State, mode: Mode) -> None:
-    workspace = Workspace()
-    workspace.revert(state.edited_paths)
-    workspace.put(Path("/etc") / OWN_NGINX_FILE, None, services.NGINX)
-    note = module.undo_key(workspace, state.key) if state.key else None
-    changes = workspace.changes()
+    chosen = state.options
+    if chosen.peer and len(network.resolve(chosen.domain)) > 1:
+        raise Problem(
+            f"{chosen.domain} still has several addresses, so each room would exist on both machines. Remove one DNS "
+            f"record, and wait until it has expired."
+        )
 
+    shard = Shard(chosen)
+    shard.workspace.revert(state.edited_paths)
+    shard.workspace.put(shard.etc / OWN_NGINX_FILE, None, services.NGINX)
+    certificate.remove_copies(shard)
+    if state.key and (note := module.undo_key(shard.workspace, state.key)):
+        shard.notes.append(note)
+    changes = shard.workspace.changes()
+
+    # Jitsi may already have been removed.
+    with suppress(Problem):
+        if chosen.name:
+            renewal.report_missing(shard)
+
+    switch = Switch(chosen.domain) if chosen.local else None
+    changed_at = changed_now(changes)
     if not mode.dry_run:
-        _commit_undo(changes)
-    _finish(changes, [note] if note else [], _changed_now(changes), mode)
+        with switch.reverting() if switch else nullcontext():
+            _commit_undo(changes, switch)
+    finish(Outcome(changes, shard.notes, changed_at, switch.units if switch else []), mode)
 
 
-def _commit_undo(changes: list[Change]) -> None:
+def _commit_undo(changes: list[Change], switch: Switch | None) -> None:
     with_nginx = any(change.service == services.NGINX for change in changes)
     # An unrelated fault must not keep the operator from undoing the changes, or from removing the package.
     was_valid = bool(changes) and services.validation_error(with_nginx=with_nginx) is None
@@ -123,35 +197,40 @@ def _commit_undo(changes: list[Change]) -> None:
     def validate() -> None:
         if was_valid and (error := services.validation_error(with_nginx=with_nginx)):
             raise Problem(f"The configuration does not work without the changes of `setup`. {error}")
+        if switch:
+            switch.to_nginx()
 
-    _commit([*changes, Change(STATE_FILE, files.read(STATE_FILE), None)], validate)
+    commit([*changes, Change(STATE_FILE, files.read(STATE_FILE), None)], validate)
 
 
-def _commit(changes: list[Change], validate: Callable[[], None]) -> None:
+def commit(changes: list[Change], validate: Callable[[], None]) -> None:
     try:
         files.commit(changes, validate)
     except Problem as problem:
-        raise Refusal({str(problem): []}) from problem
+        raise Refusal({message: [] for message in problem.args}) from problem
     finally:
         # This fails unless the directory is empty.
         with suppress(OSError):
             STATE_FILE.parent.rmdir()
 
 
-def _changed_now(changes: list[Change]) -> dict[str, float]:
+def changed_now(changes: list[Change]) -> dict[str, float]:
     return {change.service: time.time() for change in changes if change.service}
 
 
-def _finish(changes: list[Change], notes: list[str], changed_at: dict[str, float], mode: Mode) -> None:
+def finish(outcome: Outcome, mode: Mode) -> None:
     """Reports the result, and restarts the services or names them."""
-    for change in changes:
+    for change in outcome.changes:
         print("\n".join(report.diff(change)) if mode.dry_run else report.summary(change))
-    if not changes:
+    if not outcome.changes:
         print("No file needs a change.")
-    for note in notes:
+    for note in outcome.notes:
         print("\n" + report.paragraph("note", note))
 
-    units = services.outdated(changed_at)
+    if outcome.switched:
+        print(f"\nThe changes have taken effect for: {', '.join(outcome.switched)}.")
+
+    units = [unit for unit in services.outdated(outcome.changed_at) if unit not in outcome.switched]
     if units and mode.restart and not mode.dry_run:
         services.restart(units)
         print()

@@ -15,9 +15,10 @@ JAVASCRIPT = ("/*", "*/")
 
 _WITH_BREAK = ", with the line break above"
 _CHECKSUM = rf"added by roompin-shard \((?P<checksum>[0-9a-f]{{8}})(?P<with_break>{_WITH_BREAK})?\)"
-_ADDED_LINE = re.compile(rf"^(?P<line>.*)  # {_CHECKSUM}(?P<end>\r?\n|\Z)", re.MULTILINE)
+_ADDED_LINE = re.compile(rf"^(?P<line>.*)  (?:#|--|//) {_CHECKSUM}(?P<end>\r?\n|\Z)", re.MULTILINE)
 _ADDED_PROPERTY = re.compile(rf"^# The next line was {_CHECKSUM}\r?\n(?P<line>[^\r\n]*)(?P<end>\r?\n|\Z)", re.MULTILINE)
 _REPLACED_NUMBER = re.compile(r"(?<!\S)(?P<value>\S+)[ \t]*# roompin-shard set (?P<new>\d+), was (?P<old>\d+)")
+_REPLACED_TEXT = re.compile(r"^(?P<line>.*)  # roompin-shard replaced `(?P<old>.+?)` with `(?P<new>.+?)`", re.MULTILINE)
 _REPLACED_VALUES = [
     re.compile(rf" {re.escape(start)} roompin-shard set (?P<new>\S+), was (?P<old>.*?) {re.escape(end)}")
     for start, end in (LUA, JAVASCRIPT)
@@ -37,16 +38,16 @@ def apply(text: str, edits: Iterable[Edit]) -> str:
     """Applies edits whose positions all refer to `text`. Insertions at one position keep their order."""
     parts = []
     position = 0
-    for edit in sorted(edits, key=lambda edit: edit.start):
+    for edit in sorted(edits, key=lambda edit: (edit.start, edit.end)):
         parts += [text[position : edit.start], edit.text]
         position = edit.end
     return "".join(parts) + text[position:]
 
 
-def add_line(text: str, position: int, line: str) -> Edit:
-    """Inserts a line at the start of a line or at the end of the text, in a format with `#` comments."""
+def add_line(text: str, position: int, line: str, comment: str = "#") -> Edit:
+    """Inserts a line at the start of a line or at the end of the text."""
     line_break, mark = _mark(text, position, line)
-    return Edit(position, position, f"{line_break}{line}  # {mark}\n")
+    return Edit(position, position, f"{line_break}{line}  {comment} {mark}\n")
 
 
 def add_properties(text: str, lines: list[str]) -> Edit:
@@ -73,6 +74,11 @@ def replace_number(start: int, old: str, new: int) -> Edit:
     return Edit(start, start + len(f"{old};"), f"{new};  # roompin-shard set {new}, was {old}")
 
 
+def replace_text(start: int, code: str, old: str, new: str) -> Edit:
+    """Replaces `old` in `code`, which begins at `start` and is the only code on its line. Comments start with `#`."""
+    return Edit(start, start + len(code), f"{code.replace(old, new, 1)}  # roompin-shard replaced `{old}` with `{new}`")
+
+
 def revert(text: str) -> str:
     """Returns the text without any marked edit."""
     for pattern in (_ADDED_LINE, _ADDED_PROPERTY):
@@ -92,6 +98,7 @@ def revert(text: str) -> str:
                 before = before.removesuffix(match["new"]) + match["old"]
             text = before + after
 
+    text = _REPLACED_TEXT.sub(lambda match: match["line"].replace(match["new"], match["old"], 1), text)
     return _REPLACED_NUMBER.sub(_earlier_number, text)
 
 

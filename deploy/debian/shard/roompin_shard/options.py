@@ -6,11 +6,34 @@ from dataclasses import dataclass, field
 
 MAX_NAME_LENGTH = 253
 # The steps that `--skip` accepts.
-STEPS = ("link", "client-address", "connections", "bridge", "turn", "rejoin", "jigasi")
+STEPS = (
+    "link",
+    "client-address",
+    "access-rules",
+    "connections",
+    "websocket",
+    "bridge",
+    "turn",
+    "turn-tls",
+    "rejoin",
+    "jigasi",
+    "xmpp-clients",
+)
 # The value that empties a remembered list.
 NONE = "none"
 
 _LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
+
+
+@dataclass
+class LocalProxy:
+    """The settings of a shard whose machine also runs a proxy."""
+
+    # The other machine's IPv4 address and the name of its shard, if there is one.
+    peer: str = ""
+    peer_name: str = ""
+    # Whether `join` has copied this machine's Jitsi from the other one.
+    is_copy: bool = False
 
 
 @dataclass
@@ -21,6 +44,15 @@ class Options:
     public_host: str = ""
     domain: str = ""
     skipped: list[str] = field(default_factory=list)
+    local: LocalProxy | None = None
+
+    @property
+    def peer(self) -> str:
+        return self.local.peer if self.local else ""
+
+    def use_local_proxy(self, local: LocalProxy) -> None:
+        self.local = local
+        self.proxies = ["127.0.0.1", local.peer] if local.peer else ["127.0.0.1"]
 
 
 def shard_name(text: str) -> str:
@@ -31,6 +63,8 @@ def shard_name(text: str) -> str:
 
 def network(text: str) -> str:
     """Returns an address or a network in its canonical form."""
+    if "," in text:
+        raise ValueError("repeat the option for each address, instead of a list with commas")
     if not re.fullmatch(r"[0-9A-Fa-f:.]+(/[0-9]+)?", text):
         raise ValueError("expected an IP address such as 10.0.0.1, or a network such as 10.0.0.0/29")
 
@@ -38,6 +72,17 @@ def network(text: str) -> str:
     if parsed.prefixlen == 0:
         raise ValueError("this would let any client choose the address under which it appears")
     return str(parsed.network_address if parsed.num_addresses == 1 else parsed)
+
+
+def peer_address(text: str) -> str:
+    try:
+        address = ipaddress.IPv4Address(text)
+    except ValueError as error:
+        raise ValueError("expected the other machine's IPv4 address, such as 10.0.0.12") from error
+
+    if address.is_loopback or address.is_unspecified or address.is_multicast:
+        raise ValueError("this is not the address of another machine")
+    return str(address)
 
 
 def host(text: str) -> str:

@@ -2,7 +2,7 @@
 
 
 class Problem(Exception):
-    """An error whose message tells the operator the cause and the cure."""
+    """An error whose message tells the operator the cause and the cure. Each argument is one such message."""
 
 
 class Refusal(Exception):

@@ -8,7 +8,9 @@ from . import system
 from .problem import Problem
 
 # In the order of their restart. nginx is only reloaded, which interrupts no connection.
-NGINX, PROSODY, JICOFO, BRIDGE, JIGASI = UNITS = ("nginx", "prosody", "jicofo", "jitsi-videobridge2", "jigasi")
+UNITS = ("nginx", "prosody", "jicofo", "jitsi-videobridge2", "jigasi", "coturn")
+NGINX, PROSODY, JICOFO, BRIDGE, JIGASI, COTURN = UNITS
+PROXY = "roompin-proxy"
 
 _MODULE = Path("/usr/lib/prosody/modules/mod_roompin_loader.lua")
 _AS_PROSODY = ("runuser", "-u", "prosody", "--")
@@ -41,7 +43,7 @@ def module_installed_at() -> float:
 def outdated(changed_at: dict[str, float]) -> list[str]:
     """Returns the running services that loaded their configuration before it was changed."""
     # Jicofo must reconnect to a restarted Prosody, and forget that Prosody's conferences.
-    changed_at = {**changed_at, JICOFO: changed_at.get(PROSODY, 0)}
+    changed_at = {**changed_at, JICOFO: max(changed_at.get(unit, 0) for unit in (PROSODY, JICOFO))}
     units = []
     for unit in UNITS:
         loaded_at = _loaded_at(unit)

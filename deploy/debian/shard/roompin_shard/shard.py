@@ -1,19 +1,20 @@
 """The shard as the steps see it."""
 
 import re
+from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 
 from . import files, options
 from .formats import prosody
-from .formats.nginx import Configuration, Directive
+from .formats.nginx import Configuration, Directive, listens_on
 from .options import Options
 from .problem import Problem
 from .workspace import Source, Workspace
 
 OWN_NGINX_FILE = "nginx/conf.d/roompin-shard.conf"
 
-_DEFINES_CONFIG = re.compile(r"^\s*((var|let|const)\s+|window\.)?config\s*=", re.MULTILINE)
+_DEFINES_CONFIG = re.compile(r"^[\s\ufeff]*((var|let|const)\s+|window\.)?config\s*=", re.MULTILINE)
 
 
 class Shard:
@@ -27,13 +28,20 @@ class Shard:
 
     @cached_property
     def config_scripts(self) -> list[Path]:
-        """The config.js of each site."""
+        """The config.js of each site: the packaged files, and any others that nginx serves."""
+        served = []
+        with suppress(Problem):
+            served = [path for server in self.servers for path in _served_scripts(server)]
+        return list(dict.fromkeys(self._packaged_scripts + served))
+
+    @cached_property
+    def _packaged_scripts(self) -> list[Path]:
         paths = sorted(self.etc.glob("jitsi/meet/*-config.js"))
         return [path for path in paths if _DEFINES_CONFIG.search(files.read_text(path))]
 
     @property
     def domains(self) -> list[str]:
-        return [path.name.removesuffix("-config.js") for path in self.config_scripts]
+        return [path.name.removesuffix("-config.js") for path in self._packaged_scripts]
 
     @cached_property
     def domain(self) -> str:
@@ -77,6 +85,11 @@ class Shard:
             raise self._without_nginx()
         return servers
 
+    @property
+    def public_servers(self) -> list[Directive]:
+        """The `server` blocks of all sites on ports 80 and 443."""
+        return [server for server in self.http.all("server") if listens_on(server, "80") or listens_on(server, "443")]
+
     def add_to_own_nginx_file(self, lines: list[str]) -> None:
         if lines and not self.nginx.includes_own_file(self.http):
             raise Problem(f"{self.http.where}: add `include {self.etc}/nginx/conf.d/*.conf;` to this block.")
@@ -96,6 +109,14 @@ class Shard:
             f"client's address on to Prosody. For Apache, run `a2enmod remoteip`, and set `RemoteIPHeader "
             f"X-Forwarded-For` and `RemoteIPInternalProxy {trusted}`."
         )
+
+
+def _served_scripts(server: Directive) -> list[Path]:
+    variables = {it.arguments[0]: it.arguments[-1] for it in server.all("set") if it.arguments}
+    locations = [it for it in server.descendants("location") if re.search(r"/config\\?\.js\$?$", it.value)]
+
+    paths = [Path(variables.get(alias.value, alias.value)) for it in locations for alias in it.all("alias")]
+    return [path for path in paths if path.is_file() and _DEFINES_CONFIG.search(files.read_text(path))]
 
 
 def xmpp_locations(server: Directive) -> list[Directive]:

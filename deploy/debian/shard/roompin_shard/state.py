@@ -6,7 +6,7 @@ from pathlib import Path
 
 from . import files
 from .files import File
-from .options import Options
+from .options import LocalProxy, Options
 from .problem import Problem
 
 STATE_FILE = Path("/var/lib/roompin-shard/state.json")
@@ -30,7 +30,11 @@ class State:
     changed_at: dict[str, float] = field(default_factory=dict)
 
     def to_file(self) -> File:
-        return File(json.dumps(asdict(self), indent=2, sort_keys=True) + "\n", 0o600)
+        stored = asdict(self)
+        if self.options.local is None:
+            # Version 0.2.0 refuses unknown options.
+            del stored["options"]["local"]
+        return File(json.dumps(stored, indent=2, sort_keys=True) + "\n", 0o600)
 
 
 def load() -> State:
@@ -41,6 +45,8 @@ def load() -> State:
     try:
         stored = json.loads(text)
         state = State(Options(**stored["options"]), stored["edited_paths"], None, stored["changed_at"])
+        if local := stored["options"].get("local"):
+            state.options.local = LocalProxy(**local)
         if key := stored["key"]:
             old = key["previous"]
             previous = File(old["text"], old["mode"], old["uid"], old["gid"]) if old else None

@@ -1,5 +1,6 @@
 """Runs other programs."""
 
+import grp
 import os
 import shutil
 import subprocess
@@ -43,5 +44,8 @@ def run(*command: str) -> Result:
     return Result(process.returncode == 0, process.stdout.decode(errors="replace").strip())
 
 
-def certificate_covers(path: str, host: str) -> bool:
-    return "does match" in run("openssl", "x509", "-noout", "-in", path, "-checkhost", host).output
+def group_id(name: str, package: str) -> int:
+    try:
+        return grp.getgrnam(name).gr_gid
+    except KeyError as error:
+        raise Problem(f"The group {name} does not exist. Install the package {package}.") from error

@@ -55,10 +55,13 @@ class Directive:
         return [child for child in self.children if child.name == name]
 
     def descendants(self, name: str) -> Iterator["Directive"]:
+        return (directive for directive in self.walk() if directive.name == name)
+
+    def walk(self) -> Iterator["Directive"]:
+        """Yields this directive, and all that it contains."""
+        yield self
         for child in self.children:
-            if child.name == name:
-                yield child
-            yield from child.descendants(name)
+            yield from child.walk()
 
     def effective(self, name: str) -> list["Directive"]:
         """Returns the directives that apply in this block. A block inherits them only if it has none of its own."""
@@ -86,6 +89,30 @@ class Directive:
         start_of_line = text[text.rfind("\n", 0, self.start) + 1 : self.start]
         indentation = start_of_line[: len(start_of_line) - len(start_of_line.lstrip())]
         self.source.edit(marks.add_line(text, rest.end(), indentation + line))
+
+    def add_before(self, line: str) -> None:
+        indentation = self._indentation()
+        self.source.edit(marks.add_line(self.source.text, self.start - len(indentation), indentation + line))
+
+    def replace_text(self, old: str, new: str) -> None:
+        """Replaces a part of the arguments, and marks the line."""
+        self._indentation()
+        code = self.source.text[self.start : self.end]
+        if "\n" in code or not _REST_OF_LINE.match(self.source.text, self.end):
+            raise self._not_on_own_line()
+
+        self.source.edit(marks.replace_text(self.start, code, old, new))
+
+    def _indentation(self) -> str:
+        """Returns the text before the directive on its line, which must be blank."""
+        text = self.source.text
+        before = text[text.rfind("\n", 0, self.start) + 1 : self.start]
+        if before.strip():
+            raise self._not_on_own_line()
+        return before
+
+    def _not_on_own_line(self) -> Problem:
+        return Problem(f"{self.where}: cannot change this line. Put `{self.name}` on a line of its own.")
 
     def replace_number(self, number: int) -> None:
         """Replaces the only argument, and marks the line."""
@@ -151,6 +178,23 @@ class Configuration:
         for name in sorted(glob.glob(str(self._directory / include.value))):
             if Path(name) != self._own_file:
                 self._read(self._workspace.open(Path(name), services.NGINX), block, depth + 1)
+
+
+def listen_address(listen: Directive) -> tuple[str, str]:
+    """Returns the host, which may be empty, and the port of a `listen` directive. A Unix socket has no port."""
+    address = listen.value.partition(" ")[0]
+    host, _, port = address.rpartition(":")
+    if port.isdecimal():
+        return host, port
+    return address, "" if address.startswith("unix:") else "80"
+
+
+def listens_on(server: Directive, port: str) -> bool:
+    return any(listen_address(listen)[1] == port for listen in server.all("listen"))
+
+
+def server_names(server: Directive) -> list[str]:
+    return [name.lower() for directive in server.all("server_name") for name in directive.arguments]
 
 
 def _end_of_lua(text: str, position: int) -> int:

@@ -20,6 +20,13 @@ class Setting:
     def where(self) -> str:
         return self.source.where(self.value.first.start)
 
+    @property
+    def host(self) -> str | None:
+        """The VirtualHost or Component to which the setting belongs, or None if it is global."""
+        code = [token for token in self.value.tokens[: self.value.index] if token.text != "("]
+        hosts = [name.value for keyword, name in pairwise(code) if keyword.text in ("VirtualHost", "Component")]
+        return hosts[-1] if hosts else None
+
 
 def load(workspace: Workspace, main: Path) -> list[Source]:
     """Returns the main file, and each file that an `Include` with a literal path adds."""

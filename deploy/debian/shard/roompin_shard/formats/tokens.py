@@ -12,7 +12,7 @@ _LUA = re.compile(
     re.VERBOSE | re.DOTALL,
 )
 _JAVASCRIPT = re.compile(
-    rf"""(?P<skip> \s+ | /\*.*?\*/ | //[^\n]* )
+    rf"""(?P<skip> \s+ | /\*.*?\*/ | //[^\r\n]* )
        | (?P<string> {_QUOTED} | `(?:\\.|[^`\\])*` )
        | [\w$]+ | [=!]==? | .""",
     re.VERBOSE | re.DOTALL,
@@ -77,6 +77,10 @@ class Value:
     def string(self) -> str | None:
         """The value, if the whole expression is one string literal."""
         return self.first.value if self.first.is_string and self.is_single_token else None
+
+    def strings(self) -> list[str]:
+        """Returns the items of this list that are strings."""
+        return [self.tokens[index].value for index in self._children() if self.tokens[index].is_string]
 
     def tables(self) -> list["Value"]:
         """Returns the items of this list that are tables."""

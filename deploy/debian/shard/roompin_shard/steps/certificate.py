@@ -1,41 +1,41 @@
-"""Reports a certificate for Jitsi's domain that cannot be renewed once the proxy receives the ACME challenges."""
+"""Copies nginx's certificates for a local proxy, whose user cannot read their keys."""
 
-import re
+import zlib
 from pathlib import Path
 
 from .. import files, system
+from ..files import File
+from ..formats.nginx import Directive, listens_on
+from ..problem import Problem
+from ..proxy_config import CERTIFICATES
 from ..shard import Shard
 
-# Jitsi's installer uses the first directory, and acme.sh's own installer the second.
-ACME_SH_HOMES = (Path("/opt/acmesh/.acme.sh"), Path("/root/.acme.sh"))
+
+def plan(shard: Shard) -> None:
+    others = [it for it in shard.public_servers if listens_on(it, "443") and it.effective("ssl_certificate")]
+    pairs = dict.fromkeys(files_of(shard, server) for server in [*shard.servers[:1], *others])
+    group = system.group_id("roompin", "roompin")
+
+    remove_copies(shard)
+    for index, (chain, key) in enumerate(pairs):
+        # Clients that send no server name get the first file in alphabetical order.
+        name = f"site-{zlib.crc32(bytes(chain)):08x}.pem" if index else "jitsi.pem"
+        text = "\n".join(files.read_text(path) for path in dict.fromkeys((chain, key)))
+        shard.workspace.put(shard.etc / CERTIFICATES / name, File(text, 0o640, 0, group), is_secret=True)
 
 
-def report(shard: Shard) -> None:
-    for path in sorted(shard.etc.glob("letsencrypt/renewal/*.conf")):
-        settings = _settings(path)
-        uses_dns = "dns" in settings.get("authenticator", "") + settings.get("pref_challs", "")
-        is_for_domain = path.stem == shard.domain or system.certificate_covers(settings.get("cert", ""), shard.domain)
-        if is_for_domain and not uses_dns and settings.get("autorenew") != "False":
-            _add_note(shard, "certbot", f"mv {path} {path}.disabled")
-
-    for home in ACME_SH_HOMES:
-        for path in sorted(home.glob("*/*.conf")):
-            settings = _settings(path)
-            name = settings.get("Le_Domain", "")
-            is_for_domain = shard.domain in [name, *settings.get("Le_Alt", "").split(",")]
-            if is_for_domain and not settings.get("Le_Webroot", "").startswith("dns"):
-                ecc = " --ecc" if path.parent.name.endswith("_ecc") else ""
-                _add_note(shard, "acme.sh", f"{home}/acme.sh --home {home} --remove --domain {name}{ecc}")
+def remove_copies(shard: Shard) -> None:
+    for path in sorted((shard.etc / CERTIFICATES).glob("*.pem")):
+        shard.workspace.put(path, None, is_secret=True)
 
 
-def _settings(path: Path) -> dict[str, str]:
-    pairs = re.findall(r"^(\w+) *= *(.*)$", files.read_text(path), re.MULTILINE)
-    return {name: value.strip("'\" ") for name, value in pairs}
+def files_of(shard: Shard, server: Directive) -> tuple[Path, Path]:
+    """Returns a server's certificate chain and key."""
+    return _file(shard, server, "ssl_certificate"), _file(shard, server, "ssl_certificate_key")
 
 
-def _add_note(shard: Shard, client: str, command: str) -> None:
-    shard.notes.append(
-        f"{client} cannot renew the certificate for {shard.domain} once that name leads to the proxy. To stop its "
-        f"attempts, run `{command}`. Keep the certificate's files, because nginx needs them to start. With "
-        f"`verify: false`, the proxy accepts an expired certificate."
-    )
+def _file(shard: Shard, server: Directive, name: str) -> Path:
+    paths = [shard.etc / "nginx" / directive.value for directive in server.effective(name)]
+    if not paths or not paths[0].is_file():
+        raise Problem(f"{server.where}: the proxy needs this site's certificate. Set `{name}` to a plain file name.")
+    return paths[0]

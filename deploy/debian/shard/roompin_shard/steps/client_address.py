@@ -3,7 +3,7 @@
 Otherwise, the logs and Prosody's rate limits use the address of a proxy or of a load balancer.
 """
 
-from ..formats.nginx import Directive
+from ..formats.nginx import Directive, listen_address
 from ..problem import Problem
 from ..shard import Shard, xmpp_locations
 
@@ -19,9 +19,14 @@ def plan(shard: Shard) -> None:
 
     locations = [location for server in shard.servers for location in xmpp_locations(server)]
     for location in locations:
+        _forward_address(location)
+
+    # A local proxy is in front of all sites, whose access rules would take every client for this machine.
+    if shard.options.local:
+        locations = [block for server in shard.public_servers for block in (server, *server.descendants("location"))]
+    for location in locations:
         _check_existing_settings(location, has_load_balancer)
         _add_to_own_list(location, shard.http, trust)
-        _forward_address(location)
 
     # nginx refuses a second `real_ip_header` or `real_ip_recursive` in the same block.
     lines = list(trust)
@@ -89,10 +94,10 @@ def _report_stream_server(shard: Shard) -> None:
     """Reports the usual way to share port 443 with TURN, in which all connections reach the site from 127.0.0.1."""
     for stream in shard.nginx.root.all("stream"):
         for listen in stream.descendants("listen"):
-            if listen.value.partition(" ")[0].rpartition(":")[2] == "443" and "udp" not in listen.arguments:
+            if listen_address(listen)[1] == "443" and "udp" not in listen.arguments:
                 shard.notes.append(
                     f"{listen.where}: port 443 belongs to a `stream` server, which hides the proxy's address from the "
                     f"site. Give the proxy the site's own TLS port instead (see {shard.servers[0].where}), or all "
-                    f"clients will have the same address."
+                    f"clients will have the same address. Keep port 443 open if it also serves TURN."
                 )
                 return

@@ -2,10 +2,11 @@
 
 import re
 
-from .. import files, marks, services, system
+from .. import files, marks, network, services, system
 from ..formats import properties
 from ..formats.hocon import Setting
 from ..problem import Problem
+from ..proxy_config import ProxyConfig
 from ..shard import Shard
 
 # Jigasi rejects the shard's self-signed certificate, so nginx offers it BOSH without TLS on this address.
@@ -16,7 +17,6 @@ _CALLS = "org.jitsi.jigasi.xmpp.acc"
 _ACCOUNTS = "net.java.sip.communicator.impl.protocol"
 _PATH = "{subdomain}/http-bind?room={roomName}"
 _CALL_MARK = "roompin=gateway"
-_LOOPBACK = ("127.0.0.1", "localhost", "::1")
 
 
 def plan(shard: Shard) -> None:
@@ -72,7 +72,7 @@ def _outgoing_calls(shard: Shard, settings: dict[str, Setting]) -> list[str]:
             continue
 
         server = settings.get(f"{account}.SERVER_ADDRESS")
-        if server is None or server.value not in _LOOPBACK:
+        if server is None or server.value not in network.LOOPBACK_HOSTS:
             raise Problem(
                 f"{(server or brewery).where}: cannot tell which shard this account belongs to. If it is this one, set "
                 f"its SERVER_ADDRESS to 127.0.0.1. Otherwise, set its {_PATTERN} to a URL of that shard."
@@ -126,7 +126,8 @@ def _site_origin(shard: Shard) -> str:
                 continue
             host = "127.0.0.1" if address[1] in (None, "*", "0.0.0.0") else address[1]
             scheme = "https" if "ssl" in listen.arguments else "http"
-            return f"{scheme}://{host}:{address[2]}"
+            is_moved = shard.options.local and address[2] == "443"
+            return f"{scheme}://{host}:{ProxyConfig(shard).https_port if is_moved else address[2]}"
     raise Problem(f"{servers[0].where}: Jigasi needs a `listen` with an IPv4 port and without `proxy_protocol`.")
 
 

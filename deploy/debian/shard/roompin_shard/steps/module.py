@@ -1,13 +1,12 @@
 """Checks that Prosody will load the shard module, and installs the module's key."""
 
-import grp
 import hashlib
 import os
 import re
 from dataclasses import replace
 from pathlib import Path
 
-from .. import files
+from .. import files, system
 from ..files import File
 from ..formats import prosody
 from ..problem import Problem
@@ -41,6 +40,12 @@ def parse_keys(content: bytes, origin: str) -> list[str]:
     if not keys:
         raise Problem(f"{origin} contains no key. Use the text of /etc/roompin/module.key on the proxy.")
     return keys
+
+
+def local_keys() -> list[str]:
+    """Returns the keys of the proxy on this machine."""
+    path = Path("/etc/roompin/module.key")
+    return parse_keys(path.read_bytes(), str(path))
 
 
 def check_loader(shard: Shard) -> None:
@@ -91,7 +96,7 @@ def plan_key(shard: Shard, state: State, keys: list[str] | None) -> None:
         return
 
     text = "".join(f"{key}\n" for key in keys)
-    new = replace(current, text=text) if current else File(text, 0o640, 0, _prosody_group())
+    new = replace(current, text=text) if current else File(text, 0o640, 0, system.group_id("prosody", "prosody"))
     shard.workspace.put(path, new, is_secret=True)
 
     # After a rotation, `undo` still restores the file from before the first run.
@@ -119,13 +124,6 @@ def _holds(file: File, keys: list[str]) -> bool:
         return parse_keys(file.text.encode(errors="surrogateescape"), "") == keys
     except Problem:
         return False
-
-
-def _prosody_group() -> int:
-    try:
-        return grp.getgrnam("prosody").gr_gid
-    except KeyError as error:
-        raise Problem("The group prosody does not exist. Install Prosody from its Debian package.") from error
 
 
 def _digest(file: File) -> str:

@@ -1,11 +1,10 @@
 """Makes Prosody advertise the shard's own host for STUN and TURN, because Jitsi's domain will lead to the proxy."""
 
-import ipaddress
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from .. import files, marks, services, system
+from .. import files, marks, network, services, x509
 from ..formats import hocon, prosody
 from ..formats.tokens import Value
 from ..problem import Problem
@@ -13,15 +12,6 @@ from ..shard import Shard
 from ..workspace import Source
 from . import bridge
 
-_PRIVATE_NETWORKS = (
-    "0.0.0.0/8",
-    "10.0.0.0/8",
-    "100.64.0.0/10",
-    "127.0.0.0/8",
-    "169.254.0.0/16",
-    "172.16.0.0/12",
-    "192.168.0.0/16",
-)
 # The proxy can serve TURN on this port, so an entry with it is meant to lead there.
 _PROXY_PORT = "443"
 
@@ -60,32 +50,22 @@ def listed_services(sources: list[Source]) -> Iterator[Service]:
 
 def plan(shard: Shard) -> None:
     host = shard.options.public_host
+    if shard.options.local and not host:
+        # The domain still leads to a machine with coturn.
+        return
     if host == shard.domain.lower():
         raise Problem(f"--public-host must lead to this shard, but {host} will lead to the proxy.")
 
     listed = list(listed_services(shard.prosody))
-    for service in listed:
-        if service.host_name is None:
-            shard.notes.append(
-                f"{service.where}: cannot tell the host of this STUN or TURN server. If it is {shard.domain}, replace "
-                f"it with the shard's own name."
-            )
-
-    for domain in shard.domains:
-        others = [service for service in listed if service.leads_to(domain)]
-        if others and domain != shard.domain:
-            shard.notes.append(
-                f"{others[0].where}: if {domain} will lead to the proxy too, replace it in this list of STUN and TURN "
-                f"servers with the shard's own name."
-            )
+    _report_unchanged(shard, listed)
 
     stale = [service for service in listed if service.leads_to(shard.domain)]
     if not stale:
         if host and not any(service.host_name == host for service in listed):
-            shard.notes.append(f"--public-host has no effect, because Prosody lists no server at {shard.domain}.")
+            shard.notes.append("--public-host has no effect, because no STUN or TURN entry needs a change.")
         return
 
-    coturn = _coturn_settings(shard)
+    coturn = coturn_settings(shard)
     if not host and not coturn.keys() & {"use-auth-secret", "static-auth-secret", "lt-cred-mech", "stun-only"}:
         shard.notes.append(
             f"{stale[0].where}: Prosody advertises {shard.domain} for STUN and TURN, but coturn is not set up on this "
@@ -99,11 +79,13 @@ def plan(shard: Shard) -> None:
         old = service.host.value.first
         service.host.source.edit(marks.replace_value(old.start, old.text, f'"{host}"', marks.LUA))
 
-    if any(service.get("type") == "turns" for service in stale):
-        _report_certificate(shard, coturn, host)
+    if re.fullmatch(r"[0-9.]+", host) and not network.public([host]):
+        shard.notes.append(f"{host} is a private address, so STUN and TURN work only within your network.")
+    if secure := [service for service in stale if service.get("type") == "turns"]:
+        _check_certificate(shard, coturn, host, secure[0])
 
 
-def _coturn_settings(shard: Shard) -> dict[str, list[str]]:
+def coturn_settings(shard: Shard) -> dict[str, list[str]]:
     settings: dict[str, list[str]] = {}
     text = files.read_text(shard.etc / "turnserver.conf")
     for name, value in re.findall(r"^[ \t]*([\w-]+)[ \t]*=?[ \t]*(\S*)", text, re.MULTILINE):
@@ -113,10 +95,10 @@ def _coturn_settings(shard: Shard) -> dict[str, list[str]]:
 
 def _public_address(shard: Shard, coturn: dict[str, list[str]], service: Service) -> str:
     """Returns the address that coturn or the bridge is configured to announce, or the only public address."""
-    addresses = _public([value.partition("/")[0] for value in coturn.get("external-ip", [])])
-    addresses = addresses or _public(coturn.get("listening-ip", []))
-    addresses = addresses or _public(_bridge_addresses(shard))
-    addresses = addresses or _public(interface_addresses())
+    addresses = network.public([value.partition("/")[0] for value in coturn.get("external-ip", [])])
+    addresses = addresses or network.public(coturn.get("listening-ip", []))
+    addresses = addresses or network.public(_bridge_addresses(shard))
+    addresses = addresses or network.public(network.interface_addresses())
     if len(addresses) == 1:
         return addresses[0]
 
@@ -137,32 +119,46 @@ def _bridge_addresses(shard: Shard) -> list[str]:
     return addresses
 
 
-def interface_addresses() -> list[str]:
-    """Returns this machine's IPv4 addresses, from the kernel's routing table."""
-    with open("/proc/net/fib_trie", encoding="ascii") as table:
-        return re.findall(r"([0-9.]+)\n\s+/32 host LOCAL", table.read())
-
-
-def _public(texts: list[str]) -> list[str]:
-    addresses = set()
-    for text in texts:
-        try:
-            address = ipaddress.IPv4Address(text)
-        except ValueError:
-            continue
-        if not any(address in ipaddress.IPv4Network(network) for network in _PRIVATE_NETWORKS):
-            addresses.add(text)
-    return sorted(addresses)
-
-
-def _report_certificate(shard: Shard, coturn: dict[str, list[str]], host: str) -> None:
+def _check_certificate(shard: Shard, coturn: dict[str, list[str]], host: str, service: Service) -> None:
+    """Stops if the new host would break TURN over TLS, and otherwise reports that it does not work."""
+    path = coturn.get("cert", [""])[-1]
     if re.fullmatch(r"[0-9.]+", host):
         cure = "Give this shard a DNS name with --public-host, set a certificate for that name"
-    elif not system.certificate_covers(coturn.get("cert", [""])[-1], host):
+    elif not x509.covers(path, host):
         cure = f"Set a certificate for {host}"
     else:
         return
-    shard.notes.append(
-        f"TURN over TLS does not work yet. Only participants whose network blocks UDP need it. {cure} in "
-        f"{shard.etc}/turnserver.conf, and restart coturn."
-    )
+    cure += f" in {shard.etc}/turnserver.conf, and restart coturn (docs/reference/shard-setup.md#stun-and-turn)."
+
+    assert service.host
+    was_replaced = f"was {service.host.value.first.text}" in service.host.source.file.text
+    works = not was_replaced and x509.covers(path, shard.domain) and not x509.is_self_signed(path)
+    if works and "turn-tls" not in shard.options.skipped:
+        raise Problem(
+            f"{service.where}: TURN over TLS would stop working, because {shard.domain} will lead to the proxy. "
+            f"Participants whose network blocks UDP need it. {cure} To do without it, add `--skip turn-tls`."
+        )
+    shard.notes.append(f"TURN over TLS does not work. Only participants whose network blocks UDP need it. {cure}")
+
+
+def _report_unchanged(shard: Shard, listed: list[Service]) -> None:
+    """Reports the entries that may lead to the proxy, and that this step leaves as they are."""
+    for service in listed:
+        if service.host_name is None:
+            shard.notes.append(
+                f"{service.where}: cannot tell the host of this STUN or TURN server. If it is {shard.domain}, replace "
+                f"it with the shard's own name."
+            )
+        elif service.host_name.lower() == shard.domain.lower() and service.get("port") == _PROXY_PORT:
+            shard.notes.append(
+                f"{service.where}: this entry will lead to the proxy. Set tls.turn there "
+                f"(docs/debian-options.md#turn-on-port-443), or give the entry another host."
+            )
+
+    for domain in shard.domains:
+        others = [service for service in listed if service.leads_to(domain)]
+        if others and domain != shard.domain:
+            shard.notes.append(
+                f"{others[0].where}: if {domain} will lead to the proxy too, replace it in this list of STUN and TURN "
+                f"servers with the shard's own name."
+            )

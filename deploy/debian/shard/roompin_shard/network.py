@@ -1,0 +1,68 @@
+"""This machine's addresses and sockets."""
+
+import ipaddress
+import re
+import socket
+from dataclasses import dataclass
+
+from . import system
+
+LOOPBACK_HOSTS = ("127.0.0.1", "localhost", "::1", "[::1]")
+
+# A line of `ss`: two queues, the local address, the peer's address, and the processes.
+_SOCKET = re.compile(r'^\d+ +\d+ +\S+ +\[?(?:::ffff:)?(\S+?)\]?:[\d*]+(?: +users:\(\("(.*?)"| *$)', re.MULTILINE)
+_PRIVATE_NETWORKS = (
+    "0.0.0.0/8",
+    "10.0.0.0/8",
+    "100.64.0.0/10",
+    "127.0.0.0/8",
+    "169.254.0.0/16",
+    "172.16.0.0/12",
+    "192.168.0.0/16",
+)
+
+
+@dataclass(frozen=True)
+class Socket:
+    peer: str
+    program: str
+
+
+def interface_addresses() -> list[str]:
+    """Returns this machine's IPv4 addresses, from the kernel's routing table."""
+    with open("/proc/net/fib_trie", encoding="ascii") as table:
+        return re.findall(r"([0-9.]+)\n\s+/32 host LOCAL", table.read())
+
+
+def own_address_towards(peer: str) -> str:
+    """Returns the source address of this machine's connections to `peer`. No packet is sent."""
+    with socket.socket(type=socket.SOCK_DGRAM) as probe:
+        probe.connect((peer, 1))
+        return str(probe.getsockname()[0])
+
+
+def resolve(host: str) -> set[str]:
+    """Returns the IPv4 addresses of a name, or none if the lookup fails."""
+    try:
+        return set(socket.gethostbyname_ex(host)[2])
+    except OSError:
+        return set()
+
+
+def public(texts: list[str]) -> list[str]:
+    """Returns those texts that are public IPv4 addresses."""
+    addresses = set()
+    for text in texts:
+        try:
+            address = ipaddress.IPv4Address(text)
+        except ValueError:
+            continue
+        if not any(address in ipaddress.IPv4Network(network) for network in _PRIVATE_NETWORKS):
+            addresses.add(text)
+    return sorted(addresses)
+
+
+def sockets(state: str, port: str) -> list[Socket]:
+    """Returns the TCP sockets on a local port that are `listening` or `established`."""
+    result = system.run("ss", "--no-header", "--numeric", "--tcp", "--processes", "state", state, "sport", f":{port}")
+    return [Socket(peer, program) for peer, program in _SOCKET.findall(result.output)]

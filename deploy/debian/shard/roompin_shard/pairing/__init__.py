@@ -1,0 +1,1 @@
+"""Adds a second machine, as a copy of the first."""
