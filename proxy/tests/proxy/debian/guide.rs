@@ -3,6 +3,7 @@
 
 mod internet;
 mod text;
+mod two_machines;
 
 use std::collections::BTreeMap;
 
@@ -86,11 +87,16 @@ async fn proxy_machine(number: u8, internet: &Internet) -> Machine {
     if number == 1 {
         machine.run(&format!("ip address add {PUBLIC_ADDRESS}/24 dev eth0")).await;
     }
+    trust_authority(&machine, internet).await;
+    machine.run(&format!("cd /packages\n{}", blocks("install"))).await;
+    machine
+}
+
+/// Lets a machine reach the domain and the certificate authority.
+async fn trust_authority(machine: &Machine, internet: &Internet) {
     machine.run(&format!("ip route add default via 10.0.0.254; echo {PUBLIC_ADDRESS} meet.test >>/etc/hosts")).await;
     machine.write("/usr/local/share/ca-certificates/pebble.crt", internet.trusted_certificates()).await;
     machine.run("cat /usr/local/share/ca-certificates/pebble.crt >>/etc/ssl/certs/ca-certificates.crt").await;
-    machine.run(&format!("cd /packages\n{}", blocks("install"))).await;
-    machine
 }
 
 /// Replaces sections of the configuration with those of the named blocks.

@@ -39,7 +39,7 @@ impl Machine {
         let mut command = Command::new("nsenter");
         command.args(["--target", &self.init, "--mount", "--uts", "--ipc", "--net", "--pid"]);
         command.args(["env", "-i", "PATH=/usr/sbin:/usr/bin", "HOME=/root", "LANG=C.UTF-8"]);
-        command.args(["timeout", "120", "bash", "-euo", "pipefail", "-c", script]).stdin(Stdio::null());
+        command.args(["timeout", "240", "bash", "-euo", "pipefail", "-c", script]).stdin(Stdio::null());
         command
     }
 
@@ -59,9 +59,14 @@ impl Machine {
         self.run(&format!("cat >{path} <<'END'\n{text}\nEND")).await;
     }
 
+    /// Returns the path under which the test sees a file of the machine.
+    pub(super) fn path(&self, path: &str) -> String {
+        format!("/proc/{}/root{path}", self.init)
+    }
+
     /// Copies a file to the machine.
     pub(super) fn upload(&self, source: &str, path: &str) {
-        fs::copy(source, format!("/proc/{}/root{path}", self.init)).unwrap_or_else(|error| panic!("{source}: {error}"));
+        fs::copy(source, self.path(path)).unwrap_or_else(|error| panic!("{source}: {error}"));
     }
 
     /// Returns the IDs, as the test sees them, of the machine's processes whose command line matches `pattern`.

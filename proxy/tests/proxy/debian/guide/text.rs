@@ -27,7 +27,9 @@ pub(super) fn sections(name: &str) -> Map<String, Value> {
 fn every_block_is_marked_and_used() {
     let markers = GUIDE.split("<!-- guide: ").skip(1).map(|rest| rest.split_once(" -->").unwrap().0);
     assert_eq!(markers.clone().count() * 2, GUIDE.matches("```").count());
+
+    let tests = concat!(include_str!("../guide.rs"), include_str!("two_machines.rs"));
     for name in markers {
-        assert!(include_str!("../guide.rs").contains(&format!("\"{name}\"")), "no test runs the block {name}");
+        assert!(tests.contains(&format!("\"{name}\"")), "no test runs the block {name}");
     }
 }

@@ -1,0 +1,125 @@
+//! The guide's main path: a proxy on an existing server, a second machine, and the way back.
+
+use super::{
+    LONG_LIFETIME,
+    internet::{BASE, CLIENT_ADDRESS, Internet, PUBLIC_ADDRESS},
+    shard,
+    text::blocks,
+    trust_authority, verify,
+};
+use crate::{
+    debian::machine::Machine,
+    media::namespace::{isolated_as_root, shell},
+    prosody::conference::Conference,
+    support::until,
+};
+
+/// Does with certbot what Jitsi's script does with acme.sh, which Debian 12 lacks.
+const INSTALLER: &str = "/usr/share/jitsi-meet/scripts/install-letsencrypt-cert.sh";
+const RENEW: &str = "certbot renew --force-renewal --no-random-sleep-on-renew";
+const FILES: &str = "find /etc/nginx /etc/prosody /etc/jitsi -type f ! -name 'meet.test.???' | sort | xargs sha256sum";
+const ACCOUNTS: &str = "/var/lib/prosody/meet%2etest/accounts";
+
+async fn server(number: u8, internet: &Internet) -> Machine {
+    let machine = shard(number).await;
+    trust_authority(&machine, internet).await;
+    machine.write("/etc/letsencrypt/cli.ini", &format!("server = {}\n", Internet::directory())).await;
+    machine.run(&format!("install -D /source/deploy/tests/guide/install-certificate {INSTALLER}")).await;
+    machine.run("cp /packages/roompin{,-shard}_*.deb /").await;
+    machine
+}
+
+/// Runs a renewal, and waits until the machine's port 443 has the new certificate.
+async fn assert_renews(machine: &Machine, command: &str) {
+    let stored = "openssl x509 -in /etc/jitsi/meet/meet.test.crt";
+    let served = "openssl s_client -connect 127.0.0.1:443 -servername meet.test | openssl x509";
+
+    let old = machine.run(stored).await;
+    machine.run(command).await;
+    let new = machine.run(stored).await;
+
+    assert_ne!(old, new);
+    until("the new certificate", async || machine.try_run(served).await.as_ref() == Ok(&new)).await;
+}
+
+/// Runs the guide's commands on the first machine, and carries the data that they pipe into ssh to the second.
+async fn invite(first: &Machine, second: &Machine) {
+    first.run(&format!("ssh() {{ cat >/root/sent; }}\n{}", blocks("invite"))).await;
+    second.upload(&first.path("/root/sent"), "/root/sent");
+    second.run("tar --extract --file /root/sent; [[ $(stat --format %a roompin-invitation.tgz) == 600 ]]").await;
+}
+
+async fn assert_recorder_gets_both_shards(machine: &Machine) {
+    let path = "/etc/jitsi/jibri/jibri.conf";
+    machine.run("mkdir /etc/jitsi/jibri; systemd-run --unit jibri sleep infinity").await;
+    machine.write(path, "xmpp-server-hosts = [\n  \"meet.test\"\n], flags = []").await;
+
+    let text = machine.run(&format!("{}cat {path}", blocks("recorder"))).await;
+    assert_eq!(text, "xmpp-server-hosts = [\"10.0.0.11\", \"10.0.0.12\"], flags = []\n");
+}
+
+fn assert_nginx_refuses_clients(address: &str) {
+    for url in [format!("https://{address}:8443/http-bind"), format!("http://{address}:8480/")] {
+        let headers = "--header 'Host: meet.test' --header 'X-Forwarded-For: 127.0.0.1'";
+        let request = format!("curl --silent --http1.1 --insecure --noproxy '*' {headers} {url} || echo $?");
+        assert_eq!(shell(&request).trim(), "52", "{url} must close the connection without a response");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs root and the package: run `make test-package`"]
+async fn one_server_becomes_two_and_one_again() {
+    isolated_as_root(async {
+        let internet = Internet::start(LONG_LIFETIME).await;
+        let (first, second) = tokio::join!(server(1, &internet), server(2, &internet));
+        second.run("ip address add 203.0.113.12/24 dev eth0").await;
+        first.run(&format!("ip address add {PUBLIC_ADDRESS}/24 dev eth0\n{INSTALLER} admin@example.org")).await;
+        first.run(&format!("runuser -u prosody -- install -D /dev/null {ACCOUNTS}/ann.dat")).await;
+        let original = first.run(FILES).await;
+
+        first.run(&blocks("first machine")).await;
+        let conference = Conference::with_participants(BASE, "guide", 2, 1).await;
+        conference.together().await;
+        assert_renews(&first, RENEW).await;
+        assert_nginx_refuses_clients("10.0.0.11");
+        first.run(&format!("grep '^{CLIENT_ADDRESS} .*POST /http-bind' /var/log/nginx/access.log")).await;
+
+        // The domain leads only to the first machine, which passes the second's challenge on.
+        invite(&first, &second).await;
+        assert_renews(&second, &blocks("join")).await;
+        verify(&first).await;
+        for machine in [&first, &second] {
+            assert!(machine.run(&blocks("status")).await.contains("would survive the loss"));
+        }
+        assert_nginx_refuses_clients("10.0.0.12");
+        conference.exchange_messages("two machines").await;
+        conference.assert_undisturbed();
+
+        first.run(&format!("mv {ACCOUNTS}/{{ann,bob}}.dat")).await;
+        invite(&first, &second).await;
+        let output = second.run("roompin-shard join roompin-invitation.tgz").await;
+        assert!(!output.contains("/etc/") && !output.contains("systemctl"), "{output}");
+        assert_eq!(second.run(&format!("cd {ACCOUNTS}; stat --format '%n %U' *")).await, "bob.dat prosody\n");
+
+        assert_recorder_gets_both_shards(&second).await;
+
+        drop(second);
+        assert_renews(&first, RENEW).await;
+
+        first.run(&blocks("removal")).await;
+        assert_eq!(first.run(FILES).await, original);
+        assert_renews(&first, RENEW).await;
+        Conference::with_participants(BASE, "plain", 2, 1).await.together().await;
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "needs root and the package: run `make test-package`"]
+async fn nginx_gets_its_ports_back_if_the_proxy_fails_or_is_removed() {
+    isolated_as_root(async {
+        let internet = Internet::start(LONG_LIFETIME).await;
+        server(1, &internet).await.run("/source/deploy/tests/guide/switch-back").await;
+    })
+    .await;
+}
