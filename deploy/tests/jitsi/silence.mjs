@@ -31,7 +31,7 @@ const EVENTS = [
   { name: "the only bridge is lost", run: (shard) => shard.stop("SIGKILL", ["jitsi-videobridge"]) },
   { name: "the shard and the replica are killed", run: (shard) => Promise.all([shard.kill(), site.loseProxy()]) },
   { name: "nginx restarts", keepsSessions: true, run: (shard) => shard.restart("nginx") },
-  { name: "the proxy restarts", keepsSessions: true, run: () => site.stopProxy().then(() => site.start()) },
+  { name: "the proxy restarts", keepsSessions: true, run: () => site.loseProxy("SIGTERM").then(() => site.start()) },
   { name: "the only shard restarts", isOnly: true, run: (shard) => shard.restart(...shard.processes.keys()) },
 ];
 
@@ -85,7 +85,9 @@ async function measure({ run, isCold, isOnly, keepsSessions, leavesDebris }) {
   if (isOnly) site.ctl("ready", other.name);
   if (leavesDebris) await shard.kill();
   await repair();
-  if (hasMoved) await interrupt(() => site.pin(ROOM, site.shards.indexOf(shard)));
+
+  // A rejoin also returns the browsers to the first replica.
+  if (hasMoved || keepsSessions) await interrupt(() => site.pin(ROOM, site.shards.indexOf(hasMoved ? shard : other)));
   return { silence, hasMoved };
 }
 

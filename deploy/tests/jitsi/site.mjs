@@ -102,10 +102,10 @@ export class Site {
     await once(proxy, "exit");
   }
 
-  /** Kills the first proxy, and sends new connections to the other one, as a load balancer does. */
-  async loseProxy() {
-    await this.stopProxy("SIGKILL");
+  /** Sends new connections to the other proxy, as a load balancer does, and stops the first. */
+  async loseProxy(signal = "SIGKILL") {
     run("nft", `table ip site { chain output { type nat hook output priority -100; ip daddr ${ADDRESS} tcp dport 443 dnat to ${REPLICA_ADDRESS}; }; }`);
+    await this.stopProxy(signal);
   }
 
   log() {
