@@ -47,4 +47,4 @@ def servers(shard: Shard, service: str) -> Iterator[tuple[Path, int, str]]:
 
 
 def use_localhost(path: Path, line: int, host: str) -> str:
-    return f"sudo sed -i '{line}s/{host}/localhost/' {path}"
+    return f"sudo sed --follow-symlinks -i '{line}s/{host}/localhost/' {path}"
