@@ -10,7 +10,7 @@ pub(crate) mod jvb;
 pub(crate) mod media_router;
 mod outside;
 pub(crate) mod prosody;
-mod proxy;
+pub(crate) mod proxy;
 pub(crate) mod services;
 mod subtitles;
 pub(crate) mod turn;

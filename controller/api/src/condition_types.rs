@@ -18,6 +18,8 @@ pub const RECORDERS: &str = "RecordersAvailable";
 pub const VISITORS: &str = "VisitorsAvailable";
 /// No proxy reports a critical finding. This condition is present only if the Jitsi has proxies.
 pub const PROXY_CHECKS: &str = "ProxyChecksPassed";
+/// A Gateway has accepted the HTTPRoute. This condition is present only with `spec.gateway`.
+pub const ROUTE: &str = "RouteAccepted";
 /// A shard still has the login of an earlier spec. This condition is present only while it is true.
 pub const OUTDATED_LOGIN: &str = "OutdatedLogin";
 /// The shard's drain deadline has passed, and its rooms are moved. This condition is present only while it is true.

@@ -6,6 +6,7 @@ mod objects;
 mod routes;
 mod validate;
 
+pub(crate) use self::routes::route_name;
 use super::definition::Definition;
 use crate::{
     api::{JitsiSpec, ShardTemplate},

@@ -8,6 +8,7 @@ mod proxies;
 mod reconciler;
 mod report;
 mod rollout;
+mod route;
 mod services;
 mod settings;
 mod shared_objects;

@@ -55,7 +55,7 @@ pub(crate) struct Readiness<'a> {
 
 impl Readiness<'_> {
     /// Returns those of `Ready`, `Reconciling` and `Stalled` that apply, followed by `others`. `others` must contain
-    /// `Available`. `Ready` is derived from it, unless the proxies report a critical problem.
+    /// `Available`. `Ready` is derived from it, unless the proxies report a critical problem or the route fails.
     pub(crate) fn conditions(
         &self,
         old: &[Condition],
@@ -64,7 +64,9 @@ impl Readiness<'_> {
         now: Timestamp,
     ) -> Vec<Condition> {
         let available = others.iter().filter(|fact| fact.kind == kinds::AVAILABLE);
-        let findings = others.iter().filter(|fact| fact.kind == kinds::PROXY_CHECKS && fact.holds == Some(false));
+        let findings = others
+            .iter()
+            .filter(|fact| [kinds::PROXY_CHECKS, kinds::ROUTE].contains(&fact.kind) && fact.holds == Some(false));
         let worst = available.chain(findings).min_by_key(|fact| fact.holds);
         let ready = worst.into_iter().map(|fact| Fact { kind: kinds::READY, ..fact.clone() });
 

@@ -15,6 +15,7 @@ mod ownership;
 mod platform;
 mod repair;
 mod rollout;
+mod route;
 mod shard;
 mod status;
 mod verdict;

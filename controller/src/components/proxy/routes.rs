@@ -22,6 +22,10 @@ use crate::{
 const TIMEOUT_ANNOTATIONS: [&str; 2] =
     ["nginx.ingress.kubernetes.io/proxy-read-timeout", "nginx.ingress.kubernetes.io/proxy-send-timeout"];
 
+pub(crate) fn route_name(jitsi: &str) -> String {
+    format!("{jitsi}-web")
+}
+
 pub(super) fn all(model: &JitsiModel, edge: &EdgeModel, kinds: Kinds) -> Vec<Object> {
     let ingress = edge.ingress.as_ref().map(|desired| ingress(model, desired));
     let route = edge.gateway.as_ref().filter(|_| kinds.http_route).map(|desired| route(model, desired));
@@ -30,7 +34,7 @@ pub(super) fn all(model: &JitsiModel, edge: &EdgeModel, kinds: Kinds) -> Vec<Obj
 
 fn ingress(model: &JitsiModel, desired: &IngressModel) -> Object {
     let service = name(&model.name, Component::Proxy);
-    let mut metadata = jitsi_meta(model, format!("{}-web", model.name), "ingress");
+    let mut metadata = jitsi_meta(model, route_name(&model.name), "ingress");
     let mut annotations: BTreeMap<String, String> =
         TIMEOUT_ANNOTATIONS.iter().map(|key| ((*key).to_owned(), "3600".to_owned())).collect();
     annotations.extend(desired.annotations.clone());
@@ -69,7 +73,7 @@ fn ingress(model: &JitsiModel, desired: &IngressModel) -> Object {
 }
 
 fn route(model: &JitsiModel, desired: &GatewayModel) -> Object {
-    let mut metadata = jitsi_meta(model, format!("{}-web", model.name), "route");
+    let mut metadata = jitsi_meta(model, route_name(&model.name), "route");
     metadata.annotations = (!desired.annotations.is_empty()).then(|| desired.annotations.clone());
 
     let backend =

@@ -62,11 +62,17 @@ impl JitsiReconciler<'_> {
         };
         let enough = usize::try_from(ready).unwrap_or_default() >= self.model.shards;
         let is_unavailable = (ready == 0 || proxy.is_some()) && self.model.shards > 0;
-        let findings = self.critical_findings();
+        let route = self.route_condition();
+        let fault = if route.as_ref().is_some_and(|route| route.holds == Some(false)) {
+            Some("a Gateway to accept the HTTPRoute".to_owned())
+        } else {
+            self.critical_findings().map(|findings| format!("the repair of what the proxies report ({findings})"))
+        };
+
         let phase = match (self.model.paused, settled, enough) {
             (true, _, _) => Phase::Paused,
-            _ if findings.is_some() && !is_starting => Phase::Degraded,
-            (_, true, true) if findings.is_none() => Phase::Ready,
+            _ if fault.is_some() && !is_starting => Phase::Degraded,
+            (_, true, true) if fault.is_none() => Phase::Ready,
             (_, _, _) if is_unavailable => {
                 if is_starting {
                     Phase::Starting
@@ -95,9 +101,9 @@ impl JitsiReconciler<'_> {
         let mut facts = self.facts(&owned, phase, ready, proxy.is_some(), waiting_for.as_deref());
         facts.extend(self.proxy_condition(ready > 0));
         facts.extend(self.login_condition(view));
+        facts.extend(route);
 
-        let waiting_for =
-            waiting_for.or(findings.map(|findings| format!("the repair of what the proxies report ({findings})")));
+        let waiting_for = waiting_for.or(fault);
         let readiness = Readiness {
             rejection: self.rejection.as_ref(),
             pending: rollout.pending(),
