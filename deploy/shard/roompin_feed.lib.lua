@@ -43,6 +43,7 @@ local PAGE_ITEMS = 500;
 ---@field rules string? A random ID that changes with the rules, and when somebody loses a right.
 ---@field protections table<string, boolean>?
 ---@field occupied boolean? Whether a participant is connected.
+---@field attendance Attendance?
 ---@field state string? The rules and seats as JSON. It is absent if the meeting has ended.
 
 ---@class Answer
@@ -120,7 +121,7 @@ local function next_page(follower_id, cursor)
         end
 
         page.records[entry.room] = entry.record;
-        bytes = bytes + #(entry.record.state or "");
+        bytes = bytes + #(entry.record.state or "") + #((entry.record.attendance or {}).sessions or "");
     end
 
     local count = 0;

@@ -109,6 +109,31 @@ local function find_brewery()
     return nil;
 end
 
+--- Returns whether a Jibri has announced itself in an internal room. Those for SIP do not record.
+---@param room table
+---@return boolean
+local function lists_recorder(room)
+    if jid.node(room.jid):find("sip") then return false; end
+
+    for _, occupant in pairs(room._occupants) do
+        local status = occupant:get_presence():child_with_name("jibri-status");
+        if status and rooms.is_service(occupant.bare_jid) then return true; end
+    end
+    return false;
+end
+
+---@return boolean
+local function has_recorder()
+    for name, host in pairs(prosody.hosts) do
+        if host.modules.muc and name:match("^internal[.-]") then
+            for room in host.modules.muc.live_rooms() do
+                if lists_recorder(room) then return true; end
+            end
+        end
+    end
+    return false;
+end
+
 ---@param occupant table
 ---@param values table<string, string> The bridge's statistics.
 ---@param previous table<string, Peer>
@@ -249,11 +274,20 @@ local function read_configuration()
         local provider = context:get_option_string("authentication", "");
         local is_open = OPEN_PROVIDERS[provider] or provider == "token" and context:get_option("allow_empty_token");
         if host.type == "local" and is_open then flags.guests = true; end
+        if host.type == "local" and not host.modules.smacks then flags["no_smacks " .. name] = true; end
         if host.modules.muc and not has_room_storage(context) then flags.no_room_storage = true; end
     end
 
     for _, service in ipairs(site:get_option_array("external_services", {})) do
-        if type(service) == "table" then flags["turn " .. tostring(service.host):lower()] = true; end
+        if type(service) == "table" then
+            local host = tostring(service.host or site:get_option("external_service_host", domain)):lower();
+            local port = tostring(service.port or site:get_option("external_service_port", 5349));
+
+            flags["turn " .. host] = true;
+            if service.type == "turns" and service.transport ~= "udp" then
+                flags["turns " .. host .. " " .. port] = true;
+            end
+        end
     end
 
     return { authentication = authentication, settings = settings, flags = flags, expires = now() + SETTINGS_INTERVAL };
@@ -279,6 +313,7 @@ function health.check()
     return {
         jicofo = jicofo,
         bridges = counts,
+        has_recorder = has_recorder(),
         media = media.report(bridges),
         muc = module.host,
         authentication = configuration.authentication,

@@ -462,8 +462,12 @@ end
 ---@param room table?
 ---@return Record?
 function Meeting:next_record(room)
-    local content = not self:is_empty()
-        and { rules_id = self.rules_id, seats = self:seats(), occupied = rooms.is_occupied(room) } or nil;
+    local content = not self:is_empty() and {
+        rules_id = self.rules_id,
+        seats = self:seats(),
+        occupied = rooms.is_occupied(room),
+        attendance = rooms.attendance(self.jid, self.rights),
+    } or nil;
     if tasks.equals(content, self.published) then return nil; end
 
     self.published = content;
@@ -481,6 +485,7 @@ function Meeting:next_record(room)
             moderation = rules.moderated and true,
         },
         occupied = content.occupied,
+        attendance = content.attendance,
         state = json.encode({ rules = rules, seats = content.seats }),
     };
 end

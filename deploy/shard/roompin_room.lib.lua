@@ -234,6 +234,34 @@ function rooms.seat_id(room_jid, session)
     return seat.id, seat.id_without_user;
 end
 
+---@class Attendance
+---@field sessions string An entry `BROWSER:SESSION` for each participant with a machine ID. Both parts are short hashes.
+---@field bosh number The number of participants who use BOSH.
+
+--- Lists a meeting's sessions, so that the proxies can count who returns after a failure. Recorders never do.
+---@param room_jid string
+---@param addresses table<string, any> The participants by their real JIDs.
+---@return Attendance
+function rooms.attendance(room_jid, addresses)
+    local entries = {};
+    local bosh = 0;
+
+    for address in pairs(addresses) do
+        local session = prosody.full_sessions[address];
+        if session and session.requests then bosh = bosh + 1; end
+
+        if rooms.seat_id(room_jid, session) and not rooms.is_recorder(address) then
+            local seat = session.roompin_seat;
+            seat.entry = seat.entry or hash_seat(room_jid, session.roompin_machine_id, ""):sub(1, 8) .. ":"
+                .. base64.encode(hashes.sha256(address)):sub(1, 4);
+            table.insert(entries, seat.entry);
+        end
+    end
+
+    table.sort(entries);
+    return { sessions = table.concat(entries, " "), bosh = bosh };
+end
+
 --- Returns the set of the `names` that are set in `values`. A moderator can store any value in a room's metadata.
 ---@param values any
 ---@param names string[]
