@@ -165,7 +165,7 @@ export function showChecks(shards) {
 
 /**
  * Shows whether a meeting would survive the loss of its shard. A process without shards sends no result.
- * @param {{survives: boolean | null, text: string} | null | undefined} survival
+ * @param {{survives: boolean | null, text: string, prediction?: {lines: string[]} | null} | null | undefined} survival
  * @returns {void}
  */
 export function showSurvival(survival) {
@@ -173,5 +173,6 @@ export function showSurvival(survival) {
   if (!survival) return;
 
   const style = survival.survives ? "good" : "warn";
-  state($("survival"), survival.text, survival.survives === null ? "unknown" : style);
+  state($("survival-result"), survival.text, survival.survives === null ? "unknown" : style);
+  text($("prediction"), survival.prediction?.lines.join("\n") ?? "");
 }

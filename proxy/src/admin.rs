@@ -9,6 +9,7 @@ mod check_view;
 mod evacuation;
 mod health;
 mod page;
+mod predict;
 mod server;
 mod status;
 #[cfg(test)]

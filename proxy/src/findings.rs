@@ -2,13 +2,17 @@
 //!
 //! The rules are functions of [`Facts`], and perform no I/O. `docs/reference/meeting-check.md` lists the kinds.
 
+mod audit;
 mod differences;
 mod facts;
+mod forecast;
+mod gaps;
 mod incidents;
 mod joins;
 mod meeting;
 mod process;
 mod replicas;
+mod returns;
 mod shard;
 mod survival;
 
@@ -22,7 +26,9 @@ use serde::Serialize;
 
 pub(crate) use self::facts::{CertificateRow, Facts, ProcessFacts, ReplicaFacts, Settings, ShardFacts};
 pub(crate) use self::incidents::{Incident, Losses};
-use self::{incidents::Incidents, survival::Survival};
+pub(crate) use self::{forecast::Forecast, survival::is_destination};
+use self::{gaps::Gap, incidents::Incidents, returns::Sessions, survival::Survival};
+use crate::prediction::Reason;
 
 /// Maximum number of names that a message lists. Further names are only counted.
 const MAX_NAMES: usize = 5;
@@ -57,6 +63,7 @@ impl Severity {
             pending: false,
             is_tentative: false,
             is_note: false,
+            gap: None,
             delay: Duration::ZERO,
         }
     }
@@ -81,11 +88,18 @@ pub(crate) struct Finding {
     /// Whether it belongs in [`Verdict::notes`].
     #[serde(skip)]
     is_note: bool,
+    /// What a meeting lacks to survive because of this finding, unless its severity is `Info`.
+    #[serde(skip)]
+    gap: Option<Gap>,
 }
 
 impl Finding {
     fn about(self, subject: &(impl ToString + ?Sized)) -> Self {
         Self { subjects: vec![subject.to_string()], ..self }
+    }
+
+    fn causing(self, gap: Gap) -> Self {
+        Self { gap: Some(gap), ..self }
     }
 
     fn after(self, delay: Duration) -> Self {
@@ -109,6 +123,13 @@ pub(crate) struct Verdict {
     pub(crate) notes: Vec<Finding>,
     /// Whether a meeting would survive the loss of its shard. `None` in a process without shards.
     survival: Option<Survival>,
+}
+
+impl Verdict {
+    /// Returns why clients that are asked to rejoin may not arrive.
+    pub(crate) fn obstacle(&self) -> Option<Reason> {
+        self.survival.as_ref()?.obstacle
+    }
 }
 
 /// Computes the findings, and records when each one first appeared so that its delay can be applied.
@@ -139,7 +160,7 @@ impl Evaluator {
         process::check(facts, &mut found);
         replicas::check(facts, &mut found);
         differences::check(facts, &mut found);
-        found.extend(facts.shards.iter().flat_map(|shard| shard::check(facts.settings, shard)));
+        found.extend(facts.shards.iter().flat_map(|shard| shard::check(facts.settings, shard, facts.process.now_ms)));
 
         self.update_incidents(facts);
         found.extend(self.incidents.findings(facts.replicas.is_none()));
@@ -151,7 +172,13 @@ impl Evaluator {
     fn update_incidents(&mut self, facts: &Facts<'_>) {
         let now = Timestamp(facts.process.now_ms.unsigned_abs());
         for it in &facts.shards {
-            self.incidents.observe(&it.shard.name, it.condition(), it.totals, now);
+            self.incidents.observe(&it.shard.name, it.condition(), it.totals, it.meetings(), now);
+        }
+
+        if self.incidents.is_counting() {
+            let is_complete = facts.shards.iter().all(|it| it.meetings().is_some() || !it.shard.can_start_meetings());
+            let meetings = facts.shards.iter().filter_map(ShardFacts::meetings).flatten();
+            self.incidents.count_returns(&Sessions::new(meetings, is_complete), now);
         }
 
         let names: HashSet<_> = facts.shards.iter().map(|it| &it.shard.name).collect();

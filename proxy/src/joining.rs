@@ -47,7 +47,14 @@ impl Account {
 
     /// Records a failure. `party` is a hash of the client's room or address, of which only six bits are kept.
     pub(crate) fn fail(&mut self, subject: Subject, failure: Failure, party: u64, now: Timestamp) {
-        self.subjects.entry(subject).or_default().fail(1, failure, party, now);
+        let tally = self.subjects.entry(subject).or_default();
+        tally.fail(1, failure, party, now);
+
+        // While other pages are found, a missing one has a name that a scanner has chosen.
+        let is_wrong_path = subject.step() == Step::Page && failure == Failure::Status(404);
+        if failure.points_to_site() && !is_wrong_path {
+            tally.remember(failure, party, now);
+        }
     }
 
     /// Records the current counters of all bridges, and returns the attempts that they have revealed.

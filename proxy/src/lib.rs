@@ -28,6 +28,7 @@ mod media;
 mod meeting_check;
 pub mod metrics;
 mod moves;
+mod prediction;
 mod readiness;
 mod replicas;
 mod request;

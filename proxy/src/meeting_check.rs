@@ -6,6 +6,7 @@
 
 mod application;
 mod assessment;
+mod audit;
 mod carried;
 mod client;
 mod fault;
@@ -25,7 +26,7 @@ use std::{
 use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
 use router_core::{
-    shard::ShardName,
+    shard::{ShardName, ShardState},
     shard_set::{Fitness, Shard},
 };
 use tokio::{
@@ -37,13 +38,19 @@ use tokio::{
 pub(crate) use self::{
     application::Application,
     assessment::{Access, Assessment},
+    audit::{Audit, TurnCheck, TurnResult},
     fault::{Fault, LOOP_CURE},
     obstacle::Obstacle,
     rejoin::RejoinPolicy,
     site_config::SiteConfig,
     survey::{Survey, SurveyError},
 };
-use self::{assessment::Observation, carried::CarriedCheck, inspector::Inspector};
+use self::{
+    assessment::Observation,
+    audit::{Auditor, Scope, Verification},
+    carried::CarriedCheck,
+    inspector::Inspector,
+};
 use crate::{
     config::{Config, Extensions, Jitsi},
     liveness::TASKS,
@@ -66,6 +73,7 @@ const RETEST_TIME: Duration = Duration::from_millis(75);
 pub(crate) struct MeetingCheck {
     /// The `jitsi` section of the configuration. `None` disables the check.
     settings: ArcSwapOption<Jitsi>,
+    verification: ArcSwapOption<Verification>,
     shards: Mutex<HashMap<ShardName, CheckedShard>>,
     /// The previous process's results for the shards that are not checked yet.
     carried: Mutex<HashMap<ShardName, CarriedCheck>>,
@@ -85,6 +93,7 @@ struct CheckedShard {
     addresses: Arc<[SocketAddr]>,
     observation: Option<Arc<Observation>>,
     assessment: Option<Arc<Assessment>>,
+    audit: Arc<Audit>,
     /// Whether the first attempt to connect to the shard's module is still running.
     awaits_module: bool,
     /// Whether a process of release 0.2.0 had already given up the shard for its current fault.
@@ -111,6 +120,7 @@ impl MeetingCheck {
     /// because it determines whether new shards start as unverified.
     pub(crate) fn configure(&self, config: &Config, extensions: &Extensions, routing: &Routing) {
         self.settings.store(extensions.jitsi.clone().map(Arc::new));
+        self.verification.store(config.shards.tls.as_ref().and_then(Verification::new).map(Arc::new));
         routing.router.set_initial_fitness(self.initial_fitness());
 
         *self.requested.lock() = Some(Instant::now());
@@ -150,6 +160,10 @@ impl MeetingCheck {
 
     pub(crate) fn assessment(&self, shard: &ShardName) -> Option<Arc<Assessment>> {
         self.shards.lock().get(shard)?.assessment.clone()
+    }
+
+    pub(crate) fn audit(&self, shard: &ShardName) -> Arc<Audit> {
+        self.shards.lock().get(shard).map(|shard| Arc::clone(&shard.audit)).unwrap_or_default()
     }
 
     /// Returns whether the check can open the WebSocket of any shard, even if that shard is slow at the moment.
@@ -219,8 +233,9 @@ impl Checker {
         let is_checked = |shard: &Shard| is_enabled && !shard.addresses.is_empty();
 
         let mut shards = self.state.shards.lock();
-        for (_, removed) in shards.extract_if(|name, _| !set.by_name(name.as_str()).is_some_and(is_checked)) {
+        for (name, removed) in shards.extract_if(|name, _| !set.by_name(name.as_str()).is_some_and(is_checked)) {
             removed.task.abort();
+            self.routing.metrics.tls.set_shard_expiry(&name, None);
         }
         while tasks.try_join_next().is_some() {}
 
@@ -241,6 +256,7 @@ impl Checker {
             addresses: Arc::clone(&shard.addresses),
             observation: carried.as_ref().map(|carried| Arc::new(carried.observation())),
             assessment: carried.as_ref().map(CarriedCheck::assessment),
+            audit: Arc::default(),
             awaits_module: false,
             was_broken: carried.is_some_and(|carried| carried.is_broken),
         }
@@ -249,6 +265,7 @@ impl Checker {
     async fn inspect(self, name: ShardName) {
         let earlier = self.state.shards.lock().get(&name).and_then(|shard| shard.observation.clone());
         let mut inspector = Inspector::new(earlier.as_deref().cloned().unwrap_or_default());
+        let mut auditor = Auditor::default();
 
         loop {
             let started = Instant::now();
@@ -262,7 +279,7 @@ impl Checker {
             };
 
             tokio::select! {
-                () = self.visit(&name, &mut inspector) => self.store(&name, &inspector.seen),
+                () = self.visit(&name, &mut inspector, &mut auditor) => self.store(&name, &inspector.seen),
                 () = report_stale => {}
             }
 
@@ -273,20 +290,32 @@ impl Checker {
         }
     }
 
-    async fn visit(&self, name: &ShardName, inspector: &mut Inspector) {
+    async fn visit(&self, name: &ShardName, inspector: &mut Inspector, auditor: &mut Auditor) {
         let set = self.routing.router.shards();
         let Some((shard, jitsi)) = set.by_name(name.as_str()).zip(self.state.settings.load_full()) else { return };
 
         let requested = *self.state.requested.lock();
         let failed_joins = self.routing.metrics.shard(shard.id).joins.get(JoinOutcome::NoWebSocket).get();
-        let has_module = self.modules.report(name).is_some();
+        let report = self.modules.report(name);
         let target = client::Target {
             connector: &self.connector,
             addresses: &shard.addresses,
             jitsi: &jitsi,
-            has_module,
+            has_module: report.is_some(),
             timeout: client::TIMEOUT,
         };
+
+        if inspector.seen.inspected.is_some() && shard.health != ShardState::Down {
+            let scope = Scope {
+                addresses: Arc::clone(&shard.addresses),
+                xmpp_domain: inspector.seen.site.xmpp_domain(&jitsi).into(),
+                turn_servers: report.and_then(|it| it.health.as_ref().map(audit::turn_servers)).unwrap_or_default(),
+                verification: self.state.verification.load_full(),
+                requested,
+            };
+            let (checker, name) = (self.clone(), name.clone());
+            auditor.poll(target, scope, move |audit| checker.store_audit(&name, audit));
+        }
 
         inspector.inspect_if_due(target, requested, failed_joins).await;
         inspector.ping_jicofo(target).await;
@@ -296,6 +325,13 @@ impl Checker {
 
         if inspector.seen.jicofo == Some(true) && inspector.seen.jicofo_http.is_none() {
             self.routing.metrics.shard(shard.id).record_prosody_response();
+        }
+    }
+
+    fn store_audit(&self, name: &ShardName, audit: Audit) {
+        if let Some(shard) = self.state.shards.lock().get_mut(name) {
+            self.routing.metrics.tls.set_shard_expiry(name, audit.certificate);
+            shard.audit = Arc::new(audit);
         }
     }
 

@@ -6,6 +6,7 @@ pub(crate) mod challenges;
 pub(crate) mod membership;
 pub mod mesh;
 pub(crate) mod metrics;
+mod predictions;
 pub(crate) mod reports;
 pub(crate) mod sessions;
 mod task;
@@ -36,6 +37,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::replicas::{
     mesh::{MeshHandle, Outcome},
+    predictions::Predictions,
     reports::Reports,
 };
 
@@ -124,6 +126,7 @@ struct TaskChannels {
     linked: Arc<AtomicBool>,
     mesh: Option<Arc<MeshHandle>>,
     reports: Arc<Reports>,
+    predictions: Arc<Predictions>,
 }
 
 impl Default for TaskChannels {
@@ -136,6 +139,7 @@ impl Default for TaskChannels {
             linked: Arc::default(),
             mesh: None,
             reports: Arc::default(),
+            predictions: Arc::default(),
         }
     }
 }

@@ -6,6 +6,7 @@
 //! the module requests that record from all replicas (a lookup). Client requests and the mesh are not involved.
 //! `docs/reference/shard-module.md` specifies the protocol.
 
+mod attendance;
 mod calls;
 mod carried;
 mod connection;
@@ -33,6 +34,14 @@ use router_core::{
 };
 use tokio::sync::watch;
 
+pub(crate) use self::{
+    attendance::Attendance,
+    connection::{FEED_HEADER, Status, is_feed_header},
+    follow::follow_shards,
+    protocol::Health,
+    restarts::Uptime,
+    store::{Loss, Outlook, TransferredRecord},
+};
 use self::{
     calls::RefusedCalls,
     connection::Settings,
@@ -41,13 +50,6 @@ use self::{
     protocol::{Answer, Page},
     rules::{Evidence, Rules},
     store::Store,
-};
-pub(crate) use self::{
-    connection::{FEED_HEADER, Status, is_feed_header},
-    follow::follow_shards,
-    protocol::Health,
-    restarts::Uptime,
-    store::{Loss, Outlook, TransferredRecord},
 };
 use crate::{
     config::{Config, Extensions},
@@ -155,8 +157,14 @@ impl Modules {
             _ => shards.for_failover().destinations(None).map(|shard| shard.name.clone()).collect(),
         };
 
-        let outlook = self.store.lock().outlook(room, Some(rules), &destinations);
-        !destinations.is_empty() && self.rules(room, outlook.as_ref(), true) == Rules::Kept
+        let is_kept = self.would_keep_rules(room, Some(rules), &destinations);
+        tracing::debug!(%room, is_kept, ?destinations, "compared a client's rules with the room's record");
+        is_kept
+    }
+
+    /// Returns whether each of `destinations` would restore the room's rules, which must have the ID `rules` if it is set.
+    pub(crate) fn would_keep_rules(&self, room: RoomKey, rules: Option<&str>, destinations: &[ShardName]) -> bool {
+        self.store.lock().keeps_rules(room, rules, destinations)
     }
 
     /// Returns the IDs of the seats in the room's meeting whose rules have this ID.

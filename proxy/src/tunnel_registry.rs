@@ -3,6 +3,7 @@
 
 pub(crate) mod arrivals;
 pub(crate) mod older;
+mod survey;
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -10,18 +11,19 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicUsize, Ordering},
     },
+    task::Waker,
     time::Duration,
 };
 
 use dashmap::{DashMap, Entry};
-use futures_util::task::AtomicWaker;
+use parking_lot::Mutex;
 use rand::seq::SliceRandom;
 use router_core::{
     room::{RoomKey, RoomName},
     shard::ShardId,
 };
 
-use self::{arrivals::Arrivals, older::OlderTunnels};
+use self::{arrivals::Arrivals, older::OlderTunnels, survey::Survey};
 use crate::config::defaults;
 
 /// Idle timeout of a half-closed tunnel. It corresponds to HAProxy's `timeout client-fin`, which 8x8's Jitsi deployment
@@ -82,7 +84,9 @@ pub(crate) struct Tunnel {
     /// The [`HealthChange`] that the relay has yet to handle, encoded as its discriminant plus one. 0 means that none
     /// is pending.
     health_change: AtomicU8,
-    task: AtomicWaker,
+    /// Whether a survey awaits the response of this tunnel's task.
+    is_surveyed: AtomicBool,
+    task: Mutex<Option<Waker>>,
     /// The registry that contains this tunnel.
     tunnels: Arc<Tunnels>,
 }
@@ -113,9 +117,14 @@ impl Tunnel {
         [HealthChange::Down, HealthChange::Recovered].into_iter().find(|&change| change as u8 + 1 == pending)
     }
 
-    /// Returns the waker of the relay task, which is woken for close requests and health changes.
-    pub(super) fn task(&self) -> &AtomicWaker {
-        &self.task
+    /// Sets the waker of the relay task, which is woken for close requests, health changes and surveys.
+    pub(super) fn set_waker(&self, waker: &Waker) {
+        *self.task.lock() = Some(waker.clone());
+    }
+
+    fn wake(&self) {
+        let waker = self.task.lock().clone();
+        waker.into_iter().for_each(Waker::wake);
     }
 
     pub(super) fn set_half_closed(&self) {
@@ -125,7 +134,7 @@ impl Tunnel {
     /// Requests that the tunnel close. Only the first request takes effect.
     pub(super) fn close(&self, cause: CloseCause) {
         if self.close_cause.compare_exchange(0, cause as u8 + 1, Ordering::AcqRel, Ordering::Relaxed).is_ok() {
-            self.task.wake();
+            self.wake();
         }
     }
 }
@@ -151,6 +160,7 @@ pub(crate) struct Tunnels {
     /// Tunnels of old processes on this machine.
     pub(crate) old_processes: OlderTunnels,
     pub(crate) arrivals: Arrivals,
+    survey: Survey,
     /// Set when the drain starts. A tunnel whose handshake was still in progress is then closed as soon as it
     /// registers.
     draining: AtomicBool,
@@ -168,6 +178,7 @@ impl Default for Tunnels {
             second: AtomicU32::new(0),
             old_processes: OlderTunnels::default(),
             arrivals: Arrivals::default(),
+            survey: Survey::default(),
             draining: AtomicBool::new(false),
             keep_names: AtomicBool::new(false),
         }
@@ -198,7 +209,8 @@ impl Tunnels {
             half_closed: AtomicBool::new(false),
             close_cause: AtomicU8::new(0),
             health_change: AtomicU8::new(0),
-            task: AtomicWaker::new(),
+            is_surveyed: AtomicBool::new(false),
+            task: Mutex::default(),
             tunnels: Arc::clone(self),
         });
 
@@ -262,7 +274,7 @@ impl Tunnels {
             for tunnel in &group.tunnels {
                 let Some(&change) = changes.get(&tunnel.shard) else { continue };
                 tunnel.health_change.store(change as u8 + 1, Ordering::Relaxed);
-                tunnel.task.wake();
+                tunnel.wake();
             }
         }
     }
@@ -404,6 +416,7 @@ impl Drop for TunnelGuard {
             }
         }
 
+        self.tunnel.is_surveyed.store(false, Ordering::Relaxed);
         tunnels.open.fetch_sub(1, Ordering::Relaxed);
         if self.tunnel.is_relay {
             tunnels.relays.fetch_sub(1, Ordering::Relaxed);

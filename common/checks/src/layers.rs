@@ -24,7 +24,7 @@ const PROXY: &[&[&str]] = &[
     &["moves", "snapshot"],
     &["tunnel_registry"],
     &["metrics"],
-    &["events", "joining"],
+    &["events", "joining", "prediction"],
     &["local_error", "readiness"],
     &["log"],
     &["liveness"],

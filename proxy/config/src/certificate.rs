@@ -174,6 +174,28 @@ pub fn provider() -> CryptoProvider {
     aws_lc_rs::default_provider()
 }
 
+/// The period in which a certificate is valid.
+#[derive(Clone, Copy, Debug)]
+pub struct Validity {
+    /// Its start in Unix seconds.
+    pub not_before: i64,
+    /// Its end in Unix seconds.
+    pub not_after: i64,
+}
+
+impl Validity {
+    /// Returns `None` if the certificate cannot be parsed.
+    pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
+        x509::validity(certificate).map(|(not_before, not_after)| Self { not_before, not_after })
+    }
+
+    /// Returns the Unix time from which to warn about the certificate's expiry. The warning period is 14 days, or a
+    /// sixth of the lifetime if that is shorter. The Prometheus alert `RoompinCertificateExpiring` uses the same rule.
+    pub fn expiring_from(self) -> i64 {
+        self.not_after - ((self.not_after - self.not_before) / 6).clamp(0, 14 * 86_400)
+    }
+}
+
 impl Certificate {
     /// Combines a chain with its private key.
     ///
@@ -232,10 +254,9 @@ impl Certificate {
         })
     }
 
-    /// Returns the Unix time from which to warn about the certificate's expiry. The warning period is 14 days, or a
-    /// sixth of the lifetime if that is shorter. The Prometheus alert `RoompinCertificateExpiring` uses the same rule.
+    /// See [`Validity::expiring_from`].
     pub fn expiring_from(&self) -> i64 {
-        self.not_after - ((self.not_after - self.not_before) / 6).clamp(0, 14 * 86_400)
+        Validity { not_before: self.not_before, not_after: self.not_after }.expiring_from()
     }
 
     /// Returns whether the chain lacks the intermediate certificate. Desktop browsers download it, but other clients

@@ -56,13 +56,13 @@ impl Carry for AdminState {
             settings: _,
         } = self;
 
-        // The other fields follow the counters, which start at zero.
-        let Monitor { evaluator, was_linked, events: _, series: _ } = &*monitor.lock();
+        // The other fields follow the counters, which start at zero, or are computed again.
+        let Monitor { evaluator, was_linked, events: _, series: _, prediction: _ } = &*monitor.lock();
 
         let mut items = vec![Item::WasLinked(*was_linked)];
         items.extend(evaluator.ages().map(|(key, age)| Item::Finding(key, age)));
         items.extend(evacuations.all().into_iter().map(|(shard, state)| Item::Evacuation(shard, state)));
-        items.extend(evaluator.incidents.list.iter().cloned().map(Item::Incident));
+        items.extend(evaluator.incidents.list.iter().map(Incident::for_next_process).map(Item::Incident));
 
         items.push(Item::TlsJoining(routing.metrics.tls_joining.account.lock().clone()));
         for shard in routing.router.shards().iter() {

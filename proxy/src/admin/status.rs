@@ -18,12 +18,13 @@ use router_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{AdminState, api::ApiError, check_view::CheckView, evacuation::runs_elsewhere};
+use super::{AdminState, api::ApiError, check_view::CheckView, evacuation::runs_elsewhere, predict::Cached};
 use crate::{
     clock::Clock,
     findings::{Evaluator, Facts, Losses, ProcessFacts, ReplicaFacts, Settings, ShardFacts, Verdict},
     metrics::{FrontRefusal, Label, Success},
     replicas::reports::Setup,
+    shard_module::Attendance,
 };
 
 /// Length of one counting period. An event counts as recent during its own period and the next one.
@@ -36,6 +37,7 @@ pub(super) struct Monitor {
     pub(super) evaluator: Evaluator,
     pub(super) events: Window<&'static str>,
     pub(super) was_linked: bool,
+    pub(super) prediction: Option<Cached>,
     /// The series of `roompin_findings`.
     pub(super) series: BTreeMap<[&'static str; 2], i64>,
 }
@@ -74,12 +76,14 @@ impl Monitor {
         let now = Instant::now();
         let settings = state.settings.load();
         let shards = state.routing.router.shards();
+        let mut attendance = state.modules.attendance();
 
         let facts = Facts {
             settings: &settings,
             process: self.process(state, now),
-            shards: shards.iter().map(|shard| Self::shard(state, shard)).collect(),
+            shards: shards.iter().map(|shard| Self::shard(state, shard, attendance.remove(&shard.name))).collect(),
             replicas: self.replicas(state, &settings, &shards),
+            prediction: self.prediction.as_ref().and_then(Cached::get),
         };
         let verdict = self.evaluator.evaluate(&facts, now);
 
@@ -122,7 +126,7 @@ impl Monitor {
         }
     }
 
-    fn shard<'a>(state: &AdminState, shard: &'a Shard) -> ShardFacts<'a> {
+    fn shard<'a>(state: &AdminState, shard: &'a Shard, attendance: Option<Vec<Attendance>>) -> ShardFacts<'a> {
         let counters = state.routing.metrics.shard(shard.id);
         let in_cluster = state.routing.cluster.as_ref().and_then(|it| it.view().tunnels.get(&shard.name).copied());
         let assessment = state.meeting_check.assessment(&shard.name);
@@ -138,6 +142,8 @@ impl Monitor {
             report: state.modules.report(&shard.name),
             is_check_overdue: assessment.as_ref().is_some_and(|it| state.meeting_check.is_overdue(it, REFRESH_TIMEOUT)),
             assessment,
+            audit: state.meeting_check.audit(&shard.name),
+            attendance,
             totals: Losses {
                 disconnected: counters.sessions_ended.load(Relaxed),
                 left: counters.sessions_left.load(Relaxed),
@@ -208,9 +214,11 @@ pub(super) async fn show(
     State(state): State<AdminState>,
     query: Result<Query<StatusQuery>, QueryRejection>,
 ) -> Result<Json<StatusView>, ApiError> {
-    if query?.refresh {
+    let refresh = query?.refresh;
+    if refresh {
         state.meeting_check.refresh(REFRESH_TIMEOUT).await;
     }
+    state.update_prediction(refresh).await;
 
     let verdict = state.monitor.lock().evaluate(&state);
     let view = |shard: &Shard| ShardView {

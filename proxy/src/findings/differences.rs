@@ -10,11 +10,14 @@ use router_core::shard::ShardState;
 use super::{
     Facts, Finding,
     Severity::{Critical, Info, Warning},
-    ShardFacts, list,
+    ShardFacts,
+    gaps::Gap,
+    list,
+    meeting::login_problem,
 };
 
-/// Grace period in which the shards' user accounts may differ. After a change, the controller replaces shards one at a
-/// time, and an operator also adds an account to one shard at a time.
+/// Grace period in which the shards' accounts and recorders may differ. After a change, the controller replaces shards
+/// one at a time, and an operator also changes one shard at a time.
 const CHANGE_DELAY: Duration = Duration::from_secs(60);
 
 /// The names of shards by a value that they have in common.
@@ -39,7 +42,7 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         if facts.settings.jitsi.as_ref().is_none_or(|jitsi| jitsi.login.is_none()) {
             cure += " Set jitsi.login to it, so that a more open shard gets no rooms.";
         }
-        found.push(Critical.finding("login", cause, cure));
+        found.push(login_problem(cause, cure));
     }
 
     // The domains must be equal, because a browser may load the page from one shard and connect to another.
@@ -48,9 +51,17 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
             let site = &it.assessment.as_ref()?.seen.site;
             site.get(name).or(site.is_unset(name).then_some("not set")).map(String::from)
         });
-        let cause = describe(&format!("{name} in config.js"), &values);
-        found
-            .extend(cause.map(|cause| Critical.finding("shards_differ", cause, "Use the same domains on all shards.")));
+        if let Some(cause) = describe(&format!("{name} in config.js"), &values) {
+            let cure = "Use the same domains on all shards.";
+            found.push(Critical.finding("shards_differ", cause, cure).causing(Gap::SameSettings));
+        }
+    }
+
+    let recorders = group(&|it| Some(if it.health()?.has_recorder? { "connected" } else { "missing" }.into()));
+    if let Some(cause) = describe("a recorder", &recorders) {
+        let cure = "Meetings on a shard without one cannot be recorded. Connect Jibri to every shard \
+                    (docs/install-debian.md#recorders), and check its log.";
+        found.push(Warning.finding("recorders", cause, cure).after(CHANGE_DELAY));
     }
 
     let names: BTreeSet<_> =
@@ -65,7 +76,7 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
                 _ => "Configure all shards alike, because a room can open on any of them.",
             };
 
-            let finding = Warning.finding("shards_differ", cause, cure);
+            let finding = Warning.finding("shards_differ", cause, cure).causing(Gap::SameSettings);
             found.push(match name.as_str() {
                 "app_id" | "app_secret" => Finding { severity: Critical, ..finding },
                 "accounts" => finding.after(CHANGE_DELAY),

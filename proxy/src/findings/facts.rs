@@ -14,13 +14,14 @@ use super::incidents::{Condition, DETECTION_DELAY, Losses};
 use crate::{
     config::{Config, Extensions, Jitsi, Route, RouteAction},
     joining::{Failing, Failure, Subject},
-    meeting_check::{Assessment, RejoinPolicy},
+    meeting_check::{Assessment, Audit, RejoinPolicy},
     metrics::{CheckFailure, FrontRefusal, RelayStatus},
+    prediction::Prediction,
     replicas::{
         mesh::Outcome,
         reports::{PeerReport, Setup},
     },
-    shard_module::{Health, ShardReport, Status},
+    shard_module::{Attendance, Health, ShardReport, Status},
     shards::discovery::source_names,
 };
 
@@ -33,6 +34,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) shards: Vec<ShardFacts<'a>>,
     /// `None` if this replica runs standalone.
     pub(crate) replicas: Option<ReplicaFacts>,
+    /// The effect of each shard's failure. It is collected only while somebody reads the status.
+    pub(crate) prediction: Option<Prediction>,
 }
 
 /// The parts of the configuration that the rules depend on.
@@ -154,6 +157,9 @@ pub(crate) struct ShardFacts<'a> {
     pub(crate) module: Option<Status>,
     pub(crate) report: Option<Arc<ShardReport>>,
     pub(crate) assessment: Option<Arc<Assessment>>,
+    pub(crate) audit: Arc<Audit>,
+    /// The meetings that the shard's module has last listed.
+    pub(crate) attendance: Option<Vec<Attendance>>,
     /// Whether `assessment` is older than an operator's request for new results, although those should have arrived.
     pub(crate) is_check_overdue: bool,
     /// The time since the shard's state last changed.
@@ -167,6 +173,14 @@ pub(crate) struct ShardFacts<'a> {
 impl ShardFacts<'_> {
     pub(super) fn health(&self) -> Option<&Health> {
         self.report.as_ref()?.health.as_ref()
+    }
+
+    /// Returns `attendance`, unless the shard has stopped responding since.
+    pub(super) fn meetings(&self) -> Option<&[Attendance]> {
+        if self.shard.health == ShardState::Down || self.shard.is_silent() {
+            return None;
+        }
+        self.attendance.as_deref()
     }
 
     /// Identifies the shard's server: by its running Prosody if the module reports, and otherwise by its address.

@@ -8,7 +8,13 @@ use std::{
 use router_core::{shard::ShardName, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::{Finding, Severity::Info, count};
+use super::{
+    Finding,
+    Severity::Info,
+    count,
+    returns::{ReturnCount, Returns, Sessions},
+};
+use crate::shard_module::Attendance;
 
 /// Time after its end for which a failure is reported.
 const INCIDENT_TTL: Duration = Duration::from_secs(3600);
@@ -16,7 +22,11 @@ const INCIDENT_TTL: Duration = Duration::from_secs(3600);
 pub(super) const DETECTION_DELAY: Duration = Duration::from_secs(5);
 /// Time after a failure, and after a recovery, in which participants return.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(90);
+/// Time for which a shard's last list of meetings stays valid. A frozen shard counts as failed only after 30 s.
+const ATTENDANCE_TTL: Duration = Duration::from_secs(60);
 const MAX_INCIDENTS: usize = 20;
+/// Maximum number of a shard's failures whose returns are counted at the same time.
+const MAX_OPEN_COUNTS: usize = 8;
 
 /// What has happened to a shard's rooms and participants on this replica.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
@@ -63,6 +73,10 @@ pub(crate) struct Incident {
     ended: Option<Timestamp>,
     /// The sum for all failures.
     losses: Losses,
+    /// The sum of the finished counts, or `None` if the participants of a failure were not known.
+    returns: Option<Returns>,
+    #[serde(skip)]
+    open_counts: Vec<ReturnCount>,
 }
 
 #[derive(Default)]
@@ -77,13 +91,22 @@ pub(crate) struct Incidents {
 struct Watch {
     totals: Losses,
     last_working: Option<Timestamp>,
+    /// The shard's meetings before its failure, and the time at which they were listed.
+    meetings: Option<(Timestamp, Vec<Attendance>)>,
     /// The disconnections within `DETECTION_DELAY`, which count only if a failure follows.
     recent: VecDeque<(Timestamp, u64)>,
 }
 
 impl Incidents {
     /// Records a shard's condition and the running totals of its counters.
-    pub(super) fn observe(&mut self, shard: &ShardName, condition: Condition, totals: Losses, now: Timestamp) {
+    pub(super) fn observe(
+        &mut self,
+        shard: &ShardName,
+        condition: Condition,
+        totals: Losses,
+        meetings: Option<&[Attendance]>,
+        now: Timestamp,
+    ) {
         let watch = self.watches.entry(shard.clone()).or_default();
         let mut added = totals.combine(std::mem::replace(&mut watch.totals, totals), u64::saturating_sub);
 
@@ -91,6 +114,11 @@ impl Incidents {
         let has_failed = matches!(condition, Condition::Failed(_));
         if !has_failed {
             added.disconnected = added.disconnected.saturating_sub(added.left);
+        }
+
+        watch.meetings.take_if(|(time, _)| now.since(*time) > ATTENDANCE_TTL);
+        if !has_failed && let Some(meetings) = meetings {
+            watch.meetings = Some((now, meetings.to_vec()));
         }
 
         watch.recent.retain(|(time, _)| now.since(*time) <= DETECTION_DELAY);
@@ -105,7 +133,9 @@ impl Incidents {
             // A failing shard may stop taking rooms and lose its participants before it counts as failed.
             Condition::Failed(cause) => {
                 if watch.last_working.take().is_some_and(|time| now.since(time) <= 2 * DETECTION_DELAY) {
-                    self.begin(shard, cause, now);
+                    let count =
+                        watch.meetings.as_mut().map(|(_, meetings)| ReturnCount::new(&std::mem::take(meetings), now));
+                    self.begin(shard, cause, count, now);
                 }
             }
             Condition::Other => {}
@@ -115,21 +145,44 @@ impl Incidents {
         }
     }
 
-    fn begin(&mut self, shard: &ShardName, cause: String, now: Timestamp) {
+    fn begin(&mut self, shard: &ShardName, cause: String, count: Option<ReturnCount>, now: Timestamp) {
         let earlier = self.list.extract_if(.., |incident| incident.shard == *shard).next();
-        let (failures, losses) = earlier.map(|earlier| (earlier.failures, earlier.losses)).unwrap_or_default();
+        let mut incident = match earlier {
+            Some(earlier) => Incident { failures: earlier.failures + 1, cause, started: now, ended: None, ..earlier },
+            None => Incident::new(shard, cause, now),
+        };
+
+        match count {
+            Some(count) => incident.open_counts.push(count),
+            None => incident.returns = None,
+        }
+        if incident.open_counts.len() > MAX_OPEN_COUNTS {
+            let oldest = incident.open_counts.remove(0);
+            incident.add_returns(oldest.returns().interrupted());
+        }
 
         if self.list.len() >= MAX_INCIDENTS {
             self.list.remove(0);
         }
-        self.list.push(Incident {
-            shard: shard.clone(),
-            failures: failures + 1,
-            cause,
-            started: now,
-            ended: None,
-            losses,
-        });
+        self.list.push(incident);
+    }
+
+    pub(super) fn is_counting(&self) -> bool {
+        self.list.iter().any(|incident| !incident.open_counts.is_empty())
+    }
+
+    pub(super) fn count_returns(&mut self, sessions: &Sessions<'_>, now: Timestamp) {
+        for incident in &mut self.list {
+            for mut count in std::mem::take(&mut incident.open_counts) {
+                count.observe(sessions, incident.ended.map(|ended| now.since(ended)));
+
+                if count.is_finished(now) {
+                    incident.add_returns(count.returns());
+                } else {
+                    incident.open_counts.push(count);
+                }
+            }
+        }
     }
 
     /// Ends the failures of removed shards, and forgets old failures.
@@ -153,10 +206,46 @@ impl Incidents {
 }
 
 impl Incident {
+    fn new(shard: &ShardName, cause: String, started: Timestamp) -> Self {
+        Self {
+            shard: shard.clone(),
+            failures: 1,
+            cause,
+            started,
+            ended: None,
+            losses: Losses::default(),
+            returns: Some(Returns::default()),
+            open_counts: Vec::new(),
+        }
+    }
+
+    /// Returns a copy whose counts have ended, because the next process does not continue them.
+    pub(crate) fn for_next_process(&self) -> Self {
+        let mut copy = self.clone();
+        for count in std::mem::take(&mut copy.open_counts) {
+            copy.add_returns(count.returns().interrupted());
+        }
+        copy
+    }
+
+    fn add_returns(&mut self, more: Returns) {
+        self.returns = self.returns.map(|sum| sum + more);
+    }
+
+    /// Returns the sum of all counts, unless the shard's module has listed nobody.
+    fn returns(&self) -> Option<Returns> {
+        let sum = self.open_counts.iter().fold(self.returns?, |sum, count| sum + count.returns());
+        (sum.total() > 0).then_some(sum)
+    }
+
     fn update(&mut self, has_failed: bool, mut added: Losses, now: Timestamp) {
-        if !has_failed {
+        if has_failed {
+            // The shard has only seemed to recover. Had it worked in between, this would be a new failure.
+            self.ended.take_if(|ended| now.since(*ended) <= RETURN_TIMEOUT);
+        } else {
             self.ended.get_or_insert(now);
         }
+
         if self.ended.is_some() {
             added.moved_rooms = 0;
         }
@@ -170,7 +259,8 @@ impl Incident {
     }
 
     fn has_losses(&self) -> bool {
-        self.losses.disconnected > 0 || self.losses.moved_rooms > 0
+        let has_lost_sessions = self.returns().is_some_and(|returns| returns.kept < returns.total());
+        has_lost_sessions || self.losses.disconnected > 0 || self.losses.moved_rooms > 0
     }
 
     fn describe(&self, is_standalone: bool) -> String {
@@ -187,39 +277,25 @@ impl Incident {
         )
     }
 
-    /// Describes what one replica of a cluster has seen. Any replica can move a room or take a participant back, so a
-    /// count of 0 does not show a loss, and is omitted.
-    fn describe_own_share(&self) -> String {
-        let Losses { disconnected, resumed, rejoined, moved_rooms, .. } = self.losses;
-        let text = format!("{} of this replica lost the connection", count(disconnected, "participant"));
+    fn describe_losses(&self, is_standalone: bool) -> String {
+        // In a cluster, any replica can move a room.
+        let rooms = count(self.losses.moved_rooms, "room");
+        let moved = if is_standalone { format!("{rooms} moved, and ") } else { String::new() };
 
-        let counts = [("rooms moved", moved_rooms), ("resumed", resumed), ("rejoined", rejoined)];
-        let counts = counts.into_iter().filter(|(_, number)| *number > 0);
-        let counts: Vec<_> = counts.map(|(name, number)| format!("{name} through this replica: {number}")).collect();
-
-        if counts.is_empty() { text } else { format!("{text} ({})", counts.join(", ")) }
+        moved + &self.returns().map_or_else(|| self.describe_connections(is_standalone), Returns::describe)
     }
 
-    fn describe_losses(&self, is_standalone: bool) -> String {
-        if !is_standalone {
-            return self.describe_own_share();
-        }
-
-        let Losses { disconnected, resumed, rejoined, moved_rooms, .. } = self.losses;
-        let text = format!(
-            "{} moved, and {} lost the connection",
-            count(moved_rooms, "room"),
-            count(disconnected, "participant")
-        );
-
+    /// Describes what this replica has seen by itself.
+    fn describe_connections(&self, is_standalone: bool) -> String {
+        let Losses { disconnected, resumed, rejoined, .. } = self.losses;
+        let scope = if is_standalone { "" } else { " of this replica" };
+        let text = format!("{}{scope} lost the connection", count(disconnected, "participant"));
         if disconnected == 0 {
             return text;
         }
 
-        let rejoined = rejoined.min(disconnected);
-        let resumed = resumed.min(disconnected - rejoined);
-        let cut = disconnected - rejoined - resumed;
-        format!("{text} (resumed: {resumed}, rejoined: {rejoined}, cut off: {cut})")
+        let [resumed, asked] = [resumed, rejoined].map(|number| number.min(disconnected));
+        format!("{text} (resumed: {resumed}, asked to rejoin: {asked}, entered again: unknown)")
     }
 }
 
@@ -235,7 +311,13 @@ mod tests {
             let now = Timestamp(seconds * 1000);
             let condition = if is_working { Condition::Working } else { Condition::Failed("refused".into()) };
 
-            incidents.observe(&shard, condition, Losses { disconnected, resumed, left: 0, rejoined, moved_rooms }, now);
+            incidents.observe(
+                &shard,
+                condition,
+                Losses { disconnected, resumed, left: 0, rejoined, moved_rooms },
+                None,
+                now,
+            );
             incidents.expire(|_| true, now);
             incidents.findings(true).map(|finding| finding.cause).collect::<String>()
         };
@@ -249,7 +331,7 @@ mod tests {
         at(80, true, [107, 0, 4, 2]);
 
         let expected = "the shard failed at 00:01:00 UTC for 20 s (refused); 2 rooms moved, and 7 participants lost the \
-                        connection (resumed: 1, rejoined: 4, cut off: 2)";
+                        connection (resumed: 1, asked to rejoin: 4, entered again: unknown)";
         assert_eq!(at(85, true, [110, 1, 4, 2]), expected);
         assert_eq!(at(3000, true, [200, 9, 9, 9]), expected);
 
@@ -260,18 +342,18 @@ mod tests {
     }
 
     #[test]
-    fn replica_of_a_cluster_does_not_report_participants_as_cut_off() {
+    fn failure_lasts_until_the_shard_has_really_recovered() {
         let shard = ShardName::new("a").unwrap();
-        let losses = Losses { disconnected: 7, rejoined: 4, ..Losses::default() };
-
+        let failed = || Condition::Failed("refused".into());
         let mut incidents = Incidents::default();
-        incidents.observe(&shard, Condition::Working, Losses::default(), Timestamp(0));
-        incidents.observe(&shard, Condition::Failed("refused".into()), losses, Timestamp(1000));
 
-        assert_eq!(
-            incidents.findings(false).map(|finding| finding.cause).collect::<String>(),
-            "the shard failed at 00:00:01 UTC (refused); 7 participants of this replica lost the connection \
-             (rejoined through this replica: 4)"
-        );
+        for (seconds, condition) in
+            [(0, Condition::Working), (1, failed()), (5, Condition::Other), (20, failed()), (61, Condition::Working)]
+        {
+            incidents.observe(&shard, condition, Losses::default(), None, Timestamp(seconds * 1000));
+        }
+
+        let cause: String = incidents.findings(false).map(|finding| finding.cause).collect();
+        assert!(cause.starts_with("the shard failed at 00:00:01 UTC for 60 s"), "{cause}");
     }
 }

@@ -7,7 +7,9 @@ use common::net::is_private;
 use super::{
     Finding,
     Severity::{Info, Warning},
-    ShardFacts, count, list,
+    ShardFacts, count,
+    gaps::Gap,
+    list,
 };
 use crate::joining::{BridgeCounters, Failing, Failure, Step, Subject, TokenError, Verdict};
 
@@ -58,11 +60,11 @@ pub(super) fn check_misrouted(facts: &ShardFacts<'_>) -> Option<Finding> {
     let cure = "Some clients bypass the proxy, or do not name their room. Check that all DNS records of the site lead to \
                 the proxies, that a proxy in front keeps the path and the query string, and that Jigasi and your own \
                 clients name the room and its tenant. If the site is below a path, set jitsi.path.";
-    Some(Warning.finding("split", cause, cure).if_it_lasts(MISROUTED_DELAY))
+    Some(Warning.finding("split", cause, cure).causing(Gap::Bypass).if_it_lasts(MISROUTED_DELAY))
 }
 
 pub(super) fn finding(&Failing { subject, verdict, .. }: &Failing) -> Finding {
-    let Verdict { failure, count, is_conclusive } = verdict;
+    let Verdict { failure, count, successes, is_conclusive } = verdict;
     let (result, cure) = explain(subject, failure);
     let attempts = attempts(subject);
 
@@ -72,8 +74,13 @@ pub(super) fn finding(&Failing { subject, verdict, .. }: &Failing) -> Finding {
         return Finding { is_note: true, ..Info.finding("joins", cause, cure) };
     }
 
-    let kind = if failure == Failure::NoRoom { "split" } else { "joins" };
-    let finding = Warning.finding(kind, format!("the last {count} {attempts} {result}"), cure);
+    let share = if successes > 0 { format!("{count} of ") } else { String::new() };
+    let cause = format!("{share}the last {} {attempts} {result}", count + successes);
+    if failure == Failure::NoRoom {
+        return Warning.finding("split", cause, cure).causing(Gap::Bypass);
+    }
+
+    let finding = Warning.finding("joins", cause, cure);
     if subject.step() == Step::Conference { finding.if_it_lasts(CONFERENCE_DELAY) } else { finding }
 }
 

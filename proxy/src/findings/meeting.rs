@@ -5,7 +5,8 @@ use std::time::Duration;
 use super::{
     Finding, Settings,
     Severity::{Critical, Info, Warning},
-    ShardFacts, survival,
+    ShardFacts,
+    gaps::{self, Gap},
 };
 use crate::{
     config::{Jitsi, Login},
@@ -43,7 +44,7 @@ pub(super) fn check(
 
     check_login(jitsi, facts, shard, found);
     check_urls(jitsi, &shard.seen.site, found);
-    survival::check_rejoin(settings, facts, found);
+    gaps::check_rejoin(settings, facts, found);
     found.extend(check_bridge_id(facts));
     check_obstacle(jitsi, shard, found);
     check_coverage(facts, shard, found);
@@ -70,19 +71,24 @@ fn cure_for(fault: &Fault, health: Option<&Health>) -> &'static str {
     }
 }
 
+/// Returns the finding for a shard whose login is not known to be that of the site.
+pub(super) fn login_problem(cause: impl Into<String>, cure: impl Into<String>) -> Finding {
+    Critical.finding("login", cause, cure).causing(Gap::SameSettings)
+}
+
 fn check_login(jitsi: &Jitsi, facts: &ShardFacts<'_>, shard: &Assessment, found: &mut Vec<Finding>) {
     if let Some(exposure) = &shard.exposure {
         let cure = "Configure the login in Prosody and Jicofo, or correct the jitsi section. The shard gets no \
                     rooms until then.";
-        return found.push(Critical.finding("login", exposure, cure));
+        return found.push(login_problem(exposure, cure));
     }
     if shard.is_unverified {
         let cause = "its login cannot be verified, so clients are not sent to it";
-        found.push(Critical.finding("login", cause, ADMIT_PROXIES).after(VERIFICATION_DELAY));
+        found.push(login_problem(cause, ADMIT_PROXIES).after(VERIFICATION_DELAY));
     } else if jitsi.requires_login() && shard.seen.is_refused() && facts.report.is_none() {
         let cause = "its login cannot be verified again, so after the next restart of nginx, Prosody or this proxy, \
                      clients will not be sent to it";
-        found.push(Critical.finding("login", cause, ADMIT_PROXIES).after(VERIFICATION_DELAY));
+        found.push(login_problem(cause, ADMIT_PROXIES).after(VERIFICATION_DELAY));
     }
 
     let Some(access) = shard.access else { return };
@@ -100,7 +106,7 @@ fn check_login(jitsi: &Jitsi, facts: &ShardFacts<'_>, shard: &Assessment, found:
                 access.login.as_str()
             )
         };
-        found.push(Critical.finding("login", cause, cure));
+        found.push(login_problem(cause, cure));
     }
 
     if let Some(suspicion) = &shard.suspicion {
@@ -141,7 +147,8 @@ fn check_urls(jitsi: &Jitsi, site: &SiteConfig, found: &mut Vec<Finding>) {
                 format!("{name} in config.js leads to {host} instead of {}, so clients bypass the proxy", jitsi.domain);
             let cure = "Correct the URL (PUBLIC_URL with Docker) or jitsi.domain. If both hosts lead to the \
                         proxy, set jitsi.aliases.";
-            return found.push(severity.finding("bypass", cause, cure));
+            let finding = severity.finding("bypass", cause, cure);
+            return found.push(if severity == Critical { finding.causing(Gap::Bypass) } else { finding });
         }
 
         let lacks_tls = site.get(name).is_some_and(|url| url.starts_with("ws:") || url.starts_with("http:"));
@@ -248,7 +255,7 @@ fn check_coverage(facts: &ShardFacts<'_>, shard: &Assessment, found: &mut Vec<Fi
     if shard.seen.site.is_unset("websocket") {
         add(
             "clients use BOSH, whose sessions are not checked",
-            "Set websocket in config.js. The silent rejoin needs it too.",
+            "Set websocket in config.js, and enable Prosody's modules websocket and smacks. The silent rejoin needs them.",
         );
     }
 

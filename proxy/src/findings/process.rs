@@ -5,7 +5,9 @@ use std::time::Duration;
 use super::{
     CertificateRow, Facts, Finding, ProcessFacts,
     Severity::{Critical, Info, Warning},
-    count, joins, list,
+    count,
+    gaps::Gap,
+    joins, list,
 };
 use crate::metrics::{FrontRefusal, Label};
 
@@ -91,7 +93,7 @@ fn check_site(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         let cause = format!("routes[{index}] responds to every request, so no client reaches a shard");
         let cure =
             "To open the site, remove the route. If import has written it, carry over HAProxy's access rules first.";
-        found.push(Warning.finding("closed", cause, cure));
+        found.push(Warning.finding("closed", cause, cure).causing(Gap::Bypass));
     }
 
     let Some(jitsi) = &facts.settings.jitsi else {
@@ -158,15 +160,22 @@ fn check_calls(process: &ProcessFacts, found: &mut Vec<Finding>) {
     }
 }
 
+/// Describes the remaining validity of a certificate, as the predicate of a sentence.
+pub(super) fn describe_expiry(remaining_ms: i64) -> String {
+    match remaining_ms.div_euclid(DAY_MS) {
+        ..0 => "has expired".into(),
+        0 | 1 => "expires within two days".into(),
+        days => format!("expires in {days} days"),
+    }
+}
+
 fn check_certificate(certificate: &CertificateRow, now_ms: i64) -> impl Iterator<Item = Finding> {
     let expiry = match certificate.expires_ms {
         None => Some((Critical, "the certificate is not available".into())),
         Some(expires) if expires <= now_ms => Some((Critical, "the certificate has expired".into())),
-        Some(expires) if certificate.expiring_ms.is_some_and(|from| now_ms > from) => match (expires - now_ms) / DAY_MS
-        {
-            0 | 1 => Some((Warning, "the certificate expires within two days".into())),
-            days => Some((Warning, format!("the certificate expires in {days} days"))),
-        },
+        Some(expires) if certificate.expiring_ms.is_some_and(|from| now_ms > from) => {
+            Some((Warning, format!("the certificate {}", describe_expiry(expires - now_ms))))
+        }
         Some(_) => None,
     };
 

@@ -7,7 +7,7 @@ use router_core::{shard::ShardState, shard_set::CheckProblem};
 use super::{
     Finding, Settings,
     Severity::{Critical, Info, Warning},
-    ShardFacts, joins, meeting,
+    ShardFacts, audit, joins, meeting,
 };
 use crate::{meeting_check::LOOP_CURE, metrics::CheckFailure, shard_module::Status};
 
@@ -19,7 +19,7 @@ const REMOVAL_DELAY: Duration = Duration::from_secs(60);
 const KEY_CURE: &str = "Give the shard the key in shard_module.key_file, with 'roompin-shard setup --key-file -' or as \
                         the file /etc/roompin/shard.key, readable by Prosody's user.";
 
-pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterator<Item = Finding> {
+pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>, now_ms: i64) -> impl Iterator<Item = Finding> {
     let shard = facts.shard;
     let mut found = Vec::from_iter(check_state(settings, facts));
 
@@ -33,6 +33,7 @@ pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>) -> impl Iterato
         found.extend(joins::check_shard(facts));
         found.extend(joins::check_allocation(facts));
         found.extend(joins::check_misrouted(facts));
+        audit::check(&facts.audit, now_ms, &mut found);
 
         match (&settings.jitsi, &facts.assessment) {
             (Some(jitsi), Some(assessment)) => meeting::check(settings, jitsi, facts, assessment, &mut found),

@@ -1,4 +1,4 @@
-//! Counts the attempts of one subject, and decides whether it fails for nearly everybody.
+//! Counts the attempts of one subject, and decides whether it is failing.
 
 use std::{ops::Add, time::Duration};
 
@@ -14,6 +14,8 @@ const MIN_SITE_FAILURES: u64 = 3;
 const MIN_CLIENT_FAILURES: u64 = 10;
 /// Rooms or addresses from which those failures must come, because one client can fail any number of times.
 const MIN_PARTIES: u32 = 3;
+/// Consecutive successes that end an intermittent fault. If a fifth of all attempts fail, 1 % of the gaps are that long.
+const MIN_SUCCESSES: u64 = 20;
 /// Time for which a success outweighs any number of failures that clients may have caused.
 const SUCCESS_TTL: Duration = Duration::from_secs(60);
 /// Time after the last failure at which a series is forgotten.
@@ -39,6 +41,7 @@ impl Add for Counts {
 pub(super) struct Tally {
     last_success: Option<Timestamp>,
     series: Option<Series>,
+    intermittent: Option<Intermittent>,
     /// The number of the period of the latest attempt.
     period: u64,
     /// The attempts of that period, and of the one before it.
@@ -57,13 +60,49 @@ struct Series {
     parties: u64,
 }
 
+/// The failures that point to the site, and have successes between them.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+struct Intermittent {
+    failures: Series,
+    successes: u64,
+    /// The successes since the last failure.
+    latest_successes: u64,
+    /// The number of times that failures have begun. A single outage that has ended is no intermittent fault.
+    runs: u64,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Verdict {
     pub(crate) failure: Failure,
-    /// The number of consecutive failures.
+    /// The number of failures.
     pub(crate) count: u64,
-    /// Whether they show that the subject fails for nearly everybody.
+    /// The number of successes since the first of them.
+    pub(crate) successes: u64,
+    /// Whether they show a fault of the site.
     pub(crate) is_conclusive: bool,
+}
+
+impl Series {
+    fn new(failure: Failure, now: Timestamp) -> Self {
+        Self { failure, last: now, count: 0, site_count: 0, parties: 0 }
+    }
+
+    fn add(&mut self, count: u64, failure: Failure, party: u64, now: Timestamp) {
+        self.last = now;
+        self.count += count;
+        self.parties |= 1 << (party % u64::from(u64::BITS));
+
+        if failure.points_to_site() {
+            self.site_count += count;
+        }
+        if failure.points_to_site() || self.site_count == 0 {
+            self.failure = failure;
+        }
+    }
+
+    fn has_expired(&self, now: Timestamp) -> bool {
+        now.since(self.last) >= FAILURE_TTL
+    }
 }
 
 impl Tally {
@@ -71,32 +110,52 @@ impl Tally {
         self.count(Counts { attempts: count, failures: 0 }, now);
         self.last_success = Some(now);
         self.series = None;
+
+        if let Some(fault) = &mut self.intermittent {
+            fault.successes += count;
+            fault.latest_successes += count;
+        }
+        self.intermittent.take_if(|fault| fault.latest_successes >= MIN_SUCCESSES);
     }
 
     pub(super) fn fail(&mut self, count: u64, failure: Failure, party: u64, now: Timestamp) {
         self.count(Counts { attempts: count, failures: count }, now);
 
-        self.series.take_if(|series| now.since(series.last) >= FAILURE_TTL);
-        let series = self.series.get_or_insert(Series { failure, last: now, count: 0, site_count: 0, parties: 0 });
-        series.last = now;
-        series.count += count;
-        series.parties |= 1 << (party % u64::from(u64::BITS));
-
-        if failure.points_to_site() {
-            series.site_count += count;
-        }
-        if failure.points_to_site() || series.site_count == 0 {
-            series.failure = failure;
-        }
+        self.series.take_if(|series| series.has_expired(now));
+        self.series.get_or_insert(Series::new(failure, now)).add(count, failure, party, now);
     }
 
-    pub(super) fn excuse(&mut self, is_explained: impl FnOnce(Failure) -> bool) {
+    /// Remembers a failure beyond the next success. Call this in addition to [`Self::fail`].
+    pub(super) fn remember(&mut self, failure: Failure, party: u64, now: Timestamp) {
+        self.intermittent.take_if(|fault| fault.failures.has_expired(now));
+
+        let first = Intermittent { failures: Series::new(failure, now), successes: 0, latest_successes: 0, runs: 1 };
+        let fault = self.intermittent.get_or_insert(first);
+        fault.failures.add(1, failure, party, now);
+        fault.runs += u64::from(std::mem::take(&mut fault.latest_successes) > 0);
+    }
+
+    pub(super) fn excuse(&mut self, is_explained: impl Fn(Failure) -> bool) {
         self.series.take_if(|series| is_explained(series.failure));
+        self.intermittent.take_if(|fault| is_explained(fault.failures.failure));
+    }
+
+    pub(super) fn verdict(&self, now: Timestamp) -> Option<Verdict> {
+        self.intermittent_verdict(now).or_else(|| self.series_verdict(now))
+    }
+
+    fn intermittent_verdict(&self, now: Timestamp) -> Option<Verdict> {
+        let Intermittent { failures, successes, runs, .. } = self.intermittent.as_ref()?;
+        if failures.has_expired(now) || *runs < MIN_SITE_FAILURES || failures.parties.count_ones() < MIN_PARTIES {
+            return None;
+        }
+
+        Some(Verdict { failure: failures.failure, count: failures.count, successes: *successes, is_conclusive: true })
     }
 
     /// Returns the latest series of failures, unless a recent success outweighs it.
-    pub(super) fn verdict(&self, now: Timestamp) -> Option<Verdict> {
-        let series = self.series.as_ref().filter(|series| now.since(series.last) < FAILURE_TTL)?;
+    fn series_verdict(&self, now: Timestamp) -> Option<Verdict> {
+        let series = self.series.as_ref().filter(|series| !series.has_expired(now))?;
         let has_just_worked = |at: Timestamp| self.last_success.is_some_and(|time| at.since(time) < SUCCESS_TTL);
 
         let is_widespread = series.count >= MIN_CLIENT_FAILURES && series.parties.count_ones() >= MIN_PARTIES;
@@ -105,7 +164,7 @@ impl Tally {
             return None;
         }
 
-        Some(Verdict { failure: series.failure, count: series.count, is_conclusive })
+        Some(Verdict { failure: series.failure, count: series.count, successes: 0, is_conclusive })
     }
 
     pub(super) fn recent(&self, now: Timestamp) -> Counts {

@@ -41,13 +41,41 @@ fn failures_that_clients_can_cause_need_more_evidence() {
 }
 
 #[test]
+fn failure_that_only_the_site_can_cause_is_reported_despite_successes() {
+    for (subject, failure, rooms, attempts, expected) in [
+        (Subject::BridgeSocket, Failure::Status(404), 9, "x.x.x.", Some((3, 3))),
+        (Subject::Conference, Failure::NoResponse, 9, "x.........x.........xx", Some((4, 18))),
+        (Subject::BridgeSocket, Failure::Status(404), 9, "x.x.x....................", None),
+        (Subject::BridgeSocket, Failure::Status(404), 9, "xxxxxxxx.", None),
+        (Subject::BridgeSocket, Failure::Status(404), 1, "x.x.x.x.", None),
+        (Subject::BridgeSocket, Failure::Status(403), 9, "x.x.x.x.", None),
+        (Subject::Page, Failure::Status(404), 9, "x.x.x.x.", None),
+    ] {
+        let mut account = Account::default();
+        for (n, attempt) in (0..).zip(attempts.chars()) {
+            match attempt {
+                'x' => account.fail(subject, failure, n % rooms, at(n)),
+                _ => account.succeed(subject, at(n)),
+            }
+        }
+
+        let verdict = account.failing(at(30)).first().map(|it| (it.verdict.count, it.verdict.successes));
+        assert_eq!(verdict, expected, "{subject:?}, {failure:?}, {rooms}, {attempts}");
+        assert_eq!(account.failing(at(630)), []);
+    }
+}
+
+#[test]
 fn single_failure_is_noted_unless_the_step_has_just_worked() {
     let mut account = Account::default();
     account.succeed(Subject::TokenLogin, at(0));
     account.fail(Subject::TokenLogin, WRONG_TOKEN, 0, at(10));
 
     assert_eq!(account.failing(at(59)), []);
-    assert_eq!(account.failing(at(60))[0].verdict, Verdict { failure: WRONG_TOKEN, count: 1, is_conclusive: false });
+    assert_eq!(
+        account.failing(at(60))[0].verdict,
+        Verdict { failure: WRONG_TOKEN, count: 1, successes: 0, is_conclusive: false }
+    );
 }
 
 #[test]

@@ -35,6 +35,7 @@ impl Carry for MeetingCheck {
             // This is derived from the configuration and the observations.
             rejoin: _,
             settings: _,
+            verification: _,
             // These belong to one process.
             carried: _,
             requested: _,
@@ -46,9 +47,10 @@ impl Carry for MeetingCheck {
         let to_wall = clock.to_wall();
         let mut items = Vec::new();
 
-        // The assessment contains the observation.
+        // The assessment contains the observation, and the audit is repeated at once.
         for (shard, checked) in &*shards.lock() {
-            let CheckedShard { addresses, assessment, was_broken, task: _, observation: _, awaits_module: _ } = checked;
+            let CheckedShard { addresses, assessment, was_broken, task: _, observation: _, awaits_module: _, audit: _ } =
+                checked;
             let Some(assessment) = assessment else { continue };
 
             items.push(CarriedCheck {

@@ -64,8 +64,8 @@ impl Fault {
             Self::Handshake(508) => LOOP_CURE,
             Self::Handshake(500..) => "Start Prosody, and check proxy_pass in nginx's location for /xmpp-websocket.",
             Self::Handshake(404) => {
-                "Enable Prosody's websocket module, and check that jitsi.domain is the site's domain and that nginx \
-                 forwards /xmpp-websocket with the Host header."
+                "Enable Prosody's modules websocket and smacks, and check that jitsi.domain is the site's domain and \
+                 that nginx forwards /xmpp-websocket with the Host header."
             }
             Self::Handshake(300..=399 | 401 | 403) => {
                 "Remove the redirect or access restriction from nginx's location for /xmpp-websocket, or exempt the proxies."

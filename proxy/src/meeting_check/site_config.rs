@@ -74,7 +74,7 @@ impl SiteConfig {
         self.url("websocket").map_or_else(|| jitsi.path_of("/xmpp-websocket"), |(_, path)| path.into())
     }
 
-    pub(super) fn xmpp_domain<'a>(&'a self, jitsi: &'a Jitsi) -> &'a str {
+    pub(crate) fn xmpp_domain<'a>(&'a self, jitsi: &'a Jitsi) -> &'a str {
         jitsi.xmpp_domain.as_deref().or(self.get("hosts.domain")).unwrap_or(jitsi.host_name())
     }
 

@@ -2,8 +2,10 @@
 
 use common::metrics as reg;
 use prometheus::{GaugeVec, IntCounter, IntGauge, Registry};
+use router_core::shard::ShardName;
 
 use super::{Counters, Handshake, Success};
+use crate::config::certificate::Validity;
 
 /// Metrics for TLS termination and HTTP/2.
 pub(crate) struct TlsMetrics {
@@ -54,6 +56,15 @@ impl TlsMetrics {
     pub(crate) fn set_expiry(&self, certificate: &str, not_before: i64, not_after: i64) {
         self.lifetime.with_label_values(&[certificate]).set((not_after - not_before) as f64);
         self.expiry.with_label_values(&[certificate]).set(not_after as f64);
+    }
+
+    /// Sets or removes the series of a shard's certificate.
+    pub(crate) fn set_shard_expiry(&self, shard: &ShardName, validity: Option<Validity>) {
+        let label = format!("shard:{shard}");
+        match validity {
+            Some(validity) => self.set_expiry(&label, validity.not_before, validity.not_after),
+            None => self.remove_expiry(&label),
+        }
     }
 
     /// Removes a certificate's expiry series.

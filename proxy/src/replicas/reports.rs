@@ -20,9 +20,9 @@ use serde::{Deserialize, Serialize};
 use super::mesh::{MeshEvent, MeshHandle};
 
 /// First version of the mesh protocol that supports status reports.
-const VERSION: u16 = 6;
+pub(super) const VERSION: u16 = 6;
 /// First byte of a mesh frame that carries a status report. The rest of the frame is the report as JSON.
-const FRAME_TYPE: u8 = 130;
+pub(super) const FRAME_TYPE: u8 = 130;
 /// Age at which a peer's report no longer shows that the peer can serve clients. Replicas report once per second.
 const REPORT_TTL: Duration = Duration::from_secs(4);
 /// Maximum number of shards that a report lists. A longer list might not fit into a frame, so above this limit only the

@@ -35,6 +35,7 @@ use crate::{
         challenges::Challenges,
         mesh::{self, Mesh, MeshEvent, MeshHandle, Sent},
         metrics::ReplicaMetrics,
+        predictions::Predictions,
         reports::Reports,
         sessions::SuspendedSessions,
     },
@@ -77,6 +78,7 @@ struct Task {
     view: watch::Sender<Arc<View>>,
     linked: Arc<AtomicBool>,
     reports: Arc<Reports>,
+    predictions: Arc<Predictions>,
     /// The time since which this replica has been unable to reach any shard while another replica could.
     isolated_since: Option<Instant>,
     /// Reason shown by `/readyz` while this replica cannot join because a peer rejects it or its clock is wrong.
@@ -105,6 +107,7 @@ pub(crate) fn start(handle: &ClusterHandle, mesh: Mesh, me: Node, parts: Cluster
         view,
         linked: Arc::default(),
         reports: Arc::default(),
+        predictions: Arc::default(),
         isolated_since: None,
         refused: None,
         members_changed: false,
@@ -113,8 +116,16 @@ pub(crate) fn start(handle: &ClusterHandle, mesh: Mesh, me: Node, parts: Cluster
 
     let linked = Arc::clone(&task.linked);
     let reports = Arc::clone(&task.reports);
+    let predictions = Arc::clone(&task.predictions);
     tokio::spawn(TASKS.essential("membership", task.run(commands, mesh_events)));
-    handle.channels.store(Arc::new(TaskChannels { inbox, view: view_rx, linked, mesh: Some(mesh), reports }));
+    handle.channels.store(Arc::new(TaskChannels {
+        inbox,
+        view: view_rx,
+        linked,
+        mesh: Some(mesh),
+        reports,
+        predictions,
+    }));
 }
 
 impl Task {
@@ -179,7 +190,10 @@ impl Task {
     }
 
     fn mesh_event(&mut self, event: MeshEvent) {
-        if self.parts.challenges.handle(&event, &self.mesh) || self.parts.sessions.handle(&event) {
+        if self.parts.challenges.handle(&event, &self.mesh)
+            || self.parts.sessions.handle(&event)
+            || self.predictions.handle(&event, &self.mesh, &self.parts)
+        {
             return;
         }
         if self.reports.handle(&event, self.parts.clock.now()) {

@@ -9,6 +9,7 @@ use aws_lc_rs::{
 use router_core::room::RoomKey;
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
+use super::Attendance;
 use crate::joining::BridgeCounters;
 
 /// Total size of the answers in one poll, beyond which further answers wait for the next poll. It keeps the request
@@ -45,6 +46,9 @@ pub(super) struct Record {
     /// The meeting's rules and each participant's rights (seats), as JSON. The proxy reads only the IDs of the seats.
     /// It is empty if the meeting has ended.
     pub(super) state: String,
+    /// It is not passed on, because it plays no part in restoring the meeting.
+    #[serde(skip_serializing)]
+    pub(super) attendance: Option<Attendance>,
 }
 
 impl Record {
@@ -60,7 +64,8 @@ impl Record {
 
     pub(super) fn bytes(&self) -> usize {
         let protections: usize = self.protections.keys().map(|name| name.len() + size_of::<String>()).sum();
-        RECORD_OVERHEAD + self.rules.len() + protections + self.state.len()
+        let sessions = self.attendance.as_ref().map_or(0, |attendance| attendance.sessions.len());
+        RECORD_OVERHEAD + self.rules.len() + protections + self.state.len() + sessions
     }
 }
 
@@ -103,6 +108,8 @@ pub(crate) struct Health {
     pub(crate) jicofo: Option<bool>,
     /// The number of bridges in each state, or `None` if they use another XMPP server.
     pub(crate) bridges: Option<BTreeMap<String, u32>>,
+    /// Whether a recorder is connected, whether busy or not. Modules before 0.3.0 do not report it.
+    pub(crate) has_recorder: Option<bool>,
     /// The counters of each bridge that publishes them, by its nickname.
     pub(crate) media: BTreeMap<String, BridgeCounters>,
     /// The domain of the MUC component on which the module is enabled.
@@ -118,6 +125,12 @@ pub(crate) struct Health {
 impl Health {
     pub(crate) fn has(&self, flag: &str) -> bool {
         self.flags.contains_key(flag)
+    }
+
+    /// Returns the host and the port of each server that Prosody advertises for TURN over TLS.
+    pub(crate) fn turn_servers(&self) -> impl Iterator<Item = (&str, u16)> {
+        let servers = self.flags.keys().filter_map(|flag| flag.strip_prefix("turns ")?.split_once(' '));
+        servers.filter_map(|(host, port)| Some((host, port.parse().ok()?)))
     }
 }
 

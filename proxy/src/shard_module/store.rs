@@ -247,6 +247,20 @@ impl Store {
         outlooks.max_by_key(|outlook| outlook.protections.len())
     }
 
+    pub(super) fn keeps_rules(&self, room: RoomKey, rules: Option<&str>, destinations: &[ShardName]) -> bool {
+        !destinations.is_empty() && self.outlook(room, rules, destinations).is_some_and(|it| it.loss.is_none())
+    }
+
+    pub(super) fn connected(&self) -> impl Iterator<Item = &ShardName> {
+        self.shards.keys()
+    }
+
+    /// Returns the latest records of the connected shards.
+    pub(super) fn reports(&self) -> impl Iterator<Item = (RoomKey, &ShardName, &Record)> {
+        let meetings = self.meetings.iter();
+        meetings.flat_map(|(id, meeting)| meeting.reports.iter().map(|(shard, record)| (id.room, shard, &**record)))
+    }
+
     pub(super) fn outlooks(&self, shard: &ShardName, destinations: &[ShardName]) -> Vec<Outlook> {
         let outlook = |meeting: &Meeting| {
             let current = meeting.current.as_ref().filter(|current| current.shard == *shard)?;

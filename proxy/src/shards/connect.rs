@@ -68,7 +68,7 @@ impl Connector {
         self.settings_version.load(Relaxed)
     }
 
-    pub(super) fn without_tls(&self) -> Self {
+    pub(crate) fn without_tls(&self) -> Self {
         Self { tls: Arc::default(), ..self.clone() }
     }
 

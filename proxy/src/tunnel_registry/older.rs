@@ -16,6 +16,8 @@ use router_core::{
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, watch};
 
+use crate::prediction::Scenario;
+
 /// Maximum number of rooms tracked per old process. Further rooms are ignored, and their pins expire normally.
 const MAX_ROOMS: usize = 10_000_000;
 
@@ -132,6 +134,16 @@ impl OlderTunnels {
             *open.entry(held.id).or_default() += held.tunnels as usize;
         }
         open
+    }
+
+    /// Returns the number of tunnels whose rooms would move in a scenario.
+    pub(super) fn count_in(&self, scenario: &Scenario) -> u64 {
+        let mut count = 0;
+        for (room, shards) in self.lock().values().flat_map(|process| &process.rooms) {
+            let included = shards.iter().filter(|held| scenario.includes(*room, &held.shard));
+            count += included.map(|held| u64::from(held.tunnels)).sum::<u64>();
+        }
+        count
     }
 
     /// Returns the room's name, if an old process has reported it.

@@ -223,7 +223,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Certificate {{ $labels.certificate }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.
-          description: Browsers refuse to connect once the certificate has expired.
+          description: Connections fail once the certificate has expired.
           runbook: docs/alerts.md#roompincertificateexpiring
           runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompincertificateexpiring
 

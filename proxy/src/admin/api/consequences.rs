@@ -14,7 +14,7 @@ use axum::{
 use serde::{Deserialize, Serialize};
 
 use super::{ApiError, rooms::Room, shards};
-use crate::admin::AdminState;
+use crate::{admin::AdminState, findings::Forecast};
 
 /// An operator action that can be previewed.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub(in crate::admin) struct ConsequencesQuery {
 }
 
 /// The predicted effect of an operator action.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 pub(in crate::admin) struct Consequences {
     /// Number of affected rooms.
     rooms: u32,
@@ -56,6 +56,9 @@ pub(in crate::admin) struct Consequences {
     /// Whether the rooms that move keep their password, lobby, moderation and roles. It is absent if none would move.
     #[serde(skip_serializing_if = "Option::is_none")]
     keeps_protection: Option<bool>,
+    /// What would happen to the participants of those rooms, on all replicas.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    prediction: Option<Forecast>,
     /// The reason why the action would be refused.
     #[serde(skip_serializing_if = "Option::is_none")]
     refusal: Option<String>,
@@ -83,7 +86,7 @@ pub(in crate::admin) async fn show(
 
     if !matches!(order, Action::Move | Action::Unpin) {
         let shard = shard.ok_or_else(|| missing("shard=NAME"))?;
-        return Ok(Json(shard::preview(&state, &set, shard, order, weight)));
+        return Ok(Json(shard::preview(&state, &set, shard, order, weight).await));
     }
 
     let text = room.ok_or_else(|| missing("room=ROOM"))?;
@@ -92,9 +95,9 @@ pub(in crate::admin) async fn show(
 
     Ok(Json(if order == Action::Move {
         let to = shard.ok_or_else(|| missing("shard=NAME, the target shard"))?;
-        room::preview_move(&state, &set, &room, view.as_ref(), to)
+        room::preview_move(&state, &set, &room, view.as_ref(), to).await
     } else {
-        room::preview_unpin(&state, &set, &room, &view.ok_or_else(|| room.not_pinned())?)
+        room::preview_unpin(&state, &set, &room, &view.ok_or_else(|| room.not_pinned())?).await
     }))
 }
 

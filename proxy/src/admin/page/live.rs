@@ -69,6 +69,10 @@ impl Live {
             state.routing.events.flush();
 
             let live = &state.live;
+            if live.viewers.count() > 0 {
+                state.update_prediction(false).await;
+            }
+
             let mut sent = live.sent();
             let update = sent.next_update(&state);
             state.routing.metrics.page_viewers.set(i64::try_from(live.viewers.count()).unwrap_or(i64::MAX));

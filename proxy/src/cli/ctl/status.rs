@@ -121,7 +121,8 @@ fn format(status: &Value, palette: Palette) -> String {
 
     let ready = shards.iter().filter(|shard| shard["state"] == "ready").count();
     let replicas = count(status["replicas"].as_u64().unwrap_or(1), "replica");
-    let survival = status["survival"].get("text").map_or_else(String::new, |text| cell(text) + "\n");
+    let mut survival = status["survival"].get("text").map_or_else(String::new, |text| cell(text) + "\n");
+    survival.extend(list(&status["survival"]["prediction"], "lines").map(|line| format!("  {}\n", cell(line))));
     let summary = palette.paint(&cell(&status["summary"]), colour_of(&status["severity"], AnsiColor::Green));
 
     let mut parts = vec![

@@ -11,6 +11,8 @@ use roxmltree::Node;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::prediction::Reason;
+
 const MUC: &str = "http://jabber.org/protocol/muc";
 const MUC_USER: &str = "http://jabber.org/protocol/muc#user";
 const DISCO_INFO: &str = "http://jabber.org/protocol/disco#info";
@@ -48,9 +50,9 @@ pub(super) enum Verdict<'a> {
     Rejoin(&'a str),
     /// Leave the room with this JID. This is for recorders and mobile apps, which enter the new room by themselves after
     /// a reload. Its participants would not be notified of a recording.
-    Leave(&'a str),
+    Leave(&'a str, Reason),
     /// Reload the page, for this reason.
-    Reload(&'static str),
+    Reload(Reason),
 }
 
 /// What a session has revealed about its room and its client. Replicas exchange it, so the field names are fixed.
@@ -107,19 +109,19 @@ impl Evidence {
         if self.recorder
             && let Some(room) = self.room()
         {
-            return Verdict::Leave(room);
+            return Verdict::Leave(room, Reason::Recorder);
         }
 
         if self.incomplete {
-            return Verdict::Reload("a part of the session was not observed");
+            return Verdict::Reload(Reason::Unobserved);
         }
-        let Some(room) = self.room() else { return Verdict::Reload("the client is not in the room") };
+        let Some(room) = self.room() else { return Verdict::Reload(Reason::NotInRoom) };
 
         if let Some(reason) = self.loss(kept) {
             return Verdict::Reload(reason);
         }
         if self.sharing {
-            return Verdict::Reload("the client lacks the script, and would keep sending media");
+            return Verdict::Reload(Reason::Script);
         }
         Verdict::Rejoin(kept.map_or(room, |rules| &rules.room))
     }
@@ -133,16 +135,12 @@ impl Evidence {
         self.rules.as_deref().filter(|rules| is_kept(&rules.id))
     }
 
-    fn loss(&self, kept: Option<&Rules>) -> Option<&'static str> {
-        if kept.is_none() && !self.open {
-            Some("the room may lose a password or a lobby, or is not the main room")
-        } else if kept.is_none() && !self.moderated.is_empty() {
-            Some("the room may lose its moderation")
-        } else if self.encrypted {
-            Some("the meeting has used end-to-end encryption")
-        } else {
-            None
+    fn loss(&self, kept: Option<&Rules>) -> Option<Reason> {
+        let is_unprotected = self.open && self.moderated.is_empty();
+        if kept.is_none() && !is_unprotected {
+            return Some(Reason::Rules);
         }
+        self.encrypted.then_some(Reason::Encryption)
     }
 
     pub(super) fn room(&self) -> Option<&str> {
@@ -151,6 +149,11 @@ impl Evidence {
 
     pub(super) fn is_in_room(&self) -> bool {
         self.room.is_some()
+    }
+
+    /// Like [`Self::is_in_room`], but returns `None` if the client may have entered unobserved.
+    pub(super) fn is_present(&self) -> Option<bool> {
+        (self.is_in_room() || !self.incomplete).then_some(self.is_in_room())
     }
 
     pub(super) fn mark_incomplete(&mut self) {

@@ -79,6 +79,11 @@ impl JoinWatch {
         }
     }
 
+    /// Returns whether the client has entered its conference or its lobby, or has resumed its session.
+    pub(super) fn has_finished(&self) -> bool {
+        self.phase == Phase::Finished
+    }
+
     /// Scans bytes from the client that start at a message boundary.
     pub(super) fn scan_client(&mut self, mut bytes: &[u8]) {
         if self.phase != Phase::LoggedIn {

@@ -7,7 +7,7 @@ use super::{
     evidence::{Evidence, Rules, Verdict},
     messages::{Message, MessageReader},
 };
-use crate::replicas::sessions::SessionKey;
+use crate::{prediction::Reason, replicas::sessions::SessionKey};
 
 /// Maximum number of XML nodes in a stanza, because the parser is recursive. A room's `disco#info` result has about 60.
 const MAX_NODES: u32 = 256;
@@ -65,11 +65,20 @@ impl Observer {
         Some((key, serde_json::to_vec(&suspended).ok()?))
     }
 
+    /// Returns a copy without the messages that happen to be in transit, for a prediction.
+    pub(super) fn between_messages(&self) -> Self {
+        Self { evidence: self.evidence.clone(), key: self.key, ..Self::default() }
+    }
+
+    pub(super) fn can_resume(&self) -> bool {
+        self.key.is_some()
+    }
+
     /// See [`Evidence::verdict`].
     pub(super) fn verdict(&self, is_kept: impl FnOnce(&str) -> bool) -> Verdict<'_> {
         match self.evidence.verdict(is_kept) {
             Verdict::Rejoin(_) if self.awaits_ack || self.is_buffering() || self.previous.is_some() => {
-                Verdict::Reload("a message is still in transit")
+                Verdict::Reload(Reason::InTransit)
             }
             verdict => verdict,
         }

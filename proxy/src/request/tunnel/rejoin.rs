@@ -10,7 +10,7 @@ use super::{
     frames::text_frame,
     observer::Observer,
 };
-use crate::{meeting_check::RejoinPolicy, request::info::RequestInfo};
+use crate::{meeting_check::RejoinPolicy, prediction::Reason, request::info::RequestInfo};
 
 /// What the proxy knows about a client from its upgrade request.
 #[derive(Debug)]
@@ -47,22 +47,26 @@ impl Participant {
             verdict = Verdict::Reload(reason);
         }
 
+        if verdict == Verdict::Reload(Reason::Rules) && self.is_outside_main_room(&observer.evidence, policy) {
+            verdict = Verdict::Reload(Reason::OtherRoom);
+        }
+
         if let Verdict::Reload(_) = verdict
             && let Some(room) = self.room_to_leave(&observer.evidence, policy, is_kept)
         {
-            verdict = Verdict::Leave(room);
+            verdict = Verdict::Leave(room, Reason::UnsafeReload);
         }
         verdict
     }
 
     /// Returns why the policy does not let the client rejoin `room`.
-    fn rejoin_obstacle(&self, room: &str, policy: &RejoinPolicy) -> Option<&'static str> {
+    fn rejoin_obstacle(&self, room: &str, policy: &RejoinPolicy) -> Option<Reason> {
         if self.app_room.is_some() && !policy.mobile_apps {
-            Some("tunnels.rejoin excludes the client")
+            Some(Reason::MobileApp)
         } else if !policy.asks_clients() {
-            Some("a shard's web application may be unable to rejoin")
+            Some(Reason::Application)
         } else if !self.is_main_room(room, policy) {
-            Some("the room's domain is not in tunnels.rejoin.muc_domains")
+            Some(Reason::OtherRoom)
         } else {
             None
         }
@@ -85,6 +89,10 @@ impl Participant {
         let is_breakout_room = !self.is_main_room(room, policy) && RoomName::new("", name).room() != requested;
 
         (is_breakout_room || evidence.loses_protection(is_kept)).then_some(room)
+    }
+
+    pub(super) fn is_outside_main_room(&self, evidence: &Evidence, policy: &RejoinPolicy) -> bool {
+        !policy.muc_domains.is_empty() && evidence.room().is_some_and(|room| !self.is_main_room(room, policy))
     }
 
     /// Returns whether `jid` is in one of the `muc_domains`. Lobbies, breakout rooms and visitors' rooms
@@ -111,7 +119,7 @@ pub(super) fn frame(verdict: Verdict<'_>) -> Vec<u8> {
     // The attribute `jid` names a room to go to (XEP-0045 §10.9), so a client that must leave does not get it.
     let (room, destroy) = match verdict {
         Verdict::Reload(_) => return Vec::new(),
-        Verdict::Leave(room) => (room, "<destroy><reason>The meeting was interrupted</reason></destroy>".into()),
+        Verdict::Leave(room, _) => (room, "<destroy><reason>The meeting was interrupted</reason></destroy>".into()),
         Verdict::Rejoin(room) => (room, format!("<destroy jid=\"{0}\"><reason>{0}</reason></destroy>", escape(room))),
     };
 
@@ -179,7 +187,7 @@ mod tests {
                 let leaves = ["okhttp/4.12", "Mozilla/5.0"].map(|user_agent| {
                     let client = participant("", user_agent);
                     assert!(client.needs_observer(&policy));
-                    client.verdict(&observer, &policy, |id| id == "kept") == Verdict::Leave(room)
+                    client.verdict(&observer, &policy, |id| id == "kept") == Verdict::Leave(room, Reason::UnsafeReload)
                 });
                 assert_eq!(leaves, [must_leave, false], "{room}: {steps:?}");
             }
@@ -197,7 +205,7 @@ mod tests {
 
     #[test]
     fn request_to_leave_names_no_room_to_go_to() {
-        let presence = Element::parse(text_of(&frame(Verdict::Leave(ROOM))).unwrap()).unwrap();
+        let presence = Element::parse(text_of(&frame(Verdict::Leave(ROOM, Reason::Recorder))).unwrap()).unwrap();
         let destroy = presence.child("x").unwrap().child("destroy").unwrap();
 
         assert_eq!(destroy.attribute("jid"), None);

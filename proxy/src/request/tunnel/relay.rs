@@ -160,13 +160,12 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
         scratch: &mut [u8],
         session_status: &mut T,
     ) -> Poll<TunnelEnd> {
-        let shard_health = self.registered.tunnel().take_health_change();
-        if !self.waker_registered || shard_health.is_some() {
-            // A task's waker never changes, so it needs to be registered again only after a notification has consumed
-            // it.
+        // A task's waker never changes.
+        if !self.waker_registered {
             self.waker_registered = true;
-            self.registered.tunnel().task().register(cx.waker());
+            self.registered.tunnel().set_waker(cx.waker());
         }
+        let shard_health = self.registered.tunnel().take_health_change();
 
         if self.closing.is_none()
             && let Some(cause) = self.registered.tunnel().close_cause()

@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{
     metrics::{Direction, ShardMetrics, TunnelOutcome},
+    prediction::{Prediction, Scenario},
     request::{
         ProxyState, access_log,
         access_log::EndedTunnel,
@@ -150,6 +151,17 @@ impl<C, S> Session<C, S> {
         Self { relay: relay(registered), bookkeeping: Some(Box::new(bookkeeping)) }
     }
 
+    fn predict(&self, scenario: &Scenario, prediction: &mut Prediction) {
+        let Some(Bookkeeping { shared, opened, xmpp: Some(xmpp), .. }) = self.bookkeeping.as_deref() else { return };
+        let tunnel = self.relay.tunnel();
+        let is_ending = xmpp.is_closing() || self.relay.is_half_closed() || tunnel.close_cause().is_some();
+
+        if !is_ending && let Some(room) = tunnel.room() {
+            let age = shared.routing.clock.now().since(*opened);
+            xmpp.predict(shared, (room, tunnel.shard()), age, scenario, prediction);
+        }
+    }
+
     fn count_bytes(&self, before: ByteCounts) {
         let now = self.relay.byte_counts();
         if now != before
@@ -221,6 +233,9 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
             this.relay.sockets().for_each(socket_options::limit_for_websocket);
         }
 
+        if polled.is_pending() {
+            this.relay.tunnel().respond_to_survey(|scenario, prediction| this.predict(scenario, prediction));
+        }
         polled.map(|end| this.record_close(end))
     }
 }

@@ -1,5 +1,6 @@
 //! The XMPP session in a tunnel.
 
+mod prediction;
 mod resumption;
 
 use router_core::{
@@ -18,6 +19,7 @@ use super::{
     relay::LostSession,
 };
 use crate::{
+    prediction::Reason,
     request::{ProxyState, info::RequestInfo, join_steps::party, limits::Reservation},
     routing::Routed,
     tunnel_registry::HealthChange,
@@ -36,6 +38,8 @@ pub(super) struct XmppSession {
     /// Whether the shard has refused to resume the session.
     pub(super) was_refused: bool,
     pub(super) ping: Ping,
+    /// The Unix time from which the client cannot rejoin with its token.
+    token_expiry: Option<i64>,
 }
 
 impl XmppSession {
@@ -50,13 +54,15 @@ impl XmppSession {
         let is_observed = participant.needs_observer(&shared.meeting_check.rejoin());
         let observer = is_observed.then(|| Box::new(resumption::observer(shared, request)));
 
+        let token = request.parameter(b"token=");
         let mut session = Self {
             participant,
-            join: JoinWatch::new(shared.counters(routed), party(routed.key()), request.parameter(b"token=").is_some()),
+            join: JoinWatch::new(shared.counters(routed), party(routed.key()), token.is_some()),
             client_frames: FrameScanner::default(),
             observer,
             was_refused: false,
             ping: Ping::default(),
+            token_expiry: token.and_then(prediction::token_expiry),
         };
         session.scan_client(from_client);
         Some(Box::new(session))
@@ -125,7 +131,7 @@ impl XmppSession {
                 tracing::debug!(%room, "asking the client of a moved room to rejoin");
                 shared.metrics.rejoin_requests.inc();
             }
-            Verdict::Leave(_) => tracing::debug!(%room, "asking the recorder or mobile app of a moved room to leave"),
+            Verdict::Leave(..) => tracing::debug!(%room, "asking the recorder or mobile app of a moved room to leave"),
             // A client that is closing this tunnel is not logged here. Whether it has to reload is decided when it
             // tries to resume.
             Verdict::Reload(reason) if !self.is_closing() => log_reload(room, reason),
@@ -134,7 +140,7 @@ impl XmppSession {
 
         let lost = LostSession {
             rejoin_frames: frame(verdict),
-            is_leaving: matches!(verdict, Verdict::Leave(_)),
+            is_leaving: matches!(verdict, Verdict::Leave(..)),
             client_at_boundary: self.client_frames.at_boundary(),
         };
         self.observer = None;
@@ -142,10 +148,26 @@ impl XmppSession {
     }
 
     fn verdict(&self, shared: &ProxyState, room: RoomKey) -> Verdict<'_> {
-        let Some(observer) = &self.observer else { return Verdict::Reload("the session was not observed") };
-        let is_kept = |rules: &str| shared.modules.keeps_rules(room, rules);
+        self.verdict_from(self.observer.as_deref(), shared, |rules| shared.modules.keeps_rules(room, rules))
+    }
 
-        self.participant.verdict(observer, &shared.meeting_check.rejoin(), is_kept)
+    /// Decides for both a move and a prediction.
+    fn verdict_from<'a>(
+        &self,
+        observer: Option<&'a Observer>,
+        shared: &ProxyState,
+        is_kept: impl Fn(&str) -> bool,
+    ) -> Verdict<'a> {
+        let policy = shared.meeting_check.rejoin();
+        if let Some(observer) = observer {
+            return self.participant.verdict(observer, &policy, is_kept);
+        }
+
+        Verdict::Reload(match (policy.is_enabled(), policy.may_ask_later()) {
+            (false, _) => Reason::RejoinOff,
+            (true, false) => Reason::Application,
+            (true, true) => Reason::Unobserved,
+        })
     }
 
     /// Returns whether the client has sent a Close frame.
@@ -170,6 +192,6 @@ impl XmppSession {
     }
 }
 
-fn log_reload(room: RoomKey, reason: &str) {
-    tracing::debug!(%room, reason, "client of a moved room has to reload");
+fn log_reload(room: RoomKey, reason: Reason) {
+    tracing::debug!(%room, %reason, "client of a moved room has to reload");
 }

@@ -33,6 +33,7 @@ impl World {
 
     fn report_for(&mut self, id: MeetingId, from: &str, generation: u64, state: &str) -> bool {
         let record = Record {
+            attendance: None,
             generation,
             rules: state.into(),
             protections: match state {

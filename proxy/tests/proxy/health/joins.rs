@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     prosody::session::{Session, Transport},
-    support::{CONFERENCE, Port, nginx::nginx_with, proxy::TestProxy, until},
+    support::{CONFERENCE, Port, nginx::nginx_with, proxy::TestProxy, shards::stub, until},
     upgrade::upgrades::{UPGRADE_SOCKET, Upgrades},
 };
 
@@ -97,6 +97,25 @@ async fn each_failing_step_is_named_and_survives_an_upgrade_but_does_not_affect_
 
 #[tokio::test]
 #[ignore = "needs Prosody and nginx: make test-all"]
+async fn websockets_that_reach_their_bridge_only_sometimes_are_reported() {
+    let bridge = stub("bridge").await;
+    let forward = "proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade";
+    let site = format!(
+        "{SITE} location /colibri-ws/ {{ return 404; }} location /colibri-ws/own/ {{ proxy_pass http://{}; {forward}; }}",
+        bridge.addr
+    );
+    let shard = Shard::with_site("a", OPEN, &site).await;
+    let proxy = TestProxy::for_shards(&[("a", shard.address())], "").await;
+
+    for (conference, id) in ["other", "own"].repeat(6).into_iter().enumerate() {
+        let result = connect_async(format!("ws://{}/colibri-ws/{id}/{conference}/endpoint", proxy.front())).await;
+        assert_eq!(result.is_ok(), id == "own");
+    }
+    until_status(&proxy, 1, "a: 6 of the last 12 WebSockets to its bridges got status 404").await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
 async fn missing_media_and_a_split_meeting_are_reported_while_they_last() {
     let shards = Shards::start(OPEN, OPEN).await;
     let proxy = shards.proxy("", true).await;
@@ -145,7 +164,7 @@ async fn failure_of_a_shard_is_remembered_with_the_calls_that_it_cut() {
     shards.0.prosody.process.restart();
     until_status(&proxy, 0, "a: the shard failed at").await;
     until_status(&proxy, 0, "1 room moved, and 2 participants lost the connection").await;
-    until_status(&proxy, 0, "cut off: 2").await;
+    until_status(&proxy, 0, "(resumed: 0, asked to rejoin: 0, entered again: unknown)").await;
 }
 
 #[tokio::test]

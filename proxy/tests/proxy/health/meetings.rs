@@ -196,6 +196,7 @@ async fn shard_that_only_seems_too_open_keeps_its_rooms_and_gets_new_ones_if_all
 async fn status_announces_that_a_login_which_cannot_be_tested_again_will_refuse_clients() {
     let mut shards = Shards::start(TOKEN, TOKEN).await;
     let proxy = shards.proxy("login: jwt", false).await;
+    proxy.until_shard("a", "its login is verified", |shard| shard["state"] == "ready").await;
     proxy.put("board", "a").await;
 
     shards.0.set_fault("forbidden");
@@ -213,6 +214,7 @@ async fn nobody_gets_in_when_prosody_restarts_without_its_login() {
     let check = async |uses_module| {
         let mut shards = Shards::start(TOKEN, TOKEN).await;
         let proxy = shards.proxy("login: jwt", uses_module).await;
+        proxy.until_shard("a", "its login is verified", |shard| shard["state"] == "ready").await;
         proxy.put("board", "a").await;
 
         let path = shards.0.prosody.key_file().with_file_name("prosody.cfg.lua");

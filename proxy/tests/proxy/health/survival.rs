@@ -9,7 +9,8 @@ use super::{
 };
 use crate::{prosody::resumption::ResumableClient, support::proxy::TestProxy};
 
-pub(super) const SURVIVES: &str = "A meeting would survive the loss of its shard.\n";
+pub(super) const SURVIVES: &str = "A meeting would survive the loss of its shard.\n  \
+    No running meeting was found, so only the setup was checked.\n";
 const AUTOMATIC: &str = "tunnels: {rejoin: true}\n";
 /// A login that accepts the accounts of the tests' clients.
 const ANY_ACCOUNT: &str = "authentication = 'anybody'";
@@ -78,6 +79,26 @@ async fn status_names_what_a_meeting_lacks_to_survive() {
     shards.1.append_to_config_js("config.deploymentInfo = { shard: 'b' };");
     let missing = "Missing: a configuration without the shard's name on b; Roompin's script in config.js on b.\n";
     until_status(&proxy, 1, missing).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn site_with_one_shard_survives_restarts_only_with_stream_management() {
+    let check = async |(modules, code, text): (&str, _, _)| {
+        let shard =
+            Shard::edited("a", WITH_GUESTS, SITE, |it| format!("{it}\nmodules_disabled = {{ {modules} }}")).await;
+        shard.install_application(RECENT_APPLICATION);
+
+        let key = shard.prosody.key_file();
+        let sections =
+            format!("{AUTOMATIC}jitsi: {{domain: meet.example}}\nshard_module: {{key_file: {}}}\n", key.display());
+        until_status(&TestProxy::for_shards(&[("a", shard.address())], &sections).await, code, text).await;
+    };
+
+    tokio::join!(
+        check(("'s2s'", 0, "A meeting would survive a restart of Prosody or Jicofo, but would not survive the loss")),
+        check(("'s2s', 'smacks'", 1, "meetings can start; Prosody's module smacks on a.")),
+    );
 }
 
 #[tokio::test]

@@ -120,7 +120,7 @@ async fn view(proxy: &TestProxy, rooms: &[String]) -> Value {
         "shards": pick(&shards["shards"], &["name", "state", "why", "health", "operator", "meeting_check", "rooms"]),
         "checks": status["shards"],
         "findings": pick(&status["findings"], &["severity", "kind", "subjects", "cure"]),
-        "survival": status["survival"],
+        "survival": status["survival"]["text"],
         "rooms": explained,
     })
 }

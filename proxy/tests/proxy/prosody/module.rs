@@ -9,6 +9,7 @@ mod pace;
 mod parity;
 mod person;
 mod plugins;
+mod prediction;
 mod records;
 mod recovery;
 mod released;

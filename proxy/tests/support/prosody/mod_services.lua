@@ -61,6 +61,10 @@ module:add_timer(0, function()
         module:send(st.iq({ type = "error", id = "x", from = from, to = BREWERY .. "/focus" })
             :tag("conference-modify", request));
     end
+    if has("with-recorder") then
+        module:send(presence("jibri", false, "jibribrewery@internal.meet.test")
+            :tag("jibri-status", { xmlns = "http://jitsi.org/protocol/jibri" }));
+    end
     module:send(presence("bridge", has("bridge-stopped")):add_child(stats));
     return 0.5;
 end);

@@ -3,8 +3,11 @@
 
 use router_core::{room::RoomKey, shard::ShardName, shard_set::Shard};
 
+use super::Consequences;
 use crate::{
     admin::AdminState,
+    findings::Forecast,
+    prediction::Scenario,
     shard_module::{Loss, Status},
 };
 
@@ -12,44 +15,43 @@ const LOSSES: &str = "Screen shares, recordings and end-to-end encryption end. T
                       rejoin with Roompin's script.";
 const RULES: &str = "password, lobby, moderation and moderator roles";
 
-/// The predicted effect of a move.
-pub(super) struct Effect {
-    pub(super) keeps_protection: bool,
-    pub(super) text: String,
-}
-
 /// Describes the move of one room, or of all rooms of `from`, to any of the shards in `to`.
-pub(super) fn describe_move(state: &AdminState, room: Option<RoomKey>, from: &ShardName, to: &[&Shard]) -> Effect {
-    let destinations: Vec<_> = to.iter().map(|shard| shard.name.clone()).collect();
-    let prediction = predict(state, room, from, &destinations);
-    let keeps_protection = prediction.is_ok();
-    let protection = prediction.unwrap_or_else(|reason| format!("A room that moves loses its {RULES}: {reason}."));
+pub(super) async fn describe_move(
+    state: &AdminState,
+    room: Option<RoomKey>,
+    from: &ShardName,
+    to: &[&Shard],
+) -> Consequences {
+    let destinations = to.iter().map(|shard| shard.name.clone()).collect();
+    let scenario = Scenario { is_failure: false, room, from: Some(from.clone()), to: destinations };
 
-    let rejoin = match (state.meeting_check.rejoin().asks_clients(), keeps_protection) {
-        (true, true) => {
-            "Browsers rejoin by themselves within seconds, but reload if they are in a breakout room, or use BOSH or \
-             end-to-end encryption. Without Roompin's script in config.js, others may reload too."
-        }
-        (true, false) => {
-            "Browsers in open rooms rejoin by themselves within seconds. With a password, a lobby, moderation or \
-             end-to-end encryption, pages reload and participants have to join again."
-        }
-        (false, _) => "Their pages reload 10 to 30 seconds later, and they have to join again.",
-    };
-    let login = match keeps_protection {
-        true => "Participants must log in again if their token has expired, or if the site has accounts and no guests.",
-        false => "Participants must log in again if their token has expired, or if they logged in with a password.",
-    };
+    let mut prediction = state.predict(&scenario).await;
+    if let Some(obstacle) = state.monitor.lock().evaluate(state).obstacle() {
+        prediction.obstruct(obstacle);
+    }
+    let forecast = Forecast::new(&prediction, "After the move");
+
+    let mut rules = describe_rules(state, room, from, &scenario.to);
+    if rules.is_ok() && !prediction.rooms_losing_rules.is_empty() {
+        rules = Err(format!("the shard module on {from} has not reported every meeting"));
+    }
+    let keeps_protection = Some(rules.is_ok());
+    let rules = rules.unwrap_or_else(|reason| format!("A room that moves loses its {RULES}: {reason}."));
 
     let slow = to.iter().find(|shard| shard.slowness().is_some());
     let delay = slow.map(|shard| format!("{} is slow, so joining it takes longer. ", shard.name)).unwrap_or_default();
 
-    let text = format!("{delay}{protection} {rejoin} {LOSSES} {login}");
-    Effect { keeps_protection, text }
+    let text = format!("{delay}{} {rules} {LOSSES}", forecast.lines.join(" "));
+    Consequences { keeps_protection, prediction: Some(forecast), text, ..Consequences::default() }
 }
 
 /// Returns a sentence about what is kept, or the reason why the protection is lost.
-fn predict(state: &AdminState, room: Option<RoomKey>, from: &ShardName, to: &[ShardName]) -> Result<String, String> {
+fn describe_rules(
+    state: &AdminState,
+    room: Option<RoomKey>,
+    from: &ShardName,
+    to: &[ShardName],
+) -> Result<String, String> {
     let modules = &state.modules;
     if !modules.is_enabled() {
         return Err("shard_module is not configured".into());

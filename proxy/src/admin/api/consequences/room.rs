@@ -11,7 +11,7 @@ use crate::admin::{
     api::rooms::{Room, check_move},
 };
 
-pub(super) fn preview_move(
+pub(super) async fn preview_move(
     state: &AdminState,
     set: &ShardSet,
     room: &Room,
@@ -28,7 +28,7 @@ pub(super) fn preview_move(
             without_move(view.tunnels, format!("The room is on {name} already; nothing changes."))
         }
         Some(view) => {
-            with_move(state, room, view, &[to], &format!("The room moves from {} to {name}.", view.pin.shard))
+            with_move(state, room, view, &[to], &format!("The room moves from {} to {name}.", view.pin.shard)).await
         }
     };
 
@@ -38,7 +38,7 @@ pub(super) fn preview_move(
     preview
 }
 
-pub(super) fn preview_unpin(state: &AdminState, set: &ShardSet, room: &Room, view: &PinView) -> Consequences {
+pub(super) async fn preview_unpin(state: &AdminState, set: &ShardSet, room: &Room, view: &PinView) -> Consequences {
     let from = &view.pin.shard;
     let deletion = format!("The room's pin to {from} is deleted");
     let (own, others): (Vec<_>, Vec<_>) = set.destinations(None).partition(|shard| shard.name == *from);
@@ -53,23 +53,23 @@ pub(super) fn preview_unpin(state: &AdminState, set: &ShardSet, room: &Room, vie
     }
 
     let place = if own.is_empty() { "on another shard" } else { "again, possibly on the same shard" };
-    with_move(state, room, view, &others, &format!("{deletion}, and its next request places it {place}."))
+    with_move(state, room, view, &others, &format!("{deletion}, and its next request places it {place}.")).await
 }
 
 fn without_move(tunnels: u32, text: String) -> Consequences {
-    Consequences { rooms: 1, people: tunnels as usize, keeps_protection: None, refusal: None, text }
+    Consequences { rooms: 1, people: tunnels as usize, text, ..Consequences::default() }
 }
 
-fn with_move(state: &AdminState, room: &Room, view: &PinView, to: &[&Shard], summary: &str) -> Consequences {
-    let effect = describe_move(state, Some(room.key), &view.pin.shard, to);
+async fn with_move(state: &AdminState, room: &Room, view: &PinView, to: &[&Shard], summary: &str) -> Consequences {
+    let effect = describe_move(state, Some(room.key), &view.pin.shard, to).await;
     let people = view.tunnels as usize;
 
     let text = if state.routing.cluster.is_some() {
         format!("{summary} Its participants are disconnected, on all replicas. {}", effect.text)
-    } else if people == 0 {
+    } else if people == 0 && effect.prediction.as_ref().is_none_or(|it| it.participants == 0) {
         format!("{summary} It has no open WebSocket now.")
     } else {
         format!("{summary} {} closed. {}", pluralize(people, "tunnel is", "tunnels are"), effect.text)
     };
-    Consequences { rooms: 1, people, keeps_protection: Some(effect.keeps_protection), refusal: None, text }
+    Consequences { rooms: 1, people, text, ..effect }
 }

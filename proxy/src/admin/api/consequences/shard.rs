@@ -12,7 +12,7 @@ use crate::admin::{
     evacuation::runs_elsewhere,
 };
 
-pub(super) fn preview(
+pub(super) async fn preview(
     state: &AdminState,
     set: &ShardSet,
     shard: &Shard,
@@ -47,10 +47,9 @@ pub(super) fn preview(
         text.push("Another replica moves them, and the rates of the replicas add up.".into());
     }
 
-    let mut keeps_protection = None;
+    let mut effect = Consequences::default();
     if matches!(action, Action::Down | Action::Evacuate) && rooms > 0 && !successors.is_empty() {
-        let effect = describe_move(state, None, &shard.name, &successors);
-        keeps_protection = Some(effect.keeps_protection);
+        effect = describe_move(state, None, &shard.name, &successors).await;
         text.push(effect.text);
     }
 
@@ -59,7 +58,7 @@ pub(super) fn preview(
         text.extend(warning.map(String::from));
     }
 
-    let mut preview = Consequences { rooms, people, keeps_protection, refusal: None, text: text.join(" ") };
+    let mut preview = Consequences { rooms, people, text: text.join(" "), ..effect };
     if action == Action::Evacuate
         && let Err(reason) = check_evacuation(state, set, shard)
     {

@@ -174,7 +174,7 @@ fn recorder_leaves_any_room() {
     for steps in
         [vec![sent_presence("<stats-id>jibri</stats-id>")], vec![sent_presence("<session_id>1</session_id>"), change()]]
     {
-        assert_eq!(play(in_open_room(), &steps).verdict(|_| true), Verdict::Leave(ROOM));
+        assert_eq!(play(in_open_room(), &steps).verdict(|_| true), Verdict::Leave(ROOM, Reason::Recorder));
     }
 }
 

@@ -73,6 +73,13 @@ pub(crate) fn is_known_resumption(shared: &ProxyState, request: &RequestInfo<'_>
     is_known && shared.meeting_check.rejoin().is_enabled()
 }
 
+/// A moderator may have removed the absent client, or ended the meeting. Only a shard with the module shows that.
+pub(super) fn require_rules(observer: &mut Observer, shared: &ProxyState, shard: ShardId) {
+    if shared.modules.uptime(shard) != Uptime::Unknown {
+        observer.evidence.require_announced_rules();
+    }
+}
+
 impl XmppSession {
     /// Returns whether the client may be resuming a session that a move or a restart has ended.
     pub(in crate::request::tunnel) fn resumes_after_failure(
@@ -113,7 +120,9 @@ impl XmppSession {
             while let Some(length) = FrameScanner::default().scan_message(to_client) {
                 let text = text_of(&to_client[..length]).filter(|text| text.contains("urn:xmpp:sm:3"));
                 if text.is_some_and(|text| text.starts_with("<failed ")) {
-                    self.require_rules(shared, shard_id);
+                    if let Some(observer) = &mut self.observer {
+                        require_rules(observer, shared, shard_id);
+                    }
                     self.hold_refusal(client, shared, room, shard_id).await?;
                     return self.replace_refusal(client, to_client, time_limit, shared, room).await;
                 } else if text.is_some_and(|text| text.starts_with("<resumed ")) {
@@ -146,15 +155,6 @@ impl XmppSession {
         }
 
         Ok(())
-    }
-
-    /// A moderator may have removed the absent client, or ended the meeting. Only a shard with the module shows that.
-    fn require_rules(&mut self, shared: &ProxyState, shard: ShardId) {
-        if let Some(observer) = &mut self.observer
-            && shared.modules.uptime(shard) != Uptime::Unknown
-        {
-            observer.evidence.require_announced_rules();
-        }
     }
 
     /// Waits until a meeting can start on the shard, or the room has left it. The client's call continues meanwhile,

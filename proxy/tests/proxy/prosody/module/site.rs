@@ -92,7 +92,7 @@ impl Site {
         Self::launch(keys, versions, more, identity, |_| {}).await
     }
 
-    async fn launch(
+    pub(super) async fn launch(
         keys: [Option<&str>; 2],
         versions: Versions<'_>,
         more: &str,

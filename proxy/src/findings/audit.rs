@@ -1,0 +1,61 @@
+//! Findings about a shard's certificate, its TURN servers and its addresses.
+
+use std::time::Duration;
+
+use super::{
+    Finding,
+    Severity::{Critical, Info, Warning},
+    process::describe_expiry,
+};
+use crate::{
+    config::certificate::Validity,
+    meeting_check::{Audit, TurnCheck, TurnResult},
+};
+
+/// Grace period for a TURN server that fails, because coturn restarts at each renewal. It covers a second check.
+const RESTART_DELAY: Duration = Duration::from_secs(30);
+const TURN_CURE: &str = "Participants behind strict firewalls depend on it. Give coturn a current certificate for that \
+                         name, and restart it: docs/reference/shard-setup.md#stun-and-turn.";
+const TEST_FROM_OUTSIDE: &str =
+    "Test it from the outside with 'openssl s_client -connect HOST:PORT -verify_hostname HOST'.";
+
+pub(super) fn check(audit: &Audit, now_ms: i64, found: &mut Vec<Finding>) {
+    found.extend(audit.turn.iter().filter_map(|turn| check_turn(turn, now_ms)));
+
+    if let Some(expiry) = audit.certificate.and_then(|validity| near_expiry(validity, now_ms)) {
+        let cure = "The proxy cannot use a shard with an expired certificate. Renew it, or add the certificate itself \
+                    to shards.tls.ca. See docs/reference/configuration.md#tls-to-shards.";
+        found.push(Warning.finding("certificate", format!("its certificate {expiry}"), cure));
+    }
+
+    if let Some([first, other]) = audit.split {
+        let cause = format!("its addresses {first} and {other} lead to different Prosodys, so meetings are split");
+        found.push(Critical.finding("split", cause, "List each complete Jitsi as a shard of its own."));
+    }
+}
+
+fn check_turn(TurnCheck { server, result }: &TurnCheck, now_ms: i64) -> Option<Finding> {
+    let warning = |problem: &str| Warning.finding("turn", format!("TURN over TLS at {server} {problem}"), TURN_CURE);
+    let unchecked = |reason: &str| {
+        Info.finding("not_checked", format!("TURN over TLS at {server} is not checked: {reason}"), TEST_FROM_OUTSIDE)
+    };
+
+    if let TurnResult::Valid(validity) | TurnResult::Unverified(validity) = result
+        && let Some(expiry) = near_expiry(*validity, now_ms)
+    {
+        return Some(warning(&format!("has a certificate that {expiry}")));
+    }
+
+    match result {
+        TurnResult::Valid(_) => None,
+        TurnResult::Unverified(_) => Some(unchecked("this machine does not trust the issuer of its certificate")),
+        TurnResult::WrongName => Some(warning("has a certificate for another name")),
+        TurnResult::Failed(error) => Some(warning(&format!("fails: {error}")).after(RESTART_DELAY)),
+        TurnResult::Unreachable(error) => Some(unchecked(&format!("the proxy cannot reach it ({error})"))),
+    }
+}
+
+fn near_expiry(validity: Validity, now_ms: i64) -> Option<String> {
+    let is_near = now_ms / 1000 > validity.expiring_from();
+    is_near.then(|| describe_expiry(validity.not_after.saturating_mul(1000) - now_ms))
+}

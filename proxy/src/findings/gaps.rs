@@ -1,0 +1,174 @@
+//! What a site's setup lacks for a move.
+
+use std::time::Duration;
+
+use super::{
+    Finding, Settings,
+    Severity::{Info, Warning},
+    ShardFacts,
+};
+use crate::{meeting_check::Application, shard_module::Status};
+
+/// Grace period in which the meeting check downloads a shard's web application.
+const DOWNLOAD_DELAY: Duration = Duration::from_secs(20);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Gap {
+    SecondShard,
+    RejoinSetting,
+    ModuleSetting,
+    SameSettings,
+    Bypass,
+    Module,
+    WebSocket,
+    Resumption,
+    OldApplication,
+    UnknownApplication,
+    UnknownDomain,
+    UnlistedDomain,
+    OwnName,
+    Script,
+    BridgeName,
+}
+
+impl Gap {
+    /// Returns what is missing, as the object of a sentence.
+    pub(super) fn need(self) -> &'static str {
+        match self {
+            Self::SecondShard => "two shards on which meetings can start",
+            Self::RejoinSetting => "'tunnels: { rejoin: true }' in the configuration",
+            Self::ModuleSetting => "shard_module in the configuration",
+            Self::SameSettings => "the same login and settings on all shards",
+            Self::Bypass => "a way through this proxy for all clients",
+            Self::Module => "a connected shard module",
+            Self::WebSocket => "websocket in config.js",
+            Self::Resumption => "Prosody's module smacks",
+            Self::OldApplication => "a newer Jitsi Meet",
+            Self::UnknownApplication => "a web application that is known to rejoin",
+            Self::UnknownDomain => "a readable hosts.muc in config.js",
+            Self::UnlistedDomain => "a hosts.muc that tunnels.rejoin lists",
+            Self::OwnName => "a configuration without the shard's name",
+            Self::Script => "Roompin's script in config.js",
+            Self::BridgeName => "the shard's own name for its bridge",
+        }
+    }
+
+    /// Returns whether the gap shows only after a client has been asked to rejoin, so that no prediction reveals it.
+    pub(super) fn affects_arrival(self) -> bool {
+        matches!(self, Self::SameSettings | Self::OwnName | Self::BridgeName)
+    }
+
+    /// Returns the finding for the gap, unless another rule reports it. `muc` is the shard's `hosts.muc`.
+    fn finding(self, muc: &str) -> Option<Finding> {
+        let warning = |cause: &str, cure: &str| Some(Warning.finding("rejoin", cause, cure));
+
+        match self {
+            Self::SecondShard
+            | Self::RejoinSetting
+            | Self::ModuleSetting
+            | Self::SameSettings
+            | Self::Bypass
+            | Self::Module
+            | Self::WebSocket
+            | Self::BridgeName => None,
+            Self::Resumption => warning(
+                "Prosody offers no stream management, so participants reload after any lost connection",
+                "Run 'roompin-shard setup --restart' there. Without that package, add smacks to modules_enabled of the \
+                 main and the guest domain, and restart Prosody.",
+            ),
+            Self::OldApplication => warning(
+                "its web application is too old to rejoin a moved room",
+                "Upgrade Jitsi Meet to release 10590 or later. Until then, moved participants of all \
+                 shards reload, or are told that the meeting has ended if tunnels.rejoin lists muc_domains.",
+            ),
+            Self::UnknownApplication => warning(
+                "its web application has not been recognised, so moved participants of all shards reload",
+                "Let the proxies fetch /libs/app.bundle.min.js. If the application is served elsewhere and is from \
+                 release 10590 or later, list hosts.muc in tunnels.rejoin.muc_domains instead.",
+            )
+            .map(|finding| finding.after(DOWNLOAD_DELAY)),
+            Self::UnknownDomain => warning(
+                "hosts.muc cannot be read from config.js, so moved participants reload",
+                "Assign a plain value to it, or list it in tunnels.rejoin.muc_domains.",
+            ),
+            Self::UnlistedDomain => warning(
+                &format!("tunnels.rejoin.muc_domains lacks the shard's hosts.muc, {muc}, so moved participants reload"),
+                "Set tunnels.rejoin to true, or correct the list, and reload.",
+            ),
+            Self::OwnName => warning(
+                "the shard tells clients its name, so moved participants reload",
+                "Remove deploymentInfo.shard from config.js, and shard_name from Prosody's configuration. With \
+                 Docker, unset DEPLOYMENTINFO_SHARD.",
+            ),
+            Self::Script => Some(Info.finding(
+                "rejoin",
+                "config.js lacks Roompin's script, so moved participants rejoin muted",
+                "Install roompin-shard there, or run 'dpkg-reconfigure roompin-shard'. For other installations, see \
+                 docs/moving-rooms.md#the-script-for-configjs.",
+            )),
+        }
+    }
+}
+
+pub(super) fn of_shard(settings: &Settings, facts: &ShardFacts<'_>) -> Vec<Gap> {
+    let rejoin = &settings.rejoin;
+    let lacks_module = settings.has_module && facts.module != Some(Status::Connected);
+    let mut gaps = Vec::from_iter(lacks_module.then_some(Gap::Module));
+
+    let Some(assessment) = &facts.assessment else { return gaps };
+    let (seen, site) = (&assessment.seen, &assessment.seen.site);
+    if !rejoin.is_enabled() {
+        return gaps;
+    }
+
+    let muc = site.get("hosts.muc").map(str::to_ascii_lowercase);
+    let is_unlisted = muc.as_ref().is_some_and(|muc| !rejoin.muc_domains.contains(muc));
+    let is_unrecognised = seen.has_served_site && seen.application == Application::Unknown;
+    let has_name = site.get("deploymentInfo.shard").is_some() || facts.health().is_some_and(|it| it.has("shard_name"));
+
+    let lacks_smacks = |domain: &str| facts.health().is_some_and(|it| it.has(&format!("no_smacks {domain}")));
+    let main_domain = settings.jitsi.as_ref().map(|jitsi| site.xmpp_domain(jitsi));
+    let cannot_resume = main_domain.into_iter().chain(site.get("hosts.anonymousdomain")).any(lacks_smacks);
+
+    let conditions = [
+        (Gap::WebSocket, site.is_unset("websocket")),
+        (Gap::Resumption, cannot_resume && !site.is_unset("websocket")),
+        (Gap::OldApplication, seen.application == Application::TooOld),
+        (Gap::UnknownApplication, rejoin.is_automatic && is_unrecognised),
+        (Gap::UnknownDomain, rejoin.is_automatic && muc.is_none()),
+        (Gap::UnlistedDomain, !rejoin.is_automatic && is_unlisted),
+        (Gap::OwnName, has_name),
+        (Gap::BridgeName, facts.foreign_bridge_id().is_some()),
+        (Gap::Script, site.is_known() && !site.has_script),
+    ];
+    gaps.extend(conditions.into_iter().filter_map(|(gap, applies)| applies.then_some(gap)));
+    gaps
+}
+
+/// Reports what keeps a shard's clients from rejoining.
+pub(super) fn check_rejoin(settings: &Settings, facts: &ShardFacts<'_>, found: &mut Vec<Finding>) {
+    let Some(assessment) = &facts.assessment else { return };
+    let site = &assessment.seen.site;
+
+    let muc = site.get("hosts.muc").unwrap_or_default();
+    found.extend(of_shard(settings, facts).into_iter().filter_map(|gap| gap.finding(muc)));
+
+    if settings.rejoin.is_enabled() && site.get("prejoinConfig.enabled") == Some("false") {
+        let cause = "the prejoin screen is disabled, so a page that reloads after a move enters without a click";
+        found.push(Info.finding("rejoin", cause, "Set prejoinConfig.enabled in config.js."));
+    }
+
+    let Some(health) = facts.health() else { return };
+    let cure = "Drain a shard instead of moving its rooms. See docs/reference/shard-module.md#plugins.";
+    if health.has("time_limit") {
+        found.push(Info.finding(
+            "rejoin",
+            "a plugin limits the length of meetings, and starts again after a move",
+            cure,
+        ));
+    }
+    if health.has("reservations") && health.has("guests") && health.authentication != "token" {
+        let cause = "the plugin reservations needs the host's account, so a moved meeting waits for a new login";
+        found.push(Info.finding("rejoin", cause, cure));
+    }
+}

@@ -1,0 +1,57 @@
+//! The sessions in each meeting, as the shards list them. They are only reported, and influence no decision.
+
+use std::{collections::HashMap, sync::Arc};
+
+use router_core::shard::ShardName;
+use serde::Deserialize;
+
+use super::Modules;
+use crate::prediction::{Prediction, Reason, Scenario};
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Attendance {
+    /// Entries of the form `BROWSER:SESSION`, separated by spaces. Both are hashes, and the first includes the room.
+    pub(super) sessions: Arc<str>,
+    /// The number of participants who use BOSH.
+    bosh: u64,
+}
+
+impl Attendance {
+    pub(crate) fn sessions(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.sessions.split(' ').filter_map(|entry| entry.split_once(':'))
+    }
+}
+
+impl Modules {
+    /// Returns the meetings of each shard whose module is connected. Modules before 0.3.0 list no sessions, so their
+    /// shards are left out while they have meetings.
+    pub(crate) fn attendance(&self) -> HashMap<ShardName, Vec<Attendance>> {
+        let store = self.store.lock();
+        let mut shards: HashMap<_, _> = store.connected().map(|shard| (shard.clone(), Vec::new())).collect();
+
+        for (_, shard, record) in store.reports() {
+            match (&record.attendance, shards.get_mut(shard)) {
+                (Some(attendance), Some(meetings)) => meetings.push(attendance.clone()),
+                _ => drop(shards.remove(shard)),
+            }
+        }
+        shards
+    }
+
+    /// Adds what the sessions in the tunnels cannot: the clients that use BOSH, and the rooms without such a session.
+    pub(crate) fn complete(&self, scenario: &Scenario, prediction: &mut Prediction) {
+        let store = self.store.lock();
+
+        for (room, shard, record) in store.reports() {
+            if !record.occupied || !scenario.includes(room, shard) {
+                continue;
+            }
+
+            prediction.add(Reason::Bosh, record.attendance.as_ref().map_or(0, |attendance| attendance.bosh));
+            if !store.keeps_rules(room, None, &scenario.to) {
+                prediction.rooms_losing_rules.insert(room);
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! What differs between shards or will expire: recorders, TURN servers, certificates and addresses.
+
+use std::{
+    fs,
+    net::SocketAddr,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, PKCS_ECDSA_P256_SHA256, date_time_ymd,
+};
+
+use super::{
+    run,
+    shard::{OPEN, SITE, Shard, Shards},
+    until_status,
+};
+use crate::support::{Port, Process, TestProxy, nginx, until};
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// A TLS server in front of `upstream`. Its directory has the certificate as `tls.crt`, and its issuer as `ca.crt`.
+async fn tls_server(name: &str, hours_left: u32, upstream: SocketAddr) -> (Port, Process) {
+    let mut authority = CertificateParams::default();
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    authority.distinguished_name.push(DnType::CommonName, "authority");
+    let authority =
+        CertifiedIssuer::self_signed(authority, KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap()).unwrap();
+
+    let mut params = CertificateParams::new([name.to_owned()]).unwrap();
+    params.not_after = date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().unwrap() + HOUR * hours_left;
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
+    let certificate = params.signed_by(&key, &authority).unwrap();
+
+    let directory = tempfile::tempdir().unwrap();
+    for (file, text) in [("tls.crt", certificate.pem()), ("tls.key", key.serialize_pem()), ("ca.crt", authority.pem())]
+    {
+        fs::write(directory.path().join(file), text).unwrap();
+    }
+
+    let port = Port::reserve();
+    let process = nginx(directory, port.address(), upstream, true).await;
+    (port, process)
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn each_advertised_turn_server_is_tested_for_its_name_and_expiry() {
+    let b = Shard::start("b", OPEN).await;
+    let other_name = tls_server("meet.example", 2000, b.address()).await;
+    let expiring = tls_server("127.0.0.1", 130, b.address()).await;
+    let private = tls_server("127.0.0.1", 2000, b.address()).await;
+    let closed = Port::reserve();
+
+    let cases = [
+        (other_name.0.address(), "WARNING ", "has a certificate for another name"),
+        (expiring.0.address(), "WARNING ", "has a certificate that expires in 5 days"),
+        (b.address(), "", "fails: "),
+        (private.0.address(), "INFO    ", "is not checked: this machine does not trust"),
+        (closed.address(), "INFO    ", "is not checked: the proxy cannot reach it"),
+    ];
+    let services = cases.map(|(at, ..)| format!("{{ type = 'turns', host = '{}', port = {} }}", at.ip(), at.port()));
+    let advertise = |configuration| format!("external_services = {{ {} }}\n{configuration}", services.join(", "));
+
+    let shards = Shards(Shard::edited("a", OPEN, SITE, advertise).await, b);
+    let proxy = shards.proxy("", true).await;
+    for (address, label, text) in cases {
+        until_status(&proxy, 1, &format!("{label}  a: TURN over TLS at {address} {text}")).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn expiry_of_a_shards_certificate_is_announced_only_if_it_would_matter() {
+    let shard = Shard::start("a", OPEN).await;
+    let (port, server) = tls_server("meet.example", 130, shard.address()).await;
+
+    let list = format!("static: [{{name: a, address: '{}'}}]", port.address());
+    let with = |tls: &str| format!("shards: {{{list}, tls: {{{tls}}}}}\njitsi: {{domain: meet.example}}\n");
+    let [by_issuer, pinned] =
+        ["ca.crt", "tls.crt"].map(|file| format!("ca: {}", server.directory().join(file).display()));
+
+    let proxy = TestProxy::start(&with(&by_issuer)).await;
+    let series = "roompin_tls_certificate_expiry_timestamp_seconds{certificate=\"shard:a\"}";
+    let has_metric = async || proxy.admin_request("GET", "/metrics").await.body.contains(series);
+
+    for harmless in [&pinned, "verify: false"] {
+        assert!(proxy.reload(&with(&by_issuer)).await);
+        until_status(&proxy, 1, "a: its certificate expires in 5 days").await;
+        assert!(has_metric().await);
+
+        assert!(proxy.reload(&with(harmless)).await);
+        until_status(&proxy, 0, "No problem found").await;
+        assert!(!has_metric().await);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn addresses_of_one_shard_must_lead_to_one_prosody() {
+    let Shards(a, b) = Shards::start(OPEN, OPEN).await;
+    let second_web = Port::reserve();
+    let _nginx = nginx(tempfile::tempdir().unwrap(), second_web.address(), a.address(), false).await;
+
+    let with = |other| {
+        let shard = format!("{{name: jitsi, addresses: ['{}', '{other}']}}", a.address());
+        format!("shards: {{static: [{shard}]}}\njitsi: {{domain: meet.example}}\n")
+    };
+    let proxy = TestProxy::start(&with(b.address())).await;
+    until_status(&proxy, 2, "lead to different Prosodys").await;
+
+    assert!(proxy.reload(&with(second_web.address())).await);
+    until_status(&proxy, 0, "No problem found").await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn recorder_on_only_some_shards_is_named() {
+    let shards = Shards::start(OPEN, OPEN).await;
+    let proxy = shards.proxy("", true).await;
+
+    shards.0.set_fault("with-recorder");
+    until_status(&proxy, 0, "PENDING   a recorder is connected on a, but missing on b").await;
+
+    shards.1.set_fault("with-recorder");
+    until("the finding ends", async || !run(&proxy, "ctl status").await.1.contains("recorder")).await;
+}
