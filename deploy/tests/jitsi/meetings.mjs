@@ -25,6 +25,8 @@ after(async () => {
 /** A meeting that starts on the first shard, with the host ann and the guest bob. */
 class Meeting {
   people = [];
+  /** The participants who close their page when they are asked to rejoin. */
+  leaving = 0;
 
   constructor(room) {
     this.room = room;
@@ -65,13 +67,23 @@ class Meeting {
     await this.bob.until((state) => state.hears.includes("ann"));
   }
 
-  /** Moves the room, or runs `event`, and waits until `people` have rejoined without a reload. */
-  async move(people = [this.ann, this.bob], event = () => site.pin(this.room, 1)) {
+  /**
+   * Moves the room, or runs `failure`, and waits until `people` have rejoined without a reload. The outcome for
+   * everybody must equal the proxy's prediction.
+   */
+  async move(people = [this.ann, this.bob], failure = undefined) {
     await sleep(REPORT_DELAY);
     const earlier = await Promise.all(people.map((person) => person.forget().then(() => person.state())));
+    const watches = await Promise.all(this.people.map((person) => person.watchSession()));
+    const prediction = site.prediction(failure ? undefined : this.room);
 
-    await event();
+    await (failure ? failure() : site.pin(this.room, 1));
     await Promise.all(people.map((person, n) => person.until((state) => state.id && state.id !== earlier[n].id)));
+
+    const text = prediction.lines.join(" ");
+    const continuing = async () => (await Promise.all(watches.map((watch) => watch()))).filter(Boolean).length;
+    await until(`the outcome equals the prediction: ${text}`, async () => (await continuing()) + this.leaving === prediction.continuing);
+    assert.deepEqual([prediction.participants, prediction.rooms_losing_rules], [this.people.length, 0], text);
   }
 }
 
@@ -298,6 +310,7 @@ scenario("participant is promoted and heard if the moderator leaves during a mov
   // The page gets as far as the request to rejoin.
   await ann.do("conference.room.eventEmitter.prependListener('xmpp.muc_destroyed', () => location.replace('about:blank'))");
   await ann.do("conference.connection.disconnect = () => new Promise(() => {})");
+  meeting.leaving = 1;
   await meeting.move([bob, eve]);
 
   const moderator = async () => (await bob.state()).isModerator ? [bob, eve] : (await eve.state()).isModerator && [eve, bob];

@@ -103,6 +103,14 @@ export class Person {
     })()`);
   }
 
+  /** Marks the page, and returns a function that tells whether it has started a new session without a reload. */
+  async watchSession() {
+    const jid = "APP.store.getState()['features/base/connection'].connection?.getJid()";
+    await this.frame.evaluate(`window.markedJid = ${jid}`);
+
+    return () => this.frame.evaluate(`Boolean(window.markedJid && ${jid} && ${jid} !== markedJid)`).catch(() => false);
+  }
+
   forget() {
     return this.frame.evaluate("window.forget()");
   }

@@ -74,7 +74,13 @@ await guest.open(ROOM);
 await untilBothHear();
 await host.do("conference.lock('secret')");
 await untilVideoPlays(guest.page);
+
+const statusPage = await browser.newPage({ viewport: { width: 1200, height: 700 } });
+await statusPage.goto("http://127.0.0.1:9090/");
 await sleep(10_000);
+assert.match(site.status(), /2 of 2 participants would continue.*\nHealthy/);
+await statusPage.screenshot({ path: "target/jitsi/status-page.png" });
+await statusPage.close();
 
 const caption = await addCaption(guest.page);
 await caption(`A meeting with a password runs on ${first.name}`, "#1d4ed8");
@@ -95,12 +101,7 @@ await caption(`Back on ${second.name} after ${seconds()} s, still locked, withou
 await untilVideoPlays(guest.page);
 await sleep(5000);
 save();
-
-const statusPage = await browser.newPage({ viewport: { width: 1200, height: 830 } });
-await site.start();
-await statusPage.goto("http://127.0.0.1:9090/");
-await sleep(3000);
-await statusPage.screenshot({ path: "target/jitsi/status-page.png" });
+assert.match(site.status(), /had 2 participants \(entered again: 2\)/);
 
 await browser.close();
 site.stop();

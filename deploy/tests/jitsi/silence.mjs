@@ -52,6 +52,7 @@ async function interrupt(action, keepsSessions) {
   await sleep(SETTLE_DELAY);
   await Promise.all(people.map((person) => person.forget()));
   const ids = (await states()).map((state) => state.id);
+  assert.equal(site.prediction().continuing, people.length, site.status());
 
   await action();
   if (keepsSessions) await sleep(SETTLE_DELAY);

@@ -130,6 +130,14 @@ export class Site {
     this.ctl("pin", `${SITE_PATH}/${room}`.slice(1), this.shards[index].name);
   }
 
+  /** Returns what the proxy predicts for the failure of a shard, or for the move of `room` to the second shard. */
+  prediction(room) {
+    const get = (path) => JSON.parse(this.run("curl", "--silent", `127.0.0.1:9090/v1/${path}`));
+    if (!room) return get("status").survival.prediction;
+
+    return get(`consequences?order=move&shard=${this.shards[1].name}&room=${encodeURIComponent(room)}`).prediction;
+  }
+
   shardOf(room) {
     const { shard } = JSON.parse(this.run("curl", "--silent", `127.0.0.1:9090/v1/rooms${SITE_PATH}/${room}`));
     return this.shards.find(({ name }) => name === shard);
