@@ -235,7 +235,7 @@ function rooms.seat_id(room_jid, session)
 end
 
 ---@class Attendance
----@field sessions string An entry `BROWSER:SESSION` for each participant with a machine ID. Both parts are short hashes.
+---@field sessions string An entry `BROWSER:SESSION` for each participant with a machine ID. Both parts are hashes.
 ---@field bosh number The number of participants who use BOSH.
 
 --- Lists a meeting's sessions, so that the proxies can count who returns after a failure. Recorders never do.
