@@ -55,8 +55,16 @@ impl Forecast {
             1 => "1 room would lose its rules, such as a password".into(),
             rooms => format!("{rooms} rooms would lose their rules, such as a password"),
         };
+
+        let unknown = self.others.iter().filter(|group| group.outcome == Outcome::Unknown);
+        let unknown: u64 = unknown.map(|group| group.participants).sum();
+        if unknown == self.participants {
+            return format!("{event}, {rooms}. It is not known who would continue.");
+        }
+
+        let bound = if unknown > 0 { "at least " } else { "" };
         let participants = count(self.participants, "participant");
-        format!("{event}, {} of {participants} would continue, and {rooms}.", self.continuing)
+        format!("{event}, {bound}{} of {participants} would continue, and {rooms}.", self.continuing)
     }
 }
 
@@ -69,5 +77,22 @@ impl Group {
             Outcome::Unknown => "cannot be predicted",
         };
         format!("{} {result}, because {}.", self.participants, self.reason)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_outcomes_are_not_shown_as_losses() {
+        let summary = |continuing, reason| {
+            let prediction = Prediction { continuing, others: [(reason, 2)].into(), ..Prediction::default() };
+            Forecast::new(&prediction, "Then").lines.remove(0)
+        };
+
+        assert!(summary(0, Reason::OldProcess).ends_with("It is not known who would continue."));
+        assert!(summary(1, Reason::OldProcess).starts_with("Then, at least 1 of 3 participants would continue"));
+        assert!(summary(0, Reason::Bosh).starts_with("Then, 0 of 2 participants would continue"));
     }
 }

@@ -42,7 +42,7 @@ pub(crate) enum Reason {
     HostLogin,
     #[error("a problem of the shards can keep clients from returning")]
     Setup,
-    #[error("the session belongs to the process before an in-place upgrade")]
+    #[error("the session began before the proxy's last reload or upgrade")]
     OldProcess,
     #[error("the session's replica has given no result")]
     #[serde(other)]

@@ -65,7 +65,7 @@ async fn with_move(state: &AdminState, room: &Room, view: &PinView, to: &[&Shard
     let people = view.tunnels as usize;
 
     let text = if state.routing.cluster.is_some() {
-        format!("{summary} Its participants are disconnected, on all replicas. {}", effect.text)
+        format!("{summary} Its tunnels are closed on all replicas. {}", effect.text)
     } else if people == 0 && effect.prediction.as_ref().is_none_or(|it| it.participants == 0) {
         format!("{summary} It has no open WebSocket now.")
     } else {
