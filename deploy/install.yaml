@@ -1145,7 +1145,7 @@ spec:
                   finalizeScriptCM:
                     description: |-
                       ConfigMap whose `finalize.sh` key contains a script to run after each recording. The script receives the
-                      recording's directory as its argument.
+                      recording's directory as its argument, and is repeated until it succeeds.
                     properties:
                       name:
                         type: string
@@ -1321,8 +1321,8 @@ spec:
                     type: object
                   scaling:
                     description: |-
-                      Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If this field is set, `replicas` is
-                      the minimum number of recorders instead of the number of idle recorders.
+                      Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If this field has more than a
+                      schedule of counts, `replicas` is the minimum number of recorders instead of the number of idle recorders.
                     nullable: true
                     properties:
                       enableAutoScale:
@@ -2915,7 +2915,7 @@ spec:
                     description: |-
                       Specifies when Jicofo moves participants from a draining bridge to other bridges: `never`, `atDeadline` (when
                       `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant briefly interrupts
-                      their audio and video. Defaults to `never`.
+                      their audio and video. A scale-down of autoscaled bridges treats `never` as `atDeadline`. Defaults to `never`.
                     enum:
                     - never
                     - atDeadline
@@ -3169,8 +3169,9 @@ spec:
                         - message: write a number from 1 to 100
                           rule: self >= 1 && self <= 100
                       scaleUpQuantity:
-                        description: Number of instances to add in each scale-up.
-                          A value of 0 disables load-based scale-up. Defaults to 1.
+                        description: |-
+                          Number of instances to add in each scale-up. A value of 0 disables load-based scale-up. Defaults to 1. Bridges
+                          instead scale in proportion to their load, unless you set a quantity, a number of periods or `gracePeriod`.
                         format: int32
                         nullable: true
                         type: integer
@@ -5419,7 +5420,7 @@ spec:
                   finalizeScriptCM:
                     description: |-
                       ConfigMap whose `finalize.sh` key contains a script to run after each recording. The script receives the
-                      recording's directory as its argument.
+                      recording's directory as its argument, and is repeated until it succeeds.
                     properties:
                       name:
                         type: string
@@ -5595,8 +5596,8 @@ spec:
                     type: object
                   scaling:
                     description: |-
-                      Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If this field is set, `replicas` is
-                      the minimum number of recorders instead of the number of idle recorders.
+                      Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If this field has more than a
+                      schedule of counts, `replicas` is the minimum number of recorders instead of the number of idle recorders.
                     nullable: true
                     properties:
                       enableAutoScale:
@@ -8690,7 +8691,7 @@ spec:
                   finalizeScriptCM:
                     description: |-
                       ConfigMap whose `finalize.sh` key contains a script to run after each recording. The script receives the
-                      recording's directory as its argument.
+                      recording's directory as its argument, and is repeated until it succeeds.
                     properties:
                       name:
                         type: string
@@ -8866,8 +8867,8 @@ spec:
                     type: object
                   scaling:
                     description: |-
-                      Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If this field is set, `replicas` is
-                      the minimum number of recorders instead of the number of idle recorders.
+                      Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If this field has more than a
+                      schedule of counts, `replicas` is the minimum number of recorders instead of the number of idle recorders.
                     nullable: true
                     properties:
                       enableAutoScale:
@@ -10460,7 +10461,7 @@ spec:
                     description: |-
                       Specifies when Jicofo moves participants from a draining bridge to other bridges: `never`, `atDeadline` (when
                       `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant briefly interrupts
-                      their audio and video. Defaults to `never`.
+                      their audio and video. A scale-down of autoscaled bridges treats `never` as `atDeadline`. Defaults to `never`.
                     enum:
                     - never
                     - atDeadline
@@ -10714,8 +10715,9 @@ spec:
                         - message: write a number from 1 to 100
                           rule: self >= 1 && self <= 100
                       scaleUpQuantity:
-                        description: Number of instances to add in each scale-up.
-                          A value of 0 disables load-based scale-up. Defaults to 1.
+                        description: |-
+                          Number of instances to add in each scale-up. A value of 0 disables load-based scale-up. Defaults to 1. Bridges
+                          instead scale in proportion to their load, unless you set a quantity, a number of periods or `gracePeriod`.
                         format: int32
                         nullable: true
                         type: integer
@@ -12527,7 +12529,7 @@ spec:
                   finalizeScriptCM:
                     description: |-
                       ConfigMap whose `finalize.sh` key contains a script to run after each recording. The script receives the
-                      recording's directory as its argument.
+                      recording's directory as its argument, and is repeated until it succeeds.
                     properties:
                       name:
                         type: string
@@ -12703,8 +12705,8 @@ spec:
                     type: object
                   scaling:
                     description: |-
-                      Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If this field is set, `replicas` is
-                      the minimum number of recorders instead of the number of idle recorders.
+                      Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If this field has more than a
+                      schedule of counts, `replicas` is the minimum number of recorders instead of the number of idle recorders.
                     nullable: true
                     properties:
                       enableAutoScale:

@@ -248,6 +248,10 @@ impl Metrics {
         };
     }
 
+    pub(crate) fn highest_stress(&self, namespace: &str, shard: &str, stress: f64) {
+        self.load.stresses.lock().insert([namespace, shard].map(str::to_owned), stress);
+    }
+
     /// Sets the callback that supplies groups and load. Only the leader exports them, so that sums across replicas are
     /// correct.
     pub fn know_groups(&self, groups: impl Fn() -> (Vec<GroupSample>, LoadSample) + Send + 'static) {

@@ -4,6 +4,7 @@
 pub(crate) mod admission;
 pub(crate) mod images;
 mod outside;
+pub(crate) mod placement;
 mod pod_view;
 pub mod recorder;
 pub(crate) mod rollout;

@@ -26,6 +26,11 @@ pub const OUTDATED_LOGIN: &str = "OutdatedLogin";
 pub const EVACUATING: &str = "Evacuating";
 /// A group is below its desired size and cannot grow.
 pub const LIMITED: &str = "ScalingLimited";
+/// The shard's Prosody, Jicofo, first web server or first bridge does not fit into the cluster or its quota. This
+/// condition is present only while it is true.
+pub const LACKS_CAPACITY: &str = "LacksCapacity";
+/// Further bridges do not fit into the cluster or its quota. This condition is present only while it is true.
+pub const BRIDGES_LACK_CAPACITY: &str = "BridgesLackCapacity";
 /// Prosody or Jicofo of the shard runs on a cordoned node.
 pub const CORDONED: &str = "OnCordonedNode";
 /// A change is in progress.

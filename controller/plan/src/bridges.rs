@@ -30,14 +30,15 @@ mod messages;
 mod ports;
 mod release;
 #[cfg(test)]
-mod simulation;
+pub(crate) mod simulation;
 mod state;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub use action::Action;
 pub use choose::NODE_DRAIN_BLOCKED;
 pub use input::{Bridge, BridgeDrainState, Obstacle, PodPhase, Rules, reason};
 pub use ports::{Port, Ports};
+pub(crate) use release::needed_for_calls;
 pub use release::needed_while_draining;
 pub use state::{BridgeStatus, Counts, MAX_REPORT_AGE, STUCK_TIMEOUT, State};
 
@@ -67,9 +68,14 @@ pub fn counts(bridges: &[Bridge], now: Timestamp) -> Counts {
 /// Plans one reconcile of a group of bridges.
 #[must_use]
 pub fn plan(rules: &Rules, bridges: &[Bridge], now: Timestamp) -> Plan {
+    plan_with(rules, bridges, false, now)
+}
+
+/// Like [`plan`]. If `waits_for_calls`, a scale-down moves the participants at the deadline and disconnects nobody.
+pub(crate) fn plan_with(rules: &Rules, bridges: &[Bridge], waits_for_calls: bool, now: Timestamp) -> Plan {
     let statuses: Vec<BridgeStatus<'_>> = bridges.iter().map(|bridge| state::classify(bridge, now)).collect();
     let counts = state::counts(&statuses);
-    let choice = choose::choose(rules, &statuses, counts, now);
+    let choice = choose::GroupDecision { waits_for_calls, ..choose::choose(rules, &statuses, counts, now) };
 
     let mut actions: Vec<Action> = statuses
         .iter()

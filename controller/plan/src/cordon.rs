@@ -63,6 +63,8 @@ pub struct Eviction {
     pub replaceable: bool,
     /// Length of time that Prosody or Jicofo has been on a cordoned node, or zero if neither is on such a node.
     pub cordoned_for: Duration,
+    /// Whether no other node takes even a web server, so that evicted pods could not start again.
+    pub has_no_other_node: bool,
 }
 
 impl Eviction {
@@ -71,7 +73,8 @@ impl Eviction {
     /// A replaceable shard is protected even while it is empty: a conference can start at any moment, and the
     /// disruption budget would be updated only seconds later.
     pub fn is_refused(self) -> bool {
-        self.in_use || (self.replaceable && self.cordoned_for < REPLACEMENT_TIMEOUT)
+        let should_wait = self.cordoned_for < REPLACEMENT_TIMEOUT || self.has_no_other_node;
+        self.in_use || (self.replaceable && should_wait)
     }
 }
 
@@ -89,7 +92,8 @@ mod tests {
             (false, true, 300, false),
             (false, false, 0, false),
         ] {
-            let eviction = Eviction { in_use, replaceable, cordoned_for: Duration::from_secs(seconds) };
+            let cordoned_for = Duration::from_secs(seconds);
+            let eviction = Eviction { in_use, replaceable, cordoned_for, has_no_other_node: false };
             assert_eq!(eviction.is_refused(), refused, "{eviction:?}");
         }
     }

@@ -8,6 +8,8 @@
 //! - [`cordon`]: eviction rules for a shard on a node that is being drained.
 //! - [`scaling`]: the desired number of bridges, recorders and Jigasi instances.
 //! - [`bridges`]: which bridges to create, drain and shut down.
+//! - [`bridge_group`]: both of these for one group, within the limits of its shard.
+//! - [`capacity`]: which pods give way if not all of them fit into the cluster.
 //! - [`recorders`]: which recorders to create, isolate and delete.
 //! - [`machines`]: which virtual machines to launch, shut down and delete.
 //! - [`report`]: the status that an instance reports.
@@ -18,7 +20,9 @@
 //!
 //! This crate is internal. Other programs use its stable items through `controller::plan`.
 
+pub mod bridge_group;
 pub mod bridges;
+pub mod capacity;
 pub mod cordon;
 pub mod demand;
 pub mod drain;

@@ -6,6 +6,7 @@
 //! - [`samples`](Samples): recent load measurements, kept in the leader's memory.
 //! - [`periods`]: aggregation of samples by period.
 //! - [`load`]: jitsi-autoscaler's scaling rule.
+//! - [`Step`]: the choice between that rule and one whose step follows the load.
 //! - [`schedule`]: scaling options that apply at certain times.
 //! - [`decide`]: the complete decision, with state stored in the status ([`read_state`], [`write_state`]).
 //! - [`decide_with_guard`]: the same, without scale-downs that would immediately cause a scale-up.
@@ -17,6 +18,7 @@ pub mod load;
 pub mod periods;
 #[cfg(test)]
 mod properties;
+mod proportional;
 mod samples;
 mod scale_down_guard;
 pub mod schedule;
@@ -33,11 +35,20 @@ use jiff::Timestamp;
 
 pub use self::{
     decision::decide,
+    proportional::Step,
     samples::{Samples, retention},
     scale_down_guard::decide_with_guard,
     state::{read_state, write_state},
 };
 use super::Note;
+
+/// Decides the desired number of bridges or Jigasi instances by the given rule.
+pub(crate) fn decide_by(step: Step, input: &ScalingInput<'_>) -> Decision {
+    match step {
+        Step::Fixed => decide_with_guard(input),
+        Step::Proportional => decision::decide_with_step(input, step),
+    }
+}
 
 /// The metric that a group's samples measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,6 +159,7 @@ pub struct ScalingInput<'a> {
     /// Number of starting or active instances, excluding those being removed.
     pub count: i32,
     /// Number of unavailable recorders: busy ones, and those that stopped responding. Starting recorders count as idle.
+    /// For other groups, the part of `count` that has no process yet, and so cannot report.
     pub busy: i32,
     /// Measurements in any order. Samples older than the evaluated periods are ignored.
     pub samples: &'a [Sample],

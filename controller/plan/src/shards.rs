@@ -12,7 +12,9 @@
 //!    start at once, as long as the number of shards stays within twice the desired number plus one.
 //! 5. **Succession.** A new shard starts with the size of a shard that it replaces. While an upgrade is stuck, a missing
 //!    shard is [copied](successor) from an earlier one.
-//! 6. **Removal.** All other shards drain and are then deleted. With autoscaling, surplus shards go on [standby].
+//! 6. **Room.** If a new shard does not fit, an empty shard [makes room](room) while another serves.
+//! 7. **Removal.** All other shards drain and are then deleted, the emptiest first. With autoscaling, surplus shards go
+//!    on [standby].
 //!
 //! Each action writes one object, conditional on the resource version that was read. No action relies on another action
 //! of its plan, so a plan can be abandoned at any point.
@@ -20,6 +22,7 @@
 mod action;
 pub(super) mod input;
 mod observed;
+mod room;
 mod select;
 mod standby;
 mod successor;
@@ -29,6 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use controller_api::Phase;
 
+pub(crate) use self::observed::true_for;
 use self::select::Selection;
 pub use self::{
     action::{Action, Plan},
@@ -74,6 +78,7 @@ pub fn plan_shards(wanted: Wanted, shards: &[Observed], reserved: &BTreeSet<u32>
     let new_shards = create(&mut plan, wanted, shards, &selection, reserved);
     announce_replacement(&mut plan, wanted, shards, &selection);
     remove(&mut plan, wanted, &selection.surplus);
+    room::remove(&mut plan, &selection);
     standby::release(&mut plan, wanted, shards.iter().filter(|shard| !selection.keeps(shard)));
     delete(&mut plan, shards, &selection);
 

@@ -57,7 +57,28 @@ pub(crate) fn is_orphan(meta: &ObjectMeta) -> bool {
         && !owners(meta).any(|owner| owner.controller == Some(true) || is_our_resource(owner))
 }
 
-/// Returns whether the object belongs to `owner`, or to an earlier resource with the same kind and name.
+/// Returns the UID of the object's shard, if that is not `shard` but an earlier one with its name.
+pub(crate) fn earlier_shard<'a>(meta: &'a ObjectMeta, shard: &ObjectMeta) -> Option<&'a str> {
+    let owner = owners(meta).find(|one| one.controller == Some(true) && one.kind == "JitsiShard")?;
+    let is_earlier = Some(&owner.name) == shard.name.as_ref() && Some(&owner.uid) != shard.uid.as_ref();
+
+    is_earlier.then_some(&owner.uid)
+}
+
+/// Returns whether a pod with the label of `shard` is left over from an earlier shard with the same name.
+///
+/// The pod of a workload does not name its shard's UID. It is left over if it predates the shard and is terminating.
+pub(crate) fn is_left_over(pod: &Pod, shard: &ObjectMeta) -> bool {
+    let meta = &pod.metadata;
+    if owners(meta).any(is_our_resource) {
+        return earlier_shard(meta, shard).is_some();
+    }
+
+    meta.deletion_timestamp.is_some() && meta.creation_timestamp < shard.creation_timestamp
+}
+
+/// Returns whether the object belongs to `owner`, or to an earlier resource with the same kind and name. A resource that
+/// was restored from a backup has a new UID. A new shard first deletes the objects of an [`earlier_shard`].
 pub(crate) fn belongs_to(meta: &ObjectMeta, owner: &Owner) -> bool {
     // The objects of a shard also have the label of the shard's Jitsi, so the shard label takes precedence.
     let key = if label(meta, SHARD_LABEL).is_some() { SHARD_LABEL } else { JITSI_LABEL };

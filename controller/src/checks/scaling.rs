@@ -7,8 +7,8 @@ use jiff::Timestamp;
 
 use super::problems::Problems;
 use crate::{
-    api::{GroupKind, GroupSpec, ScalingSpec, ScheduleSpec, TimeText, parse_time},
-    plan::scaling::{Basis, GroupModel, Options},
+    api::{GroupKind, GroupSpec, JitsiShardSpec, ScalingSpec, ScheduleSpec, TimeText, parse_time},
+    plan::scaling::{Basis, GroupModel, Options, Step},
 };
 
 /// The scaling settings of a component.
@@ -133,6 +133,34 @@ pub(crate) fn group(
     }
 }
 
+/// Returns the rule for a shard's bridges. Settings that only jitsi-autoscaler's rule has select that rule, and so does
+/// an override, which is how the REST API changes a group.
+pub(crate) fn bridge_step(spec: &JitsiShardSpec) -> Step {
+    macro_rules! sets_pace {
+        ($options:expr) => {
+            [
+                $options.scale_up_quantity,
+                $options.scale_down_quantity,
+                $options.scale_up_periods_count,
+                $options.scale_down_periods_count,
+            ]
+            .iter()
+            .any(Option::is_some)
+        };
+    }
+
+    let scaling = spec.template.jvb.as_ref().and_then(|jvb| jvb.scaling.as_ref());
+    let is_explicit = scaling.is_some_and(|scaling| {
+        let mut periods = scaling.scheduled_scaling.iter().flat_map(|schedule| &schedule.periods);
+        sets_pace!(scaling)
+            || scaling.grace_period.is_some()
+            || periods.any(|period| sets_pace!(period.scaling_options))
+    });
+    let has_override = spec.groups.iter().any(|group| group.kind == GroupKind::Jvb);
+
+    if is_explicit || has_override { Step::Fixed } else { Step::Proportional }
+}
+
 fn group_path(kind: GroupKind) -> String {
     format!("spec.groups[{}]", kind.as_str())
 }
@@ -187,6 +215,8 @@ fn schedule(
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -204,6 +234,29 @@ mod tests {
             problems.finish().is_err()
         };
         assert_eq!([is_rejected(0.5, 0.5), is_rejected(0.5, 0.6)], [false, true]);
+    }
+
+    #[test]
+    fn explicit_pace_and_overrides_select_the_fixed_step() {
+        let step = |scaling, groups| {
+            let spec = json!({"domain": "example.org", "jvb": {"scaling": scaling}, "groups": groups});
+            bridge_step(&serde_json::from_value(spec).unwrap())
+        };
+        let schedule = |options| {
+            let period =
+                json!({"name": "a", "dayOfWeek": [1], "startHour": 8, "endHour": 9, "scalingOptions": options});
+            json!({"scheduledScaling": {"enabled": true, "periods": [period]}})
+        };
+
+        for scaling in [json!(null), json!({"scaleUpThreshold": 0.5}), schedule(json!({"minDesired": 3}))] {
+            assert_eq!(step(scaling.clone(), json!([{"kind": "jibri"}])), Step::Proportional);
+            assert_eq!(step(scaling, json!([{"kind": "jvb"}])), Step::Fixed);
+        }
+        for scaling in
+            [json!({"scaleUpQuantity": 1}), json!({"gracePeriod": "8m"}), schedule(json!({"scaleDownQuantity": 0}))]
+        {
+            assert_eq!(step(scaling, json!([])), Step::Fixed);
+        }
     }
 
     fn recorders(shard_scaling: ScalingSpec) -> GroupModel {

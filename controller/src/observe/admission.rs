@@ -59,7 +59,7 @@ async fn dry_run(client: &Client, set: StatefulSet) -> Option<String> {
 }
 
 /// Returns the message with which the API server refuses the pods of a workload.
-pub(super) fn refusal(live: &LiveObjects, workload: &DynamicObject) -> Option<String> {
+pub(crate) fn refusal(live: &LiveObjects, workload: &DynamicObject) -> Option<String> {
     let mut conditions = workload.data["status"]["conditions"].as_array().into_iter().flatten();
     let reported = conditions.find(|one| one["type"] == "ReplicaFailure" && one["status"] == "True");
 

@@ -113,7 +113,8 @@ impl Rollout {
         for pod in pods.map(PodView).filter(|pod| !pod.is_ready() && !pod.is_deleting() && !pod.has_terminated()) {
             let trouble = trouble(pod);
             let timeout = if trouble.is_some() && !pod.is_unschedulable() { FAILURE_TIMEOUT } else { PROGRESS_TIMEOUT };
-            let since = pod.condition_changed_at("Ready").or(pod.created_at());
+            let since =
+                pod.condition_changed_at("Ready").or(pod.condition_changed_at("PodScheduled")).or(pod.created_at());
             is_blocked |= since.is_some_and(|since| elapsed(since, now) >= timeout);
             cause = cause.or(trouble);
         }

@@ -28,6 +28,8 @@ pub struct LeaderCache {
     /// The optional resource kinds (PodMonitor, HTTPRoute) that the cluster supports, and the time at which that was
     /// checked.
     pub(super) kinds: Mutex<Option<(tokio::time::Instant, Kinds)>>,
+    /// The last time at which a shard lacked capacity, by namespace.
+    shortages: Mutex<BTreeMap<String, Timestamp>>,
     pub(super) nodes: Nodes,
     pub(super) refusals: Refusals,
     pub(super) refused_shards: RefusedShards,
@@ -55,6 +57,8 @@ struct GroupCache {
 /// Entries that have not been updated for this long are evicted, because the cache is not always notified of a deleted
 /// shard.
 const ENTRY_TTL: Duration = Duration::from_secs(3600);
+/// Time for which a shortage is remembered. It exceeds the longest interval between two reconciles of a shard's groups.
+const SHORTAGE_TTL: Duration = Duration::from_secs(120);
 
 impl LeaderCache {
     fn all(&self) -> MutexGuard<'_, BTreeMap<(String, GroupKind), GroupCache>> {
@@ -82,6 +86,17 @@ impl LeaderCache {
         let (reconciled_at, samples) = all.entry(jitsi).or_default();
         *reconciled_at = now;
         work(samples)
+    }
+
+    pub(super) fn record_shortage(&self, namespace: &str, now: Timestamp) {
+        self.shortages.lock().insert(namespace.to_owned(), now);
+    }
+
+    /// Returns whether a shard in the namespace has lacked capacity recently.
+    pub(super) fn has_shortage(&self, namespace: &str, now: Timestamp) -> bool {
+        let mut all = self.shortages.lock();
+        all.retain(|_, at| elapsed(*at, now) < SHORTAGE_TTL);
+        all.contains_key(namespace)
     }
 
     /// Removes the cached state of the shard with this UID.

@@ -9,6 +9,7 @@
 mod act;
 pub(super) mod balancer;
 mod bridges;
+mod capacity;
 mod context;
 mod daemon_set;
 mod group;
@@ -20,9 +21,9 @@ mod status;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
-use kube::{Api, Resource, ResourceExt, core::DeserializeGuard, runtime::controller::Action};
+use kube::{Api, Resource, ResourceExt, api::ObjectMeta, core::DeserializeGuard, runtime::controller::Action};
 
-use self::context::GroupContext;
+use self::{capacity::Capacity, context::GroupContext};
 use super::{
     Context, Error, in_force,
     in_force::{Access, InForce},
@@ -70,6 +71,8 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
     };
 
     let pods = observe::pods(&context.client, &namespace, &format!("{SHARD_LABEL}={name}")).await?;
+    let (left_over, pods): (Vec<_>, Vec<_>) =
+        pods.into_iter().partition(|pod| ownership::is_left_over(pod, &shard.metadata));
     apply_initial_sizes(&shard, &pods, &mut model);
 
     let owner = Owner::of(&*shard);
@@ -77,15 +80,18 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         return Ok(Action::requeue(Duration::from_secs(1)));
     }
 
+    let is_own = |meta: &ObjectMeta| {
+        ownership::belongs_to(meta, &owner) && ownership::earlier_shard(meta, &shard.metadata).is_none()
+    };
     let env: Api<ConfigMap> = Api::namespaced(context.client.clone(), &namespace);
     let env = read("get the shared environment", pass::get(&env, &build::env_name(&model))).await?;
-    let env = env.filter(|env| ownership::belongs_to(&env.metadata, &owner));
+    let env = env.filter(|env| is_own(&env.metadata));
 
     let mut passwords = None;
     if !model.secret_is_ours {
         let secrets: Api<Secret> = Api::namespaced(context.client.clone(), &namespace);
         let copy = read("get the passwords", pass::get(&secrets, &build::passwords::name(&model))).await?;
-        passwords = copy.filter(|copy| ownership::belongs_to(&copy.metadata, &owner));
+        passwords = copy.filter(|copy| is_own(&copy.metadata));
     }
 
     let has_own_pods = pods
@@ -107,6 +113,7 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         shard: &shard,
         model: &model,
         pods: &pods,
+        left_over: &left_over,
         env: &env,
         env_current,
         passwords: passwords.as_ref(),
@@ -117,6 +124,7 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
     let nodes: Vec<&str> = pods.iter().filter_map(|pod| PodView(pod).node_name()).collect();
     let nodes = context.fleet.nodes.states(&context.client, &nodes, now).await;
     context.fleet.nodes.record_shard(&owner.uid, &nodes, now);
+    let capacity = Capacity::observe(&ctx, &nodes).await?;
 
     // An error in one group must not block the other groups.
     let mut groups = Vec::new();
@@ -135,14 +143,15 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
 
     let mut planned = Vec::new();
     for group in due {
-        let plan = group::plan_group(&ctx, &group).await;
+        let plan = group::plan_group(&ctx, &group, capacity.of_bridges_or_jigasi(&ctx, group.kind)).await;
         groups.push(plan.status.clone());
         planned.push((group, plan));
     }
 
+    let creates_bridges = planned.iter().any(|(group, plan)| group.kind == GroupKind::Jvb && plan.creates_pods());
     let mut recorders = Vec::new();
     for kind in [GroupKind::Jibri, GroupKind::SipJibri] {
-        recorders.extend(recorders::plan_group(&ctx, kind).await);
+        recorders.extend(recorders::plan_group(&ctx, kind, capacity.of_recorders(&ctx, kind, creates_bridges)).await);
     }
     groups.extend(recorders.iter().filter_map(|planned| planned.status.clone()));
 

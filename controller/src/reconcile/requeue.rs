@@ -6,6 +6,7 @@ use common::backoff::Backoff;
 use kube::runtime::controller::Action;
 
 use super::Error;
+use crate::observe::placement::exceeds_quota;
 
 /// Requeue interval for a healthy resource that has not changed.
 pub(super) const RESYNC_INTERVAL: Duration = Duration::from_secs(300);
@@ -19,6 +20,10 @@ pub fn retry_after(error: &Error, failures: u32) -> Action {
     match error {
         Error::Malformed(_) => Action::await_change(),
         Error::Apply(error) if error.is_conflict() => Action::requeue(Duration::from_millis(200)),
+        // A full quota is an ordinary state, in which pods must still be polled, and which can end at any time.
+        Error::Apply(error) if error.refusal().is_some_and(|text| exceeds_quota(&text)) => {
+            Action::requeue(GROUP_POLL_INTERVAL)
+        }
         Error::Apply(_) | Error::Aborted(_) => Action::requeue(ERROR_BACKOFF.after(failures)),
         // No backoff, because one unresponsive pod must not delay the management of the shard's other pods.
         Error::Untold { .. } => Action::requeue(GROUP_POLL_INTERVAL),

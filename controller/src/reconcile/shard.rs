@@ -9,6 +9,7 @@
 //! resourceVersion has changed since the shard was found to be empty. No objects are applied then, so that a rejected
 //! write cannot block the deletion.
 
+mod capacity;
 mod cordon;
 mod evacuation;
 mod finalizer;
@@ -33,7 +34,7 @@ use super::{
 };
 use crate::{
     api::{JitsiShard, Phase, ShardStatus},
-    apply::ownership,
+    apply::{self, ownership},
     build::ShardObjects,
     kube_client::pass,
     observe::{self, OwnerState, rollout::Rollout},
@@ -99,6 +100,10 @@ async fn finish_deletion(context: &Context, shard: &JitsiShard, version: Option<
 
 impl ShardReconciler<'_> {
     async fn run(self) -> Result<Action, Error> {
+        if self.delete_left_over_objects().await? {
+            return Ok(Action::requeue(Duration::from_secs(1)));
+        }
+
         let plan = self.plan().await?;
         if let Some(action) = self.update_finalizer(&plan).await? {
             return Ok(action);
@@ -117,6 +122,23 @@ impl ShardReconciler<'_> {
         }
 
         Ok(Action::requeue(requeue_delay(&plan, status.phase, &rollout)))
+    }
+
+    /// Deletes the objects of an earlier shard with this name, without waiting for the garbage collector. Returns
+    /// whether there were any. A shard that already has its finalizer was restored from a backup, and keeps them.
+    async fn delete_left_over_objects(&self) -> Result<bool, Error> {
+        if finalizer::has_finalizer(self.shard.finalizers()) {
+            return Ok(false);
+        }
+
+        let mut objects = self.live.all().filter(|object| object.metadata.deletion_timestamp.is_none());
+        let Some(uid) = objects.find_map(|object| ownership::earlier_shard(&object.metadata, &self.shard.metadata))
+        else {
+            return Ok(false);
+        };
+
+        apply::prune(&self.context.client, &self.context.leadership, &self.live, uid, &[]).await?;
+        Ok(true)
     }
 
     /// Adds the finalizer before the shard is published, and removes it if the namespace is being deleted. Returns an

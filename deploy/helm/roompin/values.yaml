@@ -16,8 +16,8 @@ image:
   tag: ""
   # Image pull policy for the pods that the chart creates.
   pullPolicy: IfNotPresent
-# Secrets for pulling the image, such as `[{name: registry}]`. These Secrets apply only to the pods that the chart
-# creates. For pods that belong to a Jitsi resource, set `imagePullSecrets` in `jitsi.spec`.
+# Secrets for pulling the image, such as `[{name: registry}]`. The chart's Jitsi resource gets them too, unless you set
+# `jitsi.spec.imagePullSecrets`.
 imagePullSecrets: []
 
 # The controller watches Jitsi resources and deploys their shards and proxies.

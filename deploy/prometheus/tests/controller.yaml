@@ -187,6 +187,16 @@ tests:
         expr: count by (alertname) (ALERTS{alertstate="firing"})
         exp_samples: [{labels: '{alertname="RoompinBridgesAtMost"}', value: 1}]
 
+  - name: a bridge is overloaded for a short time, is then full, and finally stays overloaded
+    interval: 1m
+    input_series:
+      - {series: 'roompin_controller_shard_highest_stress{job="c", instance="a", shard="s"}', values: 1.3x5 0.8x20 1.3x20}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count by (alertname) (ALERTS{alertstate="firing"})', exp_samples: []}
+      - eval_time: 40m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{alertname="RoompinBridgeOverloaded"}', value: 1}]
+
   - name: autoscaled shards exceed their target load slightly, and then by half
     interval: 1m
     input_series:

@@ -41,10 +41,25 @@ pub(super) struct GroupDecision {
     pub(super) ready: i32,
     /// Whether no bridge is active but one is about to be. Draining bridges are then not shut down yet.
     pub(super) hold: bool,
+    /// Whether a scale-down waits for calls even after its deadline.
+    pub(super) waits_for_calls: bool,
     /// Status messages that describe what the group is waiting for.
     pub(super) waiting: Vec<String>,
     /// Ongoing conditions, to be published as events.
     pub(super) lasting: Vec<Note>,
+}
+
+impl GroupDecision {
+    /// Returns whether the bridge stays for as long as it has participants, because only a scale-down removes it.
+    pub(super) fn waits_for(&self, status: &BridgeStatus<'_>) -> bool {
+        let bridge = status.bridge;
+        let is_only_surplus =
+            bridge.memory.reason.as_deref() == Some(reason::SCALE_DOWN) && !bridge.asked && !bridge.cordoned;
+        let is_alive = status.fresh.is_some() || bridge.pod == PodPhase::Ready;
+        let is_used = bridge.report.as_ref().is_some_and(|report| report.endpoints > Some(0));
+
+        self.waits_for_calls && is_only_surplus && is_alive && is_used
+    }
 }
 
 struct Chooser<'a> {
@@ -67,6 +82,7 @@ pub(super) fn choose(rules: &Rules, statuses: &[BridgeStatus<'_>], counts: Count
         wait: false,
         ready: counts.active,
         hold: false,
+        waits_for_calls: false,
         waiting: Vec::new(),
         lasting: Vec::new(),
     };

@@ -253,9 +253,11 @@ impl Lifecycle<'_> {
     }
 
     /// Returns whether participants are moved to other bridges at the drain deadline. If the removal of the node limits
-    /// the drain, they are moved even with the policy `Never`.
+    /// the drain, or if the bridge would wait for them, they are moved even with the policy `Never`.
     fn moves_at_deadline(&self) -> bool {
-        self.rules.move_endpoints != MoveEndpoints::Never || self.status.bridge.node_deadline.is_some()
+        self.rules.move_endpoints != MoveEndpoints::Never
+            || self.status.bridge.node_deadline.is_some()
+            || self.choice.waits_for(self.status)
     }
 
     /// Moves the participants off this bridge, if it has any and another bridge is active.
@@ -315,7 +317,8 @@ impl Lifecycle<'_> {
         }
 
         let deadline_passed = elapsed(started, self.now) >= self.rules.deadline_of(self.status.bridge);
-        if elapsed(stopped, self.now) >= self.rules.stop_deadline && (empty || deadline_passed) {
+        let may_disconnect = deadline_passed && !self.choice.waits_for(self.status);
+        if elapsed(stopped, self.now) >= self.rules.stop_deadline && (empty || may_disconnect) {
             let note = if empty {
                 let text = format!(
                     "{} is empty but has not exited {} after the shutdown request",

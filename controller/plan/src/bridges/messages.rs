@@ -54,12 +54,17 @@ pub(super) fn waiting(
     let unhealthy = names(statuses, |status| status.fresh.is_some_and(|report| report.healthy == Some(false)));
     messages.extend(unhealthy.map(|names| format!("{names} reported an unhealthy status")));
 
-    messages.extend(describe_draining(rules, statuses, now));
+    messages.extend(describe_draining(rules, statuses, choice, now));
     messages
 }
 
 /// Describes the draining and stopping bridges: their number, their participants and the time until the last deadline.
-fn describe_draining(rules: &Rules, statuses: &[BridgeStatus<'_>], now: Timestamp) -> Option<String> {
+fn describe_draining(
+    rules: &Rules,
+    statuses: &[BridgeStatus<'_>],
+    choice: &GroupDecision,
+    now: Timestamp,
+) -> Option<String> {
     let leaving: Vec<_> =
         statuses.iter().filter(|status| matches!(status.state, State::Draining | State::Stopping)).collect();
     let known: u64 = leaving.iter().filter_map(|status| status.people()).sum();
@@ -75,7 +80,9 @@ fn describe_draining(rules: &Rules, statuses: &[BridgeStatus<'_>], now: Timestam
     if unknown > 0 {
         text += &format!(", {unknown} with an unknown participant count");
     }
-    if let Some(longest) = longest {
+    if leaving.iter().any(|status| choice.waits_for(status)) {
+        text += ", until they have left or been moved";
+    } else if let Some(longest) = longest {
         text += &format!(", for {} at most", format_duration(longest));
     }
     Some(text)

@@ -11,6 +11,11 @@ use crate::scaling::Options;
 /// and keeps that until one of them falls below the scale-down threshold.
 #[must_use]
 pub fn needed_while_draining(bridges: &[Bridge], options: &Options, now: Timestamp) -> i32 {
+    needed_for_calls(bridges, options, now).max(1)
+}
+
+/// Like [`needed_while_draining`], but returns 0 if there are no calls.
+pub(crate) fn needed_for_calls(bridges: &[Bridge], options: &Options, now: Timestamp) -> i32 {
     let may_be_used = |status: &BridgeStatus<'_>| {
         let has_run = status.state == State::Active || status.served();
         has_run && status.people() != Some(0)
@@ -22,7 +27,7 @@ pub fn needed_while_draining(bridges: &[Bridge], options: &Options, now: Timesta
     let lowest_stress = used.iter().filter_map(|status| status.fresh?.stress).reduce(f64::min);
     let needs_further_bridge = lowest_stress.is_some_and(|stress| stress >= threshold);
 
-    i32::try_from(used.len() + usize::from(needs_further_bridge)).unwrap_or(i32::MAX).max(1)
+    i32::try_from(used.len() + usize::from(needs_further_bridge)).unwrap_or(i32::MAX)
 }
 
 #[cfg(test)]

@@ -17,7 +17,9 @@ mod participants;
 mod world;
 
 use testkit::simulation::run_seeds;
-use world::World;
+
+use self::world::World;
+pub(crate) use self::{cluster::Process, world::timestamp};
 
 /// Verifies that the oscillation check can fail.
 #[test]

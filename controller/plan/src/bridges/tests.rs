@@ -17,7 +17,7 @@ fn at(second: i64) -> Timestamp {
     Timestamp::UNIX_EPOCH + SignedDuration::from_hours(24 * 365) + SignedDuration::from_secs(second)
 }
 
-pub(super) fn rules(desired: i32, max: i32) -> Rules {
+pub(crate) fn rules(desired: i32, max: i32) -> Rules {
     Rules {
         prefix: "x-jvb".to_owned(),
         desired,

@@ -125,6 +125,12 @@ fn classify(recorder: &Recorder, now: Timestamp) -> RecorderState {
         return classify_terminating(recorder, unready, now);
     }
 
+    // Its last report may still be recent, but Jicofo cannot reach it either.
+    let is_unused = recorder.label.is_none_or(|label| label == Busy::Idle);
+    if recorder.unreachable && recorder.answer.is_none() && is_unused {
+        return RecorderState::Unwell;
+    }
+
     let awaits_outcome =
         recorder.reports_outcome && recorder.expired_since.is_none_or(|at| elapsed(at, now) < OUTCOME_TIMEOUT);
     match (latest_status(recorder, now), recorder.label) {

@@ -6,7 +6,8 @@
 //! 2. An operator's override, which is applied once.
 //! 3. The next step of a scheduled ramp (gradual scale-down).
 //! 4. Changed bounds that exclude the current count.
-//! 5. Load: the number of spares for recorders, otherwise jitsi-autoscaler's rule ([`super::load`]).
+//! 5. Load: the number of spares for recorders, otherwise jitsi-autoscaler's rule ([`super::load`]) or the
+//!    [proportional](super::proportional) one, which scales up even in the grace period.
 //!
 //! A period boundary, an override and a load-based change each start the grace period, during which load is ignored.
 //! The REST API also starts it when a request changes the schedule.
@@ -15,7 +16,7 @@
 //!
 //! - A period without reports crosses no threshold. jitsi-autoscaler treats it as zero load and zero idle instances.
 //! - Bridges and Jigasi scale down only if at least half of the instances reported in the newest period.
-//!   jitsi-autoscaler stops counting silent instances after five minutes, whereas here every pod counts.
+//!   jitsi-autoscaler stops counting silent instances after five minutes, whereas here every running pod counts.
 //! - An empty group scales up to its minimum. In jitsi-autoscaler it stays empty until an operator sets a count.
 //! - Changed bounds apply immediately, in both directions. In jitsi-autoscaler the count stays outside of them until
 //!   load changes it.
@@ -26,9 +27,10 @@ use controller_api::PeriodSpec;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Basis, Change, Decision, Options, ScaleCause, ScalingInput, ScalingState,
+    Basis, Change, Decision, Options, ScaleCause, ScalingInput, ScalingState, Step,
     load::{Empty, Verdict, verdict},
     periods::{Period, periods},
+    proportional::{self, Target},
     schedule,
 };
 use crate::Note;
@@ -38,12 +40,16 @@ use crate::Note;
 /// The caller must store [`Decision::memory`] in the status ([`super::write_state`]) before applying the count.
 #[must_use]
 pub fn decide(input: &ScalingInput<'_>) -> Decision {
+    decide_with_step(input, Step::Fixed)
+}
+
+pub(super) fn decide_with_step(input: &ScalingInput<'_>, step: Step) -> Decision {
     let mut builder = DecisionBuilder::begin(input);
     builder.apply_period_boundary();
     builder.apply_override();
     builder.advance_ramp();
     builder.apply_bounds();
-    builder.apply_load();
+    builder.apply_load(step);
     builder.finish()
 }
 
@@ -199,7 +205,7 @@ impl<'a> DecisionBuilder<'a> {
         }
     }
 
-    fn apply_load(&mut self) {
+    fn apply_load(&mut self, step: Step) {
         if self.state.grace_until.is_some_and(|until| until <= self.input.now) {
             self.state.grace_until = None;
         }
@@ -210,6 +216,8 @@ impl<'a> DecisionBuilder<'a> {
             self.spares(spares);
         } else if self.moved.is_some() {
             // Make only one change per decision.
+        } else if step == Step::Proportional {
+            self.in_proportion();
         } else if let Some(until) = self.grace_until() {
             self.set_default_reason(|_| format!("load is ignored until {until}"));
         } else {
@@ -240,6 +248,27 @@ impl<'a> DecisionBuilder<'a> {
         } else if self.ramp_count.is_none() && self.moved.is_none() {
             self.moved(ScaleCause::Down, to, reason);
         }
+    }
+
+    fn in_proportion(&mut self) {
+        let (by, target) = match proportional::scale_up(self.input, &self.options, self.desired) {
+            Some(target) => (ScaleCause::Up, Some(target)),
+            None => (ScaleCause::Down, proportional::scale_down(self.input, &self.options, self.desired)),
+        };
+        let Some(Target { count, why, periods }) = target else {
+            return self.set_default_reason(|_| "the reported load allows no change within the bounds".to_owned());
+        };
+
+        if by == ScaleCause::Up {
+            self.cancel_ramp();
+        } else if let Some(until) = self.grace_until() {
+            return self.set_default_reason(|_| format!("not scaling down before {until}"));
+        } else if self.inhibited() {
+            return self.set_default_reason(|_| "the scheduled period inhibits scale-down".to_owned());
+        }
+
+        self.periods = periods.iter().map(|period| period.value).collect();
+        self.scale(by, count, &why);
     }
 
     /// Applies jitsi-autoscaler's rule.
@@ -290,12 +319,14 @@ impl<'a> DecisionBuilder<'a> {
             (Basis::Availability, _) => format!("{newest:.3} idle > {}", options.down_threshold),
         };
 
-        let text = format!("{reason} for {}", crate::count(number as u64, "period"));
+        self.periods = values.iter().take(number).copied().collect();
+        self.scale(by, to, &format!("{reason} for {}", crate::count(number as u64, "period")));
+    }
 
+    fn scale(&mut self, by: ScaleCause, to: i32, text: &str) {
         let from = self.desired;
         let to = to.clamp(self.options.min, self.effective_max());
-        self.periods = values.iter().take(number).copied().collect();
-        self.moved(by, to, text.clone());
+        self.moved(by, to, text.to_owned());
 
         if from != to {
             let event_reason = if by == ScaleCause::Up { "ScaledUp" } else { "ScaledDown" };
@@ -308,7 +339,7 @@ impl<'a> DecisionBuilder<'a> {
     /// because an instance that does not report is not counted as idle.
     fn too_few_reports(&self, found: &[Period]) -> bool {
         let reported = found.first().map_or(0, |period| period.instances);
-        let count = usize::try_from(self.input.count).unwrap_or_default();
+        let count = usize::try_from(self.input.count.saturating_sub(self.input.busy)).unwrap_or_default();
         self.input.model.basis == Basis::Stress && reported.saturating_mul(2) < count
     }
 

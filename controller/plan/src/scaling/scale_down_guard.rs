@@ -15,7 +15,7 @@ use crate::Note;
 
 /// Fraction by which the load of the remaining instances must stay below the scale-up threshold, because load is never
 /// spread quite evenly.
-const HEADROOM: f64 = 0.1;
+pub(super) const HEADROOM: f64 = 0.1;
 
 /// Like [`decide`], but scales bridges or Jigasi down only as far as the remaining instances can carry the load.
 #[must_use]

@@ -24,7 +24,7 @@ pub struct Shard {
     pub standby: bool,
     /// Region of the shard.
     pub region: Option<String>,
-    /// Load reported by Jicofo. Used only with autoscaling.
+    /// Load reported by Jicofo.
     pub load: Option<Load>,
     /// Whether the shard is marked to be removed first.
     pub retire: bool,

@@ -98,6 +98,8 @@ pub struct Observed {
     pub(super) is_copy: bool,
     /// Whether the shard's pods are unlikely to start unless an operator intervenes.
     pub(super) is_stalled: bool,
+    /// The time for which the shard's essential pods have not fitted into the cluster.
+    pub(super) lacks_capacity_for: Option<Duration>,
     /// The desired size of each of the shard's scaling groups.
     pub(super) sizes: BTreeMap<GroupKind, i32>,
     /// The signalling revision that the shard runs.
@@ -153,6 +155,7 @@ impl Observed {
             is_copy: resource.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(COPY_OF)),
             is_stalled: condition(resource, types::STALLED, now)
                 .is_some_and(|stalled| stalled.reason == "RolloutStuck"),
+            lacks_capacity_for: true_for(resource, types::LACKS_CAPACITY, now),
             sizes: groups.map(|group| (group.kind, group.desired)).collect(),
             revision: running_revision.cloned(),
             created: resource.metadata.creation_timestamp.as_ref().map(|time| time.0),
@@ -217,7 +220,7 @@ impl Observed {
         let is_unhealthy = matches!(self.health, Health::Failing | Health::Lost);
         let awaits_node_deadline = self.urgent && !self.interrupted;
 
-        is_newly_ready || is_unhealthy || awaits_node_deadline
+        is_newly_ready || is_unhealthy || awaits_node_deadline || self.lacks_capacity_for.is_some()
     }
 
     /// Returns whether this shard must be replaced at once, without waiting for other replacements to finish.
@@ -251,6 +254,7 @@ impl From<Shard> for Observed {
             is_refused: false,
             is_copy: false,
             is_stalled: false,
+            lacks_capacity_for: None,
             sizes: BTreeMap::new(),
             revision: None,
             created: None,
@@ -273,6 +277,11 @@ fn condition<'a>(resource: &'a JitsiShard, kind: &str, now: Timestamp) -> Option
     let age = elapsed(found.last_transition_time.0, now);
 
     Some(Condition { is_true: found.status == "True", reason: &found.reason, age })
+}
+
+/// Returns the time for which a condition has been true.
+pub(crate) fn true_for(resource: &JitsiShard, kind: &str, now: Timestamp) -> Option<Duration> {
+    condition(resource, kind, now).filter(|found| found.is_true).map(|found| found.age)
 }
 
 /// Returns the conditions of the components that have failed.

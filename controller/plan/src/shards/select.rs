@@ -16,6 +16,8 @@ pub(super) struct Selection<'a> {
     fallback: Option<&'a Observed>,
     /// Active shards that are not needed, with the least useful last.
     pub(super) surplus: Vec<&'a Observed>,
+    /// A shard that is removed so that a new one fits.
+    pub(super) gives_way: Option<&'a Observed>,
     /// Number of shards to create from the current template.
     pub(super) to_create: usize,
     /// The outdated shard to copy while an upgrade is stuck, once for each copy.
@@ -44,6 +46,8 @@ impl<'a> Selection<'a> {
         if selection.needs_fallback {
             selection.fallback = ranked.into_iter().find(|shard| shard.health.works() && !shard.has_outdated_login);
         }
+
+        selection.make_room(wanted, shards);
 
         let surge_left = selection.surge_left(wanted, shards);
         match successor::original(wanted, shards) {
@@ -86,6 +90,10 @@ impl<'a> Selection<'a> {
     /// Returns the number of shards to create now. This excludes replacements that must wait for an earlier replacement
     /// to finish.
     fn missing(&self, wanted: Wanted, shards: &[Observed]) -> usize {
+        if self.is_deadlocked() {
+            return 0;
+        }
+
         let missing_targets = wanted.shards - self.targets.len();
         if missing_targets == 0 {
             // A spare is created as an active shard. A later plan finds it surplus and puts it on standby, long before
@@ -110,7 +118,7 @@ impl<'a> Selection<'a> {
         let occupies_surge = |shard: &Observed| self.keeps(shard) || !shard.standby && (shard.cordoned || !has_cordon);
         let existing = shards.iter().filter(|shard| !shard.is_urgent() && occupies_surge(shard)).count();
 
-        let surge = (wanted.shards + 1).saturating_sub(existing);
+        let surge = if self.awaits_room() { 0 } else { (wanted.shards + 1).saturating_sub(existing) };
         missing_targets.min(shortage.max(surge))
     }
 
@@ -120,7 +128,10 @@ impl<'a> Selection<'a> {
             let must_go = shard.health == Health::Lost || shard.cordoned || shard.is_refused;
             !shard.current && !must_go
         };
-        wanted.shards.saturating_sub(self.kept().filter(is_staying).count())
+
+        // A copy must not take back the room that a shard has made.
+        let given_up = usize::from(wanted.shards > 1 && self.awaits_room());
+        wanted.shards.saturating_sub(self.kept().filter(is_staying).count() + given_up)
     }
 
     /// Returns how many more shards may be created before the total reaches twice the desired number (including spares)
@@ -146,9 +157,9 @@ fn target_rank(shard: &Observed, wanted: Wanted, all: &[Observed]) -> impl Ord +
         (false, _) => 4,
         (true, _) => 0,
     };
-    let by_load = wanted.spares.map(|_| standby::rank(shard, all));
+    let by_load = standby::rank(shard, wanted, all);
 
-    (shard.retire, tier, shard.is_refused, shard.drain, by_load, shard.ordinal.is_none(), shard.ordinal)
+    (shard.retire, tier, shard.is_refused, shard.drain, by_load)
 }
 
 /// Returns a sort key for interim shards. Those best able to serve until the targets are ready come first. Among equal

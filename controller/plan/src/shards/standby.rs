@@ -8,15 +8,18 @@ use controller_api::Phase;
 
 use super::{Observed, Plan, Shard, Wanted};
 
-/// Returns the sort key for choosing a shard to put on standby. The shard with the highest key is chosen first:
+/// Returns the sort key for choosing a shard to take out of service. The shard with the highest key is chosen first:
 /// starting shards, then failed shards, then the emptiest. The fullest shard of each region is chosen last.
-pub(super) fn rank(shard: &Shard, all: &[Observed]) -> impl Ord + use<> {
+pub(super) fn rank(shard: &Shard, wanted: Wanted, all: &[Observed]) -> impl Ord + use<> {
     // A shard with unknown load may be full.
-    let emptiness = |shard: &Shard| (shard.load.is_some(), Reverse(shard.load), shard.ordinal);
+    let emptiness = |shard: &Shard| (shard.load.is_some(), Reverse(shard.load), shard.ordinal.is_none(), shard.ordinal);
     let mut same_region = all.iter().filter(|other| other.active() && other.works() && other.region == shard.region);
     let has_fuller_in_region = same_region.any(|other| emptiness(other) < emptiness(shard));
 
-    (!shard.announced, !shard.works(), has_fuller_in_region, emptiness(shard))
+    // Without autoscaling, the shard would drain with a deadline, which a brief failure must not cause.
+    let has_failed = wanted.spares.is_some() && !shard.works();
+
+    (!shard.announced, has_failed, has_fuller_in_region, emptiness(shard))
 }
 
 fn stands_by(shard: &&Observed) -> bool {

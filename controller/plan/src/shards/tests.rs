@@ -63,7 +63,10 @@ fn shard_count_converges_to_the_desired_count() {
         (2, "0,drains,deleting 2", "Create(1)"),
         (2, "0 1", ""),
         (2, "0 1,starts", "x-1 to be ready"),
-        // The highest ordinal drains first, unless a shard is marked `retire`.
+        // The emptiest shard drains first, and then the highest ordinal, unless a shard is marked `retire`.
+        (1, "0,0 1,40", "Drain(x-0)"),
+        (1, "0,0 1,40,retires", "Drain(x-1)"),
+        (1, "0,50,drains 1,40", "x-0 to finish draining"),
         (2, "0 1 2", "Drain(x-2)"),
         (2, "0,retires 1 2", "Drain(x-0)"),
         (1, "0,retires 1 2", "Drain(x-0), Drain(x-2)"),

@@ -25,7 +25,7 @@ use crate::{
     audit::{self, Entry},
     build::{self, InstanceSettings},
     kube_client::pass,
-    observe::PodView,
+    observe::{PodView, placement::has_no_other_node},
     plan::{
         Note,
         bridges::{Action, BridgeDrainState, NODE_DRAIN_BLOCKED},
@@ -92,8 +92,10 @@ pub(super) async fn execute(
 
     let fleet = &ctx.context.fleet;
     let is_blocked = group_plan.plan.lasting.iter().any(|note| note.reason == NODE_DRAIN_BLOCKED)
-        || fleet.refusals.get(&ctx.model.owner.uid, group.kind).is_some();
-    let is_replaceable = group.scaling.launch && !is_blocked && !fleet.nodes.is_forbidden(ctx.now);
+        || ctx.refusal(group.kind).is_some();
+    // Without another node, the drain cannot finish, and an eviction would only keep people from meeting.
+    let should_wait = !is_blocked || has_no_other_node(ctx.pods);
+    let is_replaceable = group.scaling.launch && should_wait && !fleet.nodes.is_forbidden(ctx.now);
 
     for member in group_plan.members.iter().filter(|member| !skipped.contains(&member.bridge.name)) {
         if let Err(error) = executor.publish_state(member, is_replaceable).await {

@@ -21,6 +21,7 @@ use crate::{
     apply,
     apply::{MANAGER, creating, ownership, patching, read, write},
     build::{self, BalancerAddress, Component, InstanceSettings},
+    checks::scaling::bridge_step,
     kube_client::pass,
     observe::PodView,
     plan::bridges::Rules,
@@ -67,6 +68,7 @@ pub(super) async fn group<'a>(ctx: &GroupContext<'a>) -> Result<Option<Group<'a>
     Ok(Some(Group {
         kind: GroupKind::Jvb,
         scaling,
+        step: bridge_step(&ctx.shard.spec),
         user_annotations: &bridges.pod.annotations,
         revision: build::bridge_revision(ctx.model),
         serves: served_shards(ctx).await?,

@@ -21,8 +21,10 @@ pub(super) struct GroupContext<'a> {
     pub(super) context: &'a Context,
     pub(super) shard: &'a JitsiShard,
     pub(super) model: &'a ShardModel,
-    /// All pods with the shard's label.
+    /// The shard's pods, including those of its workloads.
     pub(super) pods: &'a [Pod],
+    /// The pods of an earlier shard with the same name.
+    pub(super) left_over: &'a [Pod],
     /// The shared environment as it is in the cluster.
     pub(super) env: &'a BTreeMap<String, String>,
     /// Whether the shared environment ConfigMap, which pods read at startup, matches the model. It does not match while
@@ -38,6 +40,11 @@ impl<'a> GroupContext<'a> {
     /// Returns the status of a group from before this reconcile.
     pub(super) fn previous_status(&self, kind: GroupKind) -> Option<&'a GroupStatus> {
         self.shard.status.as_ref()?.groups.iter().find(|group| group.kind == kind)
+    }
+
+    /// Returns why the API server refused the group's latest write.
+    pub(super) fn refusal(&self, kind: GroupKind) -> Option<String> {
+        self.context.fleet.refusals.get(self.shard.metadata.uid.as_deref()?, kind)
     }
 
     /// Returns whether the group has not started, and the shard still runs with an environment from before the group
@@ -75,7 +82,7 @@ impl<'a> GroupContext<'a> {
     /// shard of the same name, because a terminating pod can outlive its shard by hours.
     pub(super) fn avoid_taken_names<'b>(&self, kind: GroupKind, planned: impl Iterator<Item = &'b mut String>) {
         let planned: Vec<_> = planned.collect();
-        let existing: Vec<_> = self.pods.iter().map(ResourceExt::name_any).collect();
+        let existing: Vec<_> = self.pods.iter().chain(self.left_over).map(ResourceExt::name_any).collect();
         let used: Vec<String> = planned.iter().map(|name| (*name).clone()).chain(existing.clone()).collect();
 
         let prefix = build::name(&self.model.name, kind.into());

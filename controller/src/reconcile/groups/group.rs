@@ -17,12 +17,14 @@ use crate::{
     audit,
     build::BalancerAddress,
     kube_client::pass,
-    observe::PodView,
+    observe::{PodView, placement::exceeds_quota},
     plan::{
         Note,
+        bridge_group::{BridgeGroup, Outcome},
         bridges::{self, Bridge, BridgeDrainState, BridgeStatus, MAX_REPORT_AGE, Plan, Rules, State},
+        capacity::Allowance,
         report::Report,
-        scaling::{GroupModel, Options, Sample, ScalingInput, decide_with_guard, read_state, retention, write_state},
+        scaling::{GroupModel, Options, Sample, Step, read_state, write_state},
     },
 };
 
@@ -35,6 +37,7 @@ const MAX_CONCURRENT_POLLS: usize = 64;
 pub(super) struct Group<'a> {
     pub(super) kind: GroupKind,
     pub(super) scaling: GroupModel,
+    pub(super) step: Step,
     /// Pod annotations that the user specified.
     pub(super) user_annotations: &'a BTreeMap<String, String>,
     /// Checksum of the pod template.
@@ -76,8 +79,14 @@ pub(super) struct GroupPlan<'a> {
     pub(super) period_changed: bool,
 }
 
+impl GroupPlan<'_> {
+    pub(super) fn creates_pods(&self) -> bool {
+        self.plan.actions.iter().any(|action| matches!(action, bridges::Action::Create { .. }))
+    }
+}
+
 /// Polls a group's pods and plans its actions, without modifying the cluster.
-pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>) -> GroupPlan<'a> {
+pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>, allowance: Allowance) -> GroupPlan<'a> {
     let pods: Vec<&Pod> = ctx.pods_of(group.kind).collect();
     let mut reports = poll_pods(ctx, group.kind, &pods).await;
     let names: Vec<&str> =
@@ -103,30 +112,25 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>) ->
     let samples = samples(ctx, group, &bridges);
     let before = ctx.previous_status(group.kind);
     let scaling_state = before.map(read_state).unwrap_or_default();
-    let decision = decide_with_guard(&ScalingInput {
+    let is_shard_draining = ctx.shard.spec.drain || ctx.shard.metadata.deletion_timestamp.is_some();
+    let input = BridgeGroup {
         model: &group.scaling,
-        memory: &scaling_state,
-        count: bridges::counts(&bridges, ctx.now).counted(),
-        busy: 0,
+        step: group.step,
+        state: &scaling_state,
+        rules: &group.rules,
+        bridges: &bridges,
         samples: &samples,
-        now: ctx.now,
-    });
+        allowance,
+        is_draining: group.kind == GroupKind::Jvb && is_shard_draining,
+        exceeds_quota: ctx.refusal(group.kind).is_some_and(|text| exceeds_quota(&text)),
+    };
+    let Outcome { decision, rules, mut plan } = input.plan(ctx.now);
+    let why = &decision.why;
 
-    let options = decision.options;
-    // In a group of fixed size, the maximum is only the desired size and not a capacity limit. Allow one extra pod, so
-    // that a replacement can start before the old pod stops.
-    let surge = i32::from(!group.scaling.autoscale && options.min == options.max);
-
-    // The stored count of a draining shard stays as it is, so that a cancelled drain gets its bridges back.
-    let mut desired = decision.desired;
-    let mut why = decision.why.clone();
-    if group.kind == GroupKind::Jvb && (ctx.shard.spec.drain || ctx.shard.metadata.deletion_timestamp.is_some()) {
-        desired = desired.min(bridges::needed_while_draining(&bridges, &options, ctx.now));
-        why = format!("the shard is draining, and its calls need {desired}");
+    if group.kind == GroupKind::Jvb {
+        let stresses = bridges.iter().filter_map(|bridge| fresh_report(bridge, ctx.now)?.stress);
+        ctx.context.metrics.highest_stress(&ctx.model.namespace, &ctx.model.name, stresses.fold(0.0, f64::max));
     }
-
-    let rules = Rules { desired, max: options.max.max(decision.desired).saturating_add(surge), ..group.rules.clone() };
-    let mut plan = bridges::plan(&rules, &bridges, ctx.now);
 
     let new_names = plan.actions.iter_mut().filter_map(|action| match action {
         bridges::Action::Create { name, .. } => Some(name),
@@ -143,7 +147,7 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>) ->
         stress: stress(&bridges, &plan.stands, ctx.now),
         waiting_for: plan.waiting.first().cloned(),
         why: Some(plan.waiting.first().map_or_else(|| why.clone(), |what| format!("{why}; {what}"))),
-        limited: limiting_reason(&rules, &plan, &bridges, options.max),
+        limited: limiting_reason(&rules, &plan, &bridges, decision.options.max),
         ..GroupStatus::default()
     };
     write_state(&decision.memory, &mut status);
@@ -240,7 +244,7 @@ fn samples(ctx: &GroupContext<'_>, group: &Group<'_>, bridges: &[Bridge]) -> Vec
     let shard = shard_uid(ctx);
     let staying: BTreeSet<&str> = bridges.iter().filter(stays).map(|bridge| bridge.uid.as_str()).collect();
     let counts = |uid: &str| staying.contains(uid);
-    ctx.context.fleet.samples(shard, group.kind, new.collect(), counts, ctx.now, retention(&group.scaling))
+    ctx.context.fleet.samples(shard, group.kind, new.collect(), counts, ctx.now, group.step.retention(&group.scaling))
 }
 
 /// Returns whether the pod is draining or shutting down, whether or not this controller requested it.

@@ -12,7 +12,10 @@ use super::{
 use crate::{
     api::{GroupKind, MoveEndpoints},
     build::{self, BalancerAddress, Component},
-    plan::{bridges::Rules, scaling::GroupModel},
+    plan::{
+        bridges::Rules,
+        scaling::{GroupModel, Step},
+    },
 };
 
 /// Time allowed for the remaining Jigasi pods to finish their calls after Jigasi is removed from the spec.
@@ -28,6 +31,7 @@ pub(super) fn group<'a>(ctx: &GroupContext<'a>) -> Option<Group<'a>> {
     let scaling = jigasi.group.clone();
     Some(Group {
         kind: GroupKind::Jigasi,
+        step: Step::Fixed,
         user_annotations: &jigasi.pod.annotations,
         revision: build::jigasi_revision(ctx.model, jigasi),
         serves: Vec::new(),
@@ -54,6 +58,7 @@ fn disabled_group<'a>(ctx: &GroupContext<'a>) -> Option<Group<'a>> {
     let scaling = GroupModel { kind: GroupKind::Jigasi, ..scaled_to_zero(&ctx.model.bridges.group) };
     Some(Group {
         kind: GroupKind::Jigasi,
+        step: Step::Fixed,
         user_annotations: &ctx.model.bridges.pod.annotations,
         revision: String::new(),
         serves: Vec::new(),

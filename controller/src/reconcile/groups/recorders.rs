@@ -21,6 +21,7 @@ use crate::{
     observe::{PodView, recorder::recorder},
     plan::{
         Note,
+        capacity::Allowance,
         recorders::{self, Action, REPORT_TIMEOUT, Recorder, RecorderState, Rules, Tally},
         report::Report,
         scaling::{self, Basis, Sample},
@@ -51,7 +52,7 @@ pub(super) struct RecorderPlan {
 
 /// Polls and plans one recorder group, without modifying the cluster. Returns `None` if the group cannot start yet, or
 /// if it is disabled, has no pods, and has no recording whose outcome is still to be reported.
-pub(super) async fn plan_group(ctx: &GroupContext<'_>, kind: GroupKind) -> Option<RecorderPlan> {
+pub(super) async fn plan_group(ctx: &GroupContext<'_>, kind: GroupKind, allowance: Allowance) -> Option<RecorderPlan> {
     if ctx.awaits_env(kind) {
         return None;
     }
@@ -82,8 +83,11 @@ pub(super) async fn plan_group(ctx: &GroupContext<'_>, kind: GroupKind) -> Optio
         };
 
         scaled = decision.change.as_ref().map(|change| audit::Entry::scaled(change, tally.count(), &decision.why));
+        let waiting_for = if tally.count() < rules.desired { allowance.describe().map(str::to_owned) } else { None };
+        let uploads = (tally.waiting > 0).then(|| waiting_recordings_message(recorders, kind, tally.waiting));
         status = Some(GroupStatus {
-            limited: (tally.waiting > 0).then(|| waiting_recordings_message(recorders, kind, tally.waiting)),
+            limited: uploads.or_else(|| waiting_for.clone()),
+            waiting_for,
             ..group_status(kind, tally, &decision)
         });
         period_changed = decision.memory.period != ctx.previous_status(kind).and_then(|before| before.period.clone());
@@ -97,7 +101,7 @@ pub(super) async fn plan_group(ctx: &GroupContext<'_>, kind: GroupKind) -> Optio
     }
 
     let prefix = build::name(&ctx.model.name, kind.into());
-    let mut actions = recorders::plan(&prefix, &found, &states, tally, &rules, ctx.now);
+    let mut actions = allowance.plan_recorders(&prefix, &found, &rules, ctx.now);
     let new_names = actions.iter_mut().filter_map(|action| match action {
         Action::Create { name, .. } => Some(name),
         _ => None,

@@ -1,5 +1,7 @@
 //! Finds a shard's pods on cordoned or unreachable nodes, and reports them in a condition.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 
@@ -29,8 +31,11 @@ pub(super) async fn observe(context: &Context, pods: &[Pod], now: Timestamp) -> 
 
     let is_cordoned = |name: &&str| nodes.get(*name).is_some_and(|node| node.cordoned);
     let is_unreachable = |name: &&str| nodes.get(*name).is_some_and(NodeState::is_unreachable);
-    // Count the web pods on unreachable nodes too, because Kubernetes would replace them only after five minutes.
-    let web_pods = scheduled(Component::Web).filter(|name| is_cordoned(name) || is_unreachable(name)).count();
+    // Count the web pods on unreachable nodes too, because Kubernetes would replace them only after five minutes. A
+    // shard that has lost its Prosody has no use for another one.
+    let has_prosody = scheduled(Component::Prosody).any(|name| !is_unreachable(&name));
+    let web_pods =
+        scheduled(Component::Web).filter(|name| is_cordoned(name) || (has_prosody && is_unreachable(name))).count();
 
     (!context.fleet.nodes.is_forbidden(now)).then(|| Cordoned {
         signalling_nodes: signalling().filter(is_cordoned).map(str::to_owned).collect(),
@@ -39,16 +44,22 @@ pub(super) async fn observe(context: &Context, pods: &[Pod], now: Timestamp) -> 
     })
 }
 
+pub(super) async fn unreachable_nodes(context: &Context, pods: &[Pod]) -> BTreeSet<String> {
+    let names: Vec<_> = pods.iter().map(PodView).filter_map(PodView::node_name).collect();
+    let nodes = context.fleet.nodes.states(&context.client, &names, context.now()).await;
+
+    nodes.into_iter().filter_map(|(name, node)| node.is_unreachable().then_some(name)).collect()
+}
+
 /// Returns the unreachable node on which Prosody or Jicofo has failed. Terminating pods count too, because a
 /// StatefulSet does not replace them while their node exists.
-pub(super) async fn unreachable_node(context: &Context, pods: &[Pod], health: ComponentHealth) -> Option<String> {
+pub(super) fn node_of_failure(pods: &[Pod], health: ComponentHealth, unreachable: &BTreeSet<String>) -> Option<String> {
     let has_failed = |pod: &PodView<'_>| {
         health.absent().any(|component| component != Component::Web.as_str() && pod.component() == Some(component))
     };
-    let names: Vec<_> = pods.iter().map(PodView).filter(has_failed).filter_map(PodView::node_name).collect();
+    let nodes = pods.iter().map(PodView).filter(has_failed).filter_map(PodView::node_name);
 
-    let nodes = context.fleet.nodes.states(&context.client, &names, context.now()).await;
-    nodes.into_iter().find_map(|(name, node)| node.is_unreachable().then_some(name))
+    nodes.filter_map(|name| unreachable.get(name)).min().cloned()
 }
 
 /// Returns the `OnCordonedNode` condition. A Jitsi replaces each of its shards for which the condition is true.

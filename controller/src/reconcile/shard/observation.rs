@@ -1,5 +1,7 @@
 //! Observes a shard through its pods, Jicofo and the proxies.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, core::DeserializeGuard};
@@ -7,7 +9,7 @@ use kube::{Api, ResourceExt, core::DeserializeGuard};
 use super::cordon;
 use crate::{
     api::{Counts, GroupKind, JitsiShard, Phase, SHARD_LABEL, ShardState, ShardStatus},
-    apply::{self, LiveObjects, read},
+    apply::{self, LiveObjects, ownership, read},
     build::Component,
     kube_client::pass,
     observe::{self, OwnerState, ShardPods},
@@ -32,6 +34,8 @@ pub(super) struct ShardObservation {
     pub(super) stopping_bridges: u64,
     /// The shard's pods on cordoned nodes, or `None` if the controller is not allowed to read nodes.
     pub(super) cordoned: Option<Cordoned>,
+    /// The unreachable nodes that have pods of the shard.
+    pub(super) unreachable_nodes: BTreeSet<String>,
     /// The unreachable node on which Prosody or Jicofo has failed.
     pub(super) unreachable_node: Option<String>,
     /// Time at which a component became unavailable.
@@ -63,7 +67,8 @@ pub(super) async fn observe_shard(
     let pod_client = &*context.media;
     let since = |kind| false_since(&status.conditions, kind);
 
-    let pods = observe::pods(client, &namespace, &format!("{SHARD_LABEL}={name}")).await?;
+    let mut pods = observe::pods(client, &namespace, &format!("{SHARD_LABEL}={name}")).await?;
+    pods.retain(|pod| !ownership::is_left_over(pod, &shard.metadata));
     let shard_pods = ShardPods::of(&pods, since(kinds::SIGNALLING), now);
     let all = observe::jicofo_stats(pod_client, &shard_pods.jicofo).await;
     let jicofo = JicofoStats::any(&all);
@@ -110,10 +115,12 @@ pub(super) async fn observe_shard(
         _ => Some(Reports { conferences, proxies: Vec::new(), proxies_expected: false }),
     };
 
+    let unreachable_nodes = cordon::unreachable_nodes(context, &pods).await;
     Ok(ShardObservation {
         stopping_bridges: shard_pods.stopping.max(reported_stopping),
         cordoned: cordon::observe(context, &pods, now).await,
-        unreachable_node: cordon::unreachable_node(context, &pods, health).await,
+        unreachable_node: cordon::node_of_failure(&pods, health, &unreachable_nodes),
+        unreachable_nodes,
         pods,
         shard_pods,
         health,

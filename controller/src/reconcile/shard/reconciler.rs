@@ -133,6 +133,7 @@ impl<'a> ShardReconciler<'a> {
             in_use: announced && self.observation.reports.as_ref().is_none_or(|reports| reports.conferences != Ok(0)),
             replaceable: announced && matches!(self.owner, OwnerState::Alive(_)) && self.observation.cordoned.is_some(),
             cordoned_for: cordoned_for.unwrap_or_default(),
+            has_no_other_node: observe::placement::has_no_other_node(&self.observation.pods),
         }
     }
 
@@ -148,8 +149,7 @@ fn own_published_state(shard: &JitsiShard, live: &LiveObjects) -> Option<ShardSt
     let name = shard.name_any();
     let service = live.get("Service", &build::name(&name, Component::Web))?;
 
-    let controller = service.owner_references().iter().find(|owner| owner.controller == Some(true));
-    let is_inherited = controller.is_some_and(|owner| Some(&owner.uid) != shard.metadata.uid.as_ref());
+    let is_inherited = apply::ownership::earlier_shard(&service.metadata, &shard.metadata).is_some();
     if is_inherited && !has_finalizer(shard.finalizers()) {
         return None;
     }

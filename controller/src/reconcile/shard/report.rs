@@ -246,6 +246,7 @@ impl ShardReconciler<'_> {
 
         [available, signalling, bridges, recorders, limited, cordoned, progressing, paused]
             .into_iter()
+            .chain(self.capacity_condition())
             .chain(warned)
             .collect()
     }

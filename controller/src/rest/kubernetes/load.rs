@@ -46,9 +46,10 @@ impl Rest {
         let mut calls = BTreeMap::<_, u64>::new();
         for pod in self.pods.state() {
             let instance = Instance(&pod);
-            if let (Some(GroupKind::Jigasi), Some(shard), false) = (instance.kind(), instance.shard(), instance.ended())
+            if let (Some(GroupKind::Jigasi), Some(shard), false) =
+                (instance.kind(), pod.owner_references().first(), instance.ended())
             {
-                let sum = calls.entry([pod.namespace().unwrap_or_default(), shard.to_owned()]).or_default();
+                let sum = calls.entry(shard.uid.clone()).or_default();
                 *sum = sum.saturating_add(instance.report().and_then(|report| report.endpoints).unwrap_or(0));
             }
         }
@@ -56,7 +57,7 @@ impl Rest {
         let shards = self.shards.state().into_iter().filter_map(|shard| {
             let key = key(&*shard);
             let status = shard.0.as_ref().ok()?.status.as_ref()?;
-            let calls = calls.get(&key).copied().unwrap_or(0).try_into().ok();
+            let calls = calls.get(&shard.uid().unwrap_or_default()).copied().unwrap_or(0).try_into().ok();
             Some((key, [status.people, status.conferences, calls]))
         });
 

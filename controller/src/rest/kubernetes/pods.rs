@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::{find, find::Found, write};
 use crate::{
     api::{GroupSpec, JitsiShard, RECONFIGURE_REQUESTED, SHARD_LABEL},
-    apply::{read, scoped},
+    apply::{ownership::is_left_over, read, scoped},
     metrics::RestMetrics,
     observe::PodView,
     rest::{
@@ -163,7 +163,10 @@ async fn pods(rest: &Rest, found: &Found) -> Result<Vec<Pod>, Refusal> {
     let api: Api<Pod> = Api::namespaced(rest.client.clone(), &found.namespace());
     let selector =
         format!("{SHARD_LABEL}={},app.kubernetes.io/component={}", found.shard.name_any(), found.kind.as_str());
-    Ok(read("list pods", api.list(&ListParams::default().labels(&selector))).await?.items)
+
+    let mut pods = read("list pods", api.list(&ListParams::default().labels(&selector))).await?.items;
+    pods.retain(|pod| !is_left_over(pod, &found.shard.metadata));
+    Ok(pods)
 }
 
 async fn reconfigure(rest: &Rest, name: &str) -> Result<Vec<InstanceState>, Refusal> {

@@ -166,3 +166,14 @@ fn controller_replicas_prefer_different_nodes_and_zones() {
     }
     assert!(topologies(&template("controller: {affinity: {podAntiAffinity: {}}}", &[]).unwrap()).is_empty());
 }
+
+#[test]
+fn jitsi_gets_the_pull_secrets_of_the_chart_unless_it_has_its_own() {
+    for (spec, expected) in [("{}", "chart"), ("{imagePullSecrets: [{name: own}]}", "own")] {
+        let values =
+            format!("imagePullSecrets: [{{name: chart}}]\njitsi: {{enabled: true, domain: a.org, spec: {spec}}}");
+        let objects = template(&values, &[]).unwrap();
+
+        assert_eq!(of_kind(&objects, "Jitsi")[0]["spec"]["imagePullSecrets"], json!([{"name": expected}]));
+    }
+}

@@ -1,10 +1,11 @@
-//! Capacity moves from a shard to its replacement.
+//! Capacity moves from a shard to its replacement, and goes to meetings first.
 
 use controller::api::{GroupKind, Phase};
+use kube::{ResourceExt, api::ListParams};
 use serde_json::json;
-use testkit::MERGE;
+use testkit::{ControlPlane, MERGE};
 
-use crate::support::TestController;
+use crate::support::{MINUTE, TestController};
 
 const OLD: &str = "jitsi-sample-0";
 const NEW: &str = "jitsi-sample-1";
@@ -51,4 +52,116 @@ async fn replacement_starts_with_the_size_of_the_old_shard_whose_bridges_go_as_t
 
     assert_eq!(kit.interrupted(), [""; 0]);
     assert!(!kit.event_reasons().await.contains(&"Refused".to_owned()));
+}
+
+/// Starts a controller whose cluster has nodes of these sizes.
+async fn start_with_nodes(sizes: &[&str]) -> TestController {
+    let kit = TestController::with(ControlPlane::shared(), sizes.len().try_into().unwrap(), Default::default()).await;
+    for (size, letter) in sizes.iter().zip('a'..) {
+        resize(&kit, letter, size).await;
+    }
+    kit.with_leader().await
+}
+
+async fn resize(kit: &TestController, letter: char, size: &str) {
+    let status = json!({"status": {"allocatable": {"memory": size}}});
+    kit.api().patch(&format!("/api/v1/nodes/{}-{letter}/status", kit.namespace()), MERGE, &status).await.ok();
+}
+
+async fn pod_names(kit: &TestController, shard: &str) -> Vec<String> {
+    let pods = kit.pods().list(&ListParams::default().labels(&format!("apps.jit.si/shard={shard}"))).await.unwrap();
+    pods.iter().map(ResourceExt::name_any).collect()
+}
+
+async fn wait_for_upgrade(kit: &TestController, shards: i32) {
+    kit.eventually("all shards are upgraded", async || {
+        let all = kit.shards().list(&ListParams::default()).await.unwrap();
+        all.iter().all(|shard| json!(shard.spec)["timezone"] == "Asia/Tokyo")
+    })
+    .await;
+    kit.wait_ready(shards).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn replacement_with_a_reused_name_ignores_the_pods_of_the_earlier_shard() {
+    let kit = TestController::start().await.with_leader().await;
+    kit.create_jitsi(
+        json!({"shards": 2, "jvb": {"exposure": "podIP", "strategy": {"type": "autoscaled", "maxReplicas": 3}}}),
+    )
+    .await;
+    kit.wait_ready(2).await;
+
+    for shard in [OLD, NEW] {
+        kit.instances.set(&format!("{shard}-jvb-0"), |bridge| bridge.stress = 1.5);
+        wait_for_size(&kit, shard, GroupKind::Jvb, 3).await;
+    }
+
+    kit.nodes().stops_after("jvb", 5 * MINUTE);
+    kit.patch_sample(json!({"spec": {"timezone": "Asia/Tokyo"}})).await;
+    wait_for_upgrade(&kit, 2).await;
+    wait_for_size(&kit, NEW, GroupKind::Jvb, 3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn replacement_of_a_lost_shard_gets_its_bridge_before_any_recorder() {
+    let kit = start_with_nodes(&["16Gi", "1Mi"]).await;
+    let jibri = json!({"enabled": true, "replicas": 3});
+    kit.create_jitsi(json!({"jvb": {"exposure": "podIP"}, "jibri": jibri, "proxy": {"enabled": false}})).await;
+    kit.wait_ready(1).await;
+    wait_for_size(&kit, OLD, GroupKind::Jibri, 3).await;
+    let before = pod_names(&kit, OLD).await;
+
+    resize(&kit, 'b', "6Gi").await;
+    let node = format!("/api/v1/nodes/{}-a", kit.namespace());
+    let ready = json!({"type": "Ready", "status": "Unknown", "lastTransitionTime": kit.cluster.now()});
+    resize(&kit, 'a', "1Mi").await;
+    kit.api().patch(&format!("{node}/status"), MERGE, &json!({"status": {"conditions": [ready]}})).await.ok();
+    kit.instances.set(&format!("{OLD}-jvb-0"), |bridge| bridge.unresponsive = true);
+    kit.set_conferences(OLD, 1);
+    kit.nodes().set_ready(&format!("{OLD}-prosody-0"), false);
+
+    kit.wait_for_phase(NEW, Phase::Ready).await;
+    wait_for_size(&kit, NEW, GroupKind::Jibri, 1).await;
+    tokio::time::sleep(2 * MINUTE).await;
+    assert_eq!(pod_names(&kit, OLD).await, before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn empty_shard_makes_room_for_an_upgrade() {
+    let kit = start_with_nodes(&["8Gi"]).await;
+    kit.create_jitsi(json!({"shards": 2, "jvb": {"exposure": "podIP"}})).await;
+    kit.wait_ready(2).await;
+    kit.set_conferences(NEW, 1);
+
+    kit.patch_sample(json!({"spec": {"timezone": "Asia/Tokyo"}})).await;
+    kit.wait_for_phase("jitsi-sample-2", Phase::Ready).await;
+    tokio::time::sleep(3 * MINUTE).await;
+    assert!(!kit.shards().get(NEW).await.unwrap().spec.drain);
+
+    kit.set_conferences(NEW, 0);
+    wait_for_upgrade(&kit, 2).await;
+    assert_eq!(kit.interrupted(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn spare_of_another_shard_gives_way_to_a_bridge_within_a_quota() {
+    let kit = TestController::start().await.with_leader().await;
+    let jvb = json!({"exposure": "podIP", "strategy": {"type": "autoscaled", "maxReplicas": 3}});
+    kit.create_jitsi(json!({"shards": 2, "jvb": jvb, "jibri": {"enabled": true}})).await;
+    kit.wait_ready(2).await;
+    for shard in [OLD, NEW] {
+        wait_for_size(&kit, shard, GroupKind::Jibri, 1).await;
+    }
+
+    let pods = kit.pods().list(&ListParams::default()).await.unwrap().items.len();
+    let quota = json!({"metadata": {"name": "all"}, "spec": {"hard": {"pods": pods}}});
+    kit.api().post("v1/resourcequotas", &quota).await.ok();
+    kit.eventually("the quota counts", async || {
+        kit.api().get("v1/resourcequotas/all").await.ok()["status"]["used"].is_object()
+    })
+    .await;
+
+    kit.instances.set(&format!("{OLD}-jvb-0"), |bridge| bridge.stress = 1.5);
+    wait_for_size(&kit, OLD, GroupKind::Jvb, 3).await;
+    wait_for_size(&kit, NEW, GroupKind::Jibri, 0).await;
 }

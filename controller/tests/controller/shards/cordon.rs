@@ -7,7 +7,7 @@ use kube::{
     api::{DeleteParams, EvictParams, ListParams, PostParams},
 };
 use serde_json::json;
-use testkit::{Fault, MERGE};
+use testkit::{ControlPlane, Fault, MERGE};
 
 use crate::support::{MINUTE, TestController, groups::ShardFixture};
 
@@ -188,4 +188,18 @@ async fn participants_leave_a_bridge_that_karpenter_has_deleted_early() {
         taint(&kit, &kit.node_of("alone-jvb-0").await, KARPENTER).await;
         kit.eventually("the participants move", async || !kit.instances.move_requests().is_empty()).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn drain_of_the_only_node_leaves_the_site_running() {
+    let kit = TestController::with(ControlPlane::shared(), 1, Default::default()).await.with_leader().await;
+    kit.create_jitsi(json!({})).await;
+    kit.wait_ready(1).await;
+
+    let prosody = pods(&kit, "prosody").await.remove(0);
+    cordon(&kit, &node(&prosody)).await;
+    tokio::time::sleep(12 * MINUTE).await;
+
+    assert!(!may_evict(&kit, &prosody).await);
+    assert!(pods(&kit, "jvb").await[0].labels().contains_key("apps.jit.si/protected"));
 }

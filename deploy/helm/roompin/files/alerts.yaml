@@ -405,6 +405,16 @@ groups:
           runbook: docs/alerts.md#roompinrecordingwaits
           runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinrecordingwaits
 
+      - alert: RoompinBridgeOverloaded
+        expr: roompin_controller_shard_highest_stress >= 0.9
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A bridge of {{ $labels.shard }} has a stress level of {{ $value | humanize }}.
+          description: Its participants may get worse video, or fewer videos.
+          runbook: docs/alerts.md#roompinbridgeoverloaded
+          runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinbridgeoverloaded
+
       - alert: RoompinBridgesAtMost
         expr: >-
           (roompin_controller_group_instances + roompin_controller_group_draining or roompin_controller_group_instances)

@@ -14,6 +14,9 @@ spec:
   {{- if and (kindIs "invalid" $spec.shards) (not (kindIs "invalid" $jitsi.shardCount)) }}
   {{- $_ := set $spec "shards" (int $jitsi.shardCount) }}
   {{- end }}
+  {{- if and .Values.imagePullSecrets (kindIs "invalid" $spec.imagePullSecrets) }}
+  {{- $_ := set $spec "imagePullSecrets" .Values.imagePullSecrets }}
+  {{- end }}
   {{- if $jitsi.domain }}
   {{- $_ := set $spec "domain" $jitsi.domain }}
   {{- end }}

@@ -1,9 +1,15 @@
 //! A minimal scheduler that picks the emptiest node on which a pod fits. It considers cordons, taints, node names,
-//! node selectors and host ports.
+//! node selectors, host ports and memory.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::{
+    api::core::v1::{Node, Pod},
+    apimachinery::pkg::api::resource::Quantity,
+};
 use kube::{
     Api, ResourceExt,
     api::{Patch, PatchParams, PostParams},
@@ -16,6 +22,20 @@ fn host_ports(pod: &Pod) -> BTreeSet<Port> {
     let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
     let ports = containers.flat_map(|container| container.ports.iter().flatten());
     ports.filter_map(|port| Some((port.protocol.clone(), port.host_port?))).collect()
+}
+
+/// Returns the memory in a list of resources, if its unit is `Mi` or `Gi`.
+fn mebibytes(resources: Option<&BTreeMap<String, Quantity>>) -> Option<u64> {
+    let text = &resources?.get("memory")?.0;
+    let parse = |(unit, factor)| Some(text.strip_suffix(unit)?.parse::<u64>().ok()? * factor);
+    [("Mi", 1_u64), ("Gi", 1024)].into_iter().find_map(parse)
+}
+
+fn has_memory_for<'a>(node: &Node, pods: impl Iterator<Item = &'a Pod>) -> bool {
+    let containers = pods.flat_map(|pod| &pod.spec).flat_map(|spec| &spec.containers);
+    let requested: u64 = containers.filter_map(|one| mebibytes(one.resources.as_ref()?.requests.as_ref())).sum();
+
+    node.status.as_ref().and_then(|status| mebibytes(status.allocatable.as_ref())).is_none_or(|all| requested <= all)
 }
 
 /// Returns the node to which a DaemonSet has pinned the pod.
@@ -40,7 +60,7 @@ pub(super) async fn schedule(api: &Api<Pod>, pods: &[Arc<Pod>], nodes: &[Arc<Nod
     for pod in pods.iter().filter(|pod| node_name(pod).is_none() && pod.metadata.deletion_timestamp.is_none()) {
         let (ports, required) = (host_ports(pod), required_node(pod));
         let mut free: Vec<(usize, String)> = Vec::new();
-        let mut port_conflict = false;
+        let mut reason = "node(s) didn't match Pod's node affinity/selector";
         for node in nodes {
             let name = node.name_any();
             let cordoned =
@@ -53,7 +73,9 @@ pub(super) async fn schedule(api: &Api<Pod>, pods: &[Arc<Pod>], nodes: &[Arc<Nod
             }
             let pods_on_node = placed.iter().filter(|(node, _)| *node == name);
             if pods_on_node.clone().any(|(_, other)| !host_ports(other).is_disjoint(&ports)) {
-                port_conflict = true;
+                reason = "node(s) didn't have free ports for the requested pod ports";
+            } else if !has_memory_for(node, pods_on_node.clone().map(|(_, other)| *other).chain([&**pod])) {
+                reason = "Insufficient memory";
             } else {
                 free.push((pods_on_node.count(), name));
             }
@@ -69,17 +91,12 @@ pub(super) async fn schedule(api: &Api<Pod>, pods: &[Arc<Pod>], nodes: &[Arc<Nod
                 placed.push((node, pod));
             }
         } else {
-            mark_unschedulable(api, pod, nodes.len(), port_conflict).await;
+            mark_unschedulable(api, pod, nodes.len(), reason).await;
         }
     }
 }
 
-async fn mark_unschedulable(api: &Api<Pod>, pod: &Pod, nodes: usize, port_conflict: bool) {
-    let reason = if port_conflict {
-        "node(s) didn't have free ports for the requested pod ports"
-    } else {
-        "node(s) didn't match Pod's node affinity/selector"
-    };
+async fn mark_unschedulable(api: &Api<Pod>, pod: &Pod, nodes: usize, reason: &str) {
     let message = format!("0/{nodes} nodes are available: {nodes} {reason}.");
     let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
     if conditions.into_iter().any(|one| one.message.as_deref() == Some(&message)) {

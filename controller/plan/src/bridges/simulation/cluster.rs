@@ -1,5 +1,6 @@
 //! Nodes and pods: the scheduler, the kubelet, and the processes in the pods.
 
+use jiff::Timestamp;
 use rand::RngExt;
 
 use super::world::{Node, World};
@@ -10,12 +11,31 @@ use crate::{
 
 /// A bridge's process.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Process {
-    pub(super) drain: Option<i64>,
-    pub(super) graceful: bool,
+pub(crate) struct Process {
+    pub(crate) drain: Option<i64>,
+    pub(crate) graceful: bool,
     /// Time at which the process exits.
-    pub(super) exit: Option<i64>,
-    pub(super) participants: u32,
+    pub(crate) exit: Option<i64>,
+    pub(crate) participants: u32,
+}
+
+impl Process {
+    pub(crate) fn stress(&self) -> f64 {
+        f64::from(self.participants) / 100.0
+    }
+
+    pub(crate) fn report(&self, at: Timestamp) -> Report {
+        Report {
+            at: Some(at),
+            stress: Some(self.stress()),
+            endpoints: Some(self.participants.into()),
+            drain: Some(self.drain.is_some()),
+            graceful_shutdown: Some(self.graceful),
+            shutting_down: Some(self.exit.is_some()),
+            healthy: Some(true),
+            ..Report::default()
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -9,7 +9,6 @@ use super::{
 };
 use crate::{
     bridges::{Action, Bridge, BridgeDrainState, PodPhase, Port, State, counts, plan},
-    report::Report,
     scaling,
     scaling::{Sample, ScaleCause, ScalingInput},
 };
@@ -54,16 +53,7 @@ impl World {
             let lost = self.fault_occurs("poll_lost");
             let pod = &mut self.pods[index];
             let Some(process) = pod.process.as_ref().filter(|_| !pod.never_responds && !lost) else { continue };
-            let report = Report {
-                at: Some(at),
-                stress: Some(f64::from(process.participants) / 100.0),
-                endpoints: Some(u64::from(process.participants)),
-                drain: Some(process.drain.is_some()),
-                graceful_shutdown: Some(process.graceful),
-                shutting_down: Some(process.exit.is_some()),
-                healthy: Some(true),
-                ..Report::default()
-            };
+            let report = process.report(at);
             pod.served = true;
             if sample && pod.drain_state.drain_since.is_none() && now >= pod.ready_at {
                 self.samples.push(Sample {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use controller_api::MoveEndpoints;
 
 use super::{at, bridges, check, notes, plan_at, rules, summarize, written_drain_state};
-use crate::bridges::{Rules, reason};
+use crate::bridges::{Rules, plan_with, reason};
 
 #[test]
 fn drain_is_recorded_before_the_command_is_sent() {
@@ -164,4 +164,17 @@ fn future_timestamps_restart_the_timers() {
     let plan = plan_at(&rules, &bridges("5,drains,stops@7200 9", 20), 20);
     assert_eq!(written_drain_state(&plan, "x-jvb-0").shutdown_since, Some(at(20)));
     assert_eq!(summarize(&plan), "remember 0 ScaleDown+stop");
+}
+
+#[test]
+fn autoscaler_moves_participants_at_the_deadline_and_disconnects_nobody() {
+    let plan = |text| summarize(&plan_with(&rules(1, 3), &bridges(text, 9999), true, at(9999)));
+
+    assert_eq!(plan("5,drains,stops@3600 20"), "move 0");
+    assert_eq!(plan("5,drains,stops@3600,said@5000 20"), "stop 0");
+    for ended in
+        ["5,drains,stops@3600,cordoned 20", "5,drains,stops@3600,Outdated 20", "5,drains,stops@3600,said,unready 20"]
+    {
+        assert!(plan(ended).starts_with("delete 0"), "{ended}");
+    }
 }

@@ -1,0 +1,67 @@
+//! Makes room for a new shard that does not fit into the cluster.
+
+use super::{Action, Health, Observed, Plan, Wanted, select::Selection};
+use crate::capacity::SETTLING_TIME;
+
+impl Observed {
+    /// Returns whether this is a new shard whose essential pods do not fit.
+    pub(super) fn awaits_room(&self) -> bool {
+        self.active() && self.health == Health::Starting && self.lacks_capacity_for.is_some()
+    }
+
+    fn needs_room_now(&self) -> bool {
+        self.awaits_room() && self.lacks_capacity_for >= Some(SETTLING_TIME)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.load.is_some_and(|load| load.conferences == 0)
+    }
+}
+
+impl Selection<'_> {
+    /// Gives up one shard for a new one that does not fit, if that costs no meeting.
+    pub(super) fn make_room(&mut self, wanted: Wanted, shards: &[Observed]) {
+        let Some(last) = self.targets.iter().rposition(|shard| shard.needs_room_now()) else { return };
+
+        // New shards can share the free capacity so that none of them starts.
+        if self.is_deadlocked() && self.targets.iter().filter(|shard| shard.awaits_room()).count() > 1 {
+            self.gives_way = Some(self.targets.remove(last));
+            return;
+        }
+
+        // The new shard may never fit, so at most one shard is missing at a time.
+        let serving = self.kept().filter(|shard| shard.health == Health::Serving).count();
+        let is_room_expected = shards.iter().any(|shard| shard.is_leaving() && shard.is_empty());
+        if serving < wanted.shards.max(2) || is_room_expected {
+            return;
+        }
+
+        let empty = self.interim.iter().rposition(|shard| shard.health == Health::Serving && shard.is_empty());
+        self.gives_way = empty.map(|index| self.interim.remove(index));
+    }
+
+    /// Returns whether no shard works, and all new shards wait for capacity.
+    pub(super) fn is_deadlocked(&self) -> bool {
+        let is_hopeful = |shard: &Observed| match shard.health {
+            Health::Starting => !shard.awaits_room(),
+            health => health <= Health::Unknown,
+        };
+        self.awaits_room() && !self.kept().any(is_hopeful)
+    }
+
+    pub(super) fn awaits_room(&self) -> bool {
+        self.targets.iter().any(|shard| shard.awaits_room())
+    }
+}
+
+/// Removes the shard that gives way.
+pub(super) fn remove(plan: &mut Plan, selection: &Selection<'_>) {
+    let Some(shard) = selection.gives_way else { return };
+    if shard.announced {
+        return plan.drain(&shard.name, "it is empty, and another shard needs its capacity");
+    }
+
+    // The next plan would cancel a drain, because the shard is still desired.
+    plan.actions.push(Action::Delete(shard.name.clone()));
+    plan.add_event("ShardRemoved", format!("Shard {} is deleted until another shard has found room.", shard.name));
+}

@@ -1,0 +1,58 @@
+//! Finds out which of a shard's pods have a node, and which lack capacity. No I/O.
+
+use k8s_openapi::api::core::v1::Pod;
+
+use super::PodView;
+use crate::{
+    build::Component,
+    plan::capacity::{Placement, Placements},
+};
+
+/// Returns whether a message of the API server says that a quota is used up.
+pub(crate) fn exceeds_quota(message: &str) -> bool {
+    message.contains("exceeded quota")
+}
+
+/// Returns the placement of a shard's `pods`. `refusal` gives the reason why a component's latest pod was not created.
+pub(crate) fn placements(
+    pods: &[Pod],
+    is_unreachable: impl Fn(&str) -> bool,
+    refusal: impl Fn(Component) -> Option<String>,
+) -> Placements {
+    let of = |component: Component| {
+        let own = pods.iter().map(PodView).filter(|pod| pod.component() == Some(component.as_str()));
+        let mut found: Vec<_> = own.filter_map(|pod| placement(pod, &is_unreachable)).collect();
+
+        if let Some(message) = refusal(component) {
+            found.push(if exceeds_quota(&message) { Placement::NoCapacity } else { Placement::Pending });
+        }
+        found
+    };
+
+    Placements {
+        prosody: of(Component::Prosody),
+        jicofo: of(Component::Jicofo),
+        web: of(Component::Web),
+        bridges: of(Component::Jvb),
+    }
+}
+
+fn placement(pod: PodView<'_>, is_unreachable: impl Fn(&str) -> bool) -> Option<Placement> {
+    if pod.node_name().is_some_and(is_unreachable) {
+        return Some(Placement::Unreachable);
+    }
+    if pod.is_deleting() || pod.has_terminated() {
+        return None;
+    }
+    if pod.node_name().is_some() || pod.phase() != "Pending" {
+        return Some(Placement::Placed);
+    }
+
+    let lacks_capacity = ["Insufficient", "Too many pods"].iter().any(|words| pod.scheduler_message().contains(words));
+    Some(if lacks_capacity { Placement::NoCapacity } else { Placement::Pending })
+}
+
+/// Returns whether no node takes the web server that replaces one on a cordoned node. It is a shard's smallest pod.
+pub(crate) fn has_no_other_node(pods: &[Pod]) -> bool {
+    pods.iter().map(PodView).any(|pod| pod.component() == Some(Component::Web.as_str()) && pod.is_unschedulable())
+}
