@@ -1,6 +1,7 @@
 //! The metrics that `/metrics` exports, in a dedicated registry.
 
 mod load;
+mod observed;
 mod rest;
 mod scaling;
 
@@ -12,13 +13,13 @@ use prometheus::{
     Encoder, Gauge, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry, TextEncoder,
 };
 
-use self::load::LoadMetrics;
-pub(crate) use self::scaling::ScalingCounters;
+use self::{load::LoadMetrics, observed::ObservedMetrics};
 pub use self::{
     load::LoadSample,
     rest::{GroupSample, RestMetrics, SidecarOutcome},
     scaling::ScalingCounts,
 };
+pub(crate) use self::{observed::Observation, scaling::ScalingCounters};
 use crate::api::{GroupKind, Phase};
 
 /// Buckets for reconcile durations in seconds, from a reconcile with no work up to the request timeout.
@@ -82,6 +83,7 @@ pub struct Metrics {
     pub rest: RestMetrics,
     moves: ScalingCounters,
     load: LoadMetrics,
+    pub(crate) observed: ObservedMetrics,
     groups: Mutex<Option<GroupSource>>,
 }
 
@@ -186,6 +188,7 @@ impl Metrics {
             rest: RestMetrics::new(&registry, autoscaler_names),
             moves: ScalingCounters::new(&registry, autoscaler_names),
             load: LoadMetrics::new(&registry),
+            observed: ObservedMetrics::new(&registry),
             groups: Mutex::default(),
             registry,
         }
@@ -248,10 +251,6 @@ impl Metrics {
         };
     }
 
-    pub(crate) fn highest_stress(&self, namespace: &str, shard: &str, stress: f64) {
-        self.load.stresses.lock().insert([namespace, shard].map(str::to_owned), stress);
-    }
-
     /// Sets the callback that supplies groups and load. Only the leader exports them, so that sums across replicas are
     /// correct.
     pub fn know_groups(&self, groups: impl Fn() -> (Vec<GroupSample>, LoadSample) + Send + 'static) {
@@ -281,6 +280,7 @@ impl Metrics {
             _ => Default::default(),
         };
         self.load.update(&load);
+        self.observed.update(&load);
         self.rest.update(&groups);
         self.moves.update(&groups);
 

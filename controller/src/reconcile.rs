@@ -10,6 +10,7 @@ mod jicofo_poller;
 mod jitsi;
 mod malformed;
 mod nodes;
+mod recordings;
 mod refusal;
 mod refused_shards;
 mod requeue;

@@ -144,8 +144,8 @@ pub struct RecorderSpec {
     #[x_kube(validation = schema::within("a number of recorders", 0..=1000))]
     pub max_replicas: Option<i32>,
 
-    /// Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If this field is set, `replicas` is
-    /// the minimum number of recorders instead of the number of idle recorders.
+    /// Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If this field has more than a
+    /// schedule of counts, `replicas` is the minimum number of recorders instead of the number of idle recorders.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scaling: Option<ScalingSpec>,
 
@@ -158,7 +158,7 @@ pub struct RecorderSpec {
     pub bucket: Option<BucketSpec>,
 
     /// ConfigMap whose `finalize.sh` key contains a script to run after each recording. The script receives the
-    /// recording's directory as its argument.
+    /// recording's directory as its argument, and is repeated until it succeeds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "finalizeScriptCM")]
     #[schemars(schema_with = "schema::compact::<LocalObjectReference>")]

@@ -12,8 +12,10 @@ pub const AVAILABLE: &str = "Available";
 pub const SIGNALLING: &str = "SignallingAvailable";
 /// At least one bridge is ready.
 pub const BRIDGES: &str = "BridgesAvailable";
-/// At least one recorder is ready, or recording is disabled.
+/// A request to record would find an idle recorder, or recording is disabled.
 pub const RECORDERS: &str = "RecordersAvailable";
+/// A recording waits in its pod, or the next one would. This condition is present only while it is true.
+pub const RECORDINGS_AT_RISK: &str = "RecordingsAtRisk";
 /// All visitor nodes are ready. This condition is present only with `spec.visitors`.
 pub const VISITORS: &str = "VisitorsAvailable";
 /// No proxy reports a critical finding. This condition is present only if the Jitsi has proxies.

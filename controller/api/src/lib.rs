@@ -131,6 +131,10 @@ pub const RECORDING_WAITS: &str = "apps.jit.si/recording-waits";
 pub const RECORDING_OUTCOME: &str = "apps.jit.si/recording-outcome";
 /// Annotation on a recorder that cannot open the public URL: the exit code of curl.
 pub const SITE_ERROR: &str = "apps.jit.si/site-error";
+/// Annotation on a recorder that cannot upload to its bucket: an HTTP status, or else the exit code of curl.
+pub const BUCKET_ERROR: &str = "apps.jit.si/bucket-error";
+/// Annotation on a recorder whose recording waits: the current URL, name and region of its bucket, with spaces between.
+pub const BUCKET: &str = "apps.jit.si/bucket";
 /// Annotation on a pod: requests that the sidecar shut down its instance. Holds the request time (RFC 3339).
 pub const SHUTDOWN_REQUESTED: &str = "apps.jit.si/shutdown-requested";
 /// Annotation on a pod: requests that the sidecar reconfigure its instance. Holds the request time (ISO 8601).

@@ -25,6 +25,9 @@ pub(crate) const SETTLING_TIME: Duration = Duration::from_secs(60);
 /// Time that a shard waits for a new node, or for an empty shard to make room, before a working shard gives up pods.
 const SHARD_PATIENCE: Duration = Duration::from_secs(240);
 
+/// The status of a group whose idle pods have been removed.
+pub const GIVING_WAY: &str = "idle pods give way to pods that meetings need";
+
 /// Whether a pod has a node, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Placement {
@@ -159,7 +162,7 @@ impl Allowance {
     /// Describes the restriction, for the status of a group that is below its desired size.
     pub fn describe(self) -> Option<&'static str> {
         if !self.idle {
-            return Some("idle pods give way to pods that meetings need");
+            return Some(GIVING_WAY);
         }
         (!self.grow).then_some("the pods that meetings need must get a node first")
     }

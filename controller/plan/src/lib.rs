@@ -11,6 +11,7 @@
 //! - [`bridge_group`]: both of these for one group, within the limits of its shard.
 //! - [`capacity`]: which pods give way if not all of them fit into the cluster.
 //! - [`recorders`]: which recorders to create, isolate and delete.
+//! - [`recording`]: whether a shard can record.
 //! - [`machines`]: which virtual machines to launch, shut down and delete.
 //! - [`report`]: the status that an instance reports.
 //!
@@ -29,6 +30,7 @@ pub mod drain;
 #[allow(missing_docs, reason = "not part of the stable API, so fields with obvious names have no comment")]
 pub mod machines;
 pub mod recorders;
+pub mod recording;
 pub mod report;
 pub mod scaling;
 pub mod shard;

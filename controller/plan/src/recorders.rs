@@ -101,6 +101,11 @@ pub struct Recorder {
 }
 
 impl Recorder {
+    /// Returns whether the recorder was not in use when its node failed. Its last report may still be recent.
+    fn is_lost_spare(&self) -> bool {
+        self.unreachable && self.answer.is_none() && self.label.is_none_or(|label| label == Busy::Idle)
+    }
+
     fn is_ready(&self) -> bool {
         self.unready_since.is_none()
     }
@@ -172,7 +177,7 @@ pub enum DeleteReason {
     /// The recorder is idle and not needed. It is polled again before deletion, because a recording may have just
     /// started.
     Surplus,
-    /// The recorder is idle and has an outdated template. It is polled again before deletion.
+    /// The recorder is idle and has an outdated template or a cordoned node. It is polled again before deletion.
     Outdated,
 }
 

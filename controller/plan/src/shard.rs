@@ -184,8 +184,8 @@ pub struct View {
     pub bridges_run: bool,
     /// Whether a bridge is shutting down and may still carry calls.
     pub bridges_stopping: bool,
-    /// Whether the shard is new and has visitor nodes (Prosody servers for visitors) that are not ready. Once a shard
-    /// has been announced, losing a visitor node does not change its state, because most conferences need none.
+    /// Whether the shard is new and waits for visitor nodes (Prosody servers for visitors) or a recorder. Once a shard
+    /// has been announced, losing those does not change its state, because most conferences need none.
     pub awaits_visitor_nodes: bool,
     /// Whether another shard behind the same proxies accepts new conferences.
     pub elsewhere: bool,

@@ -7,6 +7,7 @@
 //!    are created.
 //! 2. **Availability.** Other active shards stay until the desired number of shards is serving without them. Only the
 //!    deadline of a shard's node overrides this, and a changed login: one serving shard with the new login is enough.
+//!    In an ordinary upgrade, a shard that cannot record does not count for one that can.
 //! 3. **Fallback.** If no active shard works, a working shard returns to service, even if it needs replacement.
 //! 4. **Surge.** Replacements normally run one at a time, using one shard more than desired. Urgent replacements all
 //!    start at once, as long as the number of shards stays within twice the desired number plus one.

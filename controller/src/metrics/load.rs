@@ -1,9 +1,6 @@
 //! Metrics for the load of each shard and the desired number of shards.
 
-use std::collections::BTreeMap;
-
 use common::metrics::{float_gauges, gauges};
-use parking_lot::Mutex;
 use prometheus::{GaugeVec, IntGaugeVec, Registry};
 
 use crate::api::JitsiStatus;
@@ -27,9 +24,6 @@ pub(super) struct LoadMetrics {
     desired: IntGaugeVec,
     stress: GaugeVec,
     stalled: IntGaugeVec,
-    highest_stress: GaugeVec,
-    /// The values of `highest_stress`, which no status contains.
-    pub(super) stresses: Mutex<BTreeMap<[String; 2], f64>>,
 }
 
 impl LoadMetrics {
@@ -63,13 +57,6 @@ impl LoadMetrics {
                 "1 for each resource whose spec cannot take effect. The reason is Invalid, Malformed or RolloutStuck.",
                 &["namespace", "kind", "name", "reason"],
             ),
-            stresses: Mutex::default(),
-            highest_stress: float_gauges(
-                registry,
-                "roompin_controller_shard_highest_stress",
-                "Stress level of the shard's most loaded bridge. Absent for the bridges of a DaemonSet.",
-                &["namespace", "shard"],
-            ),
             stress: float_gauges(
                 registry,
                 "roompin_controller_jitsi_stress",
@@ -83,11 +70,6 @@ impl LoadMetrics {
     pub(super) fn update(&self, sample: &LoadSample) {
         self.shards.iter().chain([&self.visitors, &self.desired, &self.stalled]).for_each(IntGaugeVec::reset);
         self.stress.reset();
-        self.highest_stress.reset();
-
-        let mut stresses = self.stresses.lock();
-        stresses.retain(|shard, _| sample.shards.iter().any(|(labels, _)| labels == shard));
-        stresses.iter().for_each(|(labels, stress)| self.highest_stress.with_label_values(labels).set(*stress));
 
         sample.stalled.iter().for_each(|labels| self.stalled.with_label_values(labels).set(1));
         for (labels, figures) in &sample.shards {

@@ -48,8 +48,13 @@ fn placement(pod: PodView<'_>, is_unreachable: impl Fn(&str) -> bool) -> Option<
         return Some(Placement::Placed);
     }
 
-    let lacks_capacity = ["Insufficient", "Too many pods"].iter().any(|words| pod.scheduler_message().contains(words));
-    Some(if lacks_capacity { Placement::NoCapacity } else { Placement::Pending })
+    Some(if lacks_capacity(pod) { Placement::NoCapacity } else { Placement::Pending })
+}
+
+/// Returns whether the scheduler has found a suitable node for the pod, but none with enough free resources.
+pub(crate) fn lacks_capacity(pod: PodView<'_>) -> bool {
+    pod.is_unschedulable()
+        && ["Insufficient", "Too many pods"].iter().any(|words| pod.scheduler_message().contains(words))
 }
 
 /// Returns whether no node takes the web server that replaces one on a cordoned node. It is a shard's smallest pod.

@@ -8,7 +8,9 @@ use kube::ResourceExt;
 
 use super::PodView;
 use crate::{
-    api::{PROTECTED_UNTIL, RECORDING_OUTCOME, RECORDING_WAITS, SITE_ERROR, STATE_LABEL, TEMPLATE_REVISION},
+    api::{
+        BUCKET_ERROR, PROTECTED_UNTIL, RECORDING_OUTCOME, RECORDING_WAITS, SITE_ERROR, STATE_LABEL, TEMPLATE_REVISION,
+    },
     plan::{
         bridges::PodPhase,
         recorders::{Recorder, SHORT_GRACE_SECS},
@@ -49,6 +51,28 @@ pub fn recorder(pod: &Pod, revision: Option<&str>) -> Recorder {
 pub(crate) fn holds_recording(pod: &Pod) -> bool {
     label(pod).is_some_and(|label| label != Busy::Idle)
         && PodView(pod).non_empty_annotation(RECORDING_OUTCOME).is_none()
+}
+
+/// Returns whether the pod has a finished recording that it could not store.
+pub(crate) fn is_waiting(pod: &Pod) -> bool {
+    holds_recording(pod) && PodView(pod).annotation(RECORDING_WAITS).is_some() && !PodView(pod).has_terminated()
+}
+
+/// Returns advice for the operator if the pod is an idle recorder that cannot upload. Others no longer check that.
+pub(crate) fn bucket_advice(pod: &Pod) -> Option<String> {
+    if label(pod) != Some(Busy::Idle) || PodView(pod).is_deleting() {
+        return None;
+    }
+
+    let code = PodView(pod).parsed_annotation::<u16>(BUCKET_ERROR)?;
+    let source = if code < 200 { "curl error" } else { "HTTP status" };
+    let subject = match code {
+        401 | 403 => "the keys and their permissions",
+        404 => "bucket.name",
+        300..=400 => "bucket.region and bucket.host",
+        _ => "bucket.host and the storage service",
+    };
+    Some(format!("Recorders cannot upload to their bucket ({source} {code}). Check {subject}."))
 }
 
 /// Returns advice for the operator if the recorder has reported that it cannot open the public URL.

@@ -27,17 +27,22 @@ use self::{capacity::Capacity, context::GroupContext};
 use super::{
     Context, Error, in_force,
     in_force::{Access, InForce},
+    recordings,
     requeue::GROUP_POLL_INTERVAL,
     retained,
 };
 use crate::{
-    api::{DRAIN_FINALIZER, GroupKind, INITIAL_SIZES, JitsiShard, SHARD_LABEL},
+    api::{DRAIN_FINALIZER, GroupKind, GroupStatus, INITIAL_SIZES, JitsiShard, SHARD_LABEL},
     apply::{ownership, read},
     build,
     kube_client::pass,
+    metrics::Observation,
     model::{Owner, ShardModel},
     observe,
-    observe::PodView,
+    observe::{
+        PodView,
+        recorder::{bucket_advice, is_waiting},
+    },
 };
 
 /// Reconciles the groups of one shard.
@@ -148,7 +153,8 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         planned.push((group, plan));
     }
 
-    let creates_bridges = planned.iter().any(|(group, plan)| group.kind == GroupKind::Jvb && plan.creates_pods());
+    let of_bridges = planned.iter().find(|(group, _)| group.kind == GroupKind::Jvb).map(|(_, plan)| plan);
+    let creates_bridges = of_bridges.is_some_and(group::GroupPlan::creates_pods);
     let mut recorders = Vec::new();
     for kind in [GroupKind::Jibri, GroupKind::SipJibri] {
         recorders.extend(recorders::plan_group(&ctx, kind, capacity.of_recorders(&ctx, kind, creates_bridges)).await);
@@ -163,6 +169,8 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
             group.waiting_for = Some(refusal);
         }
     }
+
+    record_metrics(&ctx, &groups, of_bridges.map_or(0.0, |plan| plan.highest_stress(now)));
 
     // Persist the decisions before executing them.
     status::write(&ctx, groups).await?;
@@ -187,6 +195,9 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         first_error = first_error.or(Some(error));
     }
     first_error = first_error.or(daemon_set::follow_nodes(&ctx, &nodes).await.err());
+    if model.jitsi.is_none() {
+        first_error = first_error.or(recordings::correct_buckets(&context, &pods, &model).await.err().map(Error::from));
+    }
 
     match first_error {
         // Pods and their Services disappear at any time, for example when a bridge has finished terminating.
@@ -195,6 +206,20 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
         None => {}
     }
     Ok(Action::requeue(GROUP_POLL_INTERVAL))
+}
+
+fn record_metrics(ctx: &GroupContext<'_>, groups: &[GroupStatus], highest_stress: f64) {
+    let has_conferences = ctx.shard.status.as_ref().is_some_and(|status| status.conferences > Some(0));
+    let lacks_spare = |group: &GroupStatus| group.kind == GroupKind::Jibri && group.desired > 0 && group.idle == 0;
+
+    let observation = Observation {
+        at: ctx.now,
+        highest_stress,
+        waiting_recordings: ctx.pods.iter().map(|pod| u32::from(is_waiting(pod))).sum(),
+        is_bucket_unusable: ctx.pods.iter().any(|pod| bucket_advice(pod).is_some()),
+        lacks_spare: has_conferences && groups.iter().any(lacks_spare),
+    };
+    ctx.context.metrics.observed.record(&ctx.model.namespace, &ctx.model.name, observation);
 }
 
 /// Overrides the desired count of each new group with the size that the shard has taken over from another one.

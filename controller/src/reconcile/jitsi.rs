@@ -23,6 +23,7 @@ use self::{act::Creations, reconciler::JitsiReconciler};
 use super::{
     Context, Error, in_force,
     in_force::{Access, InForce},
+    recordings,
     requeue::{GROUP_POLL_INTERVAL, RESYNC_INTERVAL},
     status,
     status::COUNTS_INTERVAL,
@@ -102,6 +103,7 @@ impl JitsiReconciler<'_> {
             if execute {
                 refusals.keep(self.execute(plan, creations).await)?;
             }
+            refusals.keep(recordings::correct_buckets(self.context, &self.recorders, &self.model.sample).await)?;
         }
         Ok(())
     }

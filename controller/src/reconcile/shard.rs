@@ -18,6 +18,7 @@ mod objects;
 mod observation;
 mod planning;
 mod reconciler;
+mod recorders;
 mod report;
 mod rollout;
 mod visitors;

@@ -17,7 +17,9 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
 pub(crate) use probe::{LIVENESS, ProbeTiming, READINESS, STARTUP, exec, hook, http_get, pre_stop_hook, tcp};
-pub(crate) use volume::{empty_dir, file, mount, official_volumes, official_volumes_with_tmpfs, secret_directory};
+pub(crate) use volume::{
+    annotation_file, empty_dir, file, mount, official_volumes, official_volumes_with_tmpfs, secret_directory,
+};
 
 use super::{labels::Labels, object::non_empty};
 use crate::model::PodModel;

@@ -70,10 +70,11 @@ impl WebhookState {
 
         let _permit = self.rest.door.limits.acquire_permit()?;
         let payload = body::read(request.into_body()).await?;
-        match (owner, payload.waits, payload.outcome, payload.site_error) {
+        match (owner, payload.waits, payload.outcome, payload.site_error, payload.bucket_error) {
             (RecorderOwner::Managed, Some(why), ..) => pending_recording::note(self, &pod, why).await,
-            (RecorderOwner::Managed, _, Some(outcome), _) => supervisor::store_outcome(self, &pod, outcome).await,
-            (RecorderOwner::Managed, .., Some(code)) => supervisor::store_site_error(self, &pod, code).await,
+            (RecorderOwner::Managed, _, Some(outcome), ..) => supervisor::store_outcome(self, &pod, outcome).await,
+            (RecorderOwner::Managed, .., Some(code), _) => supervisor::store_site_error(self, &pod, code).await,
+            (RecorderOwner::Managed, .., Some(code)) => supervisor::store_bucket_error(self, &pod, code).await,
             _ => effect::apply_report(self, &pod, owner, payload.report).await,
         }
     }

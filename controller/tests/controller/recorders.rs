@@ -3,6 +3,7 @@
 mod abuse;
 mod adoption;
 mod audit;
+mod availability;
 mod flood;
 mod interruptions;
 pub(super) mod kit;

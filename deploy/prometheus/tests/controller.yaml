@@ -127,7 +127,7 @@ tests:
     input_series:
       - {series: 'roompin_controller_warnings_total{job="c", instance="a", reason="DrainDeadlineExceeded"}', values: 0x9 1x90}
       - {series: 'roompin_controller_warnings_total{job="c", instance="a", reason="RecordingLost"}', values: 0x19 1x90}
-      - {series: 'roompin_controller_warnings_total{job="c", instance="a", reason="RecordingWaits"}', values: 0x23 1x90}
+      - {series: 'roompin_controller_shard_waiting_recordings{job="c", instance="a", shard="s"}', values: 0x23 1x90}
       - {series: 'roompin_controller_warnings_total{job="c", instance="a", reason="NoAnswer"}', values: 0x4 9x90}
     promql_expr_test:
       - {eval_time: 4m, expr: 'count by (alertname) (ALERTS{alertstate="firing"})', exp_samples: []}
@@ -145,6 +145,22 @@ tests:
           - {labels: '{alertname="RoompinCallsCut"}', value: 1}
           - {labels: '{alertname="RoompinRecordingLost"}', value: 1}
           - {labels: '{alertname="RoompinRecordingWaits"}', value: 1}
+      - eval_time: 45m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{alertname="RoompinRecordingWaits"}', value: 1}]
+
+  - name: a spare is replaced within a minute, and later classes wait for recorders while the bucket is down
+    interval: 1m
+    input_series:
+      - {series: 'roompin_controller_shard_without_spare_seconds_total{job="c", instance="a", shard="s"}', values: 0x5 60x10 110 160 190x5}
+      - {series: 'roompin_controller_shard_bucket_unusable{job="c", instance="a", namespace="jitsi", shard="s"}', values: 0x5 1x20}
+    promql_expr_test:
+      - {eval_time: 8m, expr: 'count by (alertname) (ALERTS{alertstate="firing"})', exp_samples: []}
+      - eval_time: 20m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RoompinBucketUnusable"}', value: 1}
+          - {labels: '{alertname="RoompinNoSpareRecorder"}', value: 1}
 
   - name: one shard has too few idle recorders, and another is at its maximum with all of them busy
     interval: 30s

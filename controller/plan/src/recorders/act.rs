@@ -160,8 +160,9 @@ fn scale(
     let desired = rules.desired.min(rules.max).max(0);
     let count = tally.count();
     let old_spares: Vec<_> = all()
-        .filter(|(recorder, state)| *state == RecorderState::Spare && !recorder.current && !is_protected(recorder, now))
+        .filter(|(recorder, state)| *state == RecorderState::Spare && !is_protected(recorder, now))
         .map(|(recorder, _)| recorder)
+        .filter(|recorder| !recorder.current || recorder.cordoned)
         .collect();
 
     // While there are outdated spares, allow one extra recorder, so that each replacement starts before the outdated

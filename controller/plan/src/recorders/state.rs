@@ -93,7 +93,7 @@ pub fn classify_all(recorders: &[Recorder], now: Timestamp) -> (Vec<RecorderStat
         };
         *counter += 1;
 
-        if !matches!(recorder.pod, PodPhase::Succeeded | PodPhase::Failed) {
+        if !matches!(recorder.pod, PodPhase::Succeeded | PodPhase::Failed) && !recorder.is_lost_spare() {
             tally.pods += 1;
         }
     }
@@ -125,9 +125,7 @@ fn classify(recorder: &Recorder, now: Timestamp) -> RecorderState {
         return classify_terminating(recorder, unready, now);
     }
 
-    // Its last report may still be recent, but Jicofo cannot reach it either.
-    let is_unused = recorder.label.is_none_or(|label| label == Busy::Idle);
-    if recorder.unreachable && recorder.answer.is_none() && is_unused {
+    if recorder.is_lost_spare() {
         return RecorderState::Unwell;
     }
 
@@ -202,11 +200,15 @@ fn classify_unresponsive(
     now: Timestamp,
 ) -> RecorderState {
     let ever_reported = label.is_some() || recorder.report.is_some();
+    // The wait for a node is no part of the start.
+    let started =
+        if let PodPhase::Starting(since) = recorder.pod { since.max(recorder.created) } else { recorder.created };
+
     match (recorder.pod, unready) {
         // No node fits the pod, and a replacement would be unschedulable too.
         (PodPhase::Unschedulable(_), _) if !ever_reported => RecorderState::Starting,
         (_, Some(time)) if ever_reported && time > REPORT_TIMEOUT => RecorderState::Over(DeleteReason::Silent),
-        (_, Some(_)) if !ever_reported && elapsed(recorder.created, now) > STARTUP_TIMEOUT => {
+        (_, Some(_)) if !ever_reported && elapsed(started, now) > STARTUP_TIMEOUT => {
             RecorderState::Over(DeleteReason::Stuck)
         }
         (_, Some(_)) if !ever_reported => RecorderState::Starting,

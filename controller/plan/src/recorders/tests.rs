@@ -240,3 +240,20 @@ fn disabled_launching_only_deletes_finished_recorders() {
     assert_eq!(deleted(&rules), 1);
     assert_eq!(deleted(&Rules { desired: 0, ..rules }), 1);
 }
+
+#[test]
+fn spare_on_a_lost_or_cordoned_node_is_replaced_at_once() {
+    let lost = Recorder { unreachable: true, answer: None, ..spare(0) };
+    assert_eq!(planned(1, 1, &[lost]), ["+x-1"]);
+    assert_eq!(planned(1, 1, &[Recorder { unreachable: true, ..spare(0) }]), nothing(), "it still responds");
+
+    let cordoned = || Recorder { cordoned: true, ..spare(0) };
+    assert_eq!(planned(1, 5, &[cordoned()]), ["+x-1"]);
+    assert_eq!(planned(1, 5, &[cordoned(), starting(1, 20)]), nothing());
+    assert_eq!(planned(1, 5, &[cordoned(), spare(1)]), ["-x-0 Outdated"]);
+}
+
+#[test]
+fn recorder_that_has_waited_for_a_node_gets_time_to_start() {
+    assert_eq!(state_of(&Recorder { created: at(3600), ..starting(0, 20) }), RecorderState::Starting);
+}

@@ -8,7 +8,7 @@ use controller_api::{
 use jiff::Timestamp;
 
 use super::{Shard, Wanted};
-use crate::{elapsed, verdict::Verdict};
+use crate::{elapsed, recording::Recording, verdict::Verdict};
 
 /// The `reason` of the condition `SignallingAvailable` when Prosody or Jicofo has failed on an unreachable node.
 pub const NODE_UNREACHABLE: &str = "NodeUnreachable";
@@ -100,6 +100,7 @@ pub struct Observed {
     pub(super) is_stalled: bool,
     /// The time for which the shard's essential pods have not fitted into the cluster.
     pub(super) lacks_capacity_for: Option<Duration>,
+    pub(super) recording: Recording,
     /// The desired size of each of the shard's scaling groups.
     pub(super) sizes: BTreeMap<GroupKind, i32>,
     /// The signalling revision that the shard runs.
@@ -156,6 +157,7 @@ impl Observed {
             is_stalled: condition(resource, types::STALLED, now)
                 .is_some_and(|stalled| stalled.reason == "RolloutStuck"),
             lacks_capacity_for: true_for(resource, types::LACKS_CAPACITY, now),
+            recording: Recording::of(resource, now),
             sizes: groups.map(|group| (group.kind, group.desired)).collect(),
             revision: running_revision.cloned(),
             created: resource.metadata.creation_timestamp.as_ref().map(|time| time.0),
@@ -194,6 +196,13 @@ impl Observed {
     /// upgrades are disabled. A copy keeps the spec that is known to work.
     pub(super) fn is_updatable(&self, wanted: Wanted) -> bool {
         self.current || wanted.at_once || (!self.announced && !self.is_copy)
+    }
+
+    /// Returns whether this shard may take the place of `old` as far as recording is concerned. Only an ordinary upgrade
+    /// waits for a recorder.
+    pub(super) fn records_like(&self, old: &Self) -> bool {
+        let is_ordinary_upgrade = self.current && !old.current && !old.cordoned && !old.has_changed_login;
+        !(is_ordinary_upgrade && old.health.works() && old.recording.is_established && self.recording.is_unproven)
     }
 
     pub(super) fn bridges(&self) -> i32 {
@@ -255,6 +264,7 @@ impl From<Shard> for Observed {
             is_copy: false,
             is_stalled: false,
             lacks_capacity_for: None,
+            recording: Recording::default(),
             sizes: BTreeMap::new(),
             revision: None,
             created: None,

@@ -30,13 +30,15 @@ impl Selection<'_> {
         }
 
         // The new shard may never fit, so at most one shard is missing at a time.
-        let serving = self.kept().filter(|shard| shard.health == Health::Serving).count();
-        let is_room_expected = shards.iter().any(|shard| shard.is_leaving() && shard.is_empty());
-        if serving < wanted.shards.max(2) || is_room_expected {
+        let serving = || self.kept().filter(|shard| shard.health == Health::Serving);
+        let is_dispensable =
+            |old: &Observed| serving().filter(|kept| kept.records_like(old)).count() >= wanted.shards.max(2);
+        if shards.iter().any(|shard| shard.is_leaving() && shard.is_empty()) {
             return;
         }
 
-        let empty = self.interim.iter().rposition(|shard| shard.health == Health::Serving && shard.is_empty());
+        let empty =
+            self.interim.iter().rposition(|old| old.health == Health::Serving && old.is_empty() && is_dispensable(old));
         self.gives_way = empty.map(|index| self.interim.remove(index));
     }
 

@@ -81,8 +81,8 @@ impl<'a> Selection<'a> {
         // alternative to it. A copy may have been created for a shard on a cordoned node, and must outlast that.
         let alternatives = match shard.health {
             Health::Lost => self.kept().filter(|kept| kept.announced && !kept.is_refused).count(),
-            _ if shard.is_copy => serving().filter(|kept| !kept.cordoned).count(),
-            _ => serving().count(),
+            _ if shard.is_copy => serving().filter(|kept| !kept.cordoned && kept.records_like(shard)).count(),
+            _ => serving().filter(|kept| kept.records_like(shard)).count(),
         };
         alternatives < wanted.shards
     }

@@ -280,3 +280,17 @@ fn shard_with_the_oldest_template_is_replaced_first() {
     let plan = plan_observed(Wanted { shards: 2, ..Wanted::default() }, &shards, &BTreeSet::new());
     assert_eq!(plan.actions, [Action::Drain("x-0".to_owned())]);
 }
+
+#[test]
+fn only_an_urgent_replacement_gives_up_recording() {
+    for (old, old_records, drains) in
+        [("0,old", true, false), ("0,old", false, true), ("0,old,cordoned", true, true), ("0,old,broken", true, true)]
+    {
+        let mut shards = [old, "1"].map(|text| Observed::from(shard(text)));
+        shards[0].recording.is_established = old_records;
+        shards[1].recording.is_unproven = true;
+
+        let plan = plan_observed(Wanted { shards: 1, ..Wanted::default() }, &shards, &BTreeSet::new());
+        assert_eq!(plan.actions.contains(&Action::Drain("x-0".into())), drains, "{old}");
+    }
+}

@@ -21,7 +21,8 @@ pub(super) fn names<'a>(shards: impl IntoIterator<Item = &'a Observed>) -> Strin
 
 /// Describes what must happen before the next interim shard drains.
 fn next_replacement(wanted: Wanted, shards: &[Observed], selection: &Selection<'_>) -> Option<String> {
-    let next = &selection.interim.last()?.name;
+    let old = selection.interim.last()?;
+    let next = &old.name;
 
     let leaving = names(shards.iter().filter(|shard| shard.is_leaving()));
     let has_no_replacement = selection.kept().count() + selection.to_create <= wanted.shards;
@@ -30,7 +31,10 @@ fn next_replacement(wanted: Wanted, shards: &[Observed], selection: &Selection<'
     }
 
     let others = selection.kept().filter(|shard| shard.name != *next && shard.health != Health::Serving);
-    unready(others, &format!(" before {next} drains"))
+    unready(others, &format!(" before {next} drains")).or_else(|| {
+        let without_recorder = names(selection.kept().filter(|shard| !shard.records_like(old)));
+        (!without_recorder.is_empty()).then(|| format!("a recorder on {without_recorder} before {next} drains"))
+    })
 }
 
 fn unfinished(shards: &[Observed]) -> Option<String> {

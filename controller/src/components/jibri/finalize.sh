@@ -6,6 +6,9 @@ folder="$1"
 state=${ROOMPIN_STATE:-/run/roompin}
 custom_script=/config/custom-finalize.sh
 keys=/bucket-keys
+# These follow the spec, so a retry gets corrected settings.
+current_script=/custom-finalize/finalize.sh
+current_bucket=/bucket/address
 
 # Tells the controller that a recording waits here, and why. Nothing depends on it.
 say() {
@@ -17,9 +20,10 @@ say() {
 # off first, so this needs little room, and goes on where it was if it is broken off.
 cut_up() {
     mib=4096
-    while last=$((($(stat -c %s "$1") - 1) / (mib * 1048576))) && [ "$last" -gt 0 ]; do
-        dd if="$1" of="$1.part$last" bs=1048576 skip=$((last * mib)) 2>/dev/null || { rm -f "$1.part$last"; return; }
-        truncate -s $((last * mib))M "$1"
+    step=$((mib < 32 ? mib : 32))
+    while piece=$((($(stat -c %s "$1") - 1) / (step * 1048576))) && start=$((piece * step)) && [ "$start" -ge "$mib" ]; do
+        dd if="$1" of="$1.part$((start / mib))" bs=1048576 skip="$start" seek=$((start % mib)) conv=notrunc 2>/dev/null || return
+        truncate -s "${start}M" "$1" || return
     done
     [ ! -e "$1.part1" ] || mv "$1" "$1.part0"
 }
@@ -29,10 +33,29 @@ cut_up() {
 upload() {
     name=$(basename "$1" | tr -c 'A-Za-z0-9._%\n-' _ | sed 's/%/%25/g')
     # The status is checked here, because curl counts a redirect to the bucket's region as a success.
-    status=$(printf 'user = "%s:%s"\n' "$S3_ACCESS_KEY" "$S3_SECRET_KEY" |
-        curl -sSf --config - --retry 5 --connect-timeout 20 --speed-limit 1 --speed-time 60 -o /dev/null -w '%{http_code}' \
-            --aws-sigv4 "aws:amz:${S3_REGION:-us-east-1}:s3" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
-            -T "$1" "${S3_URL%/}/$S3_BUCKET/$(basename "$folder")/$name") && [ "${status%??}" = 2 ]
+    status=$(request -f --retry 5 -o /dev/null -T "$1" "${S3_URL%/}/$S3_BUCKET/$(basename "$folder")/$name") && [ "${status%??}" = 2 ]
+}
+
+# Sends a signed request, and prints the HTTP status after the response.
+request() {
+    # Unlike the variables, these files follow the Secret.
+    [ ! -d "$keys" ] || S3_ACCESS_KEY=$(cat "$keys/ACCESS_KEY") S3_SECRET_KEY=$(cat "$keys/SECRET_KEY")
+    printf 'user = "%s:%s"\n' "$S3_ACCESS_KEY" "$S3_SECRET_KEY" |
+        curl -sS --config - --connect-timeout 20 --speed-limit 1 --speed-time 60 -w '%{http_code}' \
+            --aws-sigv4 "aws:amz:${S3_REGION:-us-east-1}:s3" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$@"
+}
+
+# Prints 0 if an upload would succeed, and otherwise the HTTP status or curl's exit code. The request has a wrong
+# checksum, so it needs the permission to upload and no other, and stores nothing.
+check_bucket() {
+    response=$(request -X PUT -d check -H 'Content-Type: text/plain' -H 'Content-MD5: AAAAAAAAAAAAAAAAAAAAAA==' \
+        "${S3_URL%/}/$S3_BUCKET/roompin-check/check") || { echo $?; return; }
+    case $response in
+        *2??) echo 0 ;;
+        # MinIO compares the checksum before it looks for the bucket.
+        *Digest*) request -I -o /dev/null "${S3_URL%/}/$S3_BUCKET" | grep -x 404 || echo 0 ;;
+        *) printf %s "$response" | tail -c 3 ;;
+    esac
 }
 
 has_media() {
@@ -41,13 +64,11 @@ has_media() {
 
 upload_all() {
     while :; do
-        # Unlike the variables, these files follow the Secret.
-        [ ! -d "$keys" ] || S3_ACCESS_KEY=$(cat "$keys/ACCESS_KEY") S3_SECRET_KEY=$(cat "$keys/SECRET_KEY")
-        for file in "$folder"/*; do
-            [ ! -f "$file" ] || cut_up "$file"
-        done
         left=""
         for file in "$folder"/*; do
+            [ ! -f "$file" ] || cut_up "$file" || left="$file (no disk space to split it)"
+        done
+        [ -n "$left" ] || for file in "$folder"/*; do
             [ -f "$file" ] || continue
             upload "$file" && rm -f "$file" || left="$file (HTTP status $status)"
         done
@@ -55,6 +76,22 @@ upload_all() {
         say NOT_TAKEN
         echo "not uploaded yet: $left" >&2
         sleep 30
+        [ ! -s "$current_bucket" ] || read -r S3_URL S3_BUCKET S3_REGION <"$current_bucket"
+    done
+}
+
+# Repeats the script until it succeeds, or an operator has copied and deleted the files.
+run_custom_script() {
+    pause=30
+    until "$custom_script" "$folder" 9>&-; do
+        has_media || { result=ENDED; return; }
+        say SCRIPT_FAILED
+        echo "the finalize script failed, and runs again in $pause seconds" >&2
+        sleep "$pause"
+
+        has_media || return
+        pause=$((pause < 240 ? pause * 2 : pause))
+        [ ! -e "$current_script" ] || custom_script=$current_script
     done
 }
 
@@ -70,6 +107,11 @@ wait_for_collection() {
     done
 }
 
+if [ "$1" = --check-bucket ]; then
+    if [ -n "${S3_BUCKET:-}" ] && [ ! -e "$custom_script" ]; then check_bucket; else echo 0; fi
+    exit
+fi
+
 # This script outlives a Jibri that crashes. supervise.sh then starts a second instance, which waits for the first.
 trap '' PIPE
 mkdir -p "$state"
@@ -80,7 +122,7 @@ echo "$folder" >"$state/directory"
 
 if has_media; then result=STORED; else result=FAILED; fi
 if [ -e "$custom_script" ]; then
-    "$custom_script" "$folder" 9>&- || if has_media; then wait_for_collection SCRIPT_FAILED; else result=ENDED; fi
+    run_custom_script
 elif [ -n "${S3_BUCKET:-}" ]; then
     upload_all
 else

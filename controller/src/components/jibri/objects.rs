@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ConfigMap, Lifecycle, Pod, PodTemplateSpec};
 
+use super::disk;
 use crate::{
-    api::{GroupKind, PROTECTED_UNTIL, RECORDING_OUTCOME, TEMPLATE_REVISION},
+    api::{BUCKET, GroupKind, PROTECTED_UNTIL, RECORDING_OUTCOME, TEMPLATE_REVISION},
     model::{Component, RecordersModel, ShardModel},
     plan::{recorders::mark::eviction, report::Busy},
     resources::{
@@ -28,7 +29,13 @@ const EXIT_MARGIN_SECONDS: i64 = 60;
 /// Custom Jibri configuration that exposes the external HTTP API to the controller. By default, Jibri's internal and
 /// external APIs both bind to loopback. No other client may reach the external API, because it starts and stops
 /// recordings without authentication.
-const CONFIG: &str = "jibri.api.http.external-api-host = \"0.0.0.0\"\n";
+///
+/// ffmpeg writes the file in fragments of two seconds, so that it plays even if the process is killed.
+const CONFIG: &str = r#"jibri.api.http.external-api-host = "0.0.0.0"
+jibri.ffmpeg.command-linux-recording = ${?jibri.ffmpeg.command-linux-recording} [
+  "-movflags", "+frag_keyframe+empty_moov+default_base_moof", "-frag_duration", "2000000", "-flush_packets", "1"
+]
+"#;
 
 /// Script that stores a recording.
 const FINALIZE: &str = include_str!("finalize.sh");
@@ -163,6 +170,7 @@ pub(super) fn template(shard: &WiredShard<'_>, kind: GroupKind) -> Option<PodTem
         env.push(env::value(BREWERY_MUC, &env::with_references(room)));
     }
 
+    env.extend(disk::variables());
     env.extend(env::passwords(model, PASSWORDS));
     if let Some(bucket) = &recorders.bucket {
         env.push(env::secret("S3_ACCESS_KEY", &bucket.secret, "ACCESS_KEY"));
@@ -179,7 +187,11 @@ pub(super) fn template(shard: &WiredShard<'_>, kind: GroupKind) -> Option<PodTem
     volumes.push(pod::file("finalize", &config_map_name, "finalize.sh", "/config/finalize.sh", Some(0o555)));
     volumes.push(pod::file("roompin-supervise", &config_map_name, "supervise.sh", "/config/supervise.sh", None));
     if let Some(script) = &recorders.finalize {
-        volumes.push(pod::file("roompin-finalize", script, "finalize.sh", "/config/custom-finalize.sh", Some(0o555)));
+        let (volume, mut mounts) =
+            pod::file("roompin-finalize", script, "finalize.sh", "/config/custom-finalize.sh", Some(0o555));
+        // Unlike the file, this directory follows the ConfigMap, so that a waiting recording gets a corrected script.
+        mounts.push(pod::mount(&volume.name, "/custom-finalize"));
+        volumes.push((volume, mounts));
     }
 
     // Mount the bucket's keys as files, which follow changes to the Secret. If an operator corrects the keys, a
@@ -189,6 +201,7 @@ pub(super) fn template(shard: &WiredShard<'_>, kind: GroupKind) -> Option<PodTem
         && !has_custom_keys
     {
         volumes.push(pod::secret_directory(references::BUCKET_KEYS_VOLUME, &bucket.secret, "/bucket-keys"));
+        volumes.push(pod::annotation_file("roompin-bucket", BUCKET, "/bucket", "address"));
     }
 
     let annotations = [("apps.jit.si/files-checksum".to_owned(), checksum(&files))].into();

@@ -9,6 +9,8 @@
 #   crash            how the session was interrupted
 #   stopping, done   the pod is terminating; the outcome has been reported
 state=/run/roompin
+# Disk space in MiB that is kept free for the end of a recording.
+reserve=256
 
 # Runs pgrep or pkill on the processes of this container only, because a pod can share its process namespace.
 own() {
@@ -54,12 +56,50 @@ check_site() {
     done
 }
 
+# Reports whether the bucket would take an upload, until a session starts. A failure keeps nobody from recording.
+check_bucket() {
+    reported=0
+    while [ ! -e $state/used ] && [ "$JIBRI_FINALIZE_RECORDING_SCRIPT_PATH" = /config/finalize.sh ]; do
+        code=$(/config/finalize.sh --check-bucket)
+        [ "$code" = "$reported" ] || { report "\"bucketError\":$code" && reported=$code; }
+        if [ "$code$reported" = 00 ]; then sleep 600; else sleep 30; fi
+    done
+}
+
+# Succeeds if the recording in $1 is about to fill its volume, or to get the pod evicted.
+is_disk_short() {
+    read -r size free mount <<END
+$(df -m --output=size,avail,target "$1" | tail -n 1)
+END
+    [ -n "$mount" ] || return
+    [ "$free" -gt $((size / 4 < reserve ? size / 4 : reserve)) ] || return 0
+
+    # Other volumes do not count towards the pod's ephemeral storage.
+    findmnt -no SOURCE "$mount" | grep -q 'kubernetes.io~empty-dir' || return
+    used=$(du -smxc "$mount" /run /config 2>/dev/null | tail -n 1 | cut -f 1)
+    limit=${ROOMPIN_DISK_LIMIT:-0}
+    [ "$limit" = 0 ] || [ $((limit - used)) -gt $((limit / 4 < reserve ? limit / 4 : reserve)) ] || return 0
+
+    # By default, the kubelet starts to evict at 15 % of free space, and first takes the pods that exceed their request.
+    [ "${ROOMPIN_DISK_REQUEST:-0}" -gt 0 ] && [ "$used" -ge "$ROOMPIN_DISK_REQUEST" ] && [ "$free" -lt $((size * 16 / 100)) ]
+}
+
+# On SIGTERM, ffmpeg completes its file. Jibri stores that, and reports an error, so that Jicofo tries another recorder.
+protect_recording() {
+    if [ ! -s $state/directory ] || [ -e $state/crash ] || [ -e $state/storing ]; then return; fi
+
+    if is_disk_short "$(cat $state/directory)" && own pkill -TERM -x ffmpeg; then
+        echo "its disk space was nearly used up" >$state/crash
+    fi
+}
+
 # Returns when the session has ended, and fails if Jibri has crashed or has hung for two minutes.
 wait_for_session() {
     timeouts=0
     while [ ! -s $state/result ]; do
         [ -e $state/used ] && was_used=true || was_used=false
         observe
+        protect_recording
         [ "$status" = SILENT ] && timeouts=$((timeouts + 1)) || timeouts=0
         case $was_used:$status:$timeouts in
             *:EXPIRED:*) return 0 ;;
@@ -84,7 +124,7 @@ store_partial_recording() {
     elif [ ! -e $state/captured ]; then
         echo "Jibri exited" >$state/crash
     elif [ ! -e $state/storing ]; then
-        echo "Jibri and ffmpeg were killed, so the file may need repair" >$state/crash
+        echo "Jibri and ffmpeg were killed" >$state/crash
     fi
     own pkill 'chrom|pjsua'
     for _ in $(seq 60); do
@@ -140,6 +180,7 @@ mkdir -p $state
 case $1 in
     start)
         check_site &
+        check_bucket &
         supervise
         ;;
     stop)

@@ -135,17 +135,78 @@ fn recording_without_a_bucket_is_kept_for_a_day() {
 
 // Uses real processes.
 #[test]
-fn recording_is_kept_if_the_custom_script_fails() {
-    for (custom, result, reports) in [("/bin/true", "STORED", 0), ("/bin/false", "LOST", 2)] {
-        let shell = Shell::new("0");
-        fs::write(shell.path("session/a.mp4"), "film").unwrap();
-        shell.run(
-            &finalize().replace("/config/custom-finalize.sh", custom).replace("minutes=1440", "minutes=2"),
-            &BUCKET,
+fn custom_script_is_repeated_until_a_corrected_one_succeeds() {
+    let shell = Shell::new("0");
+    fs::write(shell.path("session/a.mp4"), "film").unwrap();
+    fs::write(shell.path("sleep"), "[ $1 -lt 120 ] || ln -s /bin/true \"$HERE/corrected\"").unwrap();
+
+    let script = finalize().replace("/config/custom-finalize.sh", "/bin/false");
+    assert!(shell.run(&script.replace("/custom-finalize/finalize.sh", "$HERE/corrected"), &BUCKET));
+    assert_eq!((shell.lines("state/result"), shell.report_count("SCRIPT_FAILED")), (vec!["STORED".to_owned()], 3));
+}
+
+// Uses real processes.
+#[test]
+fn retry_uses_the_corrected_bucket() {
+    let shell = Shell::new("6 0");
+    fs::write(shell.path("session/a.mp4"), "film").unwrap();
+    fs::write(shell.path("address"), "https://right.org lessons eu-1").unwrap();
+
+    assert!(shell.run(&finalize().replace("/bucket/address", "$HERE/address"), &BUCKET));
+    let call = shell.lines("calls").pop().unwrap();
+    assert!(call.contains("aws:amz:eu-1:s3") && call.ends_with("https://right.org/lessons/session/a.mp4"), "{call}");
+}
+
+// Uses real processes.
+#[test]
+fn bucket_check_accepts_only_an_upload_or_a_refused_checksum() {
+    for (curl, expected) in [
+        ("echo '<Code>BadDigest</Code>400'", "0"),
+        ("echo 200", "0"),
+        ("echo '<Code>AuthorizationHeaderMalformed</Code>400'", "400"),
+        ("echo '<Code>AccessDenied</Code>403'", "403"),
+        ("exit 6", "6"),
+    ] {
+        let shell = Shell::new("");
+        fs::write(shell.path("curl"), curl).unwrap();
+
+        shell.run(&format!("set -- --check-bucket; exec >$HERE/code\n{}", finalize()), &BUCKET);
+        assert_eq!(shell.lines("code"), [expected], "{curl}");
+    }
+}
+
+// Uses real processes.
+#[test]
+fn recording_ends_before_its_disk_space() {
+    let (functions, _) = include_str!("supervise.sh").split_once("\nmkdir -p $state").unwrap();
+
+    for (case, volume, free, used, limit, is_short) in [
+        ("plenty", "empty-dir", 50_000, 9000, "90000", false),
+        ("below a small limit", "empty-dir", 50_000, 70, "100", false),
+        ("near a small limit", "empty-dir", 50_000, 76, "100", true),
+        ("a filling node, within the request", "empty-dir", 9000, 3000, "90000", false),
+        ("a filling node, above the request", "empty-dir", 15_500, 5000, "90000", true),
+        ("a volume has no limit", "csi", 9000, 9000, "100", false),
+        ("a full volume", "csi", 200, 10, "100", true),
+    ] {
+        let fakes = format!(
+            "df() {{ echo 100000 {free} /storage; }}; du() {{ echo {used}; }}; findmnt() {{ echo kubernetes.io~{volume}; }}"
         );
+        let env = [("ROOMPIN_DISK_REQUEST", "4096"), ("ROOMPIN_DISK_LIMIT", limit)];
+
+        assert_eq!(Shell::new("").run(&format!("{fakes}\n{functions}\nis_disk_short x"), &env), is_short, "{case}");
+    }
+}
+
+#[test]
+fn schedule_of_counts_keeps_the_spares() {
+    for (options, spares) in [(json!({"minDesired": 6}), Some(1)), (json!({"scaleUpThreshold": 2}), None)] {
+        let period = json!({"name": "a", "dayOfWeek": [1], "startHour": 8, "endHour": 9, "scalingOptions": options});
+        let scaling = json!({"scheduledScaling": {"enabled": true, "periods": [period]}});
+
         assert_eq!(
-            (shell.lines("state/result"), shell.report_count("SCRIPT_FAILED")),
-            (vec![result.to_owned()], reports)
+            model(json!({"jibri": {"enabled": true, "scaling": scaling}})).recorders.unwrap().group.spares,
+            spares
         );
     }
 }

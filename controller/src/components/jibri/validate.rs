@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use super::disk;
 use crate::{
-    api::{GroupKind, RecorderSpec},
+    api::{GroupKind, OptionsSpec, RecorderSpec, ScalingSpec},
     checks::{
         dependency::{self, Dependency, UNSAFE_IN_QUOTES},
         input::{SpecInput, duration},
@@ -58,13 +59,14 @@ pub(super) fn settings(
         kind,
         min: replicas,
         max,
-        spares: jibri.scaling.is_none().then_some(replicas),
+        spares: jibri.scaling.as_ref().is_none_or(is_only_a_schedule).then_some(replicas),
         autoscale: true,
         scaling: jibri.scaling.as_ref(),
     };
 
+    let pod = input.official_pod("jibri", path, Some(&jibri.pod), requests("1", "2Gi"), problems);
     RecordersModel {
-        pod: input.official_pod("jibri", path, Some(&jibri.pod), requests("1", "2Gi"), problems),
+        pod: if kind == GroupKind::Jibri { disk::with_default_request(pod) } else { pod },
         group: scaling::group(&component, overrides(kind, input.groups), problems),
         deadline: duration(
             jibri.recording_deadline.as_ref(),
@@ -80,4 +82,17 @@ pub(super) fn settings(
         }),
         finalize: jibri.finalize_script.as_ref().map(|cm| cm.name.clone()),
     }
+}
+
+/// Returns whether the settings schedule counts, and have no option of the rule with thresholds.
+fn is_only_a_schedule(scaling: &ScalingSpec) -> bool {
+    let Some(schedule) = &scaling.scheduled_scaling else { return false };
+    let has_only_counts = schedule.periods.iter().all(|period| {
+        let others =
+            OptionsSpec { min_desired: None, max_desired: None, desired_count: None, ..period.scaling_options };
+        others == OptionsSpec::default()
+    });
+
+    let others = ScalingSpec { scheduled_scaling: None, enable_scheduler: None, ..scaling.clone() };
+    has_only_counts && others == ScalingSpec::default()
 }

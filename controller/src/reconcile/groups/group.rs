@@ -80,6 +80,10 @@ pub(super) struct GroupPlan<'a> {
 }
 
 impl GroupPlan<'_> {
+    pub(super) fn highest_stress(&self, now: Timestamp) -> f64 {
+        self.members.iter().filter_map(|member| fresh_report(&member.bridge, now)?.stress).fold(0.0, f64::max)
+    }
+
     pub(super) fn creates_pods(&self) -> bool {
         self.plan.actions.iter().any(|action| matches!(action, bridges::Action::Create { .. }))
     }
@@ -126,11 +130,6 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>, al
     };
     let Outcome { decision, rules, mut plan } = input.plan(ctx.now);
     let why = &decision.why;
-
-    if group.kind == GroupKind::Jvb {
-        let stresses = bridges.iter().filter_map(|bridge| fresh_report(bridge, ctx.now)?.stress);
-        ctx.context.metrics.highest_stress(&ctx.model.namespace, &ctx.model.name, stresses.fold(0.0, f64::max));
-    }
 
     let new_names = plan.actions.iter_mut().filter_map(|action| match action {
         bridges::Action::Create { name, .. } => Some(name),

@@ -1,5 +1,6 @@
 //! The state that one reconcile of a Jitsi resource reads, and the ordinals, regions and specs derived from it.
 
+use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api, ResourceExt,
     core::{DeserializeGuard, GroupVersionKind},
@@ -39,6 +40,8 @@ pub(super) struct JitsiReconciler<'a> {
     pub(super) reserved_names: Vec<String>,
     /// What the proxies report, or `None` if the Jitsi has no proxies or no shards.
     pub(super) proxies: Option<ProxyViews>,
+    /// The recorders of all shards, including deleted ones.
+    pub(super) recorders: Vec<Pod>,
 }
 
 impl<'a> JitsiReconciler<'a> {
@@ -81,6 +84,9 @@ impl<'a> JitsiReconciler<'a> {
             proxies = observe::proxy_views(&context.client, &*context.media, &model.namespace, &model.name).await?;
         }
 
+        let selector = format!("{JITSI_LABEL}={},app.kubernetes.io/component=jibri", model.name);
+        let recorders = observe::pods(&context.client, &model.namespace, &selector).await?;
+
         let mut reconciler = Self {
             context,
             jitsi,
@@ -92,6 +98,7 @@ impl<'a> JitsiReconciler<'a> {
             shards_in_namespace: all,
             reserved_names,
             proxies,
+            recorders,
         };
         reconciler.live.has_calls = reconciler.may_have_calls();
         reconciler.model.warnings.extend(apply::drift::warnings(&reconciler.live));

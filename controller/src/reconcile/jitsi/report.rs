@@ -4,16 +4,18 @@ use kube::ResourceExt;
 
 use super::reconciler::JitsiReconciler;
 use crate::{
-    api::{Counts, JitsiShard, JitsiStatus, Phase, ShardSummary},
+    api::{Counts, JitsiShard, JitsiStatus, Phase, ShardState, ShardSummary},
     apply,
     build::{Component, jitsi_selector},
     model::VisitorsModel,
     observe,
     observe::rollout::Rollout,
     plan::{
+        recording::NOT_WANTED,
         shards::{Observed, Plan, Shard},
         verdict::ProxyViews,
     },
+    reconcile::recordings,
     status::{ADDITIONAL_PORTS, Fact, Readiness, false_since, find, holds, kinds, warnings},
 };
 
@@ -102,6 +104,7 @@ impl JitsiReconciler<'_> {
         facts.extend(self.proxy_condition(ready > 0));
         facts.extend(self.login_condition(view));
         facts.extend(route);
+        facts.extend(recordings::condition(&self.recorders));
 
         let waiting_for = waiting_for.or(fault);
         let readiness = Readiness {
@@ -184,7 +187,7 @@ impl JitsiReconciler<'_> {
                 let conditions = shard.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
                 conditions.iter().any(|condition| condition.type_ == kind && condition.status == "True")
             });
-            let number = holding.count();
+            let number = holding.filter(|shard| kind != kinds::RECORDERS || takes_recordings(shard)).count();
             let holds = number > 0 || wanted == 0;
             let reason = if holds { "Available" } else { "NoneAvailable" };
             let mut text = format!("Available on {number} of {} shards.", owned.len());
@@ -241,6 +244,14 @@ impl JitsiReconciler<'_> {
         facts.extend(warnings(&self.model.warnings));
         facts
     }
+}
+
+/// Returns whether the shard gets new rooms, and has recording enabled.
+fn takes_recordings(shard: &JitsiShard) -> bool {
+    shard.status.as_ref().is_some_and(|status| {
+        let is_enabled = find(&status.conditions, kinds::RECORDERS).is_some_and(|one| one.reason != NOT_WANTED);
+        is_enabled && status.state == Some(ShardState::Ready)
+    })
 }
 
 /// Returns the message of a shard's `BridgesAvailable` condition, prefixed with the shard's name, if the shard's

@@ -149,12 +149,15 @@ pub(super) fn counts(
         .or_else(|| observe::counts(live, shard, component))
 }
 
-/// Returns whether another shard can accept the participants of this shard if it fails.
-pub(super) async fn elsewhere(context: &Context, failed_shard: &JitsiShard) -> Result<bool, apply::Error> {
+/// Returns the other shards that can accept the participants of this shard if it fails.
+pub(super) async fn alternatives(
+    context: &Context,
+    failed_shard: &JitsiShard,
+) -> Result<Vec<JitsiShard>, apply::Error> {
     let all: Api<DeserializeGuard<JitsiShard>> =
         Api::namespaced(context.client.clone(), &failed_shard.namespace().unwrap_or_default());
     let all = read("list the JitsiShards", pass::list(&all, "")).await?;
-    Ok(all.iter().filter_map(|other| other.0.as_ref().ok()).any(|other| can_take_over(other, failed_shard)))
+    Ok(all.into_iter().filter_map(|other| other.0.ok()).filter(|other| can_take_over(other, failed_shard)).collect())
 }
 
 /// Returns whether `other` accepts conferences and can replace `failed_shard`. Both must have the same owner and

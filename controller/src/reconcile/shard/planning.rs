@@ -102,7 +102,8 @@ impl ShardReconciler<'_> {
             occupied: self.observation.occupied,
             bridges_run: self.observation.bridges_run,
             bridges_stopping: self.observation.stopping_bridges > 0,
-            awaits_visitor_nodes: !drain.announced && visitor_nodes.is_some_and(|nodes| !nodes.all_ready()),
+            awaits_visitor_nodes: !drain.announced
+                && (visitor_nodes.is_some_and(|nodes| !nodes.all_ready()) || self.awaits_recorder().await?),
             elsewhere: true,
             draining: drain.wanted,
             standby: self.shard.spec.standby,
@@ -117,7 +118,7 @@ impl ShardReconciler<'_> {
             // once the shard counts as lost.
             view.elsewhere = Health::of(&self.shard, view.now) == Health::Lost;
         } else if shard::state(&view) != shard::state(&View { elsewhere: false, ..view }) {
-            view.elsewhere = observation::elsewhere(self.context, &self.shard).await?;
+            view.elsewhere = !observation::alternatives(self.context, &self.shard).await?.is_empty();
         }
         Ok(view)
     }

@@ -14,11 +14,7 @@ use crate::{
     components::prosody::login,
     model::Problem,
     observe,
-    observe::{
-        OwnerState, PodView,
-        recorder::{holds_recording, site_advice},
-        rollout::Rollout,
-    },
+    observe::{OwnerState, PodView, rollout::Rollout},
     plan::{
         Note,
         cordon::Cordoned,
@@ -28,6 +24,7 @@ use crate::{
         shard::{Signalling, View},
         shards::NODE_UNREACHABLE,
     },
+    reconcile::recordings,
     status::{self, ADDITIONAL_PORTS, Fact, Readiness, find, kinds, new_stall, new_warnings, warnings},
 };
 
@@ -68,7 +65,7 @@ impl ShardReconciler<'_> {
         }
         waiting_for = self.with_cordon(waiting_for, &drain.progress);
 
-        let mut facts = self.facts(view, drain, held, pending.as_deref(), bridges.as_ref(), recorders.as_ref());
+        let mut facts = self.facts(view, drain, held, pending.as_deref(), bridges.as_ref());
         if let Some(refusal) = refusal {
             facts.retain(|fact| fact.kind != kinds::AVAILABLE);
             facts.insert(0, Fact::new(kinds::AVAILABLE, false, "RefusedByProxies", format!("Waiting for {refusal}.")));
@@ -155,7 +152,6 @@ impl ShardReconciler<'_> {
         held: &Signalling,
         pending: Option<&str>,
         bridges: Option<&Counts>,
-        recorders: Option<&Counts>,
     ) -> Vec<Fact> {
         let up = view.is_up();
         let waiting_message = || format!("Waiting for {}.", self.missing());
@@ -187,28 +183,6 @@ impl ShardReconciler<'_> {
             Fact::new(kinds::SIGNALLING, false, NODE_UNREACHABLE, waiting_message())
         } else {
             Fact::new(kinds::SIGNALLING, false, "NoAnswer", waiting_message())
-        };
-
-        let availability = |kind, what: &str, counts: Option<&Counts>| match counts {
-            Some(counts) if counts.ready > 0 => {
-                Fact::new(kind, true, "Available", format!("{} of {} {what} are ready.", counts.ready, counts.desired))
-            }
-            Some(counts) if counts.desired > 0 => {
-                Fact::new(kind, false, "NoneReady", format!("None of {} {what} is ready.", counts.desired))
-            }
-            Some(_) => Fact::new(kind, false, "None", format!("There are no {what}.")),
-            None => Fact::new(kind, None, "Unknown", format!("The {what} do not exist yet.")),
-        };
-
-        let wants_recorders = self.model.as_ref().is_some_and(|model| model.recorders.is_some());
-        let mut spares =
-            self.observation.pods.iter().filter(|pod| !holds_recording(pod) && !PodView(pod).is_deleting());
-        let recorders = if let Some(advice) = spares.find_map(site_advice) {
-            Fact::new(kinds::RECORDERS, false, "SiteUnreachable", format!("Recordings will fail: {advice}."))
-        } else if wants_recorders {
-            availability(kinds::RECORDERS, "recorders", recorders)
-        } else {
-            Fact::new(kinds::RECORDERS, true, "NotWanted", "Recording is disabled.")
         };
 
         let progressing = match (held, &drain.progress) {
@@ -244,9 +218,10 @@ impl ShardReconciler<'_> {
         let warned = warnings(&of_spec.chain(self.drift_warnings()).collect::<Vec<_>>());
         let cordoned = cordon::condition(self.observation.cordoned.as_ref());
 
-        [available, signalling, bridges, recorders, limited, cordoned, progressing, paused]
+        [available, signalling, bridges, self.recorders_condition(), limited, cordoned, progressing, paused]
             .into_iter()
             .chain(self.capacity_condition())
+            .chain(recordings::condition(&self.observation.pods))
             .chain(warned)
             .collect()
     }
@@ -305,6 +280,9 @@ impl ShardReconciler<'_> {
     /// Describes the components that participants need and that are not ready, with the cause that Kubernetes reports.
     pub(super) fn missing(&self) -> String {
         let health = self.observation.health;
+        if health.all() && self.visitor_nodes(true).is_none_or(|nodes| nodes.all_ready()) {
+            return format!("a recorder to be available{}", self.observation.shard_pods.reasons(["jibri"].into_iter()));
+        }
         if health.all() {
             return format!("every visitor node to have a ready pod{}", self.why_no_visitor_node());
         }

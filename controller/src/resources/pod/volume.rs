@@ -1,7 +1,10 @@
 //! Volumes and mounts of a pod.
 
 use k8s_openapi::{
-    api::core::v1::{ConfigMapVolumeSource, EmptyDirVolumeSource, KeyToPath, SecretVolumeSource, Volume, VolumeMount},
+    api::core::v1::{
+        ConfigMapVolumeSource, DownwardAPIVolumeFile, DownwardAPIVolumeSource, EmptyDirVolumeSource, KeyToPath,
+        ObjectFieldSelector, SecretVolumeSource, Volume, VolumeMount,
+    },
     apimachinery::pkg::api::resource::Quantity,
 };
 
@@ -66,4 +69,14 @@ pub(crate) fn secret_directory(volume: &str, secret: &str, path: &str) -> (Volum
         Volume { name: volume.to_owned(), secret, ..Default::default() },
         vec![VolumeMount { read_only: Some(true), ..mount(volume, path) }],
     )
+}
+
+/// Returns a volume and mount for a file with one of the pod's annotations, which the kubelet keeps up to date.
+pub(crate) fn annotation_file(volume: &str, key: &str, directory: &str, file: &str) -> (Volume, Vec<VolumeMount>) {
+    let field_path = format!("metadata.annotations['{key}']");
+    let field_ref = Some(ObjectFieldSelector { api_version: Some("v1".to_owned()), field_path });
+    let items = Some(vec![DownwardAPIVolumeFile { path: file.to_owned(), field_ref, ..Default::default() }]);
+    let downward_api = Some(DownwardAPIVolumeSource { items, default_mode: None });
+
+    (Volume { name: volume.to_owned(), downward_api, ..Default::default() }, vec![mount(volume, directory)])
 }

@@ -27,6 +27,7 @@ struct RawPayload {
     recording_waits: Option<WaitReason>,
     outcome: Option<Outcome>,
     site_error: Option<u8>,
+    bucket_error: Option<u16>,
 }
 
 /// Reason why a finished recording is still in its pod. It is sent by Roompin's finalize script, not by Jibri.
@@ -54,6 +55,8 @@ pub(super) struct Payload {
     /// Exit code of curl when the pod's supervisor script checked that Jitsi's public URL is reachable. Zero means that
     /// it is reachable again.
     pub(super) site_error: Option<u8>,
+    /// The same for the bucket, or the HTTP status with which it refused an upload.
+    pub(super) bucket_error: Option<u16>,
 }
 
 /// Reads and parses the body. The caller sets the report's timestamp.
@@ -72,6 +75,7 @@ pub(super) async fn read(body: Body) -> Result<Payload, Refusal> {
         waits: hook.recording_waits,
         outcome: hook.outcome,
         site_error: hook.site_error,
+        bucket_error: hook.bucket_error,
     })
 }
 

@@ -61,7 +61,7 @@ fn warning_event(name: &str, reason: WaitReason) -> Note {
         ),
         WaitReason::ScriptFailed => Note::warning(
             "RecordingWaits",
-            format!("The finalize script of recorder {name} failed: fetch the recording from its pod within a day."),
+            format!("The finalize script of recorder {name} failed, so its recording waits in the pod."),
         ),
         WaitReason::Over => Note::warning(
             "RecordingLost",

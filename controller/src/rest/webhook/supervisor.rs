@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::{effect::write_outcome, refusal::Refusal, state::WebhookState};
 use crate::{
-    api::{RECORDING_OUTCOME, SITE_ERROR},
+    api::{BUCKET_ERROR, RECORDING_OUTCOME, SITE_ERROR},
     apply::{MANAGER, patching, read},
     observe::recorder::site_advice,
     plan::recorders::outcome::{Outcome, SessionResult},
@@ -27,6 +27,10 @@ pub(super) async fn store_outcome(hooks: &WebhookState, pod: &Pod, outcome: Outc
 
 pub(super) async fn store_site_error(hooks: &WebhookState, pod: &Pod, code: u8) -> Result<&'static str, Refusal> {
     annotate(hooks, pod, SITE_ERROR, (code != 0).then(|| code.to_string()), "site").await
+}
+
+pub(super) async fn store_bucket_error(hooks: &WebhookState, pod: &Pod, code: u16) -> Result<&'static str, Refusal> {
+    annotate(hooks, pod, BUCKET_ERROR, (code != 0).then(|| code.to_string()), "bucket").await
 }
 
 async fn annotate(

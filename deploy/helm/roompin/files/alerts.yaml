@@ -397,13 +397,32 @@ groups:
           runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompincontrollerwatchfailing
 
       - alert: RoompinRecordingWaits
-        expr: sum by (job) (increase(roompin_controller_warnings_total{reason="RecordingWaits"}[15m])) > 0
+        expr: sum by (job) (roompin_controller_shard_waiting_recordings) > 0
         labels: {severity: warning}
         annotations:
-          summary: A finished recording managed by {{ $labels.job }} has not been uploaded.
-          description: The recording is still in its pod, because no bucket is configured or the upload fails.
+          summary: A finished recording managed by {{ $labels.job }} has not been stored.
+          description: The recording is still in its pod, because no bucket is configured, or the upload or the script fails.
           runbook: docs/alerts.md#roompinrecordingwaits
           runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinrecordingwaits
+
+      - alert: RoompinBucketUnusable
+        expr: max by (job, namespace) (roompin_controller_shard_bucket_unusable) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The recorders in {{ $labels.namespace }} cannot upload to their bucket.
+          description: People can record, but their recordings will wait in the pods.
+          runbook: docs/alerts.md#roompinbucketunusable
+          runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinbucketunusable
+
+      - alert: RoompinNoSpareRecorder
+        expr: increase(roompin_controller_shard_without_spare_seconds_total[5m]) > 100
+        labels: {severity: warning}
+        annotations:
+          summary: Shard {{ $labels.shard }} had no idle recorder for a third of the last five minutes.
+          description: Any request to record in that time was refused.
+          runbook: docs/alerts.md#roompinnosparerecorder
+          runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinnosparerecorder
 
       - alert: RoompinBridgeOverloaded
         expr: roompin_controller_shard_highest_stress >= 0.9

@@ -16,6 +16,7 @@ use crate::{
     audit::{self, Entry},
     build::{self, RecorderSettings},
     clients::recorder::PORT,
+    components::jibri::disk,
     observe::{PodView, recorder::label},
     plan::{
         Note,
@@ -68,6 +69,7 @@ pub(in crate::reconcile::groups) async fn execute(
 
         match deleted {
             Ok(true) => {
+                quote_kubelet(ctx, recorder, why, &mut notes);
                 let outcome = if recorder.deleting { None } else { recorder.outcome.as_ref() };
                 notes.extend(outcome.and_then(|outcome| outcome.event(&name)));
                 tracing::info!(recorder = name, why = why.label(), "deleted recorder");
@@ -88,9 +90,7 @@ pub(in crate::reconcile::groups) async fn execute(
         let Some(pod) = build::recorder(ctx.model, kind, &settings) else { continue };
         let pod = build::passwords::read_from_copy(pod, ctx.model, ctx.passwords);
 
-        let params = creating(MANAGER);
-        let created = api.create(&params, &pod);
-        match write(&ctx.context.leadership, &format!("create Pod {name}"), created).await {
+        match create(ctx, &api, pod).await {
             Ok(_) => {
                 notes.push(Note::normal("RecorderCreated", format!("Created recorder {name}.")));
                 launched.push(name);
@@ -116,6 +116,30 @@ pub(in crate::reconcile::groups) async fn execute(
     audit::record(ctx.context.audit_handles(), ctx.shard, kind, ctx.now, &entries).await;
     ctx.context.events.publish(&ctx.shard.object_ref(&()), &notes).await;
     first_error.map_or(Ok(()), Err)
+}
+
+/// Creates a recorder. If a LimitRange or a quota refuses the default request for disk space, it starts without one.
+async fn create(ctx: &GroupContext<'_>, api: &Api<Pod>, mut pod: Pod) -> Result<Pod, apply::Error> {
+    let what = format!("create Pod {}", pod.name_any());
+    let params = creating(MANAGER);
+
+    let result = write(&ctx.context.leadership, &what, api.create(&params, &pod)).await;
+    let refusal = result.as_ref().err().and_then(apply::Error::refusal);
+    if refusal.is_some_and(|text| text.contains(disk::RESOURCE)) && disk::remove_default_request(&mut pod) {
+        return write(&ctx.context.leadership, &what, api.create(&params, &pod)).await;
+    }
+    result
+}
+
+/// Adds the kubelet's reason for ending a pod, such as an eviction, to the event about its deletion.
+fn quote_kubelet(ctx: &GroupContext<'_>, recorder: &Recorder, why: DeleteReason, notes: &mut [Note]) {
+    let pod = ctx.pods.iter().find(|pod| pod.metadata.uid.as_ref() == Some(&recorder.uid));
+    let message = pod.and_then(|pod| pod.status.as_ref()?.message.as_ref());
+    let event = deletion_event(recorder, why);
+
+    if let Some((note, message)) = notes.iter_mut().find(|note| Some(&**note) == event.as_ref()).zip(message) {
+        note.text = format!("{} The kubelet reports: {}", note.text, message.trim());
+    }
 }
 
 /// Writes each recorder's busy label and latest report to its pod, if they have changed.

@@ -1,0 +1,80 @@
+//! Metrics that the reconciler of a shard's groups observes, and that no status contains.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use common::metrics::{counters, float_gauges};
+use jiff::Timestamp;
+use parking_lot::Mutex;
+use prometheus::{GaugeVec, IntCounterVec, Registry};
+
+use super::LoadSample;
+use crate::plan::elapsed;
+
+/// Longest time for which one observation counts. After a longer gap, another replica may have been the leader.
+const MAX_GAP: Duration = Duration::from_secs(120);
+
+/// What one reconcile has found on a shard.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Observation {
+    pub(crate) at: Timestamp,
+    pub(crate) highest_stress: f64,
+    pub(crate) waiting_recordings: u32,
+    pub(crate) is_bucket_unusable: bool,
+    pub(crate) lacks_spare: bool,
+}
+
+pub(crate) struct ObservedMetrics {
+    /// The latest observation of each shard, and its total time without a spare.
+    shards: Mutex<BTreeMap<[String; 2], (Observation, Duration)>>,
+    gauges: [GaugeVec; 3],
+    without_spare: IntCounterVec,
+}
+
+impl ObservedMetrics {
+    pub(super) fn new(registry: &Registry) -> Self {
+        let labels = &["namespace", "shard"];
+        let gauges = [
+            (
+                "roompin_controller_shard_highest_stress",
+                "Stress level of the shard's most loaded bridge. Bridges of a DaemonSet are excluded.",
+            ),
+            ("roompin_controller_shard_waiting_recordings", "Finished recordings that could not be stored yet."),
+            ("roompin_controller_shard_bucket_unusable", "1 if an idle recorder cannot upload to its bucket."),
+        ];
+
+        Self {
+            shards: Mutex::default(),
+            gauges: gauges.map(|(name, help)| float_gauges(registry, name, help, labels)),
+            without_spare: counters(
+                registry,
+                "roompin_controller_shard_without_spare_seconds_total",
+                "Time in which the shard had conferences, and no idle recorder although it should have had one.",
+                labels,
+            ),
+        }
+    }
+
+    pub(crate) fn record(&self, namespace: &str, shard: &str, new: Observation) {
+        let mut shards = self.shards.lock();
+        let (old, without_spare) = shards.entry([namespace, shard].map(str::to_owned)).or_default();
+
+        if old.lacks_spare {
+            *without_spare += elapsed(old.at, new.at).min(MAX_GAP);
+        }
+        *old = new;
+    }
+
+    /// Replaces all series, so that deleted shards are no longer exported.
+    pub(super) fn update(&self, existing: &LoadSample) {
+        let mut shards = self.shards.lock();
+        shards.retain(|shard, _| existing.shards.iter().any(|(labels, _)| labels == shard));
+        self.gauges.iter().for_each(GaugeVec::reset);
+        self.without_spare.reset();
+
+        for (labels, (found, without_spare)) in &*shards {
+            let values = [found.highest_stress, found.waiting_recordings.into(), found.is_bucket_unusable.into()];
+            self.gauges.iter().zip(values).for_each(|(gauge, value)| gauge.with_label_values(labels).set(value));
+            self.without_spare.with_label_values(labels).inc_by(without_spare.as_secs());
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Reports whether a request to record would succeed on a shard, and keeps rooms away from a new shard until it would.
+
+use kube::{Api, ResourceExt, core::DeserializeGuard};
+
+use super::{observation, reconciler::ShardReconciler};
+use crate::{
+    api::{GroupKind, Jitsi},
+    apply::{self, read},
+    kube_client::pass,
+    observe::{
+        OwnerState, PodView,
+        placement::{exceeds_quota, lacks_capacity},
+        recorder::{holds_recording, site_advice},
+    },
+    plan::{
+        capacity::GIVING_WAY,
+        recording::{self, Recording},
+    },
+    status::{Fact, kinds, true_since},
+};
+
+impl ShardReconciler<'_> {
+    /// Returns the `RecordersAvailable` condition.
+    pub(super) fn recorders_condition(&self) -> Fact {
+        let unavailable = |reason, text: &str| Fact::new(kinds::RECORDERS, false, reason, text);
+        let pods = || self.observation.pods.iter().filter(|pod| !holds_recording(pod) && !PodView(pod).is_deleting());
+
+        if let Some(advice) = pods().find_map(site_advice) {
+            return unavailable(recording::SITE_UNREACHABLE, &format!("Recordings will fail: {advice}."));
+        }
+        if self.model.as_ref().is_none_or(|model| model.recorders.is_none()) {
+            return Fact::new(kinds::RECORDERS, true, recording::NOT_WANTED, "Recording is disabled.");
+        }
+        let Some(group) = self.status_groups().find(|group| group.kind == GroupKind::Jibri) else {
+            return Fact::new(kinds::RECORDERS, None, recording::UNKNOWN, "The recorders do not exist yet.");
+        };
+
+        let mut recorders =
+            pods().map(PodView).filter(|pod| pod.component() == Some(GroupKind::Jibri.as_str())).peekable();
+        let has_no_room = match recorders.peek() {
+            Some(_) => recorders.all(lacks_capacity),
+            None => group.waiting_for.as_deref().is_some_and(|text| exceeds_quota(text) || text == GIVING_WAY),
+        };
+
+        if group.idle > 0 {
+            let text = format!("{} of {} recorders are idle.", group.idle, group.desired);
+            Fact::new(kinds::RECORDERS, true, recording::AVAILABLE, text)
+        } else if group.busy > 0 {
+            unavailable(recording::ALL_BUSY, "All ready recorders are busy.")
+        } else if group.desired == 0 {
+            unavailable("None", "There are no recorders.")
+        } else if has_no_room {
+            unavailable("NoCapacity", "The nodes or a quota leave no room for a recorder.")
+        } else {
+            unavailable(recording::NONE_READY, &format!("None of {} recorders is ready.", group.desired))
+        }
+    }
+
+    /// Returns whether this new shard cannot record yet, and its Jitsi has enough other shards that can wait for it.
+    pub(super) async fn awaits_recorder(&self) -> Result<bool, apply::Error> {
+        let OwnerState::Alive(owner) = &self.owner else { return Ok(false) };
+        if !self.observation.health.all() || !recording::is_failure(self.recorders_condition().reason) {
+            return Ok(false);
+        }
+
+        let api: Api<DeserializeGuard<Jitsi>> =
+            Api::namespaced(self.context.client.clone(), &self.shard.namespace().unwrap_or_default());
+        let all = read("list the Jitsis", pass::list(&api, "")).await?;
+        let jitsi = all.into_iter().filter_map(|jitsi| jitsi.0.ok()).find(|jitsi| jitsi.name_any() == owner.name);
+        let Some(status) = jitsi.and_then(|jitsi| jitsi.status) else { return Ok(false) };
+
+        let mut others = observation::alternatives(self.context, &self.shard).await?;
+        others.retain(|other| {
+            other.status.iter().all(|status| true_since(&status.conditions, kinds::CORDONED).is_none())
+        });
+
+        let has_enough = status.desired_shards.is_some_and(|desired| others.len() >= desired.unsigned_abs() as usize);
+        let is_urgent = !has_enough || true_since(&status.conditions, kinds::OUTDATED_LOGIN).is_some();
+        Ok(!is_urgent && others.iter().any(|other| Recording::of(other, self.context.now()).is_established))
+    }
+}

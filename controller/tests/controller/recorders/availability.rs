@@ -1,0 +1,94 @@
+//! People can record during an upgrade, and a recording that cannot be stored is visible.
+
+use controller::api::Phase;
+use kube::ResourceExt;
+use serde_json::json;
+use testkit::MERGE;
+
+use super::kit::RecorderFixture;
+use crate::support::MINUTE;
+
+const OLD: &str = "jitsi-sample-0";
+const NEW: &str = "jitsi-sample-1";
+
+#[tokio::test(start_paused = true)]
+async fn shard_with_a_broken_recorder_gets_rooms_only_when_the_old_shard_fails() {
+    let kit = RecorderFixture::with_leader(Default::default()).await;
+    kit.create_jitsi(json!({"jibri": {"enabled": true}})).await;
+    kit.wait_ready(1).await;
+    kit.wait_for_condition("RecordersAvailable", "True", "1 of 1").await;
+
+    kit.patch_sample(json!({"spec": {"timezone": "Asia/Tokyo", "jibri": {"image": "example.org/jibri:missing"}}}))
+        .await;
+    kit.wait_for_condition("Stalled", "True", "ImagePullBackOff").await;
+    tokio::time::sleep(2 * MINUTE).await;
+    assert!(!kit.shards().get(OLD).await.unwrap().spec.drain);
+    assert_eq!(kit.shards().get(NEW).await.unwrap().status.unwrap().state, None);
+
+    kit.nodes().set_ready(&format!("{OLD}-prosody-0"), false);
+    kit.wait_for_phase(NEW, Phase::Ready).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn recorders_are_available_only_while_one_is_idle() {
+    let kit = RecorderFixture::with_leader(Default::default()).await;
+    kit.create_jitsi(json!({})).await;
+    kit.wait_ready(1).await;
+
+    let prosody = json!({"nodeSelector": {"pool": "none"}});
+    kit.patch_sample(json!({"spec": {"jibri": {"enabled": true, "maxReplicas": 1}, "prosody": prosody}})).await;
+    kit.wait_for_condition("RecordersAvailable", "False", "0 of 2").await;
+
+    kit.patch_sample(json!({"spec": {"prosody": null}})).await;
+    kit.wait_for_condition("RecordersAvailable", "True", "1 of 1").await;
+    kit.start_recording().await;
+    kit.wait_for_condition("RecordersAvailable", "False", "0 of 1").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_recording_is_shown_and_gets_the_corrected_bucket_after_its_shard_has_gone() {
+    let kit = RecorderFixture::with_leader(Default::default()).await;
+    let keys = json!({"metadata": {"name": "keys"}, "stringData": {"ACCESS_KEY": "a", "SECRET_KEY": "b"}});
+    kit.api().post("v1/secrets", &keys).await.ok();
+    let bucket = json!({"host": "typo.example.org", "name": "talks", "secret": {"name": "keys"}});
+    kit.create_jitsi(json!({"jibri": {"enabled": true, "bucket": bucket}})).await;
+    kit.wait_for_states("idle").await;
+
+    let error = json!({"metadata": {"annotations": {"apps.jit.si/bucket-error": "6"}}});
+    kit.api().patch(&format!("v1/pods/{OLD}-jibri-0"), MERGE, &error).await.ok();
+    kit.wait_for_condition("RecordingsAtRisk", "True", "Check bucket.host").await;
+    kit.wait_for_condition("RecordersAvailable", "True", "1 of 1").await;
+
+    let recording = kit.start_recording().await;
+    kit.jibris.change(&recording, |jibri| jibri.recording_waits = Some("NOT_TAKEN"));
+    kit.patch_sample(json!({"spec": {"timezone": "Asia/Tokyo"}})).await;
+    kit.wait_for_phase(OLD, Phase::Drained).await;
+    kit.wait_ready(1).await;
+    kit.wait_for_condition("RecordingsAtRisk", "True", &recording).await;
+
+    kit.patch_sample(json!({"spec": {"jibri": {"bucket": {"host": "s3.example.org"}}}})).await;
+    kit.eventually("the recorder has the new address", async || {
+        let pod = kit.pods().get(&recording).await.unwrap();
+        pod.annotations().get("apps.jit.si/bucket").is_some_and(|text| text == "https://s3.example.org talks us-east-1")
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn recorder_starts_within_a_small_limit_range_and_its_eviction_is_quoted() {
+    let kit = RecorderFixture::with_leader(Default::default()).await;
+    let limits = json!([{"type": "Container", "default": {"ephemeral-storage": "100Mi"}}]);
+    kit.api().post("v1/limitranges", &json!({"metadata": {"name": "disk"}, "spec": {"limits": limits}})).await.ok();
+    kit.set_spares(1, 1).await;
+    kit.wait_for_states("idle").await;
+
+    let recording = kit.start_recording().await;
+    kit.wait_for_states("busy").await;
+    let evicted = json!({"status": {"phase": "Failed", "message": "The node was low on resource."}});
+    kit.api().patch(&format!("v1/pods/{recording}/status"), MERGE, &evicted).await.ok();
+
+    kit.eventually("the event has the cause", async || {
+        json!(kit.events().await).to_string().contains("low on resource")
+    })
+    .await;
+}
