@@ -122,6 +122,9 @@ impl Scenario for ShardScaling {
         match number {
             0 => fixture.wait_ready(1).await,
             1 => {
+                // The emptier shard drains.
+                fixture.set_conferences("jitsi-sample-0", 2);
+                tokio::time::sleep(MINUTE).await;
                 fixture.scale(2).await;
                 fixture.wait_ready(2).await;
             }

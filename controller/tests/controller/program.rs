@@ -125,12 +125,24 @@ async fn cluster() -> TestController {
     kit
 }
 
-/// Sets the number of conferences on the sample's second shard.
+/// Sets the number of conferences on both shards of the sample.
 async fn set_conferences(kit: &TestController, number: &str) {
-    let jicofo = ListParams::default().labels("apps.jit.si/shard=jitsi-sample-1,app.kubernetes.io/component=jicofo");
-    let jicofo = kit.pods().list(&jicofo).await.unwrap().items.remove(0).name_any();
     let patch = Patch::Merge(json!({"metadata": {"annotations": {"conferences": number}}}));
-    kit.pods().patch(&jicofo, &PatchParams::default(), &patch).await.unwrap();
+    let annotate = async |shard: &str| {
+        let jicofo =
+            ListParams::default().labels(&format!("apps.jit.si/shard={shard},app.kubernetes.io/component=jicofo"));
+        let jicofo = kit.pods().list(&jicofo).await.unwrap().items.remove(0).name_any();
+        kit.pods().patch(&jicofo, &PatchParams::default(), &patch).await.unwrap();
+    };
+
+    // The first shard must be as full, because the emptier one drains.
+    annotate("jitsi-sample-0").await;
+    wait_until("the first shard reports its conferences", async || {
+        let reported = kit.shards().get("jitsi-sample-0").await.unwrap().status.unwrap().conferences;
+        if reported == number.parse().ok() { Ok(()) } else { Err(format!("{reported:?}")) }
+    })
+    .await;
+    annotate("jitsi-sample-1").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

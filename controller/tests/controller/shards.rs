@@ -73,7 +73,9 @@ async fn shard_is_deleted_only_after_last_conference_ends() {
     kit.scale(3).await;
     kit.wait_ready(3).await;
 
-    kit.set_conferences("jitsi-sample-2", 2);
+    // The emptiest shard drains.
+    (0..3).for_each(|n| kit.set_conferences(&format!("jitsi-sample-{n}"), 4 - n));
+    tokio::time::sleep(MINUTE).await;
     kit.scale(2).await;
     kit.wait_for_phase("jitsi-sample-2", Phase::Draining).await;
     tokio::time::sleep(10 * MINUTE).await;

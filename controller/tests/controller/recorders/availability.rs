@@ -20,7 +20,7 @@ async fn shard_with_a_broken_recorder_gets_rooms_only_when_the_old_shard_fails()
 
     kit.patch_sample(json!({"spec": {"timezone": "Asia/Tokyo", "jibri": {"image": "example.org/jibri:missing"}}}))
         .await;
-    kit.wait_for_condition("Stalled", "True", "ImagePullBackOff").await;
+    kit.wait_for_condition("Stalled", "True", "jibri:missing cannot be pulled").await;
     tokio::time::sleep(2 * MINUTE).await;
     assert!(!kit.shards().get(OLD).await.unwrap().spec.drain);
     assert_eq!(kit.shards().get(NEW).await.unwrap().status.unwrap().state, None);

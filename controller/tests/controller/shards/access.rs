@@ -110,7 +110,9 @@ async fn rbac_roles_grant_exactly_what_controller_uses() {
     // Repeat the same drain, so that the controller updates the existing Event as an event series.
     kit.scale(2).await;
     kit.wait_ready(2).await;
+    kit.set_conferences("jitsi-sample-0", 2);
     kit.set_conferences("jitsi-sample-1", 1);
+    tokio::time::sleep(crate::support::MINUTE).await;
     for _ in 0..3 {
         kit.scale(1).await;
         kit.wait_for_phase("jitsi-sample-1", Phase::Draining).await;
@@ -150,6 +152,7 @@ async fn rbac_roles_grant_exactly_what_controller_uses() {
     kit.set_conferences("jitsi-sample-1", 0);
     kit.scale(1).await;
     kit.wait_deleted("jitsi-sample-1").await;
+    kit.set_conferences("jitsi-sample-0", 0);
     kit.jitsis().delete("jitsi-sample", &DeleteParams::default()).await.unwrap();
     kit.wait_deleted("jitsi-sample-0").await;
 
