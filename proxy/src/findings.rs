@@ -21,7 +21,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use router_core::time::Timestamp;
+use router_core::{shard::ShardState, time::Timestamp};
 use serde::Serialize;
 
 pub(crate) use self::facts::{CertificateRow, Facts, ProcessFacts, ReplicaFacts, Settings, ShardFacts};
@@ -176,7 +176,9 @@ impl Evaluator {
         }
 
         if self.incidents.is_counting() {
-            let is_complete = facts.shards.iter().all(|it| it.meetings().is_some() || !it.shard.can_start_meetings());
+            // A shard that takes no new rooms, perhaps because of its load, may still have received the participants.
+            let is_gone = |it: &ShardFacts<'_>| it.shard.state == ShardState::Down && !it.shard.only_carries_calls();
+            let is_complete = facts.shards.iter().all(|it| it.meetings().is_some() || is_gone(it));
             let meetings = facts.shards.iter().filter_map(ShardFacts::meetings).flatten();
             self.incidents.count_returns(&Sessions::new(meetings, is_complete), now);
         }

@@ -266,10 +266,11 @@ impl Incident {
     fn describe(&self, is_standalone: bool) -> String {
         let started = jiff::Timestamp::from_millisecond(self.started.0.cast_signed()).unwrap_or_default();
         let times = if self.failures > 1 { format!(" {} times, last", self.failures) } else { String::new() };
+        let sum = if self.failures > 1 { "in total, " } else { "" };
         let duration = self.ended.map(|ended| format!(" for {} s", ended.since(self.started).as_secs().max(1)));
 
         format!(
-            "the shard failed{times} at {} UTC{} ({}); {}",
+            "the shard failed{times} at {} UTC{} ({}); {sum}{}",
             started.strftime("%H:%M:%S"),
             duration.unwrap_or_default(),
             self.cause,
@@ -336,7 +337,7 @@ mod tests {
         assert_eq!(at(3000, true, [200, 9, 9, 9]), expected);
 
         at(3099, true, [200, 9, 9, 9]);
-        assert!(at(3100, false, [200, 9, 9, 9]).contains("failed 2 times, last at 00:51:40 UTC (refused)"));
+        assert!(at(3100, false, [200, 9, 9, 9]).contains("failed 2 times, last at 00:51:40 UTC (refused); in total"));
         at(3101, true, [200, 9, 9, 9]);
         assert_eq!(at(6701, true, [200, 9, 9, 9]), "");
     }

@@ -82,10 +82,13 @@ fn check_login(jitsi: &Jitsi, facts: &ShardFacts<'_>, shard: &Assessment, found:
                     rooms until then.";
         return found.push(login_problem(exposure, cure));
     }
+
+    // An overloaded shard refuses the check too, and has a finding with the right cure.
+    let is_overloaded = facts.shard.slowness().is_some() || shard.seen.is_limited();
     if shard.is_unverified {
         let cause = "its login cannot be verified, so clients are not sent to it";
         found.push(login_problem(cause, ADMIT_PROXIES).after(VERIFICATION_DELAY));
-    } else if jitsi.requires_login() && shard.seen.is_refused() && facts.report.is_none() {
+    } else if jitsi.requires_login() && shard.seen.is_refused() && facts.report.is_none() && !is_overloaded {
         let cause = "its login cannot be verified again, so after the next restart of nginx, Prosody or this proxy, \
                      clients will not be sent to it";
         found.push(login_problem(cause, ADMIT_PROXIES).after(VERIFICATION_DELAY));

@@ -199,6 +199,10 @@ async fn status_announces_that_a_login_which_cannot_be_tested_again_will_refuse_
     proxy.until_shard("a", "its login is verified", |shard| shard["state"] == "ready").await;
     proxy.put("board", "a").await;
 
+    shards.0.set_fault("limited");
+    until_status(&proxy, 1, "as from a rate limit").await;
+    assert!(!proxy.json("/v1/status").await.to_string().contains("cannot be verified"));
+
     shards.0.set_fault("forbidden");
     until_status(&proxy, 2, "a: its login cannot be verified again, so after the next restart").await;
     assert_eq!(proxy.visit("board").await, "a");

@@ -26,6 +26,7 @@ pub(super) const SITE: &str = "root .; ssi on;
     if (-f $document_root/no-location) { rewrite ^/xmpp-websocket /index.html; }
     if (-f $document_root/bad-gateway) { rewrite ^/xmpp-websocket /bad-gateway; }
     if (-f $document_root/forbidden) { rewrite ^/xmpp-websocket /forbidden; }
+    if (-f $document_root/limited) { rewrite ^/xmpp-websocket /limited; }
     if (-f $document_root/rate-limit) { rewrite ^/http-bind /rate-limit; }
     set $client $http_x_forwarded_for;
     if (-f $document_root/untrusted) { set $client $remote_addr; }
@@ -34,6 +35,7 @@ pub(super) const SITE: &str = "root .; ssi on;
     if ($refused) { return 403; }
     location = /http-bind { proxy_pass http://PROSODY; proxy_set_header X-Forwarded-For $client; }
     location = /bad-gateway { return 502; }
+    location = /limited { return 503; }
     location = /forbidden { deny all; }
     location = /rate-limit { limit_req zone=strict; proxy_pass http://PROSODY/http-bind; }
     location = /index.html { return 200 page; }
@@ -96,7 +98,7 @@ impl Shard {
     pub(super) fn set_fault(&self, fault: &str) {
         fs::write(self.prosody.key_file().with_file_name("faults"), fault).unwrap();
 
-        for name in ["no-location", "bad-gateway", "forbidden", "rate-limit", "untrusted", "intranet"] {
+        for name in ["no-location", "bad-gateway", "forbidden", "limited", "rate-limit", "untrusted", "intranet"] {
             let path = self.root.join(name);
             let _ = if name == fault { fs::write(path, "") } else { fs::remove_file(path) };
         }

@@ -151,3 +151,17 @@ async fn only_those_who_have_entered_again_count_after_the_loss_of_a_machine() {
     assert_eq!(member.come_back().await, PARTICIPANT);
     until_printed(proxy, "(entered again: 2)").await;
 }
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn returns_are_unknown_while_a_shard_without_new_rooms_lists_no_sessions() {
+    let mut site = Site::with_keys([Some(KEY), None]).await;
+    let _host = site.host("board").await;
+    let proxy = site.cluster.proxy(0);
+    proxy.metric_reaches("roompin_module_records", 1.0).await;
+    until_printed(proxy, "of 1 participant would continue").await;
+
+    assert_eq!(proxy.admin_request("POST", "/v1/shards/b/drain").await.status, 200);
+    site.shards[0].process.kill();
+    until_printed(proxy, "(entered again: 0, unknown: 1)").await;
+}
