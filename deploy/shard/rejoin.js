@@ -13,9 +13,10 @@ if (typeof window === 'object' && window.document) (function () {
   var SETTLE_DELAY = 10000;
 
   /**
-   * What the page had when it was asked to rejoin.
+   * What the page had when it was asked to rejoin. `verified` is the new conference, once it is known to be as protected.
    * @typedef {{ jid: string, at: number, protections: string[], chat?: any, wasSharing?: boolean,
-   *   wasSharingSound?: boolean }} Move
+   *   wasSharingSound?: boolean, wasRecordingLocally?: boolean, recordings?: string[], handRaisedAt?: number,
+   *   statement?: string, moderators?: string[], knowsProtections?: boolean, verified?: any }} Move
    */
 
   // The application's objects as the script has last seen them, and the move that is in progress.
@@ -151,11 +152,58 @@ if (typeof window === 'object' && window.document) (function () {
       || latest.privateMessage && { name: latest.messageType === 'local' ? latest.recipient : latest.displayName };
 
     if (recipient) {
-      show('roompin-chat', { title: 'The meeting was interrupted', description: 'To continue a private chat, choose its recipient again.' });
+      show('roompin-chat', { titleKey: 'dialog.sessionRestarted', description: 'To continue a private chat, choose its recipient again.' });
     }
 
     var participant = recipient ? { id: formerAddress(''), name: recipient.name, isVisitor: true } : undefined;
     if (chat.isOpen) dispatch({ type: 'OPEN_CHAT', participant: participant });
+  }
+
+  // Finds out whether anybody has tried to stop a share or a recording. Such a request can be lost in the failure that
+  // causes a move, so each page that rejoins says in its first presence what it may have stopped.
+
+  // Its value is the participant's former ID, followed by the activities, separated by spaces.
+  var STATEMENT = 'roompinStopped';
+
+  /** @param {any} conference @param {Move} move @returns {void} */
+  function prepareStatement(conference, move) {
+    move.statement = [conference.myUserId()].concat(mayHaveStopped(conference)).join(' ');
+
+    var moderators = conference.getParticipants().filter(function (/** @type {any} */ it) {
+      return it.isModerator() && !it.isHidden();
+    });
+    move.moderators = moderators.map(function (/** @type {any} */ it) { return it.getId(); });
+  }
+
+  /** @param {any} conference @param {Move} move @returns {void} */
+  function sendStatement(conference, move) {
+    if (move.statement) conference.room.addOrReplaceInPresence('jitsi_participant_' + STATEMENT, { value: move.statement });
+  }
+
+  /** @param {any} conference @param {Move} move @param {string} activity @returns {boolean} */
+  function readStatements(conference, move, activity) {
+    if (!move.moderators || !move.statement) return false;
+
+    var statements = [move.statement.split(' ')];
+    /** @type {string[]} */
+    var returned = [];
+
+    conference.getParticipants().forEach(function (/** @type {any} */ participant) {
+      var words = String(participant.getProperty(STATEMENT) || '').split(' ');
+      statements.push(words);
+      if (participant.isModerator()) returned.push(words[0]);
+    });
+
+    var hasObjection = statements.some(function (words) { return words.indexOf(activity, 1) >= 0; });
+    return !hasObjection && move.moderators.every(function (id) { return returned.indexOf(id) >= 0; });
+  }
+
+  /**
+   * Returns whether all moderators are back with a statement, and nobody may have stopped the activity.
+   * @param {any} conference @param {Move} move @param {'share' | 'recording'} activity @returns {boolean}
+   */
+  function hasConsent(conference, move, activity) {
+    return guarded(readStatements)(conference, move, activity) === true;
   }
 
   // Turns the microphone and the camera back on, if the room has kept its protection.
@@ -170,7 +218,8 @@ if (typeof window === 'object' && window.document) (function () {
     // The metadata report the end of the lobby sooner than the room does.
     var hasLobby = room.membersOnlyEnabled && conference.getMetadataHandler().getMetadata().lobbyEnabled !== false;
     return [room.locked && 'password', hasLobby && 'lobby', moderated.audio && 'audio moderation',
-      moderated.video && 'video moderation', conference.isE2EEEnabled() && 'end-to-end encryption'].filter(Boolean);
+      moderated.video && 'video moderation', moderated.desktop && 'screen moderation',
+      conference.isE2EEEnabled() && 'end-to-end encryption'].filter(Boolean);
   }
 
   // The iframe API does not report that a move turns a device off, so a toggle before it is back on means "mute".
@@ -196,6 +245,7 @@ if (typeof window === 'object' && window.document) (function () {
       watchToggle('video', 'Video');
     }
     move.protections = protections(conference);
+    move.knowsProtections = true;
 
     // A camera's track stays on for a moment after the participant has turned it off.
     wanted.audio = !own.isLocalAudioMuted();
@@ -246,16 +296,21 @@ if (typeof window === 'object' && window.document) (function () {
 
     if (isRecent && isStillWanted('audio', move)) own.muteAudio(false);
     if (isRecent && isStillWanted('video', move)) own.muteVideo(false);
+    if (isRecent && move.knowsProtections) move.verified = conference;
 
     // The browser needs a moment to open the devices.
     wanted.until = Date.now() + 2000;
   }
 
+  /** @returns {boolean} */
+  function isMicrophoneComingOn() {
+    return wanted.audio && Date.now() < wanted.until;
+  }
+
   // If everyone starts muted, the application says "You're muted!" at a rejoin too.
   /** @returns {void} */
   function hideMutedNotice() {
-    var isComingOn = wanted.audio && Date.now() < wanted.until;
-    if (isComingOn || !page.APP.conference.isLocalAudioMuted()) hideByTitle('notify.mutedTitle');
+    if (isMicrophoneComingOn() || !page.APP.conference.isLocalAudioMuted()) hideByTitle('notify.mutedTitle');
   }
 
   // Keeps keys that are pressed around a move from turning a device on.
@@ -414,7 +469,7 @@ if (typeof window === 'object' && window.document) (function () {
   }
 
   // The page's replica may have vanished with the shard, which the application would notice after half a minute. It then
-  // waits up to 3 s before it resumes. Later attempts keep their delay, because the application makes only three.
+  // waits up to 3 s before it resumes. Later attempts keep their delay.
   /** @param {Test} test @param {any} link @returns {void} */
   function hastenResumption(test, link) {
     if (!test.movedAt) return;
@@ -464,14 +519,17 @@ if (typeof window === 'object' && window.document) (function () {
   var CONFIRMATION_TIMEOUT = 2000;
   // Milliseconds for which the warning stays once the meeting is connected again.
   var WARNING_TTL = 10000;
+  // Milliseconds for which a participant can be offline without leaving the room, and so miss the end of a recording.
+  var OFFLINE_TIMEOUT = 150000;
 
   /**
    * `isHandled` tells whether the server has handled the action. `mute` has the arguments of a request to mute.
    * @typedef {{ at: number, conference: any, isHandled?: boolean, mute?: { id: string, kind: string } }} Action
    */
 
-  // The actions that have no confirmation, and the last time at which the meeting was interrupted.
-  /** @type {{ unconfirmed: Action[], interruptedAt: number }} */
+  // The actions that have no confirmation, and the last time at which the meeting was interrupted. `lostIn` is the last
+  // conference in which an action was never confirmed.
+  /** @type {{ unconfirmed: Action[], interruptedAt: number, lostIn?: any, recordingStoppedAt?: number }} */
   var actions = { unconfirmed: [], interruptedAt: 0 };
 
   // Stanzas stay in order, so Jicofo's response to a ping shows that Prosody and Jicofo have handled the action.
@@ -480,6 +538,7 @@ if (typeof window === 'object' && window.document) (function () {
     /** @type {Action} */
     var action = { at: Date.now(), conference: conference };
     if (name === 'muteParticipant') action.mute = { id: values[0], kind: values[1] || 'audio' };
+    if (name === 'stopRecording') actions.recordingStoppedAt = action.at;
     actions.unconfirmed.push(action);
 
     // Without a connection, the application drops the action, but would send the ping later.
@@ -526,6 +585,16 @@ if (typeof window === 'object' && window.document) (function () {
     });
   }
 
+  // Any lost action counts against both, because it may have been a kick or a new protection.
+  /** @param {any} conference @returns {string[]} */
+  function mayHaveStopped(conference) {
+    var isInDoubt = actions.unconfirmed.some(function (action) { return !isConfirmed(action, conference); });
+    if (isInDoubt || actions.lostIn === conference) return ['share', 'recording'];
+
+    var stoppedAt = actions.recordingStoppedAt;
+    return stoppedAt && Date.now() < stoppedAt + OFFLINE_TIMEOUT ? ['recording'] : [];
+  }
+
   /** @returns {void} */
   function warnOfLostActions() {
     var conference = feature('base/conference').conference, isMoving = last.move !== undefined;
@@ -533,8 +602,11 @@ if (typeof window === 'object' && window.document) (function () {
 
     // A moderator who has ended the meeting gets no confirmation.
     actions.unconfirmed = actions.unconfirmed.filter(function (action) {
+      if (!conference && !isMoving || isConfirmed(action, conference)) return false;
+
       var isRecent = Date.now() < Math.max(action.at, actions.interruptedAt) + WARNING_TTL;
-      return (conference || isMoving) && isRecent && !isConfirmed(action, conference);
+      if (!isRecent) actions.lostIn = action.conference;
+      return isRecent;
     });
 
     var isOverdue = actions.unconfirmed.some(function (action) { return Date.now() > action.at + CONFIRMATION_TIMEOUT; });
@@ -553,6 +625,16 @@ if (typeof window === 'object' && window.document) (function () {
   /** @param {string} uid @param {object} props @returns {void} */
   function show(uid, props) {
     dispatch({ type: 'SHOW_NOTIFICATION', uid: uid, props: Object.assign({ appearance: 'warning' }, props) });
+  }
+
+  // The application shows no buttons on a warning. It closes the notice if the handler returns true.
+  /** @param {object} props @param {string} labelKey @param {Function} action @returns {object} */
+  function withButton(props, labelKey, action) {
+    var handler = guarded(function () {
+      action();
+      return true;
+    });
+    return Object.assign({ appearance: 'normal', customActionNameKey: [labelKey], customActionHandler: [handler] }, props);
   }
 
   /** @param {string} title @returns {void} */
@@ -592,11 +674,28 @@ if (typeof window === 'object' && window.document) (function () {
     page.interfaceConfig.DISABLE_JOIN_LEAVE_NOTIFICATIONS = quiet.setting;
   }
 
-  // Keeps recorders out of a moved room, and tells its moderators which recordings have stopped.
+  // Keeps recorders out of a moved room, and requests a new one. The request, with a stream's key, stays in the page of
+  // whoever has made it.
 
-  // The last time at which each kind of recording was running, by the name of its texts.
+  // Milliseconds before each repetition of a refused request. The recorder may still be busy with the first part, and
+  // Jitsi allows three requests per minute.
+  var RETRY_DELAYS = [7000, 14000, 21000, 21000, 21000];
+  // Milliseconds after the rejoin in which a participant who is no moderator can still object.
+  var OBJECTION_DELAY = 2000;
+
+  /**
+   * A request for a recorder, and the ID of its session.
+   * @typedef {{ options: any, conference: any, id: string }} Request
+   * @typedef {{ request: Request, move: Move, conference: any, due: number, attempts: number }} Restart
+   */
+
+  // The keys of these tables are the kinds of recordings, as the application's texts name them.
   /** @type {Record<string, number>} */
-  var recordings = {};
+  var lastRunning = {};
+  /** @type {Record<string, Request>} */
+  var requests = {};
+  /** @type {Record<string, Restart>} */
+  var restarts = {};
 
   // A recorder must neither reload nor rejoin, because the new shard would not announce its recording.
   /** @returns {void} */
@@ -604,28 +703,150 @@ if (typeof window === 'object' && window.document) (function () {
     if (feature('base/config').iAmRecorder) window.location.replace('about:blank');
   }
 
-  /** @returns {void} */
-  function watchRecordings() {
-    feature('recording').sessionDatas.forEach(function (/** @type {any} */ session) {
-      if (session.status === 'on') noteRunning(session.mode === 'stream' ? 'liveStreaming' : 'recording');
+  /** @param {{ mode: string }} session @returns {string} */
+  function kindOf(session) {
+    return session.mode === 'stream' ? 'liveStreaming' : 'recording';
+  }
+
+  /** @param {any} conference @returns {void} */
+  function watchRequests(conference) {
+    var start = conference.startRecording;
+
+    conference.startRecording = function (/** @type {any} */ options) {
+      var result = start.apply(conference, arguments);
+      result.then(guarded(function (/** @type {any} */ session) {
+        requests[kindOf(options)] = { options: options, conference: conference, id: session.getID() };
+      }), function () {});
+      return result;
+    };
+  }
+
+  // The application's own status follows the recorder's presence. Only Jicofo's shows a deliberate stop at once.
+  /** @param {any} conference @param {Move} move @returns {void} */
+  function rememberRecordings(conference, move) {
+    move.wasRecordingLocally = feature('recording').localRecordingRunning;
+
+    // A restart that this move interrupts is left to a moderator.
+    Object.keys(restarts).forEach(function (kind) {
+      lastRunning[kind] = move.at;
+      endRestart(kind);
     });
-    if (feature('transcribing').isTranscribing) noteRunning('transcribing');
+
+    move.recordings = Object.keys(requests).filter(function (kind) {
+      var session = requests[kind].conference === conference && conference.recordingManager.getSession(requests[kind].id);
+      return session && /^(on|pending)$/.test(session._statusFromJicofo);
+    });
+    move.recordings.forEach(function (kind) { lastRunning[kind] = move.at; });
+  }
+
+  // The application's dialog also sets these metadata, from which the other pages announce the recording.
+  /** @param {any} conference @param {any} options @returns {Promise<void>} */
+  function requestRecorder(conference, options) {
+    return conference.startRecording(options).then(guarded(function () {
+      var handler = conference.getMetadataHandler();
+      var metadata = Object.assign({}, handler.getMetadata().recording, { isRecordingRequested: true });
+      if (options.mode === 'file') handler.setMetadata('recording', metadata);
+    }));
+  }
+
+  /** @param {string} kind @returns {object} */
+  function stopNotice(kind) {
+    return { titleKey: kind + '.off', descriptionKey: 'dialog.sessionRestarted' };
+  }
+
+  /** @param {any} conference @param {string} kind @returns {void} */
+  function offerRestart(conference, kind) {
+    var service = feature('base/config').recordingService;
+    var needsNoKey = kind === 'recording' && service && service.enabled;
+    var options = requests[kind] ? requests[kind].options : needsNoKey && { mode: 'file' };
+    if (!options) return show('roompin-' + kind, stopNotice(kind));
+
+    // The application reports a refusal itself.
+    var label = kind === 'recording' ? 'dialog.startRecording' : 'dialog.startLiveStreaming';
+    show('roompin-' + kind, withButton(stopNotice(kind), label, function () {
+      requestRecorder(conference, options).catch(function () { offerRestart(conference, kind); });
+    }));
+  }
+
+  /** @param {string} kind @returns {void} */
+  function endRestart(kind) {
+    delete restarts[kind];
+    showWhile('roompin-restart-' + kind, false, {});
+  }
+
+  /** @param {string} kind @param {Restart} restart @returns {void} */
+  function giveUpRestart(kind, restart) {
+    if (restarts[kind] !== restart) return;
+
+    endRestart(kind);
+    offerRestart(restart.conference, kind);
+  }
+
+  /** @param {string} kind @param {Restart} restart @returns {true} */
+  function attemptRestart(kind, restart) {
+    var delay = RETRY_DELAYS[restart.attempts++];
+    restart.due = Infinity;
+
+    // A request that is under way cannot be cancelled.
+    showWhile('roompin-restart-' + kind, false, {});
+    requestRecorder(restart.conference, restart.request.options).then(function () {
+      if (restarts[kind] === restart) endRestart(kind);
+    }, function () {
+      if (delay) restart.due = Date.now() + delay;
+      else giveUpRestart(kind, restart);
+    });
+    return true;
+  }
+
+  /** @param {string} kind @returns {void} */
+  function advanceRestart(kind) {
+    var restart = restarts[kind], conference = restart.conference;
+    if (conference !== feature('base/conference').conference) return endRestart(kind);
+    if (restart.due === Infinity) return;
+
+    var notice = withButton({ titleKey: kind + '.pending', descriptionKey: 'dialog.sessionRestarted' }, 'dialog.Cancel',
+      function () { endRestart(kind); });
+    showWhile('roompin-restart-' + kind, true, notice);
+    if (Date.now() < restart.due) return;
+
+    var isSafe = restart.move.verified === conference && hasConsent(conference, restart.move, 'recording');
+    var hasFailed = isSafe ? !guarded(attemptRestart)(kind, restart) : Date.now() > restart.due + SETTLE_DELAY;
+    if (hasFailed) giveUpRestart(kind, restart);
   }
 
   /** @param {string} kind @returns {void} */
   function noteRunning(kind) {
-    recordings[kind] = Date.now();
+    lastRunning[kind] = Date.now();
     showWhile('roompin-' + kind, false, {});
   }
 
+  /** @returns {void} */
+  function watchRecordings() {
+    feature('recording').sessionDatas.forEach(function (/** @type {any} */ session) {
+      if (session.status === 'on') noteRunning(kindOf(session));
+
+      // Somebody else has taken over, and may stop again.
+      if (/^(on|pending)$/.test(session.status) && restarts[kindOf(session)]) endRestart(kindOf(session));
+    });
+    if (feature('transcribing').isTranscribing) noteRunning('transcribing');
+
+    Object.keys(restarts).forEach(advanceRestart);
+  }
+
   /** @param {any} conference @param {Move} move @returns {void} */
-  function reportRecordings(conference, move) {
-    Object.keys(recordings).forEach(function (kind) {
-      var hasStopped = recordings[kind] > move.at - SETTLE_DELAY;
-      if (hasStopped && conference.isModerator()) {
-        show('roompin-' + kind, { titleKey: kind + '.off', description: 'The meeting was interrupted. Start it again if you need it.' });
+  function resumeRecordings(conference, move) {
+    // The application has saved the file. A new one needs the participant's choice of a name.
+    if (move.wasRecordingLocally) show('roompin-local-recording', stopNotice('recording'));
+
+    Object.keys(lastRunning).forEach(function (kind) {
+      var hasStopped = lastRunning[kind] > move.at - SETTLE_DELAY;
+      delete lastRunning[kind];
+
+      if (move.recordings && move.recordings.indexOf(kind) >= 0) {
+        restarts[kind] = { request: requests[kind], move: move, conference: conference, due: Date.now() + OBJECTION_DELAY, attempts: 0 };
+      } else if (hasStopped && conference.isModerator()) {
+        offerRestart(conference, kind);
       }
-      delete recordings[kind];
     });
   }
 
@@ -692,6 +913,8 @@ if (typeof window === 'object' && window.document) (function () {
   // Milliseconds without a word from the server after which the page no longer rejoins by itself, as after a laptop's
   // sleep. Prosody keeps a session for as long.
   var SESSION_TIMEOUT = 60000;
+  // Milliseconds without a word from the server for which failed attempts to resume are not counted.
+  var RETRY_TIMEOUT = 45000;
 
   /** @typedef {{ id: string, room: string, seat: string }} Rules */
 
@@ -749,6 +972,13 @@ if (typeof window === 'object' && window.document) (function () {
     return url.replace(/&roompin-(rules|room)=[^&]*/g, '');
   }
 
+  // The application reloads after two refused connections, which can be 3 s apart. A replica takes longer to restart, and
+  // a browser may not try the other one at once.
+  /** @param {any} link @returns {void} */
+  function keepRetrying(link) {
+    if (Date.now() - session.heardAt < RETRY_TIMEOUT) link._resumeTask._resumeRetryN = 0;
+  }
+
   /** @param {any} connection @returns {void} */
   function startSession(connection) {
     session.rules = undefined;
@@ -757,24 +987,76 @@ if (typeof window === 'object' && window.document) (function () {
     var strophe = connection.xmpp.connection._stropheConn, streams = strophe.streamManagement, resume = streams.resume;
     streams.resume = function () {
       strophe.service = withoutOwnParameters(strophe.service) + (guarded(rejoinParameters)() || '');
+      guarded(keepRetrying)(connection.xmpp.connection);
       return resume.apply(streams, arguments);
     };
   }
 
-  // Ends a screen share when a move begins, and offers to start it again.
+  // Keeps the capture of a shared screen during a move, and shares it again if that is safe. Otherwise, it offers a button.
 
-  /** @returns {boolean} */
-  function isSharing() {
-    return feature('base/tracks').some(function (/** @type {any} */ track) {
+  // Milliseconds within which the application must have shared the capture.
+  var HANDOVER_TIMEOUT = 5000;
+
+  /**
+   * Copies of the captured tracks, which are sent nowhere. `prompt` is the browser's own `getDisplayMedia`.
+   * @typedef {{ tracks: any[], move: Move, deadline: number, prompt?: Function, isTaken?: boolean }} Capture
+   */
+
+  /** @type {{ capture?: Capture }} */
+  var held = {};
+
+  /** @returns {any} */
+  function sharedScreen() {
+    return feature('base/tracks').find(function (/** @type {any} */ track) {
       return track.local && track.videoType === 'desktop' && !track.muted;
     });
+  }
+
+  /** @param {Capture} capture @returns {void} */
+  function forgetCapture(capture) {
+    held.capture = undefined;
+    if (capture.prompt) page.navigator.mediaDevices.getDisplayMedia = capture.prompt;
+    dispatch({ type: 'HIDE_NOTIFICATION', uid: 'roompin-capture' });
+  }
+
+  /** @returns {void} */
+  function releaseCapture() {
+    if (!held.capture) return;
+
+    held.capture.tracks.forEach(function (track) { track.stop(); });
+    forgetCapture(held.capture);
+  }
+
+  // The participant is in a room unless the move takes too long. In that case, `reportShare` follows at its end.
+  /** @param {Move} move @returns {void} */
+  function giveUpShare(move) {
+    releaseCapture();
+    if (!last.move) reportShare(move);
+  }
+
+  // The browser keeps showing its own indicator, whose button also ends the copies.
+  /** @param {Move} move @returns {void} */
+  function holdCapture(move) {
+    // A track stays on for a moment after the presenter has stopped. The desktop app has a prompt of its own.
+    var screen = sharedScreen();
+    if (!screen || feature('base/media').screenshare.muted || /Electron/.test(page.navigator.userAgent)) return;
+
+    var originals = [screen.jitsiTrack, feature('screen-share').desktopAudioTrack].filter(Boolean).map(function (it) {
+      return it.getTrack();
+    });
+    var tracks = originals.map(function (track) { return track.clone(); });
+    held.capture = { tracks: tracks, move: move, deadline: move.at + RESTORE_TIMEOUT };
   }
 
   /** @param {Move} move @returns {true} */
   function endShare(move) {
     var sound = feature('screen-share').desktopAudioTrack;
-    move.wasSharing = isSharing();
+    move.wasSharing = Boolean(sharedScreen() || held.capture);
     move.wasSharingSound = Boolean(sound);
+
+    // The capture from an earlier move ends, because the room in between has not been verified.
+    releaseCapture();
+    guarded(holdCapture)(move);
 
     // The sound is not among the application's tracks.
     if (sound) {
@@ -786,23 +1068,67 @@ if (typeof window === 'object' && window.document) (function () {
   }
 
   // The application offers its command for sharing only as a keyboard shortcut.
-  /** @returns {boolean} */
-  function share() {
-    if (!isSharing()) feature('keyboard-shortcuts').shortcuts.get('D').handler();
+  /** @returns {any} */
+  function shareCommand() {
+    return feature('keyboard-shortcuts').shortcuts.get('D');
+  }
+
+  // The application checks the presenter's rights as usual, and then gets the copies instead of the browser's prompt.
+  /** @param {Capture} capture @returns {void} */
+  function handOver(capture) {
+    var devices = page.navigator.mediaDevices;
+    capture.prompt = devices.getDisplayMedia;
+    capture.deadline = Date.now() + HANDOVER_TIMEOUT;
+
+    devices.getDisplayMedia = function () {
+      capture.isTaken = true;
+      devices.getDisplayMedia = capture.prompt;
+      return page.Promise.resolve(new page.MediaStream(capture.tracks));
+    };
+    shareCommand().handler();
+  }
+
+  /** @param {Capture} capture @returns {boolean} */
+  function mayShareAgain(capture) {
+    var conference = feature('base/conference').conference;
+    if (!conference || conference !== capture.move.verified || !shareCommand()) return false;
+
+    // The application mixes the sound into the microphone's track, which has to exist first.
+    var awaitsMicrophone = capture.tracks.length > 1 && isMicrophoneComingOn() && !conference.getLocalAudioTrack();
+    return !awaitsMicrophone && hasConsent(conference, capture.move, 'share');
+  }
+
+  /** @param {Capture} capture @returns {true} */
+  function advanceShare(capture) {
+    if (sharedScreen() && capture.isTaken) {
+      forgetCapture(capture);
+    } else if (sharedScreen() || capture.tracks[0].readyState !== 'live') {
+      releaseCapture();
+    } else if (Date.now() > capture.deadline) {
+      giveUpShare(capture.move);
+    } else {
+      showWhile('roompin-capture', true, withButton({ titleKey: 'largeVideo.screenIsShared' }, 'toolbar.stopScreenSharing', releaseCapture));
+      if (!capture.prompt && mayShareAgain(capture)) handOver(capture);
+    }
     return true;
   }
 
-  /** @param {Move} move @returns {void} */
-  function askToShare(move) {
-    if (!move.wasSharing) return show('roompin-share', { title: 'The meeting was interrupted, and your audio is no longer shared' });
+  /** @returns {void} */
+  function watchShare() {
+    var capture = held.capture;
+    if (capture && !guarded(advanceShare)(capture)) giveUpShare(capture.move);
+  }
 
-    // The application shows no buttons on a warning.
-    show('roompin-share', {
-      appearance: 'normal',
-      title: 'The meeting was interrupted, and your screen is no longer shared',
-      customActionNameKey: ['dialog.shareYourScreen'],
-      customActionHandler: [guarded(share)]
-    });
+  /** @param {Move} move @returns {void} */
+  function reportShare(move) {
+    if (held.capture) {
+      held.capture.deadline = Math.min(held.capture.deadline, Date.now() + SETTLE_DELAY);
+    } else if (move.wasSharing) {
+      show('roompin-share', withButton({ titleKey: 'dialog.screenSharingFailedTitle', descriptionKey: 'dialog.sessionRestarted' },
+        'dialog.shareYourScreen', function () { if (!sharedScreen()) shareCommand().handler(); }));
+    } else if (move.wasSharingSound) {
+      show('roompin-share', { title: 'The meeting was interrupted, and your audio is no longer shared' });
+    }
   }
 
   // Explains why the participant is waiting: for the connection, for a move, or outside an interrupted meeting.
@@ -879,6 +1205,17 @@ if (typeof window === 'object' && window.document) (function () {
     });
   }
 
+  /** @param {Move} move @returns {void} */
+  function rememberHand(move) {
+    move.handRaisedAt = feature('base/participants').local.raisedHandTimestamp;
+  }
+
+  // The original time keeps the participant's place in the queue.
+  /** @param {Move} move @returns {void} */
+  function restoreHand(move) {
+    if (move.handRaisedAt) dispatch({ type: 'LOCAL_PARTICIPANT_RAISE_HAND', raisedHandTimestamp: move.handRaisedAt });
+  }
+
   /** @param {any} conference @returns {void} */
   function leave(conference) {
     closeRecorder();
@@ -891,6 +1228,10 @@ if (typeof window === 'object' && window.document) (function () {
     interruptTyping();
     guarded(rememberDevices)(conference, move);
     stopCapture(move);
+
+    guarded(prepareStatement)(conference, move);
+    guarded(rememberRecordings)(conference, move);
+    guarded(rememberHand)(move);
     guarded(forgetGuests)();
     guarded(hideArrivalsAndDepartures)(RESTORE_TIMEOUT);
 
@@ -902,8 +1243,9 @@ if (typeof window === 'object' && window.document) (function () {
   /** @param {any} conference @param {Move} move @returns {void} */
   function arrive(conference, move) {
     setTimeout(guarded(restoreDevices), 0, conference, move, Date.now());
-    setTimeout(guarded(reportRecordings), 0, conference, move);
-    if (move.wasSharing || move.wasSharingSound) setTimeout(guarded(askToShare), 0, move);
+    setTimeout(guarded(resumeRecordings), 0, conference, move);
+    setTimeout(guarded(reportShare), 0, move);
+    setTimeout(guarded(restoreHand), 0, move);
 
     // The messages of those who have returned earlier follow at once.
     guarded(restoreChat)(move.chat);
@@ -919,6 +1261,7 @@ if (typeof window === 'object' && window.document) (function () {
     guarded(rememberRoom)(conference);
     guarded(promiseToStopCapture)(conference);
     guarded(watchModerator)(conference);
+    guarded(watchRequests)(conference);
     conference.room.eventEmitter.prependListener(DESTROYED_EVENT, guarded(function (/** @type {string} */ reason) {
       if (reason === jid) leave(conference);
     }));
@@ -970,6 +1313,7 @@ if (typeof window === 'object' && window.document) (function () {
     if (joining && joining !== last.joining) {
       last.joining = joining;
       promiseToStopCapture(joining);
+      if (last.move) sendStatement(joining, last.move);
     }
   }
 
@@ -985,7 +1329,7 @@ if (typeof window === 'object' && window.document) (function () {
     page.APP.store.subscribe(guarded(update));
     guarded(update)();
 
-    var steps = [updateNotices, warnOfLostActions, watchMedia, watchSession, watchRecordings, showArrivalsAndDepartures];
+    var steps = [updateNotices, warnOfLostActions, watchMedia, watchSession, watchRecordings, watchShare, showArrivalsAndDepartures];
     steps.forEach(function (step) { setInterval(guarded(step), 250); });
   });
 

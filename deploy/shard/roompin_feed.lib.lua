@@ -45,6 +45,7 @@ local PAGE_ITEMS = 500;
 ---@field occupied boolean? Whether a participant is connected.
 ---@field attendance Attendance?
 ---@field state string? The rules and seats as JSON. It is absent if the meeting has ended.
+---@field extras string? The polls and the names of the breakout rooms, as JSON.
 
 ---@class Answer
 ---@field pinned boolean? Whether the room is pinned to this shard. It is absent if no replica has answered.
@@ -121,7 +122,8 @@ local function next_page(follower_id, cursor)
         end
 
         page.records[entry.room] = entry.record;
-        bytes = bytes + #(entry.record.state or "") + #((entry.record.attendance or {}).sessions or "");
+        bytes = bytes + #(entry.record.state or "") + #(entry.record.extras or "")
+            + #((entry.record.attendance or {}).sessions or "");
     end
 
     local count = 0;

@@ -40,6 +40,7 @@ local seat_timeout = module:get_option_number("roompin_seat_timeout", 120);
 ---@field revision number
 ---@field rules Rules
 ---@field rules_id string
+---@field extras string?
 ---@field reserved Seats The seats of participants who have yet to return.
 ---@field reserved_until number? The time until which the meeting waits for them.
 ---@field has_room boolean? Whether a room with these rules exists.
@@ -102,6 +103,7 @@ function Meeting.restore(room_jid, record)
     local meeting = Meeting.new(room_jid, record);
     meeting.rules = state.rules;
     meeting.rules_id = record.rules;
+    meeting.extras = record.extras;
     -- A seat that nobody can take keeps the rules if no client had a machine ID.
     meeting:reserve(next(state.seats) and state.seats or { nobody = { {} } }, "the meeting is restored");
 
@@ -110,6 +112,7 @@ function Meeting.restore(room_jid, record)
         if meeting.rules[rule] and not supported[protection] then
             module:log("warn", "%s loses its %s, which is not enabled on this shard", room_jid, protection);
             meeting.rules[rule] = nil;
+            meeting.extras = nil;
             meeting:outdate_records();
             meeting.lost_rules_at = time.monotonic();
         end
@@ -449,6 +452,7 @@ end
 function Meeting:terminate()
     self:drop_reservations("revoked", "a moderator has ended the meeting");
     self.recovery = Recovery.new(self);
+    self.extras = nil;
     self.cut_off = {};
 end
 
@@ -466,7 +470,8 @@ function Meeting:next_record(room)
         rules_id = self.rules_id,
         seats = self:seats(),
         occupied = rooms.is_occupied(room),
-        attendance = rooms.attendance(self.jid, self.rights),
+        attendance = rooms.attendance(self.jid, self.rights, next(self.away) ~= nil),
+        extras = self.extras,
     } or nil;
     if tasks.equals(content, self.published) then return nil; end
 
@@ -487,6 +492,7 @@ function Meeting:next_record(room)
         occupied = content.occupied,
         attendance = content.attendance,
         state = json.encode({ rules = rules, seats = content.seats }),
+        extras = self.extras,
     };
 end
 

@@ -237,20 +237,25 @@ end
 ---@class Attendance
 ---@field sessions string An entry `BROWSER:SESSION` for each participant with a machine ID. Both parts are hashes.
 ---@field bosh number The number of participants who use BOSH.
+---@field fragile boolean? Whether a move would interrupt a recording or a breakout room.
 
 --- Lists a meeting's sessions, so that the proxies can count who returns after a failure. Recorders never do.
 ---@param room_jid string
 ---@param addresses table<string, any> The participants by their real JIDs.
+---@param uses_breakout_rooms boolean
 ---@return Attendance
-function rooms.attendance(room_jid, addresses)
+function rooms.attendance(room_jid, addresses, uses_breakout_rooms)
     local entries = {};
+    local is_fragile = uses_breakout_rooms;
     local bosh = 0;
 
     for address in pairs(addresses) do
         local session = prosody.full_sessions[address];
         if session and session.requests then bosh = bosh + 1; end
 
-        if rooms.seat_id(room_jid, session) and not rooms.is_recorder(address) then
+        if rooms.is_recorder(address) then
+            is_fragile = true;
+        elseif rooms.seat_id(room_jid, session) then
             local seat = session.roompin_seat;
             seat.entry = seat.entry or hash_seat(room_jid, session.roompin_machine_id, ""):sub(1, 8) .. ":"
                 .. base64.encode(hashes.sha256(address)):sub(1, 4);
@@ -259,7 +264,7 @@ function rooms.attendance(room_jid, addresses)
     end
 
     table.sort(entries);
-    return { sessions = table.concat(entries, " "), bosh = bosh };
+    return { sessions = table.concat(entries, " "), bosh = bosh, fragile = is_fragile or nil };
 end
 
 --- Returns the set of the `names` that are set in `values`. A moderator can store any value in a room's metadata.

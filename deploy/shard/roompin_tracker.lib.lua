@@ -5,6 +5,8 @@ local now = require "util.time".monotonic;
 
 ---@module "roompin_meeting"
 local Meeting = module:require "roompin_meeting";
+---@module "roompin_extras"
+local extras = module:require "roompin_extras";
 ---@module "roompin_feed"
 local feed = module:require "roompin_feed";
 ---@module "roompin_metadata"
@@ -127,6 +129,7 @@ local function publish_changes(meeting, room)
 end
 
 local update = tasks.guarded(publish_changes);
+local refresh_extras = tasks.guarded(extras.refresh);
 
 --- Updates a meeting after the current stanza if `is_urgent`, and otherwise after its quiet period.
 ---@param room_jid string?
@@ -230,6 +233,7 @@ local function attach(room)
     room._data.roompin_used = true;
     meeting.has_room = true;
     meeting.has_new_focus = true;
+    tasks.guarded(extras.apply)(room, meeting.extras);
 end
 
 --- Acts on what the replicas know about a room.
@@ -400,6 +404,8 @@ local function sweep()
     local started = now();
     for room_jid, meeting in pairs(meetings) do
         local room = meeting.has_room and live[room_jid] or nil;
+        if room then refresh_extras(meeting, room); end
+
         local is_due = started >= math.min(meeting.check_at or 0, meeting.reserved_until or math.huge);
         local may_promote = meeting.elected and not meeting.recovery:is_active() and not rooms.has_moderator(room);
         if (is_due or may_promote) and (room or not meeting.has_room) then update(meeting, room); end
@@ -473,6 +479,13 @@ module:hook("muc-occupant-left", function(event)
     if has_guests and meeting:expects_anybody() and not room:has_occupant() then return true; end
 end, -0.9);
 
+-- Jitsi destroys a room with breakout rooms 5 s after its last participant has left. That would revoke all seats.
+module:hook_global("maybe-destroy-room", function(event)
+    local meeting = meetings[event.room.jid];
+    local has_focus = event.caller == "muc_breakout_rooms" and rooms.focus(event.room);
+    if has_focus and meeting and meeting:expects_anybody() then return true; end
+end);
+
 module:hook("muc-room-destroyed", function(event)
     local meeting = meetings[event.room.jid];
     if not meeting then return; end
@@ -483,6 +496,8 @@ end, 10);
 
 module:hook("roompin-replica-lost", tasks.guarded(handle_lost_replica));
 
+module:hook("poll-created", extras.record_poll);
+module:hook("answer-poll", tasks.guarded(extras.record_vote));
 module:hook("jitsi-metadata-updated", function(event) metadata.record(event.room, event.key); end, 100);
 for _, name in ipairs({ "muc-config-submitted", "jitsi-metadata-updated", "room-metadata-changed" }) do
     module:hook(name, function(event) tracker.schedule(event.room.jid, true); end, 100);

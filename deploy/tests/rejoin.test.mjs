@@ -4,6 +4,7 @@ import "./rejoin/chat.mjs";
 import "./rejoin/delivery.mjs";
 import "./rejoin/devices.mjs";
 import "./rejoin/keyboard.mjs";
+import "./rejoin/lecture.mjs";
 import "./rejoin/media.mjs";
 import "./rejoin/moderation.mjs";
 import "./rejoin/notices.mjs";

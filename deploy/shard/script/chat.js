@@ -63,7 +63,7 @@ function reopenChat(chat) {
     || latest.privateMessage && { name: latest.messageType === 'local' ? latest.recipient : latest.displayName };
 
   if (recipient) {
-    show('roompin-chat', { title: 'The meeting was interrupted', description: 'To continue a private chat, choose its recipient again.' });
+    show('roompin-chat', { titleKey: 'dialog.sessionRestarted', description: 'To continue a private chat, choose its recipient again.' });
   }
 
   const participant = recipient ? { id: formerAddress(''), name: recipient.name, isVisitor: true } : undefined;

@@ -15,7 +15,8 @@ function protections(conference) {
   // The metadata report the end of the lobby sooner than the room does.
   const hasLobby = room.membersOnlyEnabled && conference.getMetadataHandler().getMetadata().lobbyEnabled !== false;
   return [room.locked && 'password', hasLobby && 'lobby', moderated.audio && 'audio moderation',
-    moderated.video && 'video moderation', conference.isE2EEEnabled() && 'end-to-end encryption'].filter(Boolean);
+    moderated.video && 'video moderation', moderated.desktop && 'screen moderation',
+    conference.isE2EEEnabled() && 'end-to-end encryption'].filter(Boolean);
 }
 
 // The iframe API does not report that a move turns a device off, so a toggle before it is back on means "mute".
@@ -41,6 +42,7 @@ export function rememberDevices(conference, move) {
     watchToggle('video', 'Video');
   }
   move.protections = protections(conference);
+  move.knowsProtections = true;
 
   // A camera's track stays on for a moment after the participant has turned it off.
   wanted.audio = !own.isLocalAudioMuted();
@@ -91,14 +93,19 @@ export function restoreDevices(conference, move, joinedAt) {
 
   if (isRecent && isStillWanted('audio', move)) own.muteAudio(false);
   if (isRecent && isStillWanted('video', move)) own.muteVideo(false);
+  if (isRecent && move.knowsProtections) move.verified = conference;
 
   // The browser needs a moment to open the devices.
   wanted.until = Date.now() + 2000;
 }
 
+/** @returns {boolean} */
+export function isMicrophoneComingOn() {
+  return wanted.audio && Date.now() < wanted.until;
+}
+
 // If everyone starts muted, the application says "You're muted!" at a rejoin too.
 /** @returns {void} */
 export function hideMutedNotice() {
-  const isComingOn = wanted.audio && Date.now() < wanted.until;
-  if (isComingOn || !page.APP.conference.isLocalAudioMuted()) hideByTitle('notify.mutedTitle');
+  if (isMicrophoneComingOn() || !page.APP.conference.isLocalAudioMuted()) hideByTitle('notify.mutedTitle');
 }

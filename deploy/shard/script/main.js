@@ -3,15 +3,16 @@
 import { DESTROYED_EVENT, NAMESPACE, RESTORE_TIMEOUT, SETTLE_DELAY, dispatch, feature, guarded, last, page } from './application.js';
 import { promiseToStopCapture, stopCapture } from './capture.js';
 import { restoreChat } from './chat.js';
+import { prepareStatement, sendStatement } from './consent.js';
 import { hideMutedNotice, rememberDevices, restoreDevices } from './devices.js';
 import { interruptTyping, releaseKey, watchKey } from './keyboard.js';
 import { watchMedia } from './media.js';
 import { warnOfLostActions, watchModerator } from './moderation.js';
 import { hideArrivalsAndDepartures, hideByTitle, quiet, showArrivalsAndDepartures } from './notices.js';
-import { closeRecorder, reportRecordings, watchRecordings } from './recordings.js';
+import { closeRecorder, rememberRecordings, resumeRecordings, watchRecordings, watchRequests } from './recordings.js';
 import { hideEncryptionWarning, isAboutToReload, muteAfterReload, prepareReload, rememberRoom, showEncryptionWarning } from './reload.js';
 import { readRules, startSession, watchSession } from './session.js';
-import { askToShare } from './sharing.js';
+import { reportShare, watchShare } from './sharing.js';
 import { forgetInterruption, readInterruption, reportExpiredToken, updateNotices } from './waiting.js';
 /** @import { Move } from './application.js' */
 
@@ -21,6 +22,17 @@ function forgetGuests() {
   feature('lobby').knockingParticipants.forEach(function (/** @type {any} */ guest) {
     dispatch({ type: 'KNOCKING_PARTICIPANT_LEFT', id: guest.id });
   });
+}
+
+/** @param {Move} move @returns {void} */
+function rememberHand(move) {
+  move.handRaisedAt = feature('base/participants').local.raisedHandTimestamp;
+}
+
+// The original time keeps the participant's place in the queue.
+/** @param {Move} move @returns {void} */
+function restoreHand(move) {
+  if (move.handRaisedAt) dispatch({ type: 'LOCAL_PARTICIPANT_RAISE_HAND', raisedHandTimestamp: move.handRaisedAt });
 }
 
 /** @param {any} conference @returns {void} */
@@ -35,6 +47,10 @@ function leave(conference) {
   interruptTyping();
   guarded(rememberDevices)(conference, move);
   stopCapture(move);
+
+  guarded(prepareStatement)(conference, move);
+  guarded(rememberRecordings)(conference, move);
+  guarded(rememberHand)(move);
   guarded(forgetGuests)();
   guarded(hideArrivalsAndDepartures)(RESTORE_TIMEOUT);
 
@@ -46,8 +62,9 @@ function leave(conference) {
 /** @param {any} conference @param {Move} move @returns {void} */
 function arrive(conference, move) {
   setTimeout(guarded(restoreDevices), 0, conference, move, Date.now());
-  setTimeout(guarded(reportRecordings), 0, conference, move);
-  if (move.wasSharing || move.wasSharingSound) setTimeout(guarded(askToShare), 0, move);
+  setTimeout(guarded(resumeRecordings), 0, conference, move);
+  setTimeout(guarded(reportShare), 0, move);
+  setTimeout(guarded(restoreHand), 0, move);
 
   // The messages of those who have returned earlier follow at once.
   guarded(restoreChat)(move.chat);
@@ -63,6 +80,7 @@ function watchConference(conference) {
   guarded(rememberRoom)(conference);
   guarded(promiseToStopCapture)(conference);
   guarded(watchModerator)(conference);
+  guarded(watchRequests)(conference);
   conference.room.eventEmitter.prependListener(DESTROYED_EVENT, guarded(function (/** @type {string} */ reason) {
     if (reason === jid) leave(conference);
   }));
@@ -114,6 +132,7 @@ function update() {
   if (joining && joining !== last.joining) {
     last.joining = joining;
     promiseToStopCapture(joining);
+    if (last.move) sendStatement(joining, last.move);
   }
 }
 
@@ -129,6 +148,6 @@ setTimeout(function start() {
   page.APP.store.subscribe(guarded(update));
   guarded(update)();
 
-  const steps = [updateNotices, warnOfLostActions, watchMedia, watchSession, watchRecordings, showArrivalsAndDepartures];
+  const steps = [updateNotices, warnOfLostActions, watchMedia, watchSession, watchRecordings, watchShare, showArrivalsAndDepartures];
   steps.forEach(function (step) { setInterval(guarded(step), 250); });
 });

@@ -101,7 +101,7 @@ function report(test, conference) {
 }
 
 // The page's replica may have vanished with the shard, which the application would notice after half a minute. It then
-// waits up to 3 s before it resumes. Later attempts keep their delay, because the application makes only three.
+// waits up to 3 s before it resumes. Later attempts keep their delay.
 /** @param {Test} test @param {any} link @returns {void} */
 function hastenResumption(test, link) {
   if (!test.movedAt) return;

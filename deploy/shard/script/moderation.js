@@ -10,14 +10,17 @@ const ACTIONS = ['kickParticipant', 'muteParticipant', 'end', 'lock', 'enableLob
 const CONFIRMATION_TIMEOUT = 2000;
 // Milliseconds for which the warning stays once the meeting is connected again.
 const WARNING_TTL = 10000;
+// Milliseconds for which a participant can be offline without leaving the room, and so miss the end of a recording.
+const OFFLINE_TIMEOUT = 150000;
 
 /**
  * `isHandled` tells whether the server has handled the action. `mute` has the arguments of a request to mute.
  * @typedef {{ at: number, conference: any, isHandled?: boolean, mute?: { id: string, kind: string } }} Action
  */
 
-// The actions that have no confirmation, and the last time at which the meeting was interrupted.
-/** @type {{ unconfirmed: Action[], interruptedAt: number }} */
+// The actions that have no confirmation, and the last time at which the meeting was interrupted. `lostIn` is the last
+// conference in which an action was never confirmed.
+/** @type {{ unconfirmed: Action[], interruptedAt: number, lostIn?: any, recordingStoppedAt?: number }} */
 const actions = { unconfirmed: [], interruptedAt: 0 };
 
 // Stanzas stay in order, so Jicofo's response to a ping shows that Prosody and Jicofo have handled the action.
@@ -26,6 +29,7 @@ function awaitConfirmation(conference, name, values) {
   /** @type {Action} */
   const action = { at: Date.now(), conference: conference };
   if (name === 'muteParticipant') action.mute = { id: values[0], kind: values[1] || 'audio' };
+  if (name === 'stopRecording') actions.recordingStoppedAt = action.at;
   actions.unconfirmed.push(action);
 
   // Without a connection, the application drops the action, but would send the ping later.
@@ -72,6 +76,16 @@ export function watchModerator(conference) {
   });
 }
 
+// Any lost action counts against both, because it may have been a kick or a new protection.
+/** @param {any} conference @returns {string[]} */
+export function mayHaveStopped(conference) {
+  const isInDoubt = actions.unconfirmed.some(function (action) { return !isConfirmed(action, conference); });
+  if (isInDoubt || actions.lostIn === conference) return ['share', 'recording'];
+
+  const stoppedAt = actions.recordingStoppedAt;
+  return stoppedAt && Date.now() < stoppedAt + OFFLINE_TIMEOUT ? ['recording'] : [];
+}
+
 /** @returns {void} */
 export function warnOfLostActions() {
   const conference = feature('base/conference').conference, isMoving = last.move !== undefined;
@@ -79,8 +93,11 @@ export function warnOfLostActions() {
 
   // A moderator who has ended the meeting gets no confirmation.
   actions.unconfirmed = actions.unconfirmed.filter(function (action) {
+    if (!conference && !isMoving || isConfirmed(action, conference)) return false;
+
     const isRecent = Date.now() < Math.max(action.at, actions.interruptedAt) + WARNING_TTL;
-    return (conference || isMoving) && isRecent && !isConfirmed(action, conference);
+    if (!isRecent) actions.lostIn = action.conference;
+    return isRecent;
   });
 
   const isOverdue = actions.unconfirmed.some(function (action) { return Date.now() > action.at + CONFIRMATION_TIMEOUT; });

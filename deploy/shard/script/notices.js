@@ -1,6 +1,6 @@
 // Shows the script's notices, and hides those of the application that a move makes untrue.
 
-import { dispatch, feature, page } from './application.js';
+import { dispatch, feature, guarded, page } from './application.js';
 
 // The time until which arrivals and departures are not announced, and the site's own setting.
 /** @type {{ until: number, setting?: boolean, wasLocked?: boolean }} */
@@ -9,6 +9,16 @@ export const quiet = { until: 0 };
 /** @param {string} uid @param {object} props @returns {void} */
 export function show(uid, props) {
   dispatch({ type: 'SHOW_NOTIFICATION', uid: uid, props: Object.assign({ appearance: 'warning' }, props) });
+}
+
+// The application shows no buttons on a warning. It closes the notice if the handler returns true.
+/** @param {object} props @param {string} labelKey @param {Function} action @returns {object} */
+export function withButton(props, labelKey, action) {
+  const handler = guarded(function () {
+    action();
+    return true;
+  });
+  return Object.assign({ appearance: 'normal', customActionNameKey: [labelKey], customActionHandler: [handler] }, props);
 }
 
 /** @param {string} title @returns {void} */

@@ -5,6 +5,8 @@ import { feature, guarded, last } from './application.js';
 // Milliseconds without a word from the server after which the page no longer rejoins by itself, as after a laptop's
 // sleep. Prosody keeps a session for as long.
 const SESSION_TIMEOUT = 60000;
+// Milliseconds without a word from the server for which failed attempts to resume are not counted.
+const RETRY_TIMEOUT = 45000;
 
 /** @typedef {{ id: string, room: string, seat: string }} Rules */
 
@@ -62,6 +64,13 @@ export function withoutOwnParameters(url) {
   return url.replace(/&roompin-(rules|room)=[^&]*/g, '');
 }
 
+// The application reloads after two refused connections, which can be 3 s apart. A replica takes longer to restart, and
+// a browser may not try the other one at once.
+/** @param {any} link @returns {void} */
+function keepRetrying(link) {
+  if (Date.now() - session.heardAt < RETRY_TIMEOUT) link._resumeTask._resumeRetryN = 0;
+}
+
 /** @param {any} connection @returns {void} */
 export function startSession(connection) {
   session.rules = undefined;
@@ -70,6 +79,7 @@ export function startSession(connection) {
   const strophe = connection.xmpp.connection._stropheConn, streams = strophe.streamManagement, resume = streams.resume;
   streams.resume = function () {
     strophe.service = withoutOwnParameters(strophe.service) + (guarded(rejoinParameters)() || '');
+    guarded(keepRetrying)(connection.xmpp.connection);
     return resume.apply(streams, arguments);
   };
 }

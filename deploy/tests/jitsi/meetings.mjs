@@ -5,6 +5,7 @@ import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Person, launchBrowser } from "./person.mjs";
+import { connectRecorder } from "./recorder.mjs";
 import { DOMAIN, HAS_SCTP, until } from "./shard.mjs";
 import { Site } from "./site.mjs";
 
@@ -242,17 +243,74 @@ scenario("lobby that was switched off just before the move is not reported as lo
   await meeting.untilBothHear();
 });
 
-scenario("presenter rejoins without capturing anything, and shares again on request", async (meeting, ann, bob) => {
+/** Lets `presenter` share its screen and start a recording. The result lists the requests that recorders have got. */
+async function startLecture(presenter, listener, context) {
+  const requests = [];
+  const addRecorder = (shard) => connectRecorder(shard, requests).then((socket) => context.after(() => socket.destroy()));
+  await Promise.all(site.shards.map(addRecorder));
+
+  await presenter.page.keyboard.press("d");
+  await listener.until((state) => state.screen.isMoving);
+  await presenter.do("conference.startRecording({ mode: 'file', appData: 'lecture' })");
+  await listener.until((state) => state.isRecorded);
+  return { requests, addRecorder };
+}
+
+scenario("lecture continues after a move, a restart of Prosody and the loss of the shard", async (meeting, ann, bob, context) => {
+  const shard = site.shards[1];
+  const { requests, addRecorder } = await startLecture(ann, bob, context);
+  await ann.do("conference.lock('secret')");
+  await ann.do("conference.getBreakoutRooms().createBreakoutRoom('aside')");
+  await ann.do("conference.getPolls().createPoll('poll', 'Which?', ['a', 'b', 'c', 'd'].map((name) => ({ name })))");
+  await bob.until((state) => state.votes === "0,0,0,0");
+
+  // The application lowers the hand of whoever speaks.
+  await bob.do("APP.conference.muteAudio(true)");
+  await ann.until((state) => state.hears === "");
+  await bob.do("dispatch({ type: 'LOCAL_PARTICIPANT_RAISE_HAND', raisedHandTimestamp: 7 })");
+
+  const vote = async (choice) => {
+    const answers = [0, 1, 2, 3].map((n) => n === choice);
+    await bob.do(`conference.getPolls().answerPoll('poll', [${answers}])`);
+    return (await ann.until((state) => state.votes === answers.map(Number).join())).votes;
+  };
+  const events = { move: undefined, restart: () => shard.restart("prosody").then(() => addRecorder(shard)), loss: () => shard.kill() };
+
+  for (const [n, [name, failure]] of Object.entries(events).entries()) {
+    const votes = await vote(n);
+    await meeting.move([ann, bob], failure);
+
+    const { screen, silences } = await bob.until((state) => state.screen.isMoving && state.hears === "ann" && state.isRecorded);
+    await ann.until((state) => state.votes === votes && state.hands === "7" && state.breakoutRooms === "aside" && state.isLocked);
+    context.diagnostic(`${name}: ${silences.ann} ms without sound, ${screen.gap} ms without the screen`);
+  }
+  await vote(3);
+  assert.deepEqual(requests.map((request) => request.app_data), Array(4).fill("lecture"));
+
   await ann.page.keyboard.press("d");
-  await bob.until((state) => state.seesScreen);
+  await ann.until((state) => !state.isCapturing && state.screen.prompts === 1);
+});
+
+scenario("lecture that another moderator stops during an outage continues only on request", async (meeting, ann, bob, context) => {
+  const [shard] = site.shards;
+  const { requests, addRecorder } = await startLecture(ann, bob, context);
+  await ann.do("conference.grantOwner(idOf('bob'))");
+  await bob.until((state) => state.isModerator);
+
+  await meeting.move([ann, bob], async () => {
+    await shard.stop("SIGTERM", ["prosody"]);
+    await bob.do("conference.muteParticipant(idOf('ann'), 'desktop')").catch(() => {});
+    await shard.start();
+    await addRecorder(shard);
+  });
+  await ann.until((state) => !state.isCapturing && state.notices.includes("recording.off"));
+  assert.deepEqual([(await bob.state()).seesScreen, requests.length], [false, 1]);
+
+  for (const label of ["Share your screen", "Start recording"]) await ann.page.getByText(label, { exact: true }).dispatchEvent("click");
+  await bob.until((state) => state.screen.isMoving && state.isRecorded);
 
   await meeting.move();
-  assert.equal((await ann.state()).isCapturing, false);
-  await meeting.untilBothHear();
-  assert.equal((await bob.state()).seesScreen, false);
-
-  await ann.page.getByText("Share your screen").dispatchEvent("click");
-  await bob.until((state) => state.seesScreen);
+  await bob.until((state) => state.screen.isMoving && state.isRecorded);
 });
 
 scenario("space bar that is held during a move leaves the microphone off", async (meeting, ann, bob) => {
@@ -290,7 +348,7 @@ scenario("private message that a move interrupts reaches nobody", async (meeting
 
   const [host, guest] = [await ann.state(), await bob.state()];
   assert.deepEqual([host.chat, host.isChatOpen, guest.isChatOpen], [[], true, true]);
-  assert(guest.chat.includes("and more") && guest.notices.includes("The meeting was interrupted"), JSON.stringify(guest));
+  assert(guest.chat.includes("and more") && guest.notices.includes("dialog.sessionRestarted"), JSON.stringify(guest));
 });
 
 scenario("long avatar and odd messages make nobody else reload", async (meeting, ann, bob) => {
@@ -380,11 +438,12 @@ scenario("room leaves a shard whose bridge responds to pings, but not to Jicofo"
   await overloaded.kill();
 });
 
-scenario("participants rejoin although the proxy has restarted since they joined", async (meeting, ann) => {
+scenario("participants rejoin although the proxy was away for 25 s since they joined", async (meeting, ann, bob) => {
   await ann.do("conference.lock('secret')");
   await site.stopProxy();
+  await sleep(25_000);
   await site.start();
-  await ann.do("conference.xmpp.connection.connected || new Promise((resolve) => setTimeout(resolve, 10_000))");
+  for (const person of [ann, bob]) await person.until((state) => state.id && !state.notices.includes(RECONNECTING));
 
   await meeting.move();
   await meeting.untilBothHear();

@@ -8,6 +8,7 @@
   const heard = {};
   const notices = new Set();
   const silences = {};
+  const screen = { prompts: 0, seenAt: 0, gap: 0 };
 
   window.RTCPeerConnection = new Proxy(window.RTCPeerConnection, {
     construct: (target, values) => connections[connections.push(new target(...values)) - 1],
@@ -17,10 +18,18 @@
   if (getDisplayMedia) {
     navigator.mediaDevices.getDisplayMedia = async (options) => {
       const stream = await getDisplayMedia(options);
+      screen.prompts++;
       captured.push(...stream.getTracks());
       return stream;
     };
   }
+
+  const { clone } = MediaStreamTrack.prototype;
+  MediaStreamTrack.prototype.clone = function () {
+    const copy = clone.call(this);
+    if (captured.includes(this)) captured.push(copy);
+    return copy;
+  };
 
   // Animations would take most of the processor's time.
   addEventListener("DOMContentLoaded", () => {
@@ -46,16 +55,28 @@
     }
   }
 
+  /** Judges by the time of the last complete frame. */
+  function watchScreen() {
+    const track = feature("base/tracks").find((it) => !it.local && it.videoType === "desktop")?.jitsiTrack.track;
+    const receiver = connections.flatMap((it) => it.getReceivers()).find((it) => it.track === track);
+    if (!receiver?.getSynchronizationSources().some((it) => Date.now() - it.timestamp < 400)) return;
+
+    screen.gap = Math.max(screen.gap, Date.now() - (screen.seenAt || Date.now()));
+    screen.seenAt = Date.now();
+  }
+
   setInterval(() => {
     if (!window.APP?.store) return;
 
     listen();
+    watchScreen();
     titles().forEach((title) => notices.add(title));
   }, 50);
 
   /** Forgets the notices and the silences so far. */
   window.forget = () => {
     notices.clear();
+    screen.gap = 0;
     Object.keys(silences).forEach((name) => delete silences[name]);
   };
 
@@ -81,6 +102,11 @@
       seesScreen: feature("base/tracks").some((track) => !track.local && track.videoType === "desktop" && !track.muted),
       hears: Object.keys(heard).filter((name) => Date.now() - heard[name] < SILENCE).sort().join(),
       silences,
+      screen: { ...screen, isMoving: Date.now() - screen.seenAt < SILENCE },
+      isRecorded: feature("recording").sessionDatas.some((session) => session.status === "on"),
+      hands: feature("base/participants").raisedHandsQueue.map((hand) => hand.raisedHandTimestamp).join(),
+      votes: Object.values(feature("polls").polls).flatMap((poll) => poll.answers.map((it) => it.voters?.length ?? 0)).join(),
+      breakoutRooms: Object.values(feature("breakout-rooms").rooms).filter((it) => !it.isMainRoom).map((it) => it.name).join(),
       chat: feature("chat").messages.filter((entry) => !entry.isModerated && !entry.isDeleted).map((entry) => entry.message),
       isChatOpen: feature("chat").isOpen,
       notices: titles(),

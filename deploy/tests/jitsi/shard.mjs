@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -14,6 +14,7 @@ export const SITE_PATH = process.env.SITE_PATH ?? "";
 export const HAS_SCTP = !process.env.COLIBRI_WEBSOCKETS;
 export const APP_ID = "test";
 export const APP_SECRET = "secret";
+export const RECORDER_BREWERY = `jibribrewery@internal.auth.${DOMAIN}`;
 export const BRIDGE_CONFIG = "/etc/jitsi/videobridge/jvb.conf";
 
 const JICOFO_CONFIG = "/etc/jitsi/jicofo/jicofo.conf";
@@ -71,7 +72,6 @@ export class Shard {
     this.address = `10.0.0.1${number}`;
     this.site = site;
     this.directory = `${site}/${this.name}`;
-    this.namespaces = [`--net=/run/netns/${this.name}`, `--mount=${this.directory}/namespace`];
 
     createHost(this.name, this.address);
     this.createFileSystem();
@@ -98,8 +98,10 @@ export class Shard {
   createFileSystem() {
     mkdirSync(this.directory);
     chmodSync(this.directory, 0o777);
-    writeFileSync(`${this.directory}/namespace`, "");
-    run("unshare", `--mount=${this.directory}/namespace`, "true");
+
+    // A process holds the namespace, because binding it to a file sometimes fails inside another mount namespace.
+    const holder = run("unshare", "--mount", "sh", "-c", "sleep infinity >/dev/null 2>&1 & echo $!").trim();
+    this.namespaces = [`--net=/run/netns/${this.name}`, `--mount=/proc/${holder}/ns/mnt`];
 
     const mount = (path, ...options) => this.run("mount", "--no-mtab", "--mkdir", ...options, path);
     for (const name of ["etc", "usr", "var"]) {
@@ -146,6 +148,7 @@ export class Shard {
         username = focus, password = secret, disable-certificate-verification = true
       }
       bridge.brewery-jid = "JvbBrewery@internal.auth.${DOMAIN}"
+      jibri.brewery-jid = "${RECORDER_BREWERY}"
       sctp.enabled = ${HAS_SCTP}
     }`);
 

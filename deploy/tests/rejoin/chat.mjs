@@ -14,7 +14,7 @@ test("chat returns only to the same room, without the old IDs and the lobby's me
     page.join({ roomjid });
     assert.deepEqual(page.messages().map((it) => `${it.message} ${it.hasRead} ${Boolean(it.isFromVisitor)}`), expected);
     page.messages().forEach((it) => assert.match(it.participantId, /^board@conference.meet.test\/\w+[xy]$/));
-    assert.deepEqual(page.notices(), expected.length ? ["The meeting was interrupted"] : []);
+    assert.deepEqual(page.notices(), expected.length ? ["dialog.sessionRestarted"] : []);
   }
 });
 

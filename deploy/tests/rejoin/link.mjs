@@ -81,14 +81,6 @@ export class ConnectedPage extends Page {
     return strophe.service.replace(SERVICE, "");
   }
 
-  /** Like `wait`, and lets promises settle. */
-  async run(milliseconds) {
-    for (let left = milliseconds; left > 0; left -= 250) {
-      this.wait(250);
-      await new Promise(setImmediate);
-    }
-  }
-
   /** Lets media flow for a moment, and then stops them. */
   async stopMedia() {
     await this.run(500);

@@ -78,6 +78,14 @@ export class Page {
     }
   }
 
+  /** Like `wait`, and lets promises settle. */
+  async run(milliseconds) {
+    for (let left = milliseconds; left > 0; left -= 250) {
+      this.wait(250);
+      await new Promise(setImmediate);
+    }
+  }
+
   dispatch(action) {
     const feature = this.state["features/notifications"];
     this.actions.push(action);

@@ -48,3 +48,16 @@ test("page that cannot promise to stop capturing names no rules", () => {
   page.wait(250);
   assert.equal(page.resume(), "");
 });
+
+test("failed attempts to resume count only once the session is about to expire", () => {
+  const page = new ConnectedPage();
+  page.wait(250);
+  page.link.connected = false;
+
+  for (const [milliseconds, expected] of [[40_000, 0], [10_000, 2]]) {
+    page.wait(milliseconds);
+    page.link._resumeTask._resumeRetryN = 2;
+    page.resume();
+    assert.equal(page.link._resumeTask._resumeRetryN, expected);
+  }
+});

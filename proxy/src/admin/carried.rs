@@ -75,7 +75,9 @@ impl Carry for AdminState {
     fn import(&self, items: Vec<Item>, _: Clock) {
         for item in items {
             match item {
-                Item::Evacuation(shard, state) => self.evacuations.resume(&self.routing, &self.updates, shard, state),
+                Item::Evacuation(shard, state) => {
+                    self.evacuations.resume(&self.routing, self.modules.clone(), &self.updates, shard, state);
+                }
                 Item::Finding(key, age) => self.monitor.lock().evaluator.set_age(key, age),
                 Item::WasLinked(was_linked) => self.monitor.lock().was_linked |= was_linked,
                 Item::Incident(incident) => self.monitor.lock().evaluator.incidents.list.push(incident),

@@ -24,6 +24,7 @@ use crate::{
     events::{Category, Severity},
     replicas::ClusterHandle,
     routing::Routing,
+    shard_module::Modules,
     shards::{
         connect::Connector,
         updates::{ShardUpdates, is_in_service},
@@ -85,18 +86,26 @@ impl Evacuations {
     pub(super) fn resume(
         self: &Arc<Self>,
         routing: &Arc<Routing>,
+        modules: Arc<Modules>,
         updates: &ShardUpdates,
         shard: ShardName,
         state: Evacuation,
     ) {
         match state {
-            Evacuation::Running { rate } => self.start(routing, updates, shard, rate),
+            Evacuation::Running { rate } => self.start(routing, modules, updates, shard, rate),
             Evacuation::Stopped { .. } => _ = self.states.lock().insert(shard, state),
         }
     }
 
     /// Starts an evacuation, unless one is in progress.
-    pub(super) fn start(self: &Arc<Self>, routing: &Arc<Routing>, updates: &ShardUpdates, shard: ShardName, rate: u32) {
+    pub(super) fn start(
+        self: &Arc<Self>,
+        routing: &Arc<Routing>,
+        modules: Arc<Modules>,
+        updates: &ShardUpdates,
+        shard: ShardName,
+        rate: u32,
+    ) {
         let mut states = self.states.lock();
         if matches!(states.get(&shard), Some(Evacuation::Running { .. })) {
             return;
@@ -113,7 +122,7 @@ impl Evacuations {
             };
             report(Severity::Info, format!("evacuating {shard} at up to {rate} participants per second"));
 
-            if let Err(why) = evacuate(&routing, &this.connector, &shard, rate, cancelled).await {
+            if let Err(why) = evacuate(&routing, &this.connector, &modules, &shard, rate, cancelled).await {
                 this.states.lock().insert(shard.clone(), Evacuation::Stopped { reason: why.into() });
                 report(Severity::Warn, format!("the evacuation of {shard} has stopped: {why}"));
             } else {
@@ -169,6 +178,7 @@ pub(super) fn check_destination(routing: &Routing, shard: &ShardName) -> Result<
 async fn evacuate(
     routing: &Routing,
     connector: &Connector,
+    modules: &Modules,
     shard: &ShardName,
     rate: u32,
     mut cancelled: oneshot::Receiver<()>,
@@ -210,7 +220,11 @@ async fn evacuate(
         // This replica does not know a room's tunnels on other replicas, so the rate limit assumes that every room has
         // at least the mean number of participants.
         let mean_size = *mean_size.get_or_insert(f64::from(participants) / rooms.len() as f64);
+
+        // The meetings that lose most go last, because they may end by themselves meanwhile.
+        let fragile = modules.fragile_rooms();
         rooms.shuffle(&mut rand::rng());
+        rooms.sort_by_key(|room| fragile.contains(room));
 
         for room in rooms {
             let turn = async {

@@ -1,8 +1,11 @@
-//! The sessions in each meeting, as the shards list them. They are only reported, and influence no decision.
+//! The sessions in each meeting, as the shards list them. They influence only the order of an evacuation.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
-use router_core::shard::ShardName;
+use router_core::{room::RoomKey, shard::ShardName};
 use serde::Deserialize;
 
 use super::Modules;
@@ -15,6 +18,8 @@ pub(crate) struct Attendance {
     pub(super) sessions: Arc<str>,
     /// The number of participants who use BOSH.
     bosh: u64,
+    /// Whether a move would interrupt a recording or a breakout room.
+    fragile: bool,
 }
 
 impl Attendance {
@@ -37,6 +42,13 @@ impl Modules {
             }
         }
         shards
+    }
+
+    /// Returns the rooms in which a move would interrupt a recording or a breakout room.
+    pub(crate) fn fragile_rooms(&self) -> HashSet<RoomKey> {
+        let store = self.store.lock();
+        let fragile = store.reports().filter(|(.., record)| record.attendance.as_ref().is_some_and(|it| it.fragile));
+        fragile.map(|(room, ..)| room).collect()
     }
 
     /// Adds what the sessions in the tunnels cannot: the clients that use BOSH, and the rooms without such a session.

@@ -46,6 +46,9 @@ pub(super) struct Record {
     /// The meeting's rules and each participant's rights (seats), as JSON. The proxy reads only the IDs of the seats.
     /// It is empty if the meeting has ended.
     pub(super) state: String,
+    /// The polls and the names of the breakout rooms, as JSON. A meeting can be restored without them.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(super) extras: String,
     /// It is not passed on, because it plays no part in restoring the meeting.
     #[serde(skip_serializing)]
     pub(super) attendance: Option<Attendance>,
@@ -65,7 +68,7 @@ impl Record {
     pub(super) fn bytes(&self) -> usize {
         let protections: usize = self.protections.keys().map(|name| name.len() + size_of::<String>()).sum();
         let sessions = self.attendance.as_ref().map_or(0, |attendance| attendance.sessions.len());
-        RECORD_OVERHEAD + self.rules.len() + protections + self.state.len() + sessions
+        RECORD_OVERHEAD + self.rules.len() + protections + self.state.len() + self.extras.len() + sessions
     }
 }
 

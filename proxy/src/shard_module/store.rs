@@ -135,7 +135,7 @@ impl Store {
         &mut self,
         id: MeetingId,
         shard: &ShardName,
-        record: Record,
+        mut record: Record,
         now: Instant,
         is_home: impl Fn(RoomKey, &ShardName) -> bool,
     ) -> bool {
@@ -148,8 +148,15 @@ impl Store {
             Some(meeting) if is_home(id.room, shard) => meeting.replaced_by(shard),
             _ => 0,
         };
-        let is_too_large = || record.bytes() > MAX_RECORD_BYTES || self.bytes - replaced + record.bytes() > limit;
-        if !has_ended && is_too_large() {
+        let fits = |record: &Record, limit| {
+            record.bytes() <= MAX_RECORD_BYTES && self.bytes - replaced + record.bytes() <= limit
+        };
+
+        // Any participant can enlarge the extras, so they are accepted only into the first quarter.
+        if !fits(&record, self.max_bytes / 4) {
+            record.extras = String::new();
+        }
+        if !has_ended && !fits(&record, limit) {
             // Keep the previous record, because outdated protection is better than none.
             self.meetings.entry(id).and_modify(|meeting| meeting.is_outdated = true);
             return false;

@@ -32,6 +32,7 @@ macro_rules! files {
 const FILES: &[(&str, &str)] = files![
     "mod_roompin.lua",
     "roompin_crypto.lib.lua",
+    "roompin_extras.lib.lua",
     "roompin_feed.lib.lua",
     "roompin_health.lib.lua",
     "roompin_jicofo.lib.lua",

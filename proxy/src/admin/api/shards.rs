@@ -272,7 +272,7 @@ pub(in crate::admin) async fn evacuate(
         _ => Json(ShardView::new(shard, &state)),
     };
 
-    state.evacuations.start(&state.routing, &state.updates, shard.name.clone(), rate);
+    state.evacuations.start(&state.routing, state.modules.clone(), &state.updates, shard.name.clone(), rate);
     let evacuation_rate = state.evacuations.rate(&shard.name);
     Ok(Json(ShardView { evacuating: true, evacuation_rate, evacuation_error: None, ..view }))
 }

@@ -258,3 +258,15 @@ fn full_store_refuses_new_meetings_and_keeps_updating_known_ones() {
     assert!(!world.report_for(ID, "a", 1, &"x".repeat(8_000)));
     assert_eq!(world.loss_on_b(), Some(Loss::Outdated));
 }
+
+#[test]
+fn extras_are_dropped_before_they_could_displace_rules() {
+    for (max_bytes, size, expected) in [(8_000, 100, 100), (8_000, 2_000, 0), (usize::MAX, MAX_RECORD_BYTES, 0)] {
+        let mut store = Store { max_bytes, ..Store::default() };
+        let record = Record { state: "locked".into(), extras: "x".repeat(size), ..Record::default() };
+        assert!(store.report(ID, &shard("a"), record, Instant::now(), |_, _| true));
+
+        let stored = store.record(ID, None).unwrap();
+        assert_eq!((stored.state.as_str(), stored.extras.len()), ("locked", expected));
+    }
+}

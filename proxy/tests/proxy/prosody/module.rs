@@ -315,6 +315,31 @@ async fn old_rules_do_not_return_from_a_shard_that_did_not_report_the_new_ones()
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
+async fn evacuation_moves_a_meeting_with_breakout_rooms_last() {
+    let site = Site::start().await;
+    let [mut host, mut member] = locked(&site, "board").await;
+    member.leave("switch_room").await;
+    member.join(BREAKOUT, "").await;
+
+    // A change of the rules is published at once.
+    host.client.configure("roomsecret", "new").await;
+    site.sync("a").await;
+    let others: Vec<_> = (0..20).map(|n| format!("other{n}")).collect();
+    for room in &others {
+        site.pin(room, "a").await;
+    }
+
+    let proxy = site.cluster.proxy(0);
+    let has_left =
+        async |room: &str| !proxy.admin_request("GET", &format!("/v1/rooms/{room}")).await.body.contains(":\"a\"");
+    assert_eq!(proxy.admin_request("POST", "/v1/shards/a/evacuate?rate=2").await.status, 200);
+    until("the meeting has moved", async || has_left("board").await).await;
+
+    assert!(!join_all(others.iter().map(|room| has_left(room))).await.contains(&false));
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn seat_survives_a_breakout_room_and_a_stop_of_jicofo() {
     let site = Site::start().await;
     let [mut host, mut member] = locked(&site, "board").await;

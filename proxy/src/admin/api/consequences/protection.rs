@@ -11,8 +11,8 @@ use crate::{
     shard_module::{Loss, Status},
 };
 
-const LOSSES: &str = "Screen shares, recordings and end-to-end encryption end. The chat stays only in pages that \
-                      rejoin with Roompin's script.";
+const LOSSES: &str = "End-to-end encryption ends, and recordings are interrupted. Screen shares and the chat stay \
+                      only in pages that rejoin with Roompin's script.";
 const RULES: &str = "password, lobby, moderation and moderator roles";
 
 /// Describes the move of one room, or of all rooms of `from`, to any of the shards in `to`.
