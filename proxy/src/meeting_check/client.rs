@@ -34,6 +34,8 @@ const JICOFO_ROUNDS: u32 = 3;
 /// Time within which Prosody must respond, so that a missing response of Jicofo counts against Jicofo.
 const PROMPT_RESPONSE: Duration = Duration::from_millis(500);
 const PING: &str = "<ping xmlns='urn:xmpp:ping'/>";
+const DELETE_BOOKMARKS: &str =
+    "<pubsub xmlns='http://jabber.org/protocol/pubsub#owner'><delete node='storage:bookmarks'/></pubsub>";
 const FRAMING: &str = "urn:ietf:params:xml:ns:xmpp-framing";
 
 /// The shard to connect to.
@@ -239,6 +241,10 @@ impl Xmpp {
             self.is_logged_in = !bound.ok_or_else(silence)?.has("error");
         }
 
+        // Debian's Prosody creates a file for each new user's bookmarks, and Jitsi's anonymous users never return.
+        if self.is_logged_in {
+            self.request("type='set'", DELETE_BOOKMARKS).await?.ok_or_else(silence)?;
+        }
         Ok(self.is_logged_in)
     }
 

@@ -1,6 +1,6 @@
 //! Shards on which no meeting can start, or which admit too many people.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, fs};
 
 use futures_util::{SinkExt, StreamExt, future::join_all};
 use serde_json::json;
@@ -11,13 +11,14 @@ use tokio_tungstenite::{
 
 use super::{
     run,
-    shard::{OPEN, OPTIONAL_TOKEN, PASSWORD, Shards, TOKEN, WITH_GUESTS},
+    shard::{OPEN, OPTIONAL_TOKEN, PASSWORD, SITE, Shard, Shards, TOKEN, WITH_GUESTS},
     until_status,
 };
 use crate::{
     support::{
         prosody::token,
         proxy::{TestProxy, rooms},
+        until,
     },
     upgrade::upgrades::{UPGRADE_SOCKET, Upgrades},
 };
@@ -189,6 +190,20 @@ async fn shard_that_only_seems_too_open_keeps_its_rooms_and_gets_new_ones_if_all
     };
 
     join_all([(WITH_GUESTS, "login: password"), (OPTIONAL_TOKEN, "login: jwt")].map(check)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn logins_of_the_check_leave_no_files_on_the_shard() {
+    // Like Jitsi's anonymous users, these may store data.
+    let login = "authentication = 'anonymous'; allow_anonymous_storage = true; storage = { pep = 'internal' }";
+    let with_bookmarks = |configuration: String| configuration.replace("\"disco\",", "'disco', 'bookmarks',");
+    let shard = Shard::edited("a", login, SITE, with_bookmarks).await;
+    let proxy = TestProxy::for_shards(&[("a", shard.address())], "jitsi: {domain: meet.example}\n").await;
+    run(&proxy, "ctl status").await;
+
+    let directory = shard.prosody.key_file().with_file_name("data/meet%2etest/pep");
+    until("the files have been deleted", async || fs::read_dir(&directory).is_ok_and(|files| files.count() == 0)).await;
 }
 
 #[tokio::test]
