@@ -237,7 +237,7 @@ async fn nobody_gets_in_when_prosody_restarts_without_its_login() {
         proxy.put("board", "a").await;
 
         let path = shards.0.prosody.key_file().with_file_name("prosody.cfg.lua");
-        std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace(TOKEN, OPEN)).unwrap();
+        fs::write(&path, fs::read_to_string(&path).unwrap().replace(TOKEN, OPEN)).unwrap();
         shards.0.prosody.process.kill();
         proxy.until_shard("a", "the loss", |shard| shard["state"] != "ready").await;
         shards.0.prosody.process.restart();

@@ -310,7 +310,7 @@ impl Shard {
             match action {
                 recorders::Action::Create { name, .. } => _ = self.create(cluster, Kind::Recorder, name),
                 recorders::Action::Delete { uid, why, .. } => {
-                    cluster.delete(uid.parse().unwrap(), why.grace() == Some(0))
+                    cluster.delete(uid.parse().unwrap(), why.grace() == Some(0));
                 }
                 recorders::Action::Mark { .. } | recorders::Action::Note(_) => {}
             }
