@@ -33,6 +33,7 @@ use std::time::Duration;
 use controller_api::GroupKind;
 use jiff::Timestamp;
 
+pub(crate) use self::scale_down_guard::decide_by;
 pub use self::{
     decision::decide,
     proportional::Step,
@@ -41,14 +42,6 @@ pub use self::{
     state::{read_state, write_state},
 };
 use super::Note;
-
-/// Decides the desired number of bridges or Jigasi instances by the given rule.
-pub(crate) fn decide_by(step: Step, input: &ScalingInput<'_>) -> Decision {
-    match step {
-        Step::Fixed => decide_with_guard(input),
-        Step::Proportional => decision::decide_with_step(input, step),
-    }
-}
 
 /// The metric that a group's samples measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,7 +8,6 @@ use parking_lot::Mutex;
 use prometheus::{GaugeVec, IntCounterVec, Registry};
 
 use super::LoadSample;
-use crate::plan::elapsed;
 
 /// Longest time for which one observation counts. After a longer gap, another replica may have been the leader.
 const MAX_GAP: Duration = Duration::from_secs(120);
@@ -59,7 +58,7 @@ impl ObservedMetrics {
         let (old, without_spare) = shards.entry([namespace, shard].map(str::to_owned)).or_default();
 
         if old.lacks_spare {
-            *without_spare += elapsed(old.at, new.at).min(MAX_GAP);
+            *without_spare += Duration::try_from(new.at.duration_since(old.at)).unwrap_or_default().min(MAX_GAP);
         }
         *old = new;
     }

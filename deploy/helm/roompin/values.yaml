@@ -17,7 +17,7 @@ image:
   # Image pull policy for the pods that the chart creates.
   pullPolicy: IfNotPresent
 # Secrets for pulling the image, such as `[{name: registry}]`. The chart's Jitsi resource gets them too, unless you set
-# `jitsi.spec.imagePullSecrets`.
+# `imagePullSecrets` in `jitsi.spec`.
 imagePullSecrets: []
 
 # The controller watches Jitsi resources and deploys their shards and proxies.

@@ -195,7 +195,7 @@ fn scale_down_deletes_only_idle_recorders() {
     assert_eq!(planned(1, 9, &[spare(0), spare(1), young.clone()]), ["-x-2 Surplus", "-x-0 Surplus"]);
     assert_eq!(planned(1, 9, &[spare(0), starting(1, 30)]), ["-x-1 Surplus"], "starting recorders are deleted first");
     let on_cordoned_node = Recorder { cordoned: true, ..spare(1) };
-    assert_eq!(planned(1, 9, &[spare(0), on_cordoned_node, young.clone()]), ["-x-1 Surplus", "-x-2 Surplus"]);
+    assert_eq!(planned(1, 9, &[spare(0), on_cordoned_node, young.clone()]), ["-x-1 Outdated", "-x-2 Surplus"]);
     let protected = Recorder { protected_until: Some(at(-1)), ..young.clone() };
     assert_eq!(planned(0, 9, &[busy(0), protected]), nothing());
     let over = Recorder { protected_until: Some(at(0)), ..young };

@@ -9,10 +9,12 @@ use super::{
     Basis, GroupModel, Options, ScalingInput,
     periods::{Period, periods},
     samples,
-    scale_down_guard::HEADROOM,
 };
 use crate::format_duration;
 
+/// Fraction by which the load of the remaining instances must stay below the scale-up threshold, because load is never
+/// spread quite evenly.
+pub(super) const HEADROOM: f64 = 0.1;
 /// Number of periods with low load before a scale-down. By default, this outlasts the break between two lessons.
 const DOWN_PERIODS: u32 = 20;
 /// Shortest interval in which the load is measured for a scale-up. Each instance is polled once in this time.

@@ -10,12 +10,20 @@
 //! reaches the scale-up threshold minus [`HEADROOM`], fewer instances are removed, or none. [`super::decide`] itself
 //! has no guard.
 
-use super::{Basis, Decision, ScaleCause, ScalingInput, decide};
+use super::{
+    Basis, Decision, ScaleCause, ScalingInput, decide,
+    decision::decide_with_step,
+    proportional::{HEADROOM, Step},
+};
 use crate::Note;
 
-/// Fraction by which the load of the remaining instances must stay below the scale-up threshold, because load is never
-/// spread quite evenly.
-pub(super) const HEADROOM: f64 = 0.1;
+/// Decides the desired number of bridges or Jigasi instances by the given rule.
+pub(crate) fn decide_by(step: Step, input: &ScalingInput<'_>) -> Decision {
+    match step {
+        Step::Fixed => decide_with_guard(input),
+        Step::Proportional => decide_with_step(input, step),
+    }
+}
 
 /// Like [`decide`], but scales bridges or Jigasi down only as far as the remaining instances can carry the load.
 #[must_use]

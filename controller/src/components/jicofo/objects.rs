@@ -27,8 +27,6 @@ pub(super) fn template(shard: &WiredShard<'_>) -> PodTemplateSpec {
         ("JICOFO_ENABLE_REST", "true"),
         ("JICOFO_ENABLE_HEALTH_CHECKS", "true"),
         ("JICOFO_ENABLE_BRIDGE_HEALTH_CHECKS", "true"),
-        // Otherwise, new bridges get only new participants, and an overloaded bridge stays overloaded.
-        ("JICOFO_ENABLE_LOAD_REDISTRIBUTION", "true"),
         ("JICOFO_OCTO_REGION", model.region.as_str()),
         ("OCTO_BRIDGE_SELECTION_STRATEGY", "RegionBasedBridgeSelectionStrategy"),
     ];

@@ -166,7 +166,9 @@ async fn shard_that_is_down_stays_down_after_upgrade() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shard_that_goes_down_during_an_upgrade_stays_down() {
     let a = stub("a").await;
-    let mut proxy = TestProxy::start(&format!("{}{UPGRADE_SOCKET}", fixed([&a]))).await;
+    // Both processes have only the TCP check, because the result of a check that is switched off is discarded.
+    let probes = "probes: {tcp: {interval: 1s, timeout: 1s, rise: 3, fall: 1}}\n";
+    let mut proxy = TestProxy::start(&format!("{}{probes}{UPGRADE_SOCKET}", fixed([&a]))).await;
 
     // The new process waits for DNS after it has received the old one's state. Its own health checks are too slow to
     // detect the failure.
