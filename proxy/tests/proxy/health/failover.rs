@@ -95,6 +95,8 @@ async fn refusal_to_resume_waits_until_jicofo_and_a_bridge_are_back() {
         shards.0.set_fault(fault);
         until_status(&proxy, 2, "no meeting can start").await;
 
+        // The proxy's own ping can fail before the module has reported the outage, on which the wait depends.
+        tokio::time::sleep(Duration::from_secs(4)).await;
         let mut session = resume_lost_session(&proxy).await;
         assert!(timeout(Duration::from_secs(4), session.receive()).await.is_err(), "{fault}");
 
