@@ -120,6 +120,8 @@ export class Shard {
     const jitsi = fill("jitsi-meet-prosody/prosody.cfg.lua-jvb.example", [
       ["jitmeet.example.com", DOMAIN],
       ["focusUser", "focus"],
+      // No coturn runs here.
+      ['{ type = "turns"', '-- { type = "turns"'],
       ['authentication = "jitsi-anonymous"', `authentication = "token"; app_id = "${APP_ID}"; app_secret = "${APP_SECRET}"`],
       ['"muc_lobby_rooms";', '"muc_lobby_rooms"; "persistent_lobby";'],
       ['"muc_password_whitelist";', '"muc_password_whitelist"; "token_verification"; "muc_wait_for_host";'],
