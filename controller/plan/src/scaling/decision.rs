@@ -7,7 +7,7 @@
 //! 3. The next step of a scheduled ramp (gradual scale-down).
 //! 4. Changed bounds that exclude the current count.
 //! 5. Load: the number of spares for recorders, otherwise jitsi-autoscaler's rule ([`super::load`]) or the
-//!    [proportional](super::proportional) one, which scales up even in the grace period.
+//!    [proportional] one, which scales up even in the grace period.
 //!
 //! A period boundary, an override and a load-based change each start the grace period, during which load is ignored.
 //! The REST API also starts it when a request changes the schedule.
