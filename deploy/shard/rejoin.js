@@ -16,7 +16,7 @@ if (typeof window === 'object' && window.document) (function () {
    * What the page had when it was asked to rejoin. `verified` is the new conference, once it is known to be as protected.
    * @typedef {{ jid: string, at: number, protections: string[], chat?: any, wasSharing?: boolean,
    *   wasSharingSound?: boolean, wasRecordingLocally?: boolean, recordings?: string[], handRaisedAt?: number,
-   *   statement?: string, moderators?: string[], knowsProtections?: boolean, verified?: any }} Move
+   *   awaited?: { id: string, isModerator: boolean }[], knowsProtections?: boolean, verified?: any }} Move
    */
 
   // The application's objects as the script has last seen them, and the move that is in progress.
@@ -164,42 +164,79 @@ if (typeof window === 'object' && window.document) (function () {
 
   // Its value is the participant's former ID, followed by the activities, separated by spaces.
   var STATEMENT = 'roompinStopped';
+  // Marks a participant whose token lets it stop a recording even if it is no moderator.
+  var MAY_RECORD = 'roompinMayRecord';
 
-  /** @param {any} conference @param {Move} move @returns {void} */
-  function prepareStatement(conference, move) {
-    move.statement = [conference.myUserId()].concat(mayHaveStopped(conference)).join(' ');
+  // This page's statement.
+  var stated = { id: '', activities: /** @type {string[]} */ ([]) };
 
-    var moderators = conference.getParticipants().filter(function (/** @type {any} */ it) {
-      return it.isModerator() && !it.isHidden();
-    });
-    move.moderators = moderators.map(function (/** @type {any} */ it) { return it.getId(); });
+  /** @returns {string} */
+  function ownStatement() {
+    return [stated.id].concat(stated.activities).join(' ');
+  }
+
+  /** @param {any} participant @returns {string[]} */
+  function statementOf(participant) {
+    return String(participant.getProperty(STATEMENT) || '').split(' ');
   }
 
   /** @param {any} conference @param {Move} move @returns {void} */
-  function sendStatement(conference, move) {
-    if (move.statement) conference.room.addOrReplaceInPresence('jitsi_participant_' + STATEMENT, { value: move.statement });
+  function prepareStatement(conference, move) {
+    stated.id = conference.myUserId();
+    stated.activities = mayHaveStopped(conference);
+
+    var entitled = conference.getParticipants().filter(function (/** @type {any} */ it) {
+      return !it.isHidden() && (it.isModerator() || it.getProperty(MAY_RECORD));
+    });
+    move.awaited = entitled.map(function (/** @type {any} */ it) { return { id: it.getId(), isModerator: it.isModerator() }; });
+  }
+
+  /** @param {any} conference @returns {void} */
+  function sendStatement(conference) {
+    var room = conference.room;
+    if (last.move && last.move.awaited) room.addOrReplaceInPresence('jitsi_participant_' + STATEMENT, { value: ownStatement() });
+
+    var rights = feature('base/participants').local.features || {};
+    var mayRecord = String(rights.recording) === 'true' || String(rights.livestreaming) === 'true';
+    if (mayRecord) room.addOrReplaceInPresence('jitsi_participant_' + MAY_RECORD, { value: 'true' });
+  }
+
+  // Between the two parts of a recording, the application ignores this command of the iframe API.
+  /** @param {MessageEvent} event @returns {void} */
+  function watchEmbedder(event) {
+    var isStop = event.source === window.parent && String(event.data).indexOf('"name":"stop-recording"') >= 0;
+    if (!isStop) return;
+
+    noteStoppedRecording();
+    if (stated.activities.indexOf('recording') < 0) stated.activities.push('recording');
+
+    var state = feature('base/conference'), conference = state.conference || state.joining;
+    if (conference) conference.setLocalParticipantProperty(STATEMENT, ownStatement());
+  }
+
+  /** @param {any} conference @param {string} activity @returns {boolean} */
+  function hasObjection(conference, activity) {
+    return stated.activities.indexOf(activity) >= 0 || conference.getParticipants().some(function (/** @type {any} */ it) {
+      return statementOf(it).indexOf(activity, 1) >= 0;
+    });
   }
 
   /** @param {any} conference @param {Move} move @param {string} activity @returns {boolean} */
   function readStatements(conference, move, activity) {
-    if (!move.moderators || !move.statement) return false;
+    if (!move.awaited || hasObjection(conference, activity)) return false;
 
-    var statements = [move.statement.split(' ')];
-    /** @type {string[]} */
-    var returned = [];
+    /** @type {Record<string, any>} */
+    var returned = Object.create(null);
+    conference.getParticipants().forEach(function (/** @type {any} */ it) { returned[statementOf(it)[0]] = it; });
 
-    conference.getParticipants().forEach(function (/** @type {any} */ participant) {
-      var words = String(participant.getProperty(STATEMENT) || '').split(' ');
-      statements.push(words);
-      if (participant.isModerator()) returned.push(words[0]);
+    return move.awaited.every(function (awaited) {
+      var participant = returned[awaited.id];
+      return awaited.isModerator ? participant && participant.isModerator() : participant || activity === 'share';
     });
-
-    var hasObjection = statements.some(function (words) { return words.indexOf(activity, 1) >= 0; });
-    return !hasObjection && move.moderators.every(function (id) { return returned.indexOf(id) >= 0; });
   }
 
   /**
-   * Returns whether all moderators are back with a statement, and nobody may have stopped the activity.
+   * Returns whether all who could have stopped the activity are back, and state that they have not.
    * @param {any} conference @param {Move} move @param {'share' | 'recording'} activity @returns {boolean}
    */
   function hasConsent(conference, move, activity) {
@@ -532,13 +569,18 @@ if (typeof window === 'object' && window.document) (function () {
   /** @type {{ unconfirmed: Action[], interruptedAt: number, lostIn?: any, recordingStoppedAt?: number }} */
   var actions = { unconfirmed: [], interruptedAt: 0 };
 
+  /** @returns {void} */
+  function noteStoppedRecording() {
+    actions.recordingStoppedAt = Date.now();
+  }
+
   // Stanzas stay in order, so Jicofo's response to a ping shows that Prosody and Jicofo have handled the action.
   /** @param {any} conference @param {string} name @param {IArguments} values @returns {void} */
   function awaitConfirmation(conference, name, values) {
     /** @type {Action} */
     var action = { at: Date.now(), conference: conference };
     if (name === 'muteParticipant') action.mute = { id: values[0], kind: values[1] || 'audio' };
-    if (name === 'stopRecording') actions.recordingStoppedAt = action.at;
+    if (name === 'stopRecording') noteStoppedRecording();
     actions.unconfirmed.push(action);
 
     // Without a connection, the application drops the action, but would send the ping later.
@@ -680,8 +722,8 @@ if (typeof window === 'object' && window.document) (function () {
   // Milliseconds before each repetition of a refused request. The recorder may still be busy with the first part, and
   // Jitsi allows three requests per minute.
   var RETRY_DELAYS = [7000, 14000, 21000, 21000, 21000];
-  // Milliseconds after the rejoin in which a participant who is no moderator can still object.
-  var OBJECTION_DELAY = 2000;
+  // Milliseconds after the rejoin in which the participant can cancel the first request.
+  var FIRST_DELAY = 2000;
 
   /**
    * A request for a recorder, and the ID of its session.
@@ -787,10 +829,11 @@ if (typeof window === 'object' && window.document) (function () {
     var delay = RETRY_DELAYS[restart.attempts++];
     restart.due = Infinity;
 
-    // A request that is under way cannot be cancelled.
+    // A request that is under way cannot be cancelled, only stopped afterwards.
     showWhile('roompin-restart-' + kind, false, {});
     requestRecorder(restart.conference, restart.request.options).then(function () {
       if (restarts[kind] === restart) endRestart(kind);
+      if (hasObjection(restart.conference, 'recording')) restart.conference.stopRecording(requests[kind].id);
     }, function () {
       if (delay) restart.due = Date.now() + delay;
       else giveUpRestart(kind, restart);
@@ -843,7 +886,7 @@ if (typeof window === 'object' && window.document) (function () {
       delete lastRunning[kind];
 
       if (move.recordings && move.recordings.indexOf(kind) >= 0) {
-        restarts[kind] = { request: requests[kind], move: move, conference: conference, due: Date.now() + OBJECTION_DELAY, attempts: 0 };
+        restarts[kind] = { request: requests[kind], move: move, conference: conference, due: Date.now() + FIRST_DELAY, attempts: 0 };
       } else if (hasStopped && conference.isModerator()) {
         offerRestart(conference, kind);
       }
@@ -1313,7 +1356,7 @@ if (typeof window === 'object' && window.document) (function () {
     if (joining && joining !== last.joining) {
       last.joining = joining;
       promiseToStopCapture(joining);
-      if (last.move) sendStatement(joining, last.move);
+      sendStatement(joining);
     }
   }
 
@@ -1322,6 +1365,7 @@ if (typeof window === 'object' && window.document) (function () {
   window.addEventListener('keydown', guarded(watchKey), true);
   window.addEventListener('keyup', guarded(watchKey), true);
   window.addEventListener('blur', releaseKey);
+  window.addEventListener('message', guarded(watchEmbedder));
 
   setTimeout(function start() {
     if (!page.APP || !page.APP.store) return void setTimeout(start, 100);

@@ -55,7 +55,7 @@ impl Prediction {
         self.is_incomplete |= other.is_incomplete;
     }
 
-    /// Records that the participants who would be asked to rejoin would then meet an obstacle.
+    /// Counts all continuing participants as interrupted instead, because their rejoin would fail.
     pub(crate) fn obstruct(&mut self, obstacle: Reason) {
         let participants = std::mem::take(&mut self.continuing);
         self.add(obstacle, participants);

@@ -12,7 +12,7 @@ export const SETTLE_DELAY = 10000;
  * What the page had when it was asked to rejoin. `verified` is the new conference, once it is known to be as protected.
  * @typedef {{ jid: string, at: number, protections: string[], chat?: any, wasSharing?: boolean,
  *   wasSharingSound?: boolean, wasRecordingLocally?: boolean, recordings?: string[], handRaisedAt?: number,
- *   statement?: string, moderators?: string[], knowsProtections?: boolean, verified?: any }} Move
+ *   awaited?: { id: string, isModerator: boolean }[], knowsProtections?: boolean, verified?: any }} Move
  */
 
 // The application's objects as the script has last seen them, and the move that is in progress.

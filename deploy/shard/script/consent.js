@@ -1,48 +1,85 @@
 // Finds out whether anybody has tried to stop a share or a recording. Such a request can be lost in the failure that
 // causes a move, so each page that rejoins says in its first presence what it may have stopped.
 
-import { guarded } from './application.js';
-import { mayHaveStopped } from './moderation.js';
+import { feature, guarded, last } from './application.js';
+import { mayHaveStopped, noteStoppedRecording } from './moderation.js';
 /** @import { Move } from './application.js' */
 
 // Its value is the participant's former ID, followed by the activities, separated by spaces.
 const STATEMENT = 'roompinStopped';
+// Marks a participant whose token lets it stop a recording even if it is no moderator.
+const MAY_RECORD = 'roompinMayRecord';
 
-/** @param {any} conference @param {Move} move @returns {void} */
-export function prepareStatement(conference, move) {
-  move.statement = [conference.myUserId()].concat(mayHaveStopped(conference)).join(' ');
+// This page's statement.
+const stated = { id: '', activities: /** @type {string[]} */ ([]) };
 
-  const moderators = conference.getParticipants().filter(function (/** @type {any} */ it) {
-    return it.isModerator() && !it.isHidden();
-  });
-  move.moderators = moderators.map(function (/** @type {any} */ it) { return it.getId(); });
+/** @returns {string} */
+function ownStatement() {
+  return [stated.id].concat(stated.activities).join(' ');
+}
+
+/** @param {any} participant @returns {string[]} */
+function statementOf(participant) {
+  return String(participant.getProperty(STATEMENT) || '').split(' ');
 }
 
 /** @param {any} conference @param {Move} move @returns {void} */
-export function sendStatement(conference, move) {
-  if (move.statement) conference.room.addOrReplaceInPresence('jitsi_participant_' + STATEMENT, { value: move.statement });
+export function prepareStatement(conference, move) {
+  stated.id = conference.myUserId();
+  stated.activities = mayHaveStopped(conference);
+
+  const entitled = conference.getParticipants().filter(function (/** @type {any} */ it) {
+    return !it.isHidden() && (it.isModerator() || it.getProperty(MAY_RECORD));
+  });
+  move.awaited = entitled.map(function (/** @type {any} */ it) { return { id: it.getId(), isModerator: it.isModerator() }; });
+}
+
+/** @param {any} conference @returns {void} */
+export function sendStatement(conference) {
+  const room = conference.room;
+  if (last.move && last.move.awaited) room.addOrReplaceInPresence('jitsi_participant_' + STATEMENT, { value: ownStatement() });
+
+  const rights = feature('base/participants').local.features || {};
+  const mayRecord = String(rights.recording) === 'true' || String(rights.livestreaming) === 'true';
+  if (mayRecord) room.addOrReplaceInPresence('jitsi_participant_' + MAY_RECORD, { value: 'true' });
+}
+
+// Between the two parts of a recording, the application ignores this command of the iframe API.
+/** @param {MessageEvent} event @returns {void} */
+export function watchEmbedder(event) {
+  const isStop = event.source === window.parent && String(event.data).indexOf('"name":"stop-recording"') >= 0;
+  if (!isStop) return;
+
+  noteStoppedRecording();
+  if (stated.activities.indexOf('recording') < 0) stated.activities.push('recording');
+
+  const state = feature('base/conference'), conference = state.conference || state.joining;
+  if (conference) conference.setLocalParticipantProperty(STATEMENT, ownStatement());
+}
+
+/** @param {any} conference @param {string} activity @returns {boolean} */
+export function hasObjection(conference, activity) {
+  return stated.activities.indexOf(activity) >= 0 || conference.getParticipants().some(function (/** @type {any} */ it) {
+    return statementOf(it).indexOf(activity, 1) >= 0;
+  });
 }
 
 /** @param {any} conference @param {Move} move @param {string} activity @returns {boolean} */
 function readStatements(conference, move, activity) {
-  if (!move.moderators || !move.statement) return false;
+  if (!move.awaited || hasObjection(conference, activity)) return false;
 
-  const statements = [move.statement.split(' ')];
-  /** @type {string[]} */
-  const returned = [];
+  /** @type {Record<string, any>} */
+  const returned = Object.create(null);
+  conference.getParticipants().forEach(function (/** @type {any} */ it) { returned[statementOf(it)[0]] = it; });
 
-  conference.getParticipants().forEach(function (/** @type {any} */ participant) {
-    const words = String(participant.getProperty(STATEMENT) || '').split(' ');
-    statements.push(words);
-    if (participant.isModerator()) returned.push(words[0]);
+  return move.awaited.every(function (awaited) {
+    const participant = returned[awaited.id];
+    return awaited.isModerator ? participant && participant.isModerator() : participant || activity === 'share';
   });
-
-  const hasObjection = statements.some(function (words) { return words.indexOf(activity, 1) >= 0; });
-  return !hasObjection && move.moderators.every(function (id) { return returned.indexOf(id) >= 0; });
 }
 
 /**
- * Returns whether all moderators are back with a statement, and nobody may have stopped the activity.
+ * Returns whether all who could have stopped the activity are back, and state that they have not.
  * @param {any} conference @param {Move} move @param {'share' | 'recording'} activity @returns {boolean}
  */
 export function hasConsent(conference, move, activity) {

@@ -3,7 +3,7 @@
 import { DESTROYED_EVENT, NAMESPACE, RESTORE_TIMEOUT, SETTLE_DELAY, dispatch, feature, guarded, last, page } from './application.js';
 import { promiseToStopCapture, stopCapture } from './capture.js';
 import { restoreChat } from './chat.js';
-import { prepareStatement, sendStatement } from './consent.js';
+import { prepareStatement, sendStatement, watchEmbedder } from './consent.js';
 import { hideMutedNotice, rememberDevices, restoreDevices } from './devices.js';
 import { interruptTyping, releaseKey, watchKey } from './keyboard.js';
 import { watchMedia } from './media.js';
@@ -132,7 +132,7 @@ function update() {
   if (joining && joining !== last.joining) {
     last.joining = joining;
     promiseToStopCapture(joining);
-    if (last.move) sendStatement(joining, last.move);
+    sendStatement(joining);
   }
 }
 
@@ -141,6 +141,7 @@ guarded(muteAfterReload)();
 window.addEventListener('keydown', guarded(watchKey), true);
 window.addEventListener('keyup', guarded(watchKey), true);
 window.addEventListener('blur', releaseKey);
+window.addEventListener('message', guarded(watchEmbedder));
 
 setTimeout(function start() {
   if (!page.APP || !page.APP.store) return void setTimeout(start, 100);

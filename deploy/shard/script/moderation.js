@@ -23,13 +23,18 @@ const OFFLINE_TIMEOUT = 150000;
 /** @type {{ unconfirmed: Action[], interruptedAt: number, lostIn?: any, recordingStoppedAt?: number }} */
 const actions = { unconfirmed: [], interruptedAt: 0 };
 
+/** @returns {void} */
+export function noteStoppedRecording() {
+  actions.recordingStoppedAt = Date.now();
+}
+
 // Stanzas stay in order, so Jicofo's response to a ping shows that Prosody and Jicofo have handled the action.
 /** @param {any} conference @param {string} name @param {IArguments} values @returns {void} */
 function awaitConfirmation(conference, name, values) {
   /** @type {Action} */
   const action = { at: Date.now(), conference: conference };
   if (name === 'muteParticipant') action.mute = { id: values[0], kind: values[1] || 'audio' };
-  if (name === 'stopRecording') actions.recordingStoppedAt = action.at;
+  if (name === 'stopRecording') noteStoppedRecording();
   actions.unconfirmed.push(action);
 
   // Without a connection, the application drops the action, but would send the ping later.

@@ -2,15 +2,15 @@
 // whoever has made it.
 
 import { SETTLE_DELAY, feature, guarded } from './application.js';
-import { hasConsent } from './consent.js';
+import { hasConsent, hasObjection } from './consent.js';
 import { show, showWhile, withButton } from './notices.js';
 /** @import { Move } from './application.js' */
 
 // Milliseconds before each repetition of a refused request. The recorder may still be busy with the first part, and
 // Jitsi allows three requests per minute.
 const RETRY_DELAYS = [7000, 14000, 21000, 21000, 21000];
-// Milliseconds after the rejoin in which a participant who is no moderator can still object.
-const OBJECTION_DELAY = 2000;
+// Milliseconds after the rejoin in which the participant can cancel the first request.
+const FIRST_DELAY = 2000;
 
 /**
  * A request for a recorder, and the ID of its session.
@@ -116,10 +116,11 @@ function attemptRestart(kind, restart) {
   const delay = RETRY_DELAYS[restart.attempts++];
   restart.due = Infinity;
 
-  // A request that is under way cannot be cancelled.
+  // A request that is under way cannot be cancelled, only stopped afterwards.
   showWhile('roompin-restart-' + kind, false, {});
   requestRecorder(restart.conference, restart.request.options).then(function () {
     if (restarts[kind] === restart) endRestart(kind);
+    if (hasObjection(restart.conference, 'recording')) restart.conference.stopRecording(requests[kind].id);
   }, function () {
     if (delay) restart.due = Date.now() + delay;
     else giveUpRestart(kind, restart);
@@ -172,7 +173,7 @@ export function resumeRecordings(conference, move) {
     delete lastRunning[kind];
 
     if (move.recordings && move.recordings.indexOf(kind) >= 0) {
-      restarts[kind] = { request: requests[kind], move: move, conference: conference, due: Date.now() + OBJECTION_DELAY, attempts: 0 };
+      restarts[kind] = { request: requests[kind], move: move, conference: conference, due: Date.now() + FIRST_DELAY, attempts: 0 };
     } else if (hasStopped && conference.isModerator()) {
       offerRestart(conference, kind);
     }

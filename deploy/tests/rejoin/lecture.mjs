@@ -38,7 +38,8 @@ class Presenter extends Page {
       isModerator: () => true,
       getParticipants: () => others,
       startRecording: async (options) => this.requests.push(options) && (this.isBusy ? Promise.reject(new Error("busy")) : session),
-      stopRecording() {},
+      stopRecording: (id) => (this.stopped = id),
+      setLocalParticipantProperty: (_name, value) => (this.statement = value),
       kickParticipant() {},
       recordingManager: { getSession: () => session },
     };
@@ -55,6 +56,11 @@ class Presenter extends Page {
   share() {
     this.window.navigator.mediaDevices.getDisplayMedia();
     this.addScreen();
+  }
+
+  /** Receives a command of the iframe API. */
+  command(name, source = this.window.parent) {
+    this.keyListeners.message({ source, data: JSON.stringify({ postis: true, params: { type: "event", data: { data: [], name } } }) });
   }
 
   buttons() {
@@ -140,6 +146,41 @@ test("moderator reports a stop even if Jicofo has confirmed it, because the init
   page.leave();
   page.enter(undefined, { addOrReplaceInPresence: (name, { value }) => (presence[name] = value) });
   assert.equal(presence.jitsi_participant_roompinStopped, "me recording");
+});
+
+test("stream waits for a guest whose token may stop it", async () => {
+  for (const [returned, expected] of [[[], "capture,share"], [[participant("max", false)], "capture,share,stream"]]) {
+    const page = await Presenter.start();
+    page.conference.getParticipants = () => [participant("true", false)];
+    page.state["features/base/participants"] = { local: { features: { livestreaming: "true" } } };
+    page.leave();
+    page.enter(returned);
+
+    assert.equal(await page.outcome(), expected);
+    assert(page.firstPresence.includes("jitsi_participant_roompinMayRecord"));
+  }
+});
+
+test("embedding page can stop the stream in the middle of a move", async () => {
+  for (const [command, expected] of [[["stop-recording"], ""], [["stop-recording", {}], ",stream"], [["subject"], ",stream"]]) {
+    const page = await Presenter.start();
+    page.leave();
+    page.command(...command);
+    page.enter();
+
+    assert.equal(await page.outcome(), `capture,share${expected}`);
+  }
+});
+
+test("stop that overtakes the new request reaches the others, and ends the stream", async () => {
+  const page = await Presenter.start();
+  page.leave();
+  page.enter();
+  page.wait(3000);
+  page.command("stop-recording");
+
+  await page.run(250);
+  assert.deepEqual([page.statement, page.stopped], ["me recording", "1"]);
 });
 
 test("presenter can end the capture during a move, in the page or in the browser, and cancel the stream", async () => {

@@ -1,4 +1,4 @@
-//! What a site's setup lacks for a move.
+//! Lists the missing settings that would keep a meeting from surviving a move.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A session's part of a prediction. It asks for the verdict of a real move, and changes nothing.
+//! Predicts whether a session would survive a move. It uses the same verdict as a real move, without acting on it.
 
 use std::time::Duration;
 
