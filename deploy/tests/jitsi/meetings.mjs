@@ -210,6 +210,24 @@ scenario("browser returns muted from a breakout room, and a mobile app hangs up"
   assert.equal((await ann.state()).hears, "");
 });
 
+scenario("room with breakout rooms keeps the host's seat after the only guest has left", async (meeting, ann, bob) => {
+  await ann.do("conference.lock('secret')");
+  await ann.do("conference.getBreakoutRooms().createBreakoutRoom('aside')");
+
+  // The host's page pauses between leaving and joining.
+  await ann.do(`(conference.connection.disconnect = () => new Promise((resolve) => (window.proceed = resolve)))`);
+  await sleep(REPORT_DELAY);
+  const { id } = await bob.state();
+  site.pin(meeting.room, 1);
+  await bob.until((state) => state.id && state.id !== id);
+
+  // Jitsi closes an empty room with breakout rooms after 5 s.
+  await bob.do("APP.conference.hangup(false)").catch(() => {});
+  await sleep(8000);
+  await ann.page.evaluate("proceed()");
+  await ann.until((state) => state.isLocked && state.isModerator && state.breakoutRooms === "aside");
+});
+
 scenario("guest in the lobby stays out, and can be admitted afterwards", async (meeting, ann) => {
   await ann.do("conference.enableLobby()");
   await ann.until((state) => state.hasLobby);

@@ -19,7 +19,7 @@ use crate::{
 
 /// The ports of Jitsi's Debian packages and of docker-jitsi-meet, in the order of preference. A site has 4444 if a
 /// `stream` server shares 443 with TURN, which would hide the proxy's address.
-const TLS_PORTS: &[u16] = &[4444, 443, 8443];
+pub(super) const TLS_PORTS: &[u16] = &[4444, 443, 8443];
 const PLAIN_PORTS: &[u16] = &[8000, 80];
 
 /// The shards, which have the same protocol and login.

@@ -5,7 +5,7 @@ use clap::Parser;
 use super::{
     args::{ShardArgument, SiteName},
     files::Written,
-    inquiry::{Attempt, Inquiry, conclude},
+    inquiry::{Attempt, Inquiry, TLS_PORTS, conclude},
     *,
 };
 use crate::{
@@ -39,7 +39,7 @@ fn inquiry(number: u8, ports: &[u16], login: Login) -> Inquiry {
     };
 
     let ip = IpAddr::from([10, 0, 0, 10 + number]);
-    let attempts = [(true, 443), (true, 8443), (false, 8000)].map(attempt).into();
+    let attempts = TLS_PORTS.iter().map(|port| (true, *port)).chain([(false, 8000)]).map(attempt).collect();
     Inquiry { name: format!("shard-{number}"), host: ip.to_string(), ip, attempts }
 }
 
@@ -131,6 +131,7 @@ fn shards_get_the_protocol_that_all_of_them_serve() {
     };
 
     assert_eq!(addresses(&[443, 8000], &[8443, 8000]).unwrap(), "10.0.0.11:443 10.0.0.12:8443");
+    assert_eq!(addresses(&[443, 4444], &[443]).unwrap(), "10.0.0.11:4444 10.0.0.12:443");
     assert_eq!(addresses(&[443, 8000], &[8000]).unwrap(), "10.0.0.11:8000 10.0.0.12:8000");
     assert!(addresses(&[443], &[8000]).unwrap_err().ends_with("shard-1: HTTPS\n  shard-2: plain HTTP"));
     assert!(addresses(&[443], &[]).unwrap_err().starts_with("shard-2: found no Jitsi at 10.0.0.12\n  https://"));
