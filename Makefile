@@ -6,7 +6,7 @@ SHELL := /bin/bash
 # Debian installs servers in /usr/sbin, which is not in an ordinary user's PATH.
 export PATH := $(PATH):/usr/sbin
 .PHONY: help demo check check-format check-files test-build test-unit released-paths test test-all test-gate test-system nightly test-packages test-clouds test-fronts test-package test-turn test-release test-jitsi e2e thorough released released-api released-upgrade released-mesh released-module lint lint-other install-tools lint-scripts bench bench-all pgo dist fuzz \
-	oracle-signatures reference manifest rejoin-script package package-shard package-kubernetes publish deny deny-tool advisories workflows control-plane \
+	oracle-signatures reference manifest rejoin-script package package-proxy package-shard package-kubernetes publish deny deny-tool advisories workflows control-plane \
 	build-tools bench-tools cloud-tools gate-tools package-tools sbom-tool helm release-test-tools test-tools
 
 export CARGO ?= cargo
@@ -18,6 +18,11 @@ RUN_STAGES = .ci/report target/$@.log .ci/stages
 GATE_STAGES = scripts prosody invariants
 ROOT_STAGES = turn package
 SYSTEM_STAGES = peers other-prosody clouds compose fronts loadtest crowd controller $(ROOT_STAGES) release
+# `make help` lists these first.
+USER_TARGETS = demo|test|package-proxy|package|dist
+# The demo needs neither debug information, nor the optimisation that some crates get for the tests' sake.
+OPTIMISED_FOR_TESTS = router-core $(shell sed -n '/^\[profile.dev.package]/,/^$$/s/\.opt-level.*//p' Cargo.toml)
+DEMO_PROFILE = debug=false incremental=false $(OPTIMISED_FOR_TESTS:%=package.%.opt-level=0)
 # For `make nightly`.
 STAGES = $(SYSTEM_STAGES) e2e
 # Programs are started directly, because `cargo run` for one package would build them again with other features.
@@ -31,7 +36,6 @@ ACTIONLINT_VERSION := 1.7.12
 AWS_CLI_VERSION := 1.46.2
 AXE_VERSION := 4.14.1
 CARGO_CYCLONEDX_VERSION := 0.5.10
-CARGO_DEB_VERSION := 3.8.0
 DENY_VERSION := 0.20.2
 FLASK_CORS_VERSION := 6.0.1
 FLASK_VERSION := 3.1.2
@@ -70,8 +74,8 @@ BENCH_PACKAGES = haproxy taskset:util-linux ip:iproute2 nginx turnserver:coturn 
 CLOUD_PACKAGES = hcloud:hcloud-cli jq curl shellcheck unshare:util-linux ip:iproute2 \
 	$(call PYTHON_MODULES,configobj jinja2 jsonpatch.py jsonschema oauthlib requests serial yaml)
 FRONT_PACKAGES = nginx apache2:apache2-bin curl openssl python3 mount unshare:util-linux ip:iproute2
-PACKAGING_PACKAGES = objcopy:binutils jq python3
-RELEASE_PACKAGES = docker-registry git unshare:util-linux ip:iproute2
+PACKAGING_PACKAGES = objcopy:binutils dpkg-shlibdeps:dpkg-dev jq python3
+RELEASE_PACKAGES = apt-ftparchive:apt-utils gpg gpg-agent docker-registry git unshare:util-linux ip:iproute2
 GATE_PACKAGES = git prosody nginx node:nodejs /usr/share/lua/5.4/cjson:lua-cjson /usr/share/lua/5.4/openssl.lua:lua-luaossl
 JITSI_PACKAGES = $(GATE_PACKAGES) chromium ffmpeg java:default-jre-headless curl npm nft:nftables mount unshare:util-linux ip:iproute2 \
 	/usr/share/lua/5.1/basexx.lua:lua-basexx /usr/share/lua/5.1/inspect.lua:lua-inspect
@@ -83,11 +87,13 @@ TEST_PACKAGES = $(BUILD_PACKAGES) $(GATE_PACKAGES) $(BENCH_PACKAGES) $(CLOUD_PAC
 	$(call PYTHON_MODULES,aiohttp aiortc socketio)
 
 help: ## List the targets
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## /  make \1\t/' | expand -t 27
+	@{ echo 'To try and install Roompin:'; grep -hE '^($(USER_TARGETS)):.*## ' $(MAKEFILE_LIST); \
+	printf '\nTo develop and release it:\n'; grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | grep -vE '^($(USER_TARGETS)):'; } | \
+	sed -E 's/^([a-z0-9-]+):.*## /  make \1\t/' | expand -t 27
 
 demo: build-tools ## Show simulated meetings that survive a killed shard, a killed proxy and maintenance
 	@echo 'Building the proxy and the demo. The first build takes 5 to 10 minutes.' >&2
-	@$(CARGO) build --package proxy --package loadtest
+	@$(CARGO) build $(DEMO_PROFILE:%=--config profile.dev.%) --package proxy --package loadtest
 	@$(TARGET)/debug/roompin-loadtest demo $(ARGS)
 
 # `cargo clippy` and `cargo doc` would check all dependencies once more. Instead, Clippy reads the code while the tests are
@@ -260,7 +266,11 @@ bench-all: bench ## Like bench, followed by the benchmarks of joining, abuse, me
 pgo: build-tools ## Build target/pgo/roompin-proxy with profile-guided optimisation
 	.ci/pgo
 
-package: build-tools package-tools sbom-tool ## Build the Debian packages, the archive and the image's build context in target/package
+package-proxy: build-tools package-tools ## Build what the guides for Debian and Compose install, in target/package
+	$(WITH_COMMIT) $(CARGO) build --release --locked --package proxy
+	.ci/package release proxy
+
+package: build-tools package-tools sbom-tool ## Build everything, including the controller for Kubernetes and virtual machines
 	$(WITH_COMMIT) $(CARGO) build --release --locked --package proxy --package controller
 	.ci/package
 
@@ -337,7 +347,6 @@ cloud-tools:
 
 package-tools:
 	@.ci/need $(PACKAGING_PACKAGES)
-	@.ci/need-cargo target/cargo-deb cargo-deb $(CARGO_DEB_VERSION)
 
 # Without optimisation, this tool compiles in about a minute and is still fast enough.
 sbom-tool:

@@ -1,4 +1,4 @@
-# Publishes a tag such as v0.2.0 as a signed release: Debian packages, archives, the image, the Helm chart, install.yaml and
+# Publishes a tag such as v0.2.0 as a signed release: an APT repository, archives, the image, the Helm chart, install.yaml and
 # software bills of materials. `make test-release` runs this workflow locally.
 name: release
 on:
@@ -19,6 +19,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - run: .ci/check-version "$GITHUB_REF_NAME"
+      - run: .ci/set-repository --check "$GITHUB_REPOSITORY"
       - run: make dist
       - uses: actions/upload-artifact@v7
         with:
@@ -26,16 +27,19 @@ jobs:
           path: target/package
           if-no-files-found: error
 
+  gate:
+    uses: ./.github/workflows/ci.yml
+
   tests:
     uses: ./.github/workflows/nightly.yml
 
   publish:
-    needs: [package, tests]
+    needs: [package, gate, tests]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
       packages: write
-      # Cosign signs with this workflow's identity, so there is no private key to store.
+      # Cosign signs with this workflow's identity. Only APT needs a stored key.
       id-token: write
     env:
       GH_TOKEN: ${{ github.token }}
@@ -61,3 +65,5 @@ jobs:
       # The action contains the hash of the Cosign version that it installs by default.
       - uses: sigstore/cosign-installer@6f9f17788090df1f26f669e9d70d6ae9567deba6 # v4.1.2
       - run: make publish TAG="$GITHUB_REF_NAME"
+        env:
+          APT_SIGNING_KEY: ${{ secrets.APT_SIGNING_KEY }}

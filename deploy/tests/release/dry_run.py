@@ -17,7 +17,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import yaml
-from runner import ROOT, StepFailed, run_workflow
+from apt_repository import check_repository
+from runner import REPOSITORY, ROOT, StepFailed, run_workflow
 from stand_ins import PLATFORMS, REGISTRY, USER, digest, pull
 
 # The bcrypt hash of stand_ins.TOKEN.
@@ -107,6 +108,7 @@ def expect_refusal(origin, tag, state, *messages):
 
 def check_files(release: Path, debian_version: str) -> None:
     expected = {f"roompin-{VERSION}.tgz", "install.yaml", f"roompin-shard_{debian_version}_all.deb"}
+    expected |= {"InRelease", "Packages", "roompin.sources"}
     for platform, machine in PLATFORMS.items():
         suffix = f"{VERSION}-{machine}"
         expected |= {f"{name}_{debian_version}_{platform.removeprefix('linux/')}.deb" for name in ("roompin", "roompin-machines")}
@@ -172,6 +174,8 @@ def check_manifests(release):
         assert re.findall(r"[\w./:-]+/roompin:[\w.-]+", text) == [f"{IMAGE}:{VERSION}"] * 2
     with tarfile.open(chart) as archive:
         assert "roompin/crds/jitsis.yaml" in archive.getnames()
+    contents = run("tar", "--extract", "--to-stdout", "--file", chart)
+    assert set(re.findall(r"github.com/(\S+?)/blob/HEAD/docs", contents)) == {REPOSITORY}
 
 
 def main():
@@ -193,6 +197,10 @@ def main():
         expect_refusal(origin, tag, directory / "unreleased", "CHANGELOG.md", "release date")
 
         set_changelog_heading(origin, f"{VERSION} (2020-01-02)")
+        commit(origin, tag)
+        expect_refusal(origin, tag, directory / "other-name", f".ci/set-repository {REPOSITORY}")
+
+        run(origin / ".ci/set-repository", REPOSITORY)
         # A commit can have several tags. Only the one that was pushed counts.
         commit(origin, tag, "v1.0.0")
         expect_refusal(origin, "v1.0.0", directory / "wrong-tag", "Cargo.toml")
@@ -205,6 +213,7 @@ def main():
         check_packages(release, state, debian_version, short_hash)
         check_registry(release, state)
         check_manifests(release)
+        check_repository(release, state)
     print("The dry run of the release passed.")
 
 

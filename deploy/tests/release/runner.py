@@ -10,6 +10,7 @@ import re
 import shutil
 import subprocess
 import sys
+from functools import cache
 from pathlib import Path
 
 import yaml
@@ -20,6 +21,7 @@ ROOT = Path(__file__).resolve().parents[3]
 OWNER, REPOSITORY = "Example", "Example/Roompin"
 MACHINES = {"ubuntu-24.04": "x86_64", "ubuntu-24.04-arm": "aarch64"}
 RUNNER_UID = 1001
+TEST_JOBS = [{"uses": f"./.github/workflows/{name}.yml"} for name in ("ci", "nightly")]
 
 
 class StepFailed(Exception):
@@ -37,6 +39,14 @@ def write_script(path, body):
     path.chmod(0o755)
 
 
+@cache
+def signing_key():
+    """Creates a key with the commands that CONTRIBUTING.md gives to the repository's owner."""
+    commands = re.findall(r"(?m)^ *(gpg [^|\n]*)", (ROOT / "CONTRIBUTING.md").read_text())
+    script = ["export GNUPGHOME=$(mktemp -d)", *commands, "gpgconf --kill all", 'rm -rf "$GNUPGHOME"']
+    return subprocess.run(["bash", "-ec", "\n".join(script)], check=True, capture_output=True, text=True).stdout
+
+
 def run_workflow(origin, tag, state):
     """Runs the release workflow of the repository `origin` as if `tag` had been pushed. Results are stored in `state`."""
     text = (origin / ".github/workflows/release.yml").read_text()
@@ -44,10 +54,11 @@ def run_workflow(origin, tag, state):
     # YAML 1.1 reads the key `on` as a boolean.
     require_known(workflow, "name", True, "permissions", "jobs")
     assert any(Path(tag).match(pattern) for pattern in workflow[True]["push"]["tags"])
+    assert all(job in workflow["jobs"].values() for job in TEST_JOBS), "the release skips tests"
     finished = set()
     for name, job in workflow["jobs"].items():
         # The tests include this dry run, so they are not started. Later jobs must still wait for them.
-        if job == {"uses": "./.github/workflows/nightly.yml"}:
+        if job in TEST_JOBS:
             finished.add(name)
             continue
         require_known(job, "needs", "strategy", "runs-on", "container", "permissions", "env", "steps", "timeout-minutes")
@@ -73,6 +84,7 @@ class Job:
             "github.token": TOKEN,
             "github.repository": REPOSITORY,
             "github.repository_owner": OWNER,
+            "secrets.APT_SIGNING_KEY": signing_key(),
         }
         self.machine = MACHINES[self.expand(spec["runs-on"])]
         self.home.mkdir(parents=True)
@@ -93,6 +105,8 @@ class Job:
             **self.expand_all(spec.get("env", {})),
         }
         write_script(self.bin / "uname", f'[ "$*" = -m ] && echo {self.machine} || exec {shutil.which("uname")} "$@"')
+        architecture = {"x86_64": "amd64", "aarch64": "arm64"}[self.machine]
+        write_script(self.bin / "dpkg", f'[ "$*" = --print-architecture ] && echo {architecture} || exec /usr/bin/dpkg "$@"')
         write_script(self.bin / "apt-get", 'echo "the dry run installs no packages: apt-get $*" >&2; exit 1')
         for program in ("cargo", "docker", "gh", "cosign"):
             write_script(self.bin / program, f'echo "{program} is not installed in this job" >&2; exit 127')
@@ -125,7 +139,7 @@ class Job:
             "sigstore/cosign-installer": lambda: write_script(self.bin / "cosign", self.stand_in("cosign")),
         }
         for step in self.spec["steps"]:
-            require_known(step, "name", "run", "uses", "with")
+            require_known(step, "name", "run", "uses", "with", "env")
             if "uses" in step:
                 action, _, revision = step["uses"].partition("@")
                 if self.spec["permissions"].get("id-token") == "write":
@@ -137,7 +151,7 @@ class Job:
             result = subprocess.run(
                 [shell, "-e", "-c", self.expand(step["run"])],
                 cwd=self.workspace,
-                env=self.env,
+                env=self.env | self.expand_all(step.get("env", {})),
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,
@@ -161,7 +175,7 @@ class Job:
                 self.env["GIT_TEST_ASSUME_DIFFERENT_OWNER"] = "1"
         # These links replace the tools that the Makefile would download. Helm's Python package exists only for x86_64.
         (self.workspace / "target").mkdir()
-        for tool in ["cargo-deb", "cargo-cyclonedx"] + ["helm-cli"] * (self.machine == "x86_64"):
+        for tool in ["cargo-cyclonedx"] + ["helm-cli"] * (self.machine == "x86_64"):
             (self.workspace / "target" / tool).symlink_to((ROOT / "target" / tool).resolve(strict=True))
 
     def upload_artifact(self, name, path, if_no_files_found="warn"):
