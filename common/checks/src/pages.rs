@@ -109,7 +109,8 @@ fn field(span: &str) -> Option<&str> {
 #[test]
 fn configuration_fields_exist() {
     // Take the fields from the configuration reference, which another test compares with the parser.
-    let page = read("docs/reference/configuration.md");
+    let page = read("docs/reference/configuration.md")
+        + &String::from_iter(find("docs/reference/configuration", "md").iter().map(read));
     let fields: BTreeSet<_> =
         page.lines().filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0)).collect();
     let sections: BTreeSet<_> = fields.iter().filter_map(|field| field.split(['.', '[']).next()).collect();

@@ -24,7 +24,7 @@ pub(super) fn check(audit: &Audit, now_ms: i64, found: &mut Vec<Finding>) {
 
     if let Some(expiry) = audit.certificate.and_then(|validity| near_expiry(validity, now_ms)) {
         let cure = "The proxy cannot use a shard with an expired certificate. Renew it, or add the certificate itself \
-                    to shards.tls.ca. See docs/reference/configuration.md#tls-to-shards.";
+                    to shards.tls.ca. See docs/reference/configuration/shards.md#tls-to-shards.";
         found.push(Warning.finding("certificate", format!("its certificate {expiry}"), cure));
     }
 

@@ -77,7 +77,8 @@ fn known_fields() -> BTreeSet<String> {
 
 #[test]
 fn example_and_docs_list_exactly_the_known_fields() {
-    let text = std::fs::read_to_string(root().join("docs/reference/configuration.md")).unwrap();
+    let sections = testkit::repository::find("docs/reference/configuration", "md");
+    let text = read("docs/reference/configuration.md") + &String::from_iter(sections.iter().map(read));
     let documented: BTreeSet<String> = text
         .lines()
         .filter_map(|line| line.strip_prefix("| `")?.split_once('`'))
