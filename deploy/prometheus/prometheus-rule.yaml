@@ -26,7 +26,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: Split rooms of {{ $labels.job }} have been reunited.
-            description: Rooms were briefly on two shards, and some participants had to reload. This is expected after a network partition.
+            description: Rooms were briefly on two shards, and some participants had to rejoin. This is expected after a network partition.
             runbook: docs/alerts.md#roompinsplithealed
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinsplithealed
 
@@ -192,7 +192,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $value | humanize }} rooms of {{ $labels.job }} moved away from shard {{ $labels.from }} in the last 5 minutes."
-            description: The participants of these rooms had to reload.
+            description: The participants of these rooms had to rejoin.
             runbook: docs/alerts.md#roompinroomsmoved
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinroomsmoved
 
@@ -327,7 +327,7 @@ spec:
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinshardsoverloaded
 
         - alert: RoompinDrainOverdue
-          expr: time() - (roompin_controller_next_drain_deadline_timestamp_seconds > 0) > 120
+          expr: time() - (roompin_controller_next_drain_deadline_timestamp_seconds > 0) > 240
           labels: {severity: warning}
           annotations:
             summary: The drain deadline of a shard of {{ $labels.job }} passed {{ $value | humanizeDuration }} ago.

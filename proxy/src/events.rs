@@ -34,7 +34,7 @@ pub(crate) enum Severity {
     Good,
     /// Informational.
     Info,
-    /// Participants had to reload, or may have to.
+    /// Participants had to rejoin, or may have to.
     Warn,
     /// A component is out of service.
     Bad,

@@ -110,7 +110,7 @@ tests:
     input_series:
       - {series: 'roompin_controller_next_drain_deadline_timestamp_seconds{job="c", instance="a"}', values: 0x4 600x40 0x40}
     alert_rule_test:
-      - {eval_time: 11m, alertname: RoompinDrainOverdue, exp_alerts: []}
+      - {eval_time: 13m, alertname: RoompinDrainOverdue, exp_alerts: []}
       - eval_time: 15m
         alertname: RoompinDrainOverdue
         exp_alerts:

@@ -265,7 +265,7 @@ impl ShardFamilies {
                 to,
                 "roompin_tunnels_closed_total",
                 "Closed tunnels, by reason. 'shard' includes a clean close by the client, 'client' is an abort, and \
-                 'moved' means that participants had to reload.",
+                 'moved' means that the room has moved.",
                 &["shard", "reason"],
             ),
             tunnel_bytes: counters(
@@ -284,7 +284,7 @@ impl ShardFamilies {
             pins_moved_away: counters(
                 to,
                 "roompin_pins_moved_away_total",
-                "Rooms moved away from this shard; their participants had to reload. HAProxy calls this a redispatch.",
+                "Rooms moved away from this shard; their participants had to rejoin. HAProxy calls this a redispatch.",
                 &["from"],
             ),
             connect_seconds: histograms(

@@ -77,7 +77,7 @@ impl ReplicaMetrics {
             healed_tunnels: counter(
                 to,
                 "roompin_heal_tunnels_closed_total",
-                "Tunnels closed because their room moved to another shard, which forces their clients to reload.",
+                "Tunnels closed because their room moved to another shard, which forces their clients to rejoin.",
             ),
             undecodable: counter(
                 to,
