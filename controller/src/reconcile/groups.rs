@@ -113,23 +113,25 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
     let env_current = env == build::shared_env(&model)
         && passwords.as_ref().is_none_or(|copy| build::passwords::is_current(copy, &model));
     let now = context.now();
+
+    // Record which of the nodes that run the shard's pods are cordoned. A change triggers the shard reconciler.
+    let nodes: Vec<&str> = pods.iter().filter_map(|pod| PodView(pod).node_name()).collect();
+    let nodes = context.fleet.nodes.states(&context.client, &nodes, now).await;
+    context.fleet.nodes.record_shard(&owner.uid, &nodes, now);
+
     let ctx = GroupContext {
         context: &context,
         shard: &shard,
         model: &model,
         pods: &pods,
         left_over: &left_over,
+        nodes: &nodes,
         env: &env,
         env_current,
         passwords: passwords.as_ref(),
         now,
     };
-
-    // Record which of the nodes that run the shard's pods are cordoned. A change triggers the shard reconciler.
-    let nodes: Vec<&str> = pods.iter().filter_map(|pod| PodView(pod).node_name()).collect();
-    let nodes = context.fleet.nodes.states(&context.client, &nodes, now).await;
-    context.fleet.nodes.record_shard(&owner.uid, &nodes, now);
-    let capacity = Capacity::observe(&ctx, &nodes).await?;
+    let capacity = Capacity::observe(&ctx).await?;
 
     // An error in one group must not block the other groups.
     let mut groups = Vec::new();

@@ -1,7 +1,5 @@
 //! Collects what decides how much of the cluster a shard's groups may use.
 
-use std::collections::BTreeMap;
-
 use kube::{Api, ResourceExt, core::DeserializeGuard};
 
 use super::context::GroupContext;
@@ -21,11 +19,8 @@ pub(super) struct Capacity {
 }
 
 impl Capacity {
-    pub(super) async fn observe(
-        ctx: &GroupContext<'_>,
-        nodes: &BTreeMap<String, NodeState>,
-    ) -> Result<Self, apply::Error> {
-        let is_unreachable = |name: &str| nodes.get(name).is_some_and(NodeState::is_unreachable);
+    pub(super) async fn observe(ctx: &GroupContext<'_>) -> Result<Self, apply::Error> {
+        let is_unreachable = |name: &str| ctx.nodes.get(name).is_some_and(NodeState::is_unreachable);
         let refusal = |component| if component == Component::Jvb { ctx.refusal(GroupKind::Jvb) } else { None };
         let own = placements(ctx.pods, is_unreachable, refusal);
 

@@ -12,7 +12,7 @@ use crate::{
     metrics::ScalingCounts,
     observe::PodView,
     plan::scaling::GroupModel,
-    reconcile::Context,
+    reconcile::{Context, nodes::NodeState},
     validate::ShardModel,
 };
 
@@ -25,6 +25,9 @@ pub(super) struct GroupContext<'a> {
     pub(super) pods: &'a [Pod],
     /// The pods of an earlier shard with the same name.
     pub(super) left_over: &'a [Pod],
+    /// The nodes of `pods`. They are read once, because polls take time. Otherwise, a failed node could count as
+    /// working for Prosody but not for a recorder, and a lost shard would get new pods.
+    pub(super) nodes: &'a BTreeMap<String, NodeState>,
     /// The shared environment as it is in the cluster.
     pub(super) env: &'a BTreeMap<String, String>,
     /// Whether the shared environment ConfigMap, which pods read at startup, matches the model. It does not match while

@@ -93,9 +93,6 @@ impl GroupPlan<'_> {
 pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>, allowance: Allowance) -> GroupPlan<'a> {
     let pods: Vec<&Pod> = ctx.pods_of(group.kind).collect();
     let mut reports = poll_pods(ctx, group.kind, &pods).await;
-    let names: Vec<&str> =
-        pods.iter().filter_map(|pod| PodView(pod).node_name()).collect::<BTreeSet<_>>().into_iter().collect();
-    let nodes = ctx.context.fleet.nodes.states(&ctx.context.client, &names, ctx.now).await;
 
     let desired_state = pod_state::Desired {
         revision: &group.revision,
@@ -109,7 +106,7 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>, al
         .iter()
         .map(|pod| {
             let response = reports.get(pod.metadata.uid.as_deref().unwrap_or_default()).cloned();
-            pod_state::bridge(pod, response, &desired_state, &nodes)
+            pod_state::bridge(pod, response, &desired_state, ctx.nodes)
         })
         .collect();
 

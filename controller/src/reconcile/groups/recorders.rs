@@ -161,10 +161,8 @@ async fn observe(ctx: &GroupContext<'_>, kind: GroupKind) -> Vec<Recorder> {
     let node_of = |pod: &Pod| PodView(pod).node_name().map(str::to_owned);
     let node_by_uid: BTreeMap<_, _> =
         ctx.pods_of(kind).filter_map(|pod| Some((pod.uid().unwrap_or_default(), node_of(pod)?))).collect();
-    let names: Vec<_> = node_by_uid.values().map(String::as_str).collect();
-    let nodes = ctx.context.fleet.nodes.states(&ctx.context.client, &names, now).await;
     for one in &mut found {
-        let Some(node) = node_by_uid.get(&one.uid).and_then(|name| nodes.get(name)) else { continue };
+        let Some(node) = node_by_uid.get(&one.uid).and_then(|name| ctx.nodes.get(name)) else { continue };
         one.lost = node.gone;
         one.cordoned = node.cordoned;
         one.unreachable = node.unreachable_since.is_some();

@@ -31,6 +31,9 @@ impl ShardReconciler<'_> {
         if self.model.as_ref().is_none_or(|model| model.recorders.is_none()) {
             return Fact::new(kinds::RECORDERS, true, recording::NOT_WANTED, "Recording is disabled.");
         }
+        if let Some(node) = &self.observation.unreachable_node {
+            return unavailable("NodeUnreachable", &format!("The shard's node {node} is unreachable."));
+        }
         let Some(group) = self.status_groups().find(|group| group.kind == GroupKind::Jibri) else {
             return Fact::new(kinds::RECORDERS, None, recording::UNKNOWN, "The recorders do not exist yet.");
         };
