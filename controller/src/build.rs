@@ -42,9 +42,9 @@ pub use crate::{
         jvb::{
             balancer::{balanced_port, balancer_name, balancer_port},
             exposure::{advertised_port, service as bridge_service},
-            routed::JAVA_OPTIONS,
         },
         media_router::objects::routed_bridges,
+        shared::JAVA_OPTIONS,
     },
     model::Component,
     resources::{

@@ -12,6 +12,7 @@ mod outside;
 pub(crate) mod prosody;
 pub(crate) mod proxy;
 pub(crate) mod services;
+pub(crate) mod shared;
 mod subtitles;
 pub(crate) mod turn;
 mod visitors;

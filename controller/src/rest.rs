@@ -8,6 +8,7 @@
 
 pub mod audit;
 pub mod auth;
+mod authenticate;
 pub(crate) mod backend;
 pub mod body;
 mod compat;
@@ -20,10 +21,12 @@ pub mod instance;
 mod kubernetes;
 pub mod layers;
 pub mod openapi;
+mod precheck;
 pub mod refusal;
 pub mod report;
 pub mod serve;
 pub mod sidecar;
+mod sidecar_routes;
 pub mod webhook;
 pub mod wire;
 
@@ -50,12 +53,12 @@ pub(crate) fn routes(backend: Arc<dyn Backend>) -> Router {
 }
 
 fn routes_with(backend: Arc<dyn Backend>, others: Router) -> Router {
-    let require = |scope| middleware::from_fn_with_state((backend.clone(), scope), auth::require);
+    let require = |scope| middleware::from_fn_with_state((backend.clone(), scope), authenticate::require);
     let permits = Arc::new(Semaphore::new(layers::MAX_CONCURRENT_REQUESTS));
 
     Router::new()
         .merge(groups::router().route_layer(require(Scope::Groups)))
-        .merge(sidecar::router().route_layer(require(Scope::Sidecars)))
+        .merge(sidecar_routes::router().route_layer(require(Scope::Sidecars)))
         .merge(openapi::router(backend.platform()))
         .merge(health::router())
         .with_state(backend.clone())

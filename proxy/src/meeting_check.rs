@@ -11,10 +11,12 @@ mod carried;
 mod client;
 mod fault;
 mod inspector;
+mod observation;
 mod obstacle;
 mod rejoin;
 mod site_config;
 mod survey;
+mod upgrade;
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -37,19 +39,20 @@ use tokio::{
 
 pub(crate) use self::{
     application::Application,
-    assessment::{Access, Assessment},
+    assessment::Assessment,
     audit::{Audit, TurnCheck, TurnResult},
     fault::{Fault, LOOP_CURE},
+    observation::Access,
     obstacle::Obstacle,
     rejoin::RejoinPolicy,
     site_config::SiteConfig,
     survey::{Survey, SurveyError},
 };
 use self::{
-    assessment::Observation,
     audit::{Auditor, Scope, Verification},
     carried::CarriedCheck,
     inspector::Inspector,
+    observation::Observation,
 };
 use crate::{
     config::{Config, Extensions, Jitsi},

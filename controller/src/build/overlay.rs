@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::{
     api::{BUILT_IN_INIT_CONTAINERS, GroupKind},
     checks::problems::Problems,
-    components::jvb::routed::JAVA_OPTIONS,
+    components::shared::JAVA_OPTIONS,
     model::{Component, Overlay, Problem},
 };
 

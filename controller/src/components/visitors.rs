@@ -13,7 +13,8 @@ use k8s_openapi::api::core::v1::PodTemplateSpec;
 
 use super::{
     definition::Definition,
-    prosody::objects::{HTTP_PORT, S2S_PORT, XMPP_PORT},
+    prosody::objects::{HTTP_PORT, S2S_PORT},
+    shared::XMPP_PORT,
 };
 use crate::{
     api::ShardTemplate,

@@ -1,7 +1,6 @@
 //! Authentication of API clients with RS256 Bearer tokens, compatible with jitsi-autoscaler.
 
 mod keys;
-mod middleware;
 mod sidecars;
 
 use std::{
@@ -16,7 +15,6 @@ use axum::{
 };
 
 pub use self::keys::{Fetch, KeyError, KeyServer, http as key_server};
-pub(super) use self::middleware::require;
 pub(crate) use self::sidecars::{SidecarAccess, SidecarArgs};
 use crate::jwt::{Claims, Rules};
 

@@ -9,9 +9,11 @@ use serde_json::Value;
 use super::{
     auth::{Caller, Guard, SidecarAccess},
     group::ScalingGroup,
-    instance::SidecarState,
     refusal::Refusal,
-    sidecar::report::{Details, StatsReport},
+    sidecar::{
+        report::{Details, StatsReport},
+        state::SidecarState,
+    },
     wire::Command,
 };
 use crate::{

@@ -11,11 +11,7 @@
 mod body;
 mod caller;
 mod effect;
-mod limits;
-mod path;
 mod pending_recording;
-mod precheck;
-mod refusal;
 mod state;
 mod supervisor;
 mod tokens;
@@ -31,9 +27,15 @@ use axum::{
 };
 use k8s_openapi::api::core::v1::Pod;
 
-pub use self::precheck::Precheck;
-use self::{caller::RecorderOwner, path::Target, refusal::Refusal, state::WebhookState, tokens::ReplayGuard};
-use super::Rest;
+use self::{caller::RecorderOwner, state::WebhookState, tokens::ReplayGuard};
+pub use super::precheck::Precheck;
+use super::{
+    Rest,
+    precheck::{
+        path::{self, Target},
+        refusal::Refusal,
+    },
+};
 use crate::{events::Events, lease::Leadership};
 
 /// Returns the webhook routes.

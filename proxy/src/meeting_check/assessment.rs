@@ -2,16 +2,18 @@
 
 use std::{
     collections::BTreeSet,
-    fmt,
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash},
     sync::Arc,
-    time::Instant,
 };
 
 use router_core::shard_set::Fitness;
 use serde::{Deserialize, Serialize};
 
-use super::{Application, fault::Fault, obstacle::Obstacle, site_config::SiteConfig};
+use super::{
+    fault::Fault,
+    observation::{Access, Observation},
+    obstacle::Obstacle,
+};
 use crate::{
     config::{Jitsi, Login},
     shard_module::{Health, ShardReport},
@@ -20,127 +22,6 @@ use crate::{
 /// Number of assessments for which an earlier fault of Jicofo or the bridges is still reported while their state is
 /// unknown, for example while nginx or Prosody restarts.
 const MAX_STALE_ASSESSMENTS: u32 = 40;
-
-/// A shard's login method and guest access.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Access {
-    pub(crate) login: Login,
-    /// Whether a client without credentials can connect.
-    pub(crate) guests: bool,
-}
-
-impl Access {
-    /// Derives the access from the shard module's report. Returns `None` if the report names an authentication provider
-    /// whose behaviour is unknown.
-    fn reported(health: &Health) -> Option<Self> {
-        let login = match health.authentication.as_str() {
-            "anonymous" | "jitsi-anonymous" => Login::Open,
-            "token" => Login::Jwt,
-            "internal_hashed" | "internal_plain" | "cyrus" | "ldap" | "ldap2" | "roompin" => Login::Password,
-            _ => return None,
-        };
-        Some(Self { login, guests: login == Login::Open || health.has("guests") })
-    }
-}
-
-impl fmt::Display for Access {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let guests = if self.guests && self.login != Login::Open { " with guests" } else { "" };
-        write!(f, "{}{guests}", self.login.as_str())
-    }
-}
-
-/// The results of inspecting a shard through its web server. A field that is `None` is unknown.
-///
-/// The next process takes over all fields that are not skipped.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct Observation {
-    /// The start of the latest inspection.
-    #[serde(skip)]
-    pub(super) inspected: Option<Instant>,
-    pub(crate) site: Arc<SiteConfig>,
-    /// The statuses with which the web server responded to the requests for `config.js` and the page.
-    pub(super) file_statuses: [u16; 2],
-    /// Whether the web server has ever delivered `config.js` or the page, so that browsers may run its application.
-    pub(crate) has_served_site: bool,
-    pub(crate) application: Application,
-    /// The version of the web application that the page names.
-    pub(super) version: String,
-    /// The bridge's `server-id`, if `roompin-shard setup` has set it.
-    pub(crate) bridge_id: Option<String>,
-    /// The XMPP domain that the check uses, if neither `jitsi.xmpp_domain` nor `config.js` names one.
-    pub(super) guessed_domain: Option<String>,
-    pub(super) page_fault: Option<Fault>,
-    pub(super) connection_fault: Option<Fault>,
-    pub(super) access: Option<Access>,
-    /// Whether the check's XMPP session has ended since `access` was tested. If so, Prosody may have restarted with a
-    /// different login method.
-    pub(super) is_access_stale: bool,
-    /// Whether the guest domain that `config.js` names refuses a client without credentials.
-    pub(crate) refuses_guests: bool,
-    /// Whether only a guest domain admits a client without credentials.
-    pub(crate) needs_guest_domain: bool,
-    /// Whether Prosody receives the client's address that the proxy forwards.
-    pub(crate) sees_clients: Option<bool>,
-    /// Whether the web server admits the proxy, but not the client's address that the check forwards.
-    pub(crate) refuses_clients: bool,
-    pub(super) jicofo: Option<bool>,
-    /// Whether Jicofo has ever responded over XMPP at its current address.
-    pub(super) has_found_jicofo: bool,
-    /// Whether Jicofo has responded over HTTP. Its HTTP API is optional, so a failure only counts after a success.
-    pub(super) has_http_api: bool,
-    /// Whether Jicofo responded over HTTP. This is tested only if Jicofo cannot be pinged over XMPP and the shard does
-    /// not have the shard module.
-    pub(crate) jicofo_http: Option<bool>,
-    pub(crate) jicofo_has_login: Option<bool>,
-    /// Whether Jicofo's latest response indicated that it requires no login. A Jicofo that is still starting responds
-    /// in the same way, so `jicofo_has_login` only changes after several such responses.
-    pub(super) jicofo_denies_login: bool,
-}
-
-impl Observation {
-    /// Returns whether the WebSocket handshake got status 429 or 503, which indicates a rate limit. This does not count
-    /// as a fault of the shard, because clients can exhaust such a limit.
-    pub(crate) fn is_limited(&self) -> bool {
-        matches!(self.connection_fault, Some(Fault::Handshake(429 | 503)))
-    }
-
-    pub(crate) fn has_fetched_config(&self) -> bool {
-        self.file_statuses[0] == 200
-    }
-
-    /// Returns whether the last inspection has timed out.
-    pub(crate) fn is_slow(&self) -> bool {
-        matches!(self.connection_fault, Some(Fault::Timeout(_)))
-    }
-
-    /// Returns whether the web server refuses a new WebSocket, or Prosody refuses the stream.
-    pub(crate) fn is_refused(&self) -> bool {
-        self.connection_fault.is_some() && !self.is_slow()
-    }
-
-    fn is_websocket_checked(&self) -> bool {
-        !self.site.is_unset("websocket") && self.is_conclusive()
-    }
-
-    /// Returns whether the last inspection was neither rate limited, nor too slow, nor kept out of the site.
-    pub(super) fn is_conclusive(&self) -> bool {
-        !self.is_limited() && !self.is_slow() && self.obstacle().is_none()
-    }
-
-    pub(super) fn faults(&self) -> impl Iterator<Item = &Fault> {
-        let matters = move |fault: &&Fault| {
-            self.is_websocket_checked() || matches!(fault, Fault::WebServer(_) | Fault::UnknownDomain(_))
-        };
-
-        let obstacle = self.obstacle();
-        let connection_fault = if obstacle.is_some() { None } else { self.connection_fault.as_ref() };
-        let page_fault = if obstacle.is_some_and(Obstacle::hides_site) { None } else { self.page_fault.as_ref() };
-
-        connection_fault.into_iter().filter(matters).chain(page_fault)
-    }
-}
 
 /// The result of the meeting check for one shard. A field that is `None` was not checked.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -336,6 +217,15 @@ impl Assessment {
             _ => Fitness::Fit,
         }
     }
+
+    /// Takes into account that another shard passes the check. The path and the credentials are then right, so a shard
+    /// that does not serve the site is at fault.
+    pub(super) fn expect_site(&mut self) {
+        if self.seen.obstacle().is_some_and(Obstacle::hides_site) {
+            self.faults.extend(self.seen.connection_fault.clone());
+            self.websocket = Some(false);
+        }
+    }
 }
 
 fn hash(value: impl Hash) -> u64 {
@@ -383,6 +273,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::meeting_check::SiteConfig;
 
     fn assess(login: Option<Login>, guests: Option<bool>, seen: Observation, health: Value) -> Assessment {
         let jitsi = Jitsi { domain: "meet.test".into(), login, guests, ..Jitsi::default() };

@@ -1,78 +1,21 @@
-//! Carries the results of the meeting check through an upgrade.
-//!
-//! The next process cannot repeat them: some faults can only be recognised by comparison with an earlier success, and a
-//! shard that is down cannot be inspected.
+//! A shard's result of the meeting check, in the form in which the next process receives it.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc};
 
-use router_core::{shard::ShardName, shard_set::Shard, time::Timestamp};
+use router_core::{shard::ShardName, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::{Assessment, CheckedShard, MeetingCheck, Observation};
-use crate::{carry::Carry, clock::Clock};
-
-/// Time within which the shard of a carried result must be discovered.
-const CARRIED_TTL: Duration = Duration::from_secs(60);
+use super::{assessment::Assessment, observation::Observation};
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct CarriedCheck {
-    shard: ShardName,
-    addresses: Vec<SocketAddr>,
-    assessment: Arc<Assessment>,
+    pub(super) shard: ShardName,
+    pub(super) addresses: Vec<SocketAddr>,
+    pub(super) assessment: Arc<Assessment>,
     /// Only release 0.2.0 uses this timer. The registry carries its own.
-    failing_since: Option<Timestamp>,
+    pub(super) failing_since: Option<Timestamp>,
     pub(super) is_broken: bool,
-    exported: Timestamp,
-}
-
-impl Carry for MeetingCheck {
-    const SECTION: &'static str = "meeting_check";
-    type Item = CarriedCheck;
-
-    fn export(&self, clock: Clock) -> Vec<CarriedCheck> {
-        let Self {
-            shards,
-            // This is derived from the configuration and the observations.
-            rejoin: _,
-            settings: _,
-            verification: _,
-            // These belong to one process.
-            carried: _,
-            requested: _,
-            round: _,
-            urgent: _,
-            assessed: _,
-        } = self;
-
-        let to_wall = clock.to_wall();
-        let mut items = Vec::new();
-
-        // The assessment contains the observation, and the audit is repeated at once.
-        for (shard, checked) in &*shards.lock() {
-            let CheckedShard { addresses, assessment, was_broken, task: _, observation: _, awaits_module: _, audit: _ } =
-                checked;
-            let Some(assessment) = assessment else { continue };
-
-            items.push(CarriedCheck {
-                shard: shard.clone(),
-                addresses: addresses.to_vec(),
-                assessment: Arc::clone(assessment),
-                failing_since: None,
-                is_broken: *was_broken,
-                exported: to_wall(clock.now()),
-            });
-        }
-        items
-    }
-
-    fn import(&self, items: Vec<CarriedCheck>, clock: Clock) {
-        let to_own = clock.to_own();
-
-        for mut item in items {
-            item.exported = to_own(item.exported);
-            self.carried.lock().insert(item.shard.clone(), item);
-        }
-    }
+    pub(super) exported: Timestamp,
 }
 
 impl CarriedCheck {
@@ -83,16 +26,5 @@ impl CarriedCheck {
     /// This process has no XMPP session that would end if Prosody restarted, so the login must be tested again.
     pub(super) fn observation(&self) -> Observation {
         Observation { is_access_stale: true, ..Observation::clone(&self.assessment.seen) }
-    }
-}
-
-impl MeetingCheck {
-    /// Returns the previous process's result for a shard that has just been discovered.
-    pub(super) fn take_carried(&self, shard: &Shard, now: Timestamp) -> Option<CarriedCheck> {
-        let carried = self.carried.lock().remove(&shard.name)?;
-
-        let is_same_server = carried.addresses.iter().any(|address| shard.addresses.contains(address));
-        let is_recent = now.since(carried.exported) < CARRIED_TTL;
-        (is_same_server && is_recent).then_some(carried)
     }
 }

@@ -16,9 +16,9 @@ use tokio::sync::Semaphore;
 
 use super::{
     application::{self, Watcher},
-    assessment::{Access, Observation},
     client::{Failure, MAX_FILE_BYTES, TIMEOUT, Target, Web, Xmpp},
     fault::Fault,
+    observation::{Access, Observation},
     site_config::SiteConfig,
 };
 use crate::{

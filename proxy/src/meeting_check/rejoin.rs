@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Application, assessment::Observation};
+use super::{Application, observation::Observation};
 use crate::config::{Config, Extensions};
 
 /// The setting `tunnels.rejoin`, completed with the results of the meeting check.

@@ -6,9 +6,9 @@ use http::Method;
 
 use super::{
     Application, Fault, Obstacle, SiteConfig,
-    assessment::{Access, Observation},
     client::{TIMEOUT, Target, Web},
     inspector::Inspector,
+    observation::{Access, Observation},
 };
 use crate::{config::Jitsi, shards::connect::Connector};
 

@@ -13,10 +13,13 @@ const ACYCLIC: &[(&str, &[&str])] = &[
     ("controller/import", &[""]),
     ("controller/plan", &[""]),
     ("loadtest", &["stub"]),
-    ("proxy", &["cli::ctl"]),
+    ("proxy", &["cli::ctl", "meeting_check"]),
     ("proxy/config", &[""]),
     ("proxy/import", &[""]),
 ];
+
+/// The modules whose submodules must have no cycles either, if each is taken together with all of its files.
+const ACYCLIC_SUBMODULES: [&str; 3] = ["components", "meeting_check", "rest"];
 
 /// The non-test files of a crate, by module path.
 type Files = BTreeMap<Segments, Source>;
@@ -64,20 +67,24 @@ fn resolve(files: &Files, from: &[String], path: &[String]) -> Option<(Segments,
 }
 
 /// Describes the import cycles between the files of the module `root`. Each description names one item for
-/// each import.
-fn cycles(files: &Files, root: &str) -> Vec<String> {
+/// each import. Files whose module paths have the same first `depth` segments count as one.
+fn cycles(files: &Files, root: &str, depth: usize) -> Vec<String> {
     let prefix: Segments = root.split_terminator("::").map(str::to_owned).collect();
     let is_inside = |module: &Segments| module.starts_with(&prefix);
-    let mut imports = BTreeMap::new();
+    let shorten = |module: &Segments| module[..depth.min(module.len())].to_vec();
+
+    let mut imports = BTreeMap::<_, BTreeMap<_, _>>::new();
     for (from, source) in files.iter().filter(|(module, _)| is_inside(module)) {
         let targets = source.paths.iter().filter_map(|path| resolve(files, from, path));
-        imports.insert(from, targets.filter(|(to, _)| is_inside(to) && to != from).collect::<BTreeMap<_, _>>());
+        let others =
+            targets.map(|(to, item)| (shorten(&to), item)).filter(|(to, _)| is_inside(to) && *to != shorten(from));
+        imports.entry(shorten(from)).or_default().extend(others);
     }
     assert!(!imports.is_empty(), "module {root} does not exist");
 
     // Depth-first search. An import of a file on the current trail closes a cycle.
     let (mut cycles, mut visited) = (Vec::new(), BTreeSet::new());
-    let mut trails: Vec<_> = imports.keys().rev().map(|&module| vec![module]).collect();
+    let mut trails: Vec<_> = imports.keys().rev().map(|module| vec![module]).collect();
     while let Some(trail) = trails.pop() {
         let last = trail[trail.len() - 1];
         if let Some(start) = trail[..trail.len() - 1].iter().position(|module| *module == last) {
@@ -95,7 +102,10 @@ fn files_have_no_import_cycles() {
     let mut found = Vec::new();
     for (name, roots) in ACYCLIC {
         let files = load(|file| testkit::repository::read(format!("{name}/src/{file}")));
-        found.extend(roots.iter().flat_map(|root| cycles(&files, root)).map(|cycle| format!("{name}: {cycle}")));
+        let of_files = roots.iter().flat_map(|root| cycles(&files, root, usize::MAX));
+        let of_submodules =
+            roots.iter().filter(|root| ACYCLIC_SUBMODULES.contains(root)).flat_map(|root| cycles(&files, root, 2));
+        found.extend(of_files.chain(of_submodules).map(|cycle| format!("{name}: {cycle}")));
     }
     assert!(found.is_empty(), "files must not import each other in a cycle: {found:#?}");
 }
@@ -109,7 +119,7 @@ fn cycle_is_found_through_any_kind_of_path() {
             "m/a.rs" => "pub struct A(super::b::B, super::Shared);".to_owned(),
             _ => code.to_owned(),
         });
-        cycles(&files, "m")
+        cycles(&files, "m", usize::MAX)
     };
     for code in [
         "use super::a::A;",

@@ -8,7 +8,7 @@ use k8s_openapi::{
 use super::balancer::{self, without_controller};
 use crate::{
     api::ExposureType,
-    components::{media_router::objects::PORT as ROUTER_PORT, turn::common::PEER_IP},
+    components::{media_router::objects::PORT as ROUTER_PORT, shared::ADVERTISED, turn::common::PEER_IP},
     model::{BridgesModel, Component, ShardModel},
     resources::{
         bare_pod::InstanceSettings,
@@ -20,8 +20,6 @@ use crate::{
 
 /// Label with the pod's name, by which a Service selects a single bridge.
 pub(super) const POD_LABEL: &str = "apps.jit.si/pod";
-/// The variable with the addresses that a bridge advertises to clients.
-pub(crate) const ADVERTISED: &str = "JVB_ADVERTISE_IPS";
 /// A variable with the node's address, for references from other variables.
 const HOST: &str = "ROOMPIN_HOST_IP";
 /// A variable with the address of the node or the pod, whichever the bridge advertises.

@@ -5,13 +5,11 @@ use std::net::IpAddr;
 use super::exposure;
 use crate::{
     api::{ExposureType, Failover, JITSI_LABEL, MEDIA_LABEL, TURN_LABEL},
+    components::shared::JAVA_OPTIONS,
     model::ShardModel,
     resources::{bare_pod::InstanceSettings, labels::Labels, object::checksum},
 };
 
-/// The variable for JVM system properties. The controller configures bridges with these properties, which override the
-/// configuration files, so that `custom-jvb.conf` remains free for the user's settings.
-pub const JAVA_OPTIONS: &str = "JDK_JAVA_OPTIONS";
 /// Properties that make a bridge accept ICE checks from a new address at any time, and send media to the address from
 /// which it last received a packet.
 const KEEP_CALLS_OPTIONS: &str = " -Dvideobridge.ice.keep-alive-strategy=all_succeeded -Dice4j.send-to-last-received-from-address=true \

@@ -8,7 +8,7 @@ use crate::{
         pod::{self, Source, requests},
         problems::Problems,
     },
-    components::jvb::routed::JAVA_OPTIONS,
+    components::shared::JAVA_OPTIONS,
     model::MediaModel,
 };
 

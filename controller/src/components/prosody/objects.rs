@@ -7,7 +7,7 @@ use k8s_openapi::api::{
 
 use super::{accounts, brewery, ldap, shard_module};
 use crate::{
-    components::outside,
+    components::{outside, shared::XMPP_PORT},
     model::{Component, ShardModel},
     resources::{
         env,
@@ -21,7 +21,6 @@ use crate::{
 };
 
 const PROSODY: Component = Component::Prosody;
-pub(crate) const XMPP_PORT: i32 = 5222;
 pub(crate) const XMPP_PORT_NAME: &str = "c2s";
 /// Port for the server-to-server connections between Prosody and the visitor nodes.
 pub(crate) const S2S_PORT: i32 = 5269;

@@ -10,7 +10,7 @@ use crate::{
         pod::requests,
         problems::Problems,
     },
-    components::jvb::exposure::ADVERTISED,
+    components::shared::ADVERTISED,
     model::{ShardModel, TurnServerModel},
 };
 

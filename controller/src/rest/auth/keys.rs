@@ -85,7 +85,7 @@ impl KeyServer {
     ///
     /// # Errors
     /// Fails if the ID is unknown or the server is unreachable.
-    pub(super) async fn get(&self, kid: &str, now: Timestamp, metrics: &RestMetrics) -> KeyLookup {
+    pub(in crate::rest) async fn get(&self, kid: &str, now: Timestamp, metrics: &RestMetrics) -> KeyLookup {
         let pending = {
             let mut cache = self.cache();
             let fresh = |since: &Timestamp, time| (SignedDuration::ZERO..time).contains(&now.duration_since(*since));

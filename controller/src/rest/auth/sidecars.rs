@@ -53,7 +53,7 @@ impl SidecarArgs {
 pub(crate) struct SidecarAccess {
     issuers: Vec<String>,
     /// If this is not empty, only sidecars may use the sidecar routes.
-    pub(super) exclusive_issuers: Vec<String>,
+    pub(in crate::rest) exclusive_issuers: Vec<String>,
     key_file: Option<KeyFile>,
 }
 
@@ -65,7 +65,7 @@ impl SidecarAccess {
     }
 
     /// Returns `rules` with the sidecars' issuers accepted too.
-    pub(super) fn extend(&self, rules: &Rules) -> Rules {
+    pub(in crate::rest) fn extend(&self, rules: &Rules) -> Rules {
         let mut rules = rules.clone();
         // An empty list already accepts any issuer.
         if !rules.issuers.is_empty() {
@@ -75,12 +75,12 @@ impl SidecarAccess {
     }
 
     /// Returns the sidecars' public keys.
-    pub(super) fn keys(&self, now: Timestamp) -> Result<Arc<Vec<PublicKey>>, KeyError> {
+    pub(in crate::rest) fn keys(&self, now: Timestamp) -> Result<Arc<Vec<PublicKey>>, KeyError> {
         self.key_file.as_ref().map_or_else(|| Ok(Arc::default()), |file| file.get(now))
     }
 
     /// Returns whether a token names one of the sidecars' issuers.
-    pub(super) fn is_issuer_of(&self, claims: &Claims) -> bool {
+    pub(in crate::rest) fn is_issuer_of(&self, claims: &Claims) -> bool {
         claims
             .iss
             .as_ref()

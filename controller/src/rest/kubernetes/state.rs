@@ -17,7 +17,7 @@ use crate::{
     apply::scoped,
     kube_client::watch::cache,
     metrics::Metrics,
-    rest::{auth::Guard, refusal::Refusal, webhook},
+    rest::{auth::Guard, precheck::Precheck, refusal::Refusal},
     validate::Defaults,
 };
 
@@ -65,7 +65,7 @@ pub struct Rest {
     /// The wall clock.
     pub clock: Box<dyn Fn() -> Timestamp + Send + Sync>,
     /// Rate and path checks that run before a webhook request is routed.
-    pub door: webhook::Precheck,
+    pub door: Precheck,
     pub(in crate::rest) shutting_down: std::sync::atomic::AtomicBool,
     pub(in crate::rest) deep_health: Mutex<Option<(tokio::time::Instant, bool)>>,
 }
@@ -99,7 +99,7 @@ impl Rest {
             shards,
             jitsis,
             adopted,
-            door: webhook::Precheck::new(metrics.clone()),
+            door: Precheck::new(metrics.clone()),
             metrics,
             defaults,
             guard,

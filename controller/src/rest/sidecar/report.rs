@@ -3,16 +3,13 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-use super::state::sanitize;
+use super::state::{SidecarState, sanitize, sanitize_text};
 use crate::{
     plan::{
         machines::Membership,
         report::{Busy, Report},
     },
-    rest::{
-        instance::{SidecarState, sanitize_text},
-        refusal::Problem,
-    },
+    rest::refusal::Problem,
 };
 
 /// Interval at which an unchanged report is stored again, so that readers can see that the instance is alive.

@@ -20,7 +20,7 @@ use crate::{
         recorders::{self, DeleteReason, mark},
         report::{Busy, Report},
     },
-    rest::{MANAGER, audit},
+    rest::{MANAGER, audit::Entry, kubernetes::audit},
 };
 
 /// Records the recorder's state, or deletes the pod once it has finished recording. Returns the outcome as a metric
@@ -106,7 +106,7 @@ async fn delete(hooks: &WebhookState, pod: &Pod, owner: RecorderOwner) -> Result
 
     if written == "expired" {
         // This is a no-op for an adopted pod, which has no shard and so no audit log.
-        audit::record(&hooks.rest, pod, |instances| audit::Entry::Ended { instances }).await;
+        audit::record(&hooks.rest, pod, |instances| Entry::Ended { instances }).await;
         publish_event(hooks, pod, recorders::deletion_event(&recorder(pod, None), DeleteReason::Expired)).await;
     }
     Ok(written)

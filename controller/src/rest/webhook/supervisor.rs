@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::Patch};
 use serde_json::json;
 
-use super::{effect::write_outcome, refusal::Refusal, state::WebhookState};
+use super::{Refusal, effect::write_outcome, state::WebhookState};
 use crate::{
     api::{BUCKET_ERROR, RECORDING_OUTCOME, SITE_ERROR},
     apply::{MANAGER, patching, read},

@@ -17,10 +17,12 @@ use crate::{
     observe::PodView,
     plan::report::Report,
     rest::{
-        MANAGER, Rest, audit,
+        MANAGER, Rest,
+        audit::Entry,
         auth::Caller,
         backend::{SidecarMessage, SidecarReply},
         instance::{Instance, SIDECAR},
+        kubernetes::audit,
         refusal::Refusal,
         report::iso,
         sidecar::report::{Details, StatsReport},
@@ -158,7 +160,7 @@ async fn store_report(
         // meantime.
         match clear_reconfigure_request(rest, pod, requested).await {
             Ok(()) if stats_report.reconfigure_failed() => {}
-            Ok(()) => audit::record(rest, pod, |instances| audit::Entry::Reconfigured { instances }).await,
+            Ok(()) => audit::record(rest, pod, |instances| Entry::Reconfigured { instances }).await,
             Err(error) => outcome = outcome.and(Err(error)),
         }
     }

@@ -6,7 +6,7 @@ use crate::jwt;
 
 /// Reason for rejecting a webhook request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Refusal {
+pub(in crate::rest) enum Refusal {
     /// The source address exceeded its rate limit.
     #[error("too many reports")]
     RateLimited,
@@ -58,7 +58,7 @@ pub(super) enum Refusal {
 }
 
 impl Refusal {
-    pub(super) fn status(&self) -> StatusCode {
+    pub(in crate::rest) fn status(&self) -> StatusCode {
         match self {
             Self::RateLimited => StatusCode::TOO_MANY_REQUESTS,
             Self::Overloaded | Self::ApiError => StatusCode::SERVICE_UNAVAILABLE,
@@ -72,7 +72,7 @@ impl Refusal {
     }
 
     /// Returns the metric label.
-    pub(super) fn label(&self) -> &'static str {
+    pub(in crate::rest) fn label(&self) -> &'static str {
         match self {
             Self::RateLimited => "rate",
             Self::Overloaded => "crowded",

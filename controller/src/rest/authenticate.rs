@@ -9,17 +9,18 @@ use axum::{
     response::{IntoResponse, Response},
 };
 
-use super::{Guard, Keys, Scope, keys::KeyError};
-use crate::{
-    jwt::{Claims, Rules, Token},
-    rest::{backend::Backend, refusal::Refusal},
+use super::{
+    auth::{self, Guard, KeyError, Keys, Scope},
+    backend::Backend,
+    refusal::Refusal,
 };
+use crate::jwt::{Claims, Rules, Token};
 
 /// Reason for rejecting a request: a metric label, and the response.
 type Rejection = (&'static str, Refusal);
 
 /// Middleware that rejects unauthenticated requests and attaches the token's claims to the others.
-pub(in crate::rest) async fn require(
+pub(super) async fn require(
     State((backend, scope)): State<(Arc<dyn Backend>, Scope)>,
     mut request: Request,
     next: Next,
@@ -37,7 +38,7 @@ pub(in crate::rest) async fn require(
             backend.metrics().refused(reason);
             tracing::debug!(target: "controller::rest::auth", reason, %refusal, "authentication failed");
             if scope == Scope::Sidecars {
-                backend.sidecar_refused(&refusal, super::address(request.extensions().get()));
+                backend.sidecar_refused(&refusal, auth::address(request.extensions().get()));
             }
             refusal.into_response()
         }

@@ -3,6 +3,10 @@
 //! Any client that reaches the port can flood it. Requests that exceed the rate limit or have an invalid path are
 //! rejected here, before routing, pod lookup or reading the body, so they cost little more than HTTP parsing.
 
+mod limits;
+pub(super) mod path;
+pub(super) mod refusal;
+
 use std::{net::IpAddr, sync::Arc};
 
 use axum::{
@@ -11,11 +15,7 @@ use axum::{
     response::IntoResponse,
 };
 
-use super::{
-    Refusal,
-    limits::Limits,
-    path::{self, PATH_PREFIX},
-};
+use self::{limits::Limits, path::PATH_PREFIX, refusal::Refusal};
 use crate::metrics::Metrics;
 
 /// Request extension that marks a request as already prechecked.
@@ -29,7 +29,7 @@ pub struct Precheck {
 }
 
 impl Precheck {
-    pub(in crate::rest) fn new(metrics: Arc<Metrics>) -> Self {
+    pub(super) fn new(metrics: Arc<Metrics>) -> Self {
         Self { limits: Limits::default(), metrics }
     }
 
@@ -52,7 +52,7 @@ impl Precheck {
     /// Counts a rejection and returns its response.
     pub(super) fn reject(&self, refusal: &Refusal) -> impl IntoResponse + use<> {
         self.metrics.webhook(refusal.label());
-        tracing::debug!(reason = refusal.label(), "webhook request rejected");
+        tracing::debug!(target: "controller::rest::webhook::precheck", reason = refusal.label(), "webhook request rejected");
         (refusal.status(), format!("{refusal}\n"))
     }
 

@@ -4,23 +4,23 @@
 const MAX_NAME_LEN: usize = 253;
 
 /// Prefix of all webhook paths.
-pub(super) const PATH_PREFIX: &str = "/webhook/";
+pub(in crate::rest) const PATH_PREFIX: &str = "/webhook/";
 
 /// Pod that a report is for, as named in the path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Target<'a> {
+pub(in crate::rest) struct Target<'a> {
     /// Namespace of the pod, if the path includes it.
-    pub(super) namespace: Option<&'a str>,
+    pub(in crate::rest) namespace: Option<&'a str>,
     /// Name of the pod.
-    pub(super) pod: &'a str,
+    pub(in crate::rest) pod: &'a str,
     /// Webhook secret of the pod, if the path includes it.
-    pub(super) secret: Option<&'a str>,
+    pub(in crate::rest) secret: Option<&'a str>,
 }
 
 /// Parses `/webhook/<pod>/v1/status`, `/webhook/<namespace>/<pod>/v1/status` or
 /// `/webhook/<namespace>/<pod>/<secret>/v1/status`. Jibri also posts to `/v1/session/status` for sessions started over
 /// HTTP. Those reports are not used.
-pub(super) fn parse(path: &str) -> Option<Target<'_>> {
+pub(in crate::rest) fn parse(path: &str) -> Option<Target<'_>> {
     let inner = path.strip_prefix(PATH_PREFIX)?.strip_suffix("/v1/status")?;
     let mut parts = inner.split('/');
     let target = match [(); 4].map(|()| parts.next()) {

@@ -8,7 +8,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::Refusal;
+use super::refusal::Refusal;
 
 /// Maximum number of reports processed concurrently.
 const MAX_CONCURRENT_REPORTS: usize = 64;
@@ -59,7 +59,7 @@ impl Bucket {
 }
 
 /// Limits on the work that unauthenticated clients can cause.
-pub(super) struct Limits {
+pub(in crate::rest) struct Limits {
     permits: Semaphore,
     sources: Mutex<Sources>,
     lookups: Mutex<Bucket>,
@@ -88,7 +88,7 @@ impl Default for Limits {
 
 impl Limits {
     /// Counts a report against the rate limit of its source address.
-    pub(super) fn check_rate(&self, peer: IpAddr) -> Result<(), Refusal> {
+    pub(in crate::rest) fn check_rate(&self, peer: IpAddr) -> Result<(), Refusal> {
         let mut sources = self.sources.lock();
         let now = Instant::now();
 
@@ -110,12 +110,12 @@ impl Limits {
     }
 
     /// Acquires a permit for processing a report.
-    pub(super) fn acquire_permit(&self) -> Result<SemaphorePermit<'_>, Refusal> {
+    pub(in crate::rest) fn acquire_permit(&self) -> Result<SemaphorePermit<'_>, Refusal> {
         self.permits.try_acquire().map_err(|_| Refusal::Overloaded)
     }
 
     /// Returns whether a report from this address may trigger an API server lookup, and takes a token if so.
-    pub(super) fn allow_lookup(&self, peer: IpAddr) -> bool {
+    pub(in crate::rest) fn allow_lookup(&self, peer: IpAddr) -> bool {
         let now = Instant::now();
         let recently = |at: &Instant| now.saturating_duration_since(*at) < LOOKUP_BACKOFF;
         if self.suspended.lock().get(&peer).is_some_and(recently) {
@@ -126,7 +126,7 @@ impl Limits {
     }
 
     /// Suspends API server lookups for this source address, because a lookup showed that its report was invalid.
-    pub(super) fn suspend_lookups(&self, peer: IpAddr) {
+    pub(in crate::rest) fn suspend_lookups(&self, peer: IpAddr) {
         let mut all = self.suspended.lock();
         let now = Instant::now();
 
