@@ -46,6 +46,28 @@ async fn recorders_are_available_only_while_one_is_idle() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn shard_that_has_lost_its_node_cannot_record() {
+    let kit = RecorderFixture::with_leader(Default::default()).await;
+    kit.create_jitsi(json!({"jibri": {"enabled": true}})).await;
+    kit.wait_for_condition("RecordersAvailable", "True", "1 of 1").await;
+
+    let prosody = format!("{OLD}-prosody-0");
+    let node = kit.pods().get(&prosody).await.unwrap().spec.unwrap().node_name.unwrap();
+    let condition = json!({"type": "Ready", "status": "Unknown", "lastTransitionTime": kit.cluster.now()});
+    kit.nodes().set_ready(&prosody, false);
+    kit.api()
+        .patch(&format!("/api/v1/nodes/{node}/status"), MERGE, &json!({"status": {"conditions": [condition]}}))
+        .await
+        .ok();
+
+    kit.eventually("the shard reports it", async || {
+        let conditions = kit.shards().get(OLD).await.unwrap().status.unwrap().conditions;
+        conditions.iter().any(|one| one.type_ == "RecordersAvailable" && one.reason == "NodeUnreachable")
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn waiting_recording_is_shown_and_gets_the_corrected_bucket_after_its_shard_has_gone() {
     let kit = RecorderFixture::with_leader(Default::default()).await;
     let keys = json!({"metadata": {"name": "keys"}, "stringData": {"ACCESS_KEY": "a", "SECRET_KEY": "b"}});
