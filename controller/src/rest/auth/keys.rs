@@ -247,7 +247,7 @@ impl KeyFile {
     }
 
     /// Returns all keys in the file. They are not selected by key ID.
-    pub(super) fn get(&self, now: Timestamp) -> KeyLookup {
+    pub(in crate::rest) fn get(&self, now: Timestamp) -> KeyLookup {
         let mut read = self.read.lock();
         if let Some((since, found)) = &*read
             && (SignedDuration::ZERO..REREAD_INTERVAL).contains(&now.duration_since(*since))
