@@ -304,11 +304,14 @@ async fn keepalived_moves_the_address_and_rooms_keep_their_shards() {
         let stop = "systemctl stop roompin-proxy";
         let hang = "systemctl kill --signal STOP roompin-proxy";
         for (active, standby, failure) in [(&first, &second, stop), (&second, &first, hang)] {
-            standby.run("systemctl start roompin-proxy").await;
+            standby.run("systemctl start roompin-proxy; systemctl restart coturn").await;
             assert!(holds_address(active).await && !holds_address(standby).await);
             active.run(failure).await;
             until("the address moves", async || holds_address(standby).await && !holds_address(active).await).await;
             assert_eq!(poll_until("the rooms", shards_of_rooms, Option::is_some).await.unwrap(), rooms, "{failure}");
+
+            let sockets = format!("ss --no-header --listening --udp src {PUBLIC_ADDRESS}:3478");
+            until("coturn listens on the address", async || !standby.run(&sockets).await.is_empty()).await;
         }
     })
     .await;
