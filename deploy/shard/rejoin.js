@@ -162,7 +162,8 @@ if (typeof window === 'object' && window.document) (function () {
   // Finds out whether anybody has tried to stop a share or a recording. Such a request can be lost in the failure that
   // causes a move, so each page that rejoins says in its first presence what it may have stopped.
 
-  // Its value is the participant's former ID, followed by the activities, separated by spaces.
+  // Its value is the participant's former ID, followed by the activities, separated by spaces. An activity is `share`,
+  // `recording`, or the ID of one recording's session.
   var STATEMENT = 'roompinStopped';
   // Marks a participant whose token lets it stop a recording even if it is no moderator.
   var MAY_RECORD = 'roompinMayRecord';
@@ -565,13 +566,14 @@ if (typeof window === 'object' && window.document) (function () {
    */
 
   // The actions that have no confirmation, and the last time at which the meeting was interrupted. `lostIn` is the last
-  // conference in which an action was never confirmed.
-  /** @type {{ unconfirmed: Action[], interruptedAt: number, lostIn?: any, recordingStoppedAt?: number }} */
+  // conference in which an action was never confirmed. `stop` has the recordings that the page knew when it last stopped one.
+  /** @type {{ unconfirmed: Action[], interruptedAt: number, lostIn?: any, stop?: { at: number, sessions: string[] } }} */
   var actions = { unconfirmed: [], interruptedAt: 0 };
 
   /** @returns {void} */
   function noteStoppedRecording() {
-    actions.recordingStoppedAt = Date.now();
+    var sessions = feature('recording').sessionDatas.map(function (/** @type {any} */ session) { return session.id; });
+    actions.stop = { at: Date.now(), sessions: sessions };
   }
 
   // Stanzas stay in order, so Jicofo's response to a ping shows that Prosody and Jicofo have handled the action.
@@ -580,8 +582,8 @@ if (typeof window === 'object' && window.document) (function () {
     /** @type {Action} */
     var action = { at: Date.now(), conference: conference };
     if (name === 'muteParticipant') action.mute = { id: values[0], kind: values[1] || 'audio' };
-    if (name === 'stopRecording') noteStoppedRecording();
     actions.unconfirmed.push(action);
+    if (name === 'stopRecording') noteStoppedRecording();
 
     // Without a connection, the application drops the action, but would send the ping later.
     if (!conference.xmpp.connection.connected) return;
@@ -633,8 +635,7 @@ if (typeof window === 'object' && window.document) (function () {
     var isInDoubt = actions.unconfirmed.some(function (action) { return !isConfirmed(action, conference); });
     if (isInDoubt || actions.lostIn === conference) return ['share', 'recording'];
 
-    var stoppedAt = actions.recordingStoppedAt;
-    return stoppedAt && Date.now() < stoppedAt + OFFLINE_TIMEOUT ? ['recording'] : [];
+    return actions.stop && Date.now() < actions.stop.at + OFFLINE_TIMEOUT ? actions.stop.sessions.slice() : [];
   }
 
   /** @returns {void} */
@@ -824,6 +825,11 @@ if (typeof window === 'object' && window.document) (function () {
     offerRestart(restart.conference, kind);
   }
 
+  /** @param {Restart} restart @returns {boolean} */
+  function isStopped(restart) {
+    return hasObjection(restart.conference, 'recording') || hasObjection(restart.conference, restart.request.id);
+  }
+
   /** @param {string} kind @param {Restart} restart @returns {true} */
   function attemptRestart(kind, restart) {
     var delay = RETRY_DELAYS[restart.attempts++];
@@ -833,7 +839,7 @@ if (typeof window === 'object' && window.document) (function () {
     showWhile('roompin-restart-' + kind, false, {});
     requestRecorder(restart.conference, restart.request.options).then(function () {
       if (restarts[kind] === restart) endRestart(kind);
-      if (hasObjection(restart.conference, 'recording')) restart.conference.stopRecording(requests[kind].id);
+      if (isStopped(restart)) restart.conference.stopRecording(requests[kind].id);
     }, function () {
       if (delay) restart.due = Date.now() + delay;
       else giveUpRestart(kind, restart);
@@ -846,6 +852,10 @@ if (typeof window === 'object' && window.document) (function () {
     var restart = restarts[kind], conference = restart.conference;
     if (conference !== feature('base/conference').conference) return endRestart(kind);
     if (restart.due === Infinity) return;
+    if (guarded(isStopped)(restart) !== false) return giveUpRestart(kind, restart);
+
+    // The application's notices about a refusal would stay after a later request has succeeded.
+    ['.busyTitle', '.unavailableTitle', '.failedToStart'].forEach(function (key) { hideByTitle(kind + key); });
 
     var notice = withButton({ titleKey: kind + '.pending', descriptionKey: 'dialog.sessionRestarted' }, 'dialog.Cancel',
       function () { endRestart(kind); });
@@ -1070,6 +1080,12 @@ if (typeof window === 'object' && window.document) (function () {
     forgetCapture(held.capture);
   }
 
+  /** @returns {void} */
+  function cancelShare() {
+    if (held.capture) held.capture.move.wasSharing = held.capture.move.wasSharingSound = false;
+    releaseCapture();
+  }
+
   // The participant is in a room unless the move takes too long. In that case, `reportShare` follows at its end.
   /** @param {Move} move @returns {void} */
   function giveUpShare(move) {
@@ -1146,11 +1162,11 @@ if (typeof window === 'object' && window.document) (function () {
     if (sharedScreen() && capture.isTaken) {
       forgetCapture(capture);
     } else if (sharedScreen() || capture.tracks[0].readyState !== 'live') {
-      releaseCapture();
+      cancelShare();
     } else if (Date.now() > capture.deadline) {
       giveUpShare(capture.move);
     } else {
-      showWhile('roompin-capture', true, withButton({ titleKey: 'largeVideo.screenIsShared' }, 'toolbar.stopScreenSharing', releaseCapture));
+      showWhile('roompin-capture', true, withButton({ titleKey: 'largeVideo.screenIsShared' }, 'toolbar.stopScreenSharing', cancelShare));
       if (!capture.prompt && mayShareAgain(capture)) handOver(capture);
     }
     return true;
@@ -1160,6 +1176,7 @@ if (typeof window === 'object' && window.document) (function () {
   function watchShare() {
     var capture = held.capture;
     if (capture && !guarded(advanceShare)(capture)) giveUpShare(capture.move);
+    if (sharedScreen()) showWhile('roompin-share', false, {});
   }
 
   /** @param {Move} move @returns {void} */

@@ -5,7 +5,8 @@ import { feature, guarded, last } from './application.js';
 import { mayHaveStopped, noteStoppedRecording } from './moderation.js';
 /** @import { Move } from './application.js' */
 
-// Its value is the participant's former ID, followed by the activities, separated by spaces.
+// Its value is the participant's former ID, followed by the activities, separated by spaces. An activity is `share`,
+// `recording`, or the ID of one recording's session.
 const STATEMENT = 'roompinStopped';
 // Marks a participant whose token lets it stop a recording even if it is no moderator.
 const MAY_RECORD = 'roompinMayRecord';

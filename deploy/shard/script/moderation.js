@@ -19,13 +19,14 @@ const OFFLINE_TIMEOUT = 150000;
  */
 
 // The actions that have no confirmation, and the last time at which the meeting was interrupted. `lostIn` is the last
-// conference in which an action was never confirmed.
-/** @type {{ unconfirmed: Action[], interruptedAt: number, lostIn?: any, recordingStoppedAt?: number }} */
+// conference in which an action was never confirmed. `stop` has the recordings that the page knew when it last stopped one.
+/** @type {{ unconfirmed: Action[], interruptedAt: number, lostIn?: any, stop?: { at: number, sessions: string[] } }} */
 const actions = { unconfirmed: [], interruptedAt: 0 };
 
 /** @returns {void} */
 export function noteStoppedRecording() {
-  actions.recordingStoppedAt = Date.now();
+  const sessions = feature('recording').sessionDatas.map(function (/** @type {any} */ session) { return session.id; });
+  actions.stop = { at: Date.now(), sessions: sessions };
 }
 
 // Stanzas stay in order, so Jicofo's response to a ping shows that Prosody and Jicofo have handled the action.
@@ -34,8 +35,8 @@ function awaitConfirmation(conference, name, values) {
   /** @type {Action} */
   const action = { at: Date.now(), conference: conference };
   if (name === 'muteParticipant') action.mute = { id: values[0], kind: values[1] || 'audio' };
-  if (name === 'stopRecording') noteStoppedRecording();
   actions.unconfirmed.push(action);
+  if (name === 'stopRecording') noteStoppedRecording();
 
   // Without a connection, the application drops the action, but would send the ping later.
   if (!conference.xmpp.connection.connected) return;
@@ -87,8 +88,7 @@ export function mayHaveStopped(conference) {
   const isInDoubt = actions.unconfirmed.some(function (action) { return !isConfirmed(action, conference); });
   if (isInDoubt || actions.lostIn === conference) return ['share', 'recording'];
 
-  const stoppedAt = actions.recordingStoppedAt;
-  return stoppedAt && Date.now() < stoppedAt + OFFLINE_TIMEOUT ? ['recording'] : [];
+  return actions.stop && Date.now() < actions.stop.at + OFFLINE_TIMEOUT ? actions.stop.sessions.slice() : [];
 }
 
 /** @returns {void} */

@@ -3,7 +3,7 @@
 
 import { SETTLE_DELAY, feature, guarded } from './application.js';
 import { hasConsent, hasObjection } from './consent.js';
-import { show, showWhile, withButton } from './notices.js';
+import { hideByTitle, show, showWhile, withButton } from './notices.js';
 /** @import { Move } from './application.js' */
 
 // Milliseconds before each repetition of a refused request. The recorder may still be busy with the first part, and
@@ -111,6 +111,11 @@ function giveUpRestart(kind, restart) {
   offerRestart(restart.conference, kind);
 }
 
+/** @param {Restart} restart @returns {boolean} */
+function isStopped(restart) {
+  return hasObjection(restart.conference, 'recording') || hasObjection(restart.conference, restart.request.id);
+}
+
 /** @param {string} kind @param {Restart} restart @returns {true} */
 function attemptRestart(kind, restart) {
   const delay = RETRY_DELAYS[restart.attempts++];
@@ -120,7 +125,7 @@ function attemptRestart(kind, restart) {
   showWhile('roompin-restart-' + kind, false, {});
   requestRecorder(restart.conference, restart.request.options).then(function () {
     if (restarts[kind] === restart) endRestart(kind);
-    if (hasObjection(restart.conference, 'recording')) restart.conference.stopRecording(requests[kind].id);
+    if (isStopped(restart)) restart.conference.stopRecording(requests[kind].id);
   }, function () {
     if (delay) restart.due = Date.now() + delay;
     else giveUpRestart(kind, restart);
@@ -133,6 +138,10 @@ function advanceRestart(kind) {
   const restart = restarts[kind], conference = restart.conference;
   if (conference !== feature('base/conference').conference) return endRestart(kind);
   if (restart.due === Infinity) return;
+  if (guarded(isStopped)(restart) !== false) return giveUpRestart(kind, restart);
+
+  // The application's notices about a refusal would stay after a later request has succeeded.
+  ['.busyTitle', '.unavailableTitle', '.failedToStart'].forEach(function (key) { hideByTitle(kind + key); });
 
   const notice = withButton({ titleKey: kind + '.pending', descriptionKey: 'dialog.sessionRestarted' }, 'dialog.Cancel',
     function () { endRestart(kind); });

@@ -39,6 +39,12 @@ function releaseCapture() {
   forgetCapture(held.capture);
 }
 
+/** @returns {void} */
+function cancelShare() {
+  if (held.capture) held.capture.move.wasSharing = held.capture.move.wasSharingSound = false;
+  releaseCapture();
+}
+
 // The participant is in a room unless the move takes too long. In that case, `reportShare` follows at its end.
 /** @param {Move} move @returns {void} */
 function giveUpShare(move) {
@@ -115,11 +121,11 @@ function advanceShare(capture) {
   if (sharedScreen() && capture.isTaken) {
     forgetCapture(capture);
   } else if (sharedScreen() || capture.tracks[0].readyState !== 'live') {
-    releaseCapture();
+    cancelShare();
   } else if (Date.now() > capture.deadline) {
     giveUpShare(capture.move);
   } else {
-    showWhile('roompin-capture', true, withButton({ titleKey: 'largeVideo.screenIsShared' }, 'toolbar.stopScreenSharing', releaseCapture));
+    showWhile('roompin-capture', true, withButton({ titleKey: 'largeVideo.screenIsShared' }, 'toolbar.stopScreenSharing', cancelShare));
     if (!capture.prompt && mayShareAgain(capture)) handOver(capture);
   }
   return true;
@@ -129,6 +135,7 @@ function advanceShare(capture) {
 export function watchShare() {
   const capture = held.capture;
   if (capture && !guarded(advanceShare)(capture)) giveUpShare(capture.move);
+  if (sharedScreen()) showWhile('roompin-share', false, {});
 }
 
 /** @param {Move} move @returns {void} */

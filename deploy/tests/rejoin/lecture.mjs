@@ -141,11 +141,38 @@ test("moderator reports a stop even if Jicofo has confirmed it, because the init
   const page = await Presenter.start();
   const presence = {};
   page.conference.xmpp.connection.ping = { ping: (_to, respond) => respond() };
+  page.state["features/recording"].sessionDatas = [{ id: "7" }];
   page.conference.stopRecording();
 
   page.leave();
   page.enter(undefined, { addOrReplaceInPresence: (name, { value }) => (presence[name] = value) });
-  assert.equal(presence.jitsi_participant_roompinStopped, "me recording");
+  assert.equal(presence.jitsi_participant_roompinStopped, "me 7");
+});
+
+test("stop of an earlier recording does not count against the current one", async () => {
+  for (const [statement, button, expected] of [["max 0", "dialog.Cancel", ",stream"], ["max 0 1", STREAM_BUTTON, ""]]) {
+    const page = await Presenter.start();
+    page.leave();
+    page.enter([participant(statement)]);
+    page.wait(1000);
+
+    assert.deepEqual([page.buttons(), await page.outcome()], [[button], `capture,share${expected}`]);
+  }
+});
+
+test("notices of failures end when the share and the stream are back", async () => {
+  const page = await Presenter.start();
+  page.share = () => {};
+  page.isBusy = true;
+  page.leave();
+  page.enter();
+  await page.run(7000);
+
+  page.dispatch({ type: "SHOW_NOTIFICATION", uid: "busy", props: { titleKey: "liveStreaming.busyTitle" } });
+  page.isBusy = false;
+  page.addScreen();
+  await page.run(7000);
+  assert.deepEqual(page.notices(), []);
 });
 
 test("stream waits for a guest whose token may stop it", async () => {
@@ -189,11 +216,12 @@ test("presenter can end the capture during a move, in the page or in the browser
     page.leave();
     page.wait(250);
     stop(page);
+    page.wait(250);
 
     page.enter();
     page.wait(250);
     page.click("dialog.Cancel");
-    assert.equal(await page.outcome(), "");
+    assert.deepEqual([await page.outcome(), page.notices()], ["", []]);
   }
 });
 
