@@ -55,6 +55,8 @@ async fn shard_that_has_lost_its_node_cannot_record() {
     let node = kit.pods().get(&prosody).await.unwrap().spec.unwrap().node_name.unwrap();
     let condition = json!({"type": "Ready", "status": "Unknown", "lastTransitionTime": kit.cluster.now()});
     kit.nodes().set_ready(&prosody, false);
+    kit.wait_for_condition("RecordersAvailable", "False", "on 0 of").await;
+
     kit.api()
         .patch(&format!("/api/v1/nodes/{node}/status"), MERGE, &json!({"status": {"conditions": [condition]}}))
         .await
