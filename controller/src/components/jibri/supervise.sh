@@ -201,9 +201,16 @@ case $1 in
         trap '' TERM HUP
         while kill -0 "$2"; do sleep 1; done
         /command/s6-svc -dk /run/service/*jibri
-        sleep 20
-        [ -d /run/service ] || exec pkill -KILL . --ns $$ --nslist mnt
+        for _ in $(seq 20); do
+            own pgrep -x s6-svscan || break
+            sleep 1
+        done
+
         # Killing the processes of s6 itself would cancel its shutdown and restart Jibri.
         for service in /run/service/[0-9]*; do /command/s6-svc -dk "$service"; done
+        while own pgrep -x s6-svscan; do sleep 1; done
+
+        # If Jibri's exit has stopped s6, nothing signals the remaining processes, such as those of `start`.
+        exec pkill -KILL . --ns $$ --nslist mnt
         ;;
 esac
