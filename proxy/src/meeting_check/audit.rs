@@ -13,6 +13,7 @@ use std::{
 use futures_util::future::join_all;
 use tokio::{sync::Semaphore, task::JoinSet};
 
+use self::certificates::MAX_SERVERS;
 pub(super) use self::certificates::Verification;
 pub(crate) use self::certificates::{TurnCheck, TurnResult};
 use super::client::Target;
@@ -21,8 +22,6 @@ use crate::{clock::Clock, config::certificate::Validity, shard_module::Health};
 const INTERVAL: Duration = Duration::from_secs(300);
 /// Interval while there is something to report.
 const RETRY_INTERVAL: Duration = Duration::from_secs(20);
-/// Maximum number of a shard's addresses, of its TURN servers, and of each server's addresses that are checked.
-const MAX_SERVERS: usize = 8;
 
 /// Limits the number of shards that are audited at the same time.
 static AUDITS: Semaphore = Semaphore::const_new(16);

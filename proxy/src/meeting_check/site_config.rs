@@ -1,39 +1,12 @@
 //! Reads a few settings from a shard's `config.js`, without running it. A setting that depends on code is unknown.
 
 mod parser;
+mod settings;
 mod tokens;
 
-use std::collections::BTreeMap;
-
-use serde::{Deserialize, Serialize};
-
+use self::settings::SETTINGS;
+pub(crate) use self::settings::SiteConfig;
 use crate::config::Jitsi;
-
-/// The settings that are read, as paths below `config`.
-const SETTINGS: [&str; 9] = [
-    "hosts.domain",
-    "hosts.anonymousdomain",
-    "hosts.muc",
-    "hosts.focus",
-    "websocket",
-    "bosh",
-    "conferenceRequestUrl",
-    "deploymentInfo.shard",
-    "prejoinConfig.enabled",
-];
-
-/// The settings that a shard gives to browsers.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct SiteConfig {
-    /// The settings whose values are known. Only values that need no escaping in a URL or in XML are stored. An empty
-    /// string means that the setting is known to be unset.
-    values: BTreeMap<String, String>,
-    /// The line in which the first property ends that lacks its comma.
-    pub(super) missing_comma: Option<usize>,
-    /// Whether `config.js` contains Roompin's `roompin-e2ee` script.
-    pub(crate) has_script: bool,
-}
 
 impl SiteConfig {
     pub(crate) fn parse(source: &str) -> Self {

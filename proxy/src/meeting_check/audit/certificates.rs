@@ -16,7 +16,6 @@ use rustls::{
 use tokio::{net::lookup_host, time::timeout};
 use tokio_rustls::TlsConnector;
 
-use super::MAX_SERVERS;
 use crate::{
     config::{
         ShardTls,
@@ -26,6 +25,9 @@ use crate::{
     meeting_check::client::{TIMEOUT, Target},
     shards::connect::Connector,
 };
+
+/// Maximum number of a shard's addresses, of its TURN servers, and of each server's addresses that are checked.
+pub(super) const MAX_SERVERS: usize = 8;
 
 /// `None` if the system trusts no authority.
 static SYSTEM_VERIFIER: LazyLock<Option<Arc<WebPkiServerVerifier>>> = LazyLock::new(|| {

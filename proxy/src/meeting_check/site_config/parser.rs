@@ -4,7 +4,7 @@
 //! affected settings unknown for good, because an alias or a function can change them after any later assignment.
 
 use super::{
-    SETTINGS, SiteConfig,
+    settings::{SETTINGS, SiteConfig},
     tokens::{
         self, DIRECTIVE,
         Token::{self, End, Symbol, Text, Word},
