@@ -1100,6 +1100,10 @@ if (typeof window === 'object' && window.document) (function () {
     var screen = sharedScreen();
     if (!screen || feature('base/media').screenshare.muted || /Electron/.test(page.navigator.userAgent)) return;
 
+    // The application would keep an approval whose withdrawal it has missed. The new room repeats one that still holds.
+    if (feature('av-moderation').desktopUnmuteApproved) dispatch({ type: 'LOCAL_PARTICIPANT_REJECTED', mediaType: 'desktop' });
+    if (feature('av-moderation').desktopUnmuteApproved) return;
+
     var originals = [screen.jitsiTrack, feature('screen-share').desktopAudioTrack].filter(Boolean).map(function (it) {
       return it.getTrack();
     });

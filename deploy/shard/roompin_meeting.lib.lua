@@ -359,6 +359,16 @@ function Meeting:is_interrupted(room)
     return self:expects_anybody() and not next(self.away) and #rooms.participants(room) == 0;
 end
 
+--- Withdraws the absent participants' approval for a medium, because a new moderation starts without approvals.
+---@param media_type string
+function Meeting:withdraw_approvals(media_type)
+    for _, tabs in pairs(self.reserved) do
+        for _, rights in ipairs(tabs) do rights[media_type] = nil; end
+    end
+    for _, spare in pairs(self.recovery.spare) do spare.rights[media_type] = nil; end
+    for _, seat in ipairs(self.cut_off) do seat.rights[media_type] = nil; end
+end
+
 --- Reads the current rules and rights from the room.
 ---@param room table
 function Meeting:observe(room)
@@ -384,6 +394,11 @@ function Meeting:observe(room)
         for right in pairs(self.rights[address] or current) do is_outdated = is_outdated or not current[right]; end
     end
     if is_outdated then self:outdate_records(); end
+
+    for media_type in pairs(rules.moderated or {}) do
+        local is_new = not (self.rules.moderated or {})[media_type];
+        if is_new then self:withdraw_approvals(media_type); end
+    end
 
     -- A new lock also applies to absent participants, whom a moderator cannot kick.
     if rules.password and rules.password ~= self.rules.password or rules.lobby and not self.rules.lobby then

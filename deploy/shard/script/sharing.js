@@ -59,6 +59,10 @@ function holdCapture(move) {
   const screen = sharedScreen();
   if (!screen || feature('base/media').screenshare.muted || /Electron/.test(page.navigator.userAgent)) return;
 
+  // The application would keep an approval whose withdrawal it has missed. The new room repeats one that still holds.
+  if (feature('av-moderation').desktopUnmuteApproved) dispatch({ type: 'LOCAL_PARTICIPANT_REJECTED', mediaType: 'desktop' });
+  if (feature('av-moderation').desktopUnmuteApproved) return;
+
   const originals = [screen.jitsiTrack, feature('screen-share').desktopAudioTrack].filter(Boolean).map(function (it) {
     return it.getTrack();
   });

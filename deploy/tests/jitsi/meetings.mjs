@@ -331,6 +331,29 @@ scenario("lecture that another moderator stops during an outage continues only o
   await bob.until((state) => state.screen.isMoving && state.isRecorded);
 });
 
+scenario("guest's share continues only while its approval holds", async (meeting, ann, bob) => {
+  const isApproved = () => bob.page.evaluate("APP.store.getState()['features/av-moderation'].desktopUnmuteApproved");
+  await ann.do("conference.enableAVModeration('desktop')");
+  await sleep(REPORT_DELAY);
+  await ann.do("conference.avModerationApprove('desktop', idOf('bob'))");
+  await until("the approval", isApproved);
+
+  await bob.page.keyboard.press("d");
+  await ann.until((state) => state.seesScreen);
+  await meeting.move();
+  await ann.until((state) => state.seesScreen);
+
+  // The guest misses the withdrawal.
+  await bob.do("conference.xmpp.eventEmitter.removeAllListeners('xmpp.av_moderation.rejected')");
+  await ann.do("conference.avModerationReject('desktop', idOf('bob'))");
+  await sleep(REPORT_DELAY);
+  assert(await isApproved());
+
+  await meeting.move([ann, bob], () => site.pin(meeting.room, 0));
+  await bob.until((state) => !state.isCapturing);
+  assert(!(await ann.state()).seesScreen);
+});
+
 scenario("space bar that is held during a move leaves the microphone off", async (meeting, ann, bob) => {
   // The application treats the tracks of a participant who has been at the password prompt differently.
   await ann.do("conference.lock('secret')");

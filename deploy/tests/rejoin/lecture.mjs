@@ -23,6 +23,7 @@ class Presenter extends Page {
     page.window.navigator.mediaDevices = { getDisplayMedia: () => page.prompts++ };
     page.window.APP.API.notifyScreenSharingStatusChanged = () => {};
     page.state["features/base/media"].screenshare = {};
+    page.state["features/av-moderation"] = {};
     page.state["features/keyboard-shortcuts"] = { shortcuts: new Map([["D", { handler: () => page.share() }]]) };
 
     page.enter();
@@ -119,6 +120,7 @@ for (const [name, arrive] of Object.entries({
 
 for (const [name, before, expected] of [
   ["share that the presenter is stopping", (page) => (page.state["features/base/media"].screenshare.muted = 1), "stream"],
+  ["share whose old approval cannot be cleared", (page) => (page.state["features/av-moderation"].desktopUnmuteApproved = true), "stream"],
   ["share that the application refuses", (page) => (page.share = () => {}), "stream"],
   ["share that the application takes but does not use", (page) => (page.addScreen = () => {}), "stream"],
   ["share in an application without its command", (page) => delete page.state["features/keyboard-shortcuts"], "stream"],

@@ -61,6 +61,20 @@ async fn each_new_jicofo_learns_of_the_moderation() {
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
+async fn approval_from_an_earlier_moderation_does_not_return() {
+    let shard = Shard::start().await;
+    let room = shard.moved_room("board", password()).await;
+    let mut host = room.admit("host", "").await;
+    host.moderate("enable='true' mediaType='audio'").await;
+
+    let _guest = room.admit("guest", "secret").await;
+    let record = room.until_seats("guest", 1).await;
+    assert_eq!(record["state"]["rules"]["moderated"], json!({"audio": true}));
+    assert!(!room.admit("speaker", "").await.has_received("approved").await);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn approval_to_speak_returns_once_and_only_to_its_participant_and_meeting() {
     let shard = Shard::start().await;
     let room = shard.moved_room("board", moderation()).await;
