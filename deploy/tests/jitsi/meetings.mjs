@@ -292,7 +292,9 @@ scenario("lecture continues after a move, a restart of Prosody and the loss of t
     await bob.do(`conference.getPolls().answerPoll('poll', [${answers}])`);
     return (await ann.until((state) => state.votes === answers.map(Number).join())).votes;
   };
-  const events = { move: undefined, restart: () => shard.restart("prosody").then(() => addRecorder(shard)), loss: () => shard.kill() };
+  // After a slow restart, the room is on the other shard.
+  const loss = () => site.shardOf(meeting.room).kill();
+  const events = { move: undefined, restart: () => shard.restart("prosody").then(() => addRecorder(shard)), loss };
 
   for (const [n, [name, failure]] of Object.entries(events).entries()) {
     const votes = await vote(n);
@@ -327,7 +329,7 @@ scenario("lecture that another moderator stops during an outage continues only o
   for (const label of ["Share your screen", "Start recording"]) await ann.page.getByText(label, { exact: true }).dispatchEvent("click");
   await bob.until((state) => state.screen.isMoving && state.isRecorded);
 
-  await meeting.move();
+  await meeting.move([ann, bob], () => site.pin(meeting.room, site.shardOf(meeting.room) === shard ? 1 : 0));
   await bob.until((state) => state.screen.isMoving && state.isRecorded);
 });
 
