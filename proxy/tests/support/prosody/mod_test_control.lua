@@ -85,7 +85,10 @@ local commands = {
     set_password = function(password, _, room) room:set_password(password); end,
     set_members_only = function(_, _, room) room:set_members_only(true); end,
     create_lobby = function(_, _, room) prosody.events.fire_event("create-lobby-room", { room = room }); end,
-    announce = function(_, _, room) room:broadcast_message(st.message({ type = "groupchat", from = room.jid })); end,
+    -- Makes the module check a room, unless its own timer has already closed that.
+    announce = function(_, _, room)
+        if room then room:broadcast_message(st.message({ type = "groupchat", from = room.jid })); end
+    end,
     kick = function(nick, _, room) assert(room:set_role(true, nick, nil)); end,
     demote = function(_, session, room) room:set_affiliation(true, session.full_jid, "member"); end,
 
