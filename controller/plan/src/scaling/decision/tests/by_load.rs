@@ -1,4 +1,5 @@
 use super::*;
+use crate::scaling::Basis;
 
 #[test]
 fn load_change_gives_a_reason_and_starts_the_grace_period() {
