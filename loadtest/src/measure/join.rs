@@ -191,6 +191,7 @@ pub async fn run(options: &Options) -> anyhow::Result<JoinRun> {
         let started = Instant::now();
         let mut joiner = fleet.start(options.replicas + 1)?;
         joiner.ready(STARTUP_TIMEOUT).await?;
+        until_copied(&joiner, pins, started + STARTUP_TIMEOUT).await?;
         let ready = started.elapsed();
         let claims = Claims::of(&replicas).await?.since(&before);
         sleep(options.around).await;
@@ -224,6 +225,14 @@ pub async fn run(options: &Options) -> anyhow::Result<JoinRun> {
     }
     launch::kill_all(replicas).await?;
     Ok(run)
+}
+
+/// Waits for the whole table. On a slow machine, a replica reports that it is ready before it has copied it.
+async fn until_copied(joiner: &Replica, pins: f64, deadline: Instant) -> anyhow::Result<()> {
+    while Instant::now() < deadline && joiner.metrics().await?.sum("roompin_table_entries") < pins {
+        sleep(SETTLE_DELAY).await;
+    }
+    Ok(())
 }
 
 /// Writes a snapshot with `pins` pins to `to`, by requesting that many rooms from a temporary replica. `seed`
