@@ -148,3 +148,21 @@ fn recordings_do_not_delay_the_recovery_from_a_lost_node() {
 
     assert_eq!(outage(3), outage(0));
 }
+
+#[test]
+fn replacement_gets_no_recorders_for_the_recordings_of_the_old_shard() {
+    let mut world = World::new(0, &[24]);
+    world.until(|world| !world.serving().is_empty());
+    for _ in 0..3 {
+        world.until(|world| world.cluster.spares().next().is_some());
+        world.cluster.record(60 * MINUTE);
+    }
+    world.until(|world| world.cluster.running(Kind::Recorder).count() == 4);
+
+    let old = world.serving();
+    world.controller.template += 1;
+    world.until(|world| world.serving() != old);
+
+    let new = *world.serving().last().unwrap();
+    assert_eq!(world.cluster.of(new, Kind::Recorder).count(), 1);
+}

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, ops::Deref, time::Duration};
 
 use controller_api::{
-    COPY_OF, DRAIN_FINALIZER, GroupKind, JitsiShard, Phase, SIGNALLING_REVISION, condition_types as types,
+    COPY_OF, DRAIN_FINALIZER, GroupKind, GroupStatus, JitsiShard, Phase, SIGNALLING_REVISION, condition_types as types,
 };
 use jiff::Timestamp;
 
@@ -101,7 +101,7 @@ pub struct Observed {
     /// The time for which the shard's essential pods have not fitted into the cluster.
     pub(super) lacks_capacity_for: Option<Duration>,
     pub(super) recording: Recording,
-    /// The desired size of each of the shard's scaling groups.
+    /// The size with which each scaling group of a replacement starts.
     pub(super) sizes: BTreeMap<GroupKind, i32>,
     /// The signalling revision that the shard runs.
     pub(super) revision: Option<String>,
@@ -158,7 +158,7 @@ impl Observed {
                 .is_some_and(|stalled| stalled.reason == "RolloutStuck"),
             lacks_capacity_for: true_for(resource, types::LACKS_CAPACITY, now),
             recording: Recording::of(resource, now),
-            sizes: groups.map(|group| (group.kind, group.desired)).collect(),
+            sizes: groups.map(|group| (group.kind, successor_size(group))).collect(),
             revision: running_revision.cloned(),
             created: resource.metadata.creation_timestamp.as_ref().map(|time| time.0),
             is_abandoned,
@@ -235,6 +235,15 @@ impl Observed {
     /// Returns whether this shard must be replaced at once, without waiting for other replacements to finish.
     pub(super) fn is_urgent(&self) -> bool {
         self.health == Health::Lost || (self.urgent && self.announced) || (self.is_refused && !self.current)
+    }
+}
+
+/// Returns the size with which a replacement's group starts. Recordings stay on their shard, so their recorders do not
+/// count.
+fn successor_size(group: &GroupStatus) -> i32 {
+    match group.kind {
+        GroupKind::Jibri | GroupKind::SipJibri => group.desired.min(group.idle + group.starting),
+        GroupKind::Jvb | GroupKind::Jigasi => group.desired,
     }
 }
 

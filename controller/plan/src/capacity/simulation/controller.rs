@@ -167,7 +167,9 @@ impl Controller {
             desired: state.desired.unwrap_or(1),
             ..GroupStatus::default()
         };
-        status.groups = vec![group(GroupKind::Jvb, &shard.bridges), group(GroupKind::Jibri, &shard.recorders)];
+        let idle = cluster.of(shard.uid, Kind::Recorder).filter(|pod| pod.records_until.is_none()).count();
+        let recorders = GroupStatus { idle: idle.try_into().unwrap(), ..group(GroupKind::Jibri, &shard.recorders) };
+        status.groups = vec![group(GroupKind::Jvb, &shard.bridges), recorders];
 
         let placements = shard.placements(cluster);
         let mut facts = vec![
