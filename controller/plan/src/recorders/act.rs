@@ -197,7 +197,9 @@ fn scale(
     if replaces {
         // Delete an outdated spare once the extra recorder has started. If there is no capacity for both, delete the
         // spare first. The extra recorder need not be up to date, because the template may have changed again.
-        let can_delete = if count > desired { tally.starting == 0 } else { count == desired && free_slots == 0 };
+        // A leaving pod frees capacity by itself. It may be an extra recorder that has failed to start.
+        let lacks_capacity = count == desired && free_slots == 0 && tally.leaving == 0;
+        let can_delete = if count > desired { tally.starting == 0 } else { lacks_capacity };
         let first = old_spares.into_iter().min_by_key(|recorder| (!recorder.cordoned, recorder.created));
         if let Some(recorder) = first
             && can_delete

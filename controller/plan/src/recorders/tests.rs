@@ -242,6 +242,14 @@ fn disabled_launching_only_deletes_finished_recorders() {
 }
 
 #[test]
+fn outdated_spare_outlasts_a_replacement_that_never_starts() {
+    let old = || Recorder { current: false, ..spare(0) };
+    assert_eq!(planned(1, 2, &[old(), starting(1, 601)]), ["-x-1 Stuck"]);
+    assert_eq!(planned(1, 2, &[old(), Recorder { deleting: true, ..starting(1, 610) }]), nothing());
+    assert_eq!(planned(1, 2, &[old()]), ["+x-1"]);
+}
+
+#[test]
 fn spare_on_a_lost_or_cordoned_node_is_replaced_at_once() {
     let lost = Recorder { unreachable: true, answer: None, ..spare(0) };
     assert_eq!(planned(1, 1, &[lost]), ["+x-1"]);
