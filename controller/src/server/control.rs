@@ -250,10 +250,13 @@ fn shard_sample(object: &DeserializeGuard<JitsiShard>) -> Option<ShardSample> {
     // No reconcile runs once the shard is gone, so it is removed from the metrics as soon as it is marked for deletion
     // and is not draining.
     let disappearing = shard.metadata.deletion_timestamp.is_some() && status.phase != Some(Phase::Draining);
+
+    // A drained shard may be meant to stay, and is then not overdue.
+    let deadline = if status.phase == Some(Phase::Drained) { None } else { status.drain_deadline_at };
     (!disappearing).then(|| ShardSample {
         phase: status.phase.unwrap_or_default(),
         draining_since: status.drain_started_at.map(|time| time.0.as_second()),
-        drain_deadline: status.drain_deadline_at.map(|time| time.0.as_second()),
+        drain_deadline: deadline.map(|time| time.0.as_second()),
     })
 }
 
@@ -315,6 +318,17 @@ fn log_result<K: Debug>(controller: &str, result: Result<(K, Action), controller
 mod tests {
 
     use super::*;
+
+    #[test]
+    fn only_an_unfinished_drain_has_a_deadline() {
+        for (phase, deadline) in [("Draining", Some(60)), ("Drained", None)] {
+            let status = serde_json::json!({"phase": phase, "drainDeadlineAt": "1970-01-01T00:01:00Z"});
+            let shard = serde_json::json!({"metadata": {}, "spec": {"domain": "m.org"}, "status": status});
+
+            let sample = shard_sample(&serde_json::from_value(shard).unwrap()).unwrap();
+            assert_eq!(sample.drain_deadline, deadline, "{phase}");
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn reconcile_that_panics_or_stalls_becomes_an_error() {
