@@ -6,7 +6,10 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 pub(crate) use self::readiness::{Readiness, Rejection, new_stall};
-use crate::{plan::Note, validate::Problem};
+use crate::{
+    plan::{Note, recording::ALL_BUSY},
+    validate::Problem,
+};
 pub use controller_api::condition_types as kinds;
 
 /// Reason of the condition `BridgesAvailable` if a bridge has a host port other than `jvb.ports.udp`.
@@ -45,8 +48,8 @@ pub fn warnings(found: &[Problem]) -> Option<Fact> {
     (!found.is_empty()).then(|| Fact::new(kinds::WARNINGS, true, "SpecAccepted", text))
 }
 
-/// Converts condition values to Kubernetes conditions. A condition's `lastTransitionTime` changes only when its status
-/// changes.
+/// Converts condition values to Kubernetes conditions. A condition's `lastTransitionTime` changes when its status
+/// changes, and when a new rollout or the wait for a recorder begins.
 #[must_use]
 pub fn conditions(old: &[Condition], facts: Vec<Fact>, generation: Option<i64>, now: Timestamp) -> Vec<Condition> {
     facts
@@ -59,10 +62,7 @@ pub fn conditions(old: &[Condition], facts: Vec<Fact>, generation: Option<i64>, 
             };
 
             let before = old.iter().find(|condition| condition.type_ == fact.kind && condition.status == status);
-            // Each generation of the spec has its own rollout, so a new generation resets the transition time of
-            // `Reconciling`.
-            let before =
-                before.filter(|before| fact.kind != kinds::RECONCILING || before.observed_generation == generation);
+            let before = before.filter(|before| !starts_again(before, &fact, generation));
 
             Condition {
                 type_: fact.kind.to_owned(),
@@ -75,6 +75,17 @@ pub fn conditions(old: &[Condition], facts: Vec<Fact>, generation: Option<i64>, 
             }
         })
         .collect()
+}
+
+/// Returns whether a condition's time starts again although its status is unchanged.
+fn starts_again(before: &Condition, fact: &Fact, generation: Option<i64>) -> bool {
+    match fact.kind {
+        // Each generation of the spec has its own rollout.
+        kinds::RECONCILING => before.observed_generation != generation,
+        // The time for which all recorders were busy is no part of the next one's time to start.
+        kinds::RECORDERS => before.reason == ALL_BUSY && fact.reason != ALL_BUSY,
+        _ => false,
+    }
 }
 
 /// Returns an event for the spec's warnings if their text has changed, so that the same warnings are published only
@@ -129,6 +140,18 @@ mod tests {
         let third = conditions(&second, fact(true, "c"), Some(2), at(30));
         assert_eq!(third[0].last_transition_time.0, at(30));
         assert_eq!(false_since(&third, kinds::READY), None);
+    }
+
+    #[test]
+    fn wait_for_a_recorder_starts_when_the_last_recording_ends() {
+        let mut all = Vec::new();
+        for (second, reason, since) in
+            [(10, "AllBusy", 10), (20, "AllBusy", 10), (30, "NoneReady", 30), (40, "NoCapacity", 30)]
+        {
+            let fact = Fact::new(kinds::RECORDERS, false, reason, "");
+            all = conditions(&all, vec![fact], None, Timestamp::from_second(second).unwrap());
+            assert_eq!(all[0].last_transition_time.0.as_second(), since, "{reason}");
+        }
     }
 
     #[test]

@@ -76,3 +76,15 @@ fn every_alert_links_to_its_runbook() {
         assert!(page.contains(&format!("\n### {name}\n")), "docs/alerts.md has no section for {name}");
     }
 }
+
+/// Helm 4 refuses to upgrade a field that kubectl has changed since the installation.
+#[test]
+fn kubernetes_guide_changes_its_jitsi_only_with_helm() {
+    let guide = read("docs/install-kubernetes.md");
+    let (steps, _) = guide.split_once("\n## Uninstall").unwrap();
+    let example = read("deploy/helm/examples/two-shards.yaml");
+
+    for line in steps.lines().chain(example.lines()).filter(|line| line.contains("kubectl")) {
+        assert!([" scale ", " patch ", " edit "].iter().all(|verb| !line.contains(verb)), "{line}");
+    }
+}

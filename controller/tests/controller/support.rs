@@ -18,7 +18,7 @@ use controller::{
     build::Kinds,
     events::Events,
     lease::{Elector, KubeLease, Leadership, Timing},
-    metrics::Metrics,
+    metrics::{LoadSample, Metrics},
     reconcile::{Context, LeaderCache},
     rest::{self, Rest},
     server::lead,
@@ -114,6 +114,18 @@ impl TestController {
         let controller = self.run("one").await;
         self.controllers.push(controller);
         self
+    }
+
+    /// Returns the value that the first controller exports for a shard.
+    pub(crate) fn shard_metric(&self, shard: &str, name: &str) -> Option<f64> {
+        let metrics = &self.controllers[0].metrics;
+        let shards = vec![([self.namespace(), shard].map(str::to_owned), [None; 3])];
+        let load = LoadSample { shards, ..LoadSample::default() };
+        metrics.leads(true);
+        metrics.know_groups(move || (Vec::new(), load.clone()));
+
+        let family = format!("roompin_controller_shard_{name}{{");
+        metrics.text().lines().find(|line| line.starts_with(&family))?.rsplit(' ').next()?.parse().ok()
     }
 
     /// Starts a controller, applies the published sample and waits until its shard is ready.

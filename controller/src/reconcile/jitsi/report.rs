@@ -250,7 +250,8 @@ impl JitsiReconciler<'_> {
 fn takes_recordings(shard: &JitsiShard) -> bool {
     shard.status.as_ref().is_some_and(|status| {
         let is_enabled = find(&status.conditions, kinds::RECORDERS).is_some_and(|one| one.reason != NOT_WANTED);
-        is_enabled && status.state == Some(ShardState::Ready) && holds(&status.conditions, kinds::SIGNALLING)
+        let hosts_meetings = [kinds::SIGNALLING, kinds::BRIDGES].iter().all(|kind| holds(&status.conditions, kind));
+        is_enabled && hosts_meetings && status.state == Some(ShardState::Ready)
     })
 }
 

@@ -41,8 +41,21 @@ async fn recorders_are_available_only_while_one_is_idle() {
 
     kit.patch_sample(json!({"spec": {"prosody": null}})).await;
     kit.wait_for_condition("RecordersAvailable", "True", "1 of 1").await;
+
+    let bridge = format!("{NEW}-jvb-0");
+    kit.nodes().set_ready(&bridge, false);
+    kit.wait_for_condition("RecordersAvailable", "False", "0 of 1").await;
+    kit.nodes().set_ready(&bridge, true);
+    kit.wait_for_condition("RecordersAvailable", "True", "1 of 1").await;
+
+    kit.set_conferences(NEW, 1);
+    tokio::time::sleep(MINUTE).await;
+    let time_without_spare = || kit.shard_metric(NEW, "without_spare_seconds_total").unwrap();
+    assert!(time_without_spare() < 1.0);
+
     kit.start_recording().await;
     kit.wait_for_condition("RecordersAvailable", "False", "0 of 1").await;
+    kit.eventually("the time is counted", async || time_without_spare() >= 60.0).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -78,8 +91,7 @@ async fn waiting_recording_is_shown_and_gets_the_corrected_bucket_after_its_shar
     kit.create_jitsi(json!({"jibri": {"enabled": true, "bucket": bucket}})).await;
     kit.wait_for_states("idle").await;
 
-    let error = json!({"metadata": {"annotations": {"apps.jit.si/bucket-error": "6"}}});
-    kit.api().patch(&format!("v1/pods/{OLD}-jibri-0"), MERGE, &error).await.ok();
+    kit.jibris.change(&format!("{OLD}-jibri-0"), |jibri| jibri.bucket_error = Some(6));
     kit.wait_for_condition("RecordingsAtRisk", "True", "Check bucket.host").await;
     kit.wait_for_condition("RecordersAvailable", "True", "1 of 1").await;
 
@@ -89,6 +101,7 @@ async fn waiting_recording_is_shown_and_gets_the_corrected_bucket_after_its_shar
     kit.wait_for_phase(OLD, Phase::Drained).await;
     kit.wait_ready(1).await;
     kit.wait_for_condition("RecordingsAtRisk", "True", &recording).await;
+    kit.eventually("the gauge shows it", async || kit.shard_metric(OLD, "waiting_recordings") == Some(1.0)).await;
 
     kit.patch_sample(json!({"spec": {"jibri": {"bucket": {"host": "s3.example.org"}}}})).await;
     kit.eventually("the recorder has the new address", async || {

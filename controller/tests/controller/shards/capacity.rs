@@ -144,6 +144,17 @@ async fn empty_shard_makes_room_for_an_upgrade() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn login_reaches_all_shards_without_room_for_an_extra_one() {
+    let kit = start_with_nodes(&["8Gi"]).await;
+    kit.create_jitsi(json!({"shards": 2, "jvb": {"exposure": "podIP"}})).await;
+    kit.wait_ready(2).await;
+
+    kit.api().post("v1/secrets", &json!({"metadata": {"name": "users"}, "stringData": {"host": "secret"}})).await.ok();
+    kit.patch_sample(json!({"spec": {"timezone": "Asia/Tokyo", "accounts": {"secretName": "users"}}})).await;
+    wait_for_upgrade(&kit, 2).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn spare_of_another_shard_gives_way_to_a_bridge_within_a_quota() {
     let kit = TestController::start().await.with_leader().await;
     let jvb = json!({"exposure": "podIP", "strategy": {"type": "autoscaled", "maxReplicas": 3}});

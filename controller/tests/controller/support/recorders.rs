@@ -32,6 +32,8 @@ pub(crate) struct Jibri {
     pub(crate) unresponsive: bool,
     /// The `recordingWaits` value that the finalize script reports.
     pub(crate) recording_waits: Option<&'static str>,
+    /// The result of the supervisor's check of the bucket.
+    pub(crate) bucket_error: Option<u16>,
     address: IpAddr,
     uid: String,
     /// Webhook path for reports, or `None` if the recorder sends none.
@@ -154,6 +156,7 @@ impl Jibris {
                 healthy: true,
                 unresponsive: false,
                 recording_waits: None,
+                bucket_error: None,
                 address,
                 uid,
                 path,
@@ -181,8 +184,8 @@ impl Jibris {
         };
         let Some(router) = router.filter(|_| !drop_reports) else { return };
         for (name, jibri) in due {
-            let reports = !jibri.unresponsive
-                && (!jibri.has_scripts || jibri.recording_waits.is_some() || jibri.status == "EXPIRED");
+            let has_problem = jibri.recording_waits.is_some() || jibri.bucket_error.is_some();
+            let reports = !jibri.unresponsive && (!jibri.has_scripts || has_problem || jibri.status == "EXPIRED");
             let Some(path) = jibri.path.as_ref().filter(|_| reports) else { continue };
             let status = post(&router, &format!("{path}/v1/status"), jibri.address, &body(&name, &jibri)).await;
             *self.all().response_counts.entry(status.as_u16()).or_default() += 1;
@@ -196,7 +199,7 @@ fn body(name: &str, jibri: &Jibri) -> String {
     let status = json!({"busyStatus": jibri.status, "health": {"healthStatus": health, "details": {}}});
     let context = (jibri.status == "BUSY").then(|| json!({"name": "x-0-prosody"}));
     let outcome = (jibri.has_scripts && jibri.status == "EXPIRED").then(|| json!({"result": "STORED"}));
-    json!({"jibriId": name, "status": status, "environmentContext": context,
+    json!({"jibriId": name, "status": status, "environmentContext": context, "bucketError": jibri.bucket_error,
         "recordingWaits": jibri.recording_waits.filter(|_| outcome.is_none()), "outcome": outcome})
     .to_string()
 }
