@@ -82,7 +82,7 @@ JITSI_PACKAGES = $(GATE_PACKAGES) chromium ffmpeg java:default-jre-headless curl
 TEST_PACKAGES = $(BUILD_PACKAGES) $(GATE_PACKAGES) $(BENCH_PACKAGES) $(CLOUD_PACKAGES) $(PACKAGING_PACKAGES) $(RELEASE_PACKAGES) \
 	$(FRONT_PACKAGES) \
 	prometheus promtool:prometheus kubectl:kubernetes-client chromium chromedriver:chromium-driver firefox-esr \
-	javac:default-jdk-headless mvn:maven npm faketime pebble certbot keepalived nft:nftables certutil:libnss3-tools pgrep:procps \
+	javac:default-jdk-headless mvn:maven npm ffmpeg faketime pebble certbot keepalived nft:nftables certutil:libnss3-tools pgrep:procps \
 	debootstrap systemd-nspawn:systemd-container /var/lib/dpkg/info/python3-venv.list:python3-venv \
 	$(call PYTHON_MODULES,aiohttp aiortc socketio)
 

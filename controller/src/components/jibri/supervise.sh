@@ -93,9 +93,16 @@ protect_recording() {
     fi
 }
 
+# Succeeds between the end of the capture and the start of finalize.sh. Jibri never gets there if it cannot quit Chrome.
+awaits_finalize() {
+    [ "$JIBRI_FINALIZE_RECORDING_SCRIPT_PATH" = /config/finalize.sh ] && [ -s $state/directory ] &&
+        [ ! -e $state/storing ] && ! own pgrep -x ffmpeg >/dev/null
+}
+
 # Returns when the session has ended, and fails if Jibri has crashed or has hung for two minutes.
 wait_for_session() {
     timeouts=0
+    waited=0
     while [ ! -s $state/result ]; do
         [ -e $state/used ] && was_used=true || was_used=false
         observe
@@ -105,6 +112,12 @@ wait_for_session() {
             *:EXPIRED:*) return 0 ;;
             true:DOWN:* | true:IDLE:* | true:SILENT:20) [ -s $state/result ]; return ;;
         esac
+
+        awaits_finalize && waited=$((waited + 1)) || waited=0
+        if [ "$waited" = 120 ]; then
+            [ -e $state/crash ] || echo "Jibri hung" >$state/crash
+            return 1
+        fi
         sleep 1
     done
 }
@@ -123,7 +136,7 @@ store_partial_recording() {
         echo "Jibri crashed" >$state/crash
     elif [ ! -e $state/captured ]; then
         echo "Jibri exited" >$state/crash
-    elif [ ! -e $state/storing ]; then
+    elif [ ! -e $state/storing ] && [ ! -e $state/crash ]; then
         echo "Jibri and ffmpeg were killed" >$state/crash
     fi
     own pkill 'chrom|pjsua'
@@ -166,6 +179,14 @@ supervise() (
     touch $state/done
 ) 8>$state/supervising
 
+# Waits for a session that has started, and leaves time for the leader to read its outcome from the pod.
+finish_session() {
+    if [ -e $state/used ] && [ ! -e $state/done ]; then
+        supervise
+        sleep 15
+    fi
+}
+
 # Asks Jibri to exit once it is idle, and waits until it has exited or $1 exists. The wait is limited, as Jibri may hang.
 shut_down() {
     curl -s -m 5 -X POST http://localhost:3333/jibri/api/internal/v1.0/gracefulShutdown
@@ -188,18 +209,17 @@ case $1 in
         # Jibri's exit stops the container, so this has to be in place first.
         setsid sh "$0" kill-after $$ </dev/null >/dev/null 2>&1 &
         [ -e $state/captured ] || shut_down $state/used
-        if [ -e $state/used ] && [ ! -e $state/done ]; then
-            supervise
-            # Leave time for the leader to read the outcome from the pod.
-            sleep 15
-        fi
+        finish_session
         shut_down ''
         ;;
     kill-after)
-        # s6 waits for every process, and the kubelet waits for hours. Once the preStop hook has returned, the pod holds
-        # no recording, so whatever ignores SIGTERM can be killed.
+        # s6 waits for every process, and the kubelet waits for hours. Once the pod holds no recording, whatever ignores
+        # SIGTERM can be killed.
         trap '' TERM HUP
         while kill -0 "$2"; do sleep 1; done
+
+        # The end of the preStop hook proves nothing, because a restart of the kubelet kills it.
+        finish_session
         /command/s6-svc -dk /run/service/*jibri
         for _ in $(seq 20); do
             own pgrep -x s6-svscan || break

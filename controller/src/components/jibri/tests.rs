@@ -1,4 +1,4 @@
-use std::{collections::BTreeMap, fs};
+use std::{collections::BTreeMap, fs, process::Command, time::Duration};
 
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::json;
@@ -163,6 +163,9 @@ fn bucket_check_accepts_only_an_upload_or_a_refused_checksum() {
     for (curl, expected) in [
         ("echo '<Code>BadDigest</Code>400'", "0"),
         ("echo 200", "0"),
+        // A bucket that allows only uploads, and one that does not exist.
+        ("case $* in *-I*) echo 403 ;; *) echo '<Code>BadDigest</Code>400' ;; esac", "0"),
+        ("case $* in *-I*) echo 404 ;; *) echo '<Code>BadDigest</Code>400' ;; esac", "404"),
         ("echo '<Code>AuthorizationHeaderMalformed</Code>400'", "400"),
         ("echo '<Code>AccessDenied</Code>403'", "403"),
         ("exit 6", "6"),
@@ -175,10 +178,35 @@ fn bucket_check_accepts_only_an_upload_or_a_refused_checksum() {
     }
 }
 
+/// Returns `supervise.sh` without its commands.
+fn supervisor_functions() -> &'static str {
+    include_str!("supervise.sh").split_once("\nmkdir -p $state").unwrap().0
+}
+
+// Uses real processes.
+#[test]
+fn session_ends_if_a_busy_jibri_neither_captures_nor_stores() {
+    // The fake Jibri ends the session after 200 polls.
+    let fakes = "state=$HERE; echo /storage/a >$state/directory; polls=0; protect_recording() { :; }; sleep() { :; }
+        observe() { polls=$((polls + 1)); [ $polls = 200 ] && status=EXPIRED || status=BUSY; }";
+
+    for (case, setup, is_hung) in [
+        ("hung", "own() { false; }", true),
+        ("capturing", "own() { true; }", false),
+        ("storing", "own() { false; }; : >$state/storing", false),
+        ("another script", "own() { false; }; JIBRI_FINALIZE_RECORDING_SCRIPT_PATH=/mine.sh", false),
+    ] {
+        let script = format!("{}\n{fakes}\n{setup}\n! wait_for_session", supervisor_functions());
+        let env = [("JIBRI_FINALIZE_RECORDING_SCRIPT_PATH", "/config/finalize.sh")];
+
+        assert_eq!(Shell::new("").run(&script, &env), is_hung, "{case}");
+    }
+}
+
 // Uses real processes.
 #[test]
 fn recording_ends_before_its_disk_space() {
-    let (functions, _) = include_str!("supervise.sh").split_once("\nmkdir -p $state").unwrap();
+    let functions = supervisor_functions();
 
     for (case, volume, free, used, limit, is_short) in [
         ("plenty", "empty-dir", 50_000, 9000, "90000", false),
@@ -196,6 +224,33 @@ fn recording_ends_before_its_disk_space() {
 
         assert_eq!(Shell::new("").run(&format!("{fakes}\n{functions}\nis_disk_short x"), &env), is_short, "{case}");
     }
+}
+
+#[tokio::test]
+#[ignore = "needs ffmpeg: make test-all"]
+async fn file_of_a_killed_ffmpeg_plays() {
+    let map = find(build_shard(&model(json!({})), None).all(), "ConfigMap", "x-0-jibri");
+    let config = map["data"]["custom-jibri.conf"].as_str().unwrap();
+    let options: Vec<String> = serde_json::from_str(&config[config.find('[').unwrap()..]).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("talk.mp4");
+
+    let mut ffmpeg = Command::new("ffmpeg");
+    ffmpeg.args("-nostdin -v error -re -t 60 -f lavfi -i testsrc -preset ultrafast".split(' '));
+    let mut ffmpeg = ffmpeg.args(options).arg(&file).spawn().unwrap();
+    while fs::metadata(&file).map_or(0, |file| file.len()) < 100_000 && ffmpeg.try_wait().unwrap().is_none() {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    ffmpeg.kill().unwrap();
+    assert!(!ffmpeg.wait().unwrap().success(), "ffmpeg has completed its file");
+
+    let mut ffprobe = Command::new("ffprobe");
+    let output =
+        ffprobe.args("-v error -show_entries format=duration -of csv=p=0".split(' ')).arg(&file).output().unwrap();
+    assert!(
+        String::from_utf8_lossy(&output.stdout).trim().parse().is_ok_and(|seconds: f64| seconds >= 2.0),
+        "{output:?}"
+    );
 }
 
 #[test]

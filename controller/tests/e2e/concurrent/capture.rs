@@ -53,6 +53,9 @@ async fn record() {
     site.wait_until_deleted(&pods[4]).await;
     assert_eq!(exec(&site, crashed, "pgrep -l \"ffmpeg|lua\" || true").await, "", "it neither captures nor takes work");
 
+    // A restart of the kubelet kills the preStop hook like this.
+    exec(&site, deleted, "pkill -KILL -of \"supervise.sh stop\" && sleep 5").await;
+
     exec(&site, "bucket", "touch /tmp/open").await;
     exec(&site, deleted, "curl -s localhost:2222/stop").await;
     for (pod, reason) in pods.iter().zip(["RecordingStored", "RecordingIncomplete", "RecordingStored"]) {
