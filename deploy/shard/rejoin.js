@@ -260,6 +260,19 @@ if (typeof window === 'object' && window.document) (function () {
       conference.isE2EEEnabled() && 'end-to-end encryption'].filter(Boolean);
   }
 
+  /** @param {string} type @returns {boolean} */
+  function hasApproval(type) {
+    return Boolean(feature('av-moderation')[type + 'UnmuteApproved']);
+  }
+
+  // The application would keep an approval whose withdrawal it has missed. The new room repeats those that still hold.
+  /** @returns {void} */
+  function forgetApprovals() {
+    ['audio', 'video', 'desktop'].filter(hasApproval).forEach(function (type) {
+      dispatch({ type: 'LOCAL_PARTICIPANT_REJECTED', mediaType: type });
+    });
+  }
+
   // The iframe API does not report that a move turns a device off, so a toggle before it is back on means "mute".
   /** @param {'audio' | 'video'} type @param {string} name @returns {void} */
   function watchToggle(type, name) {
@@ -286,8 +299,8 @@ if (typeof window === 'object' && window.document) (function () {
     move.knowsProtections = true;
 
     // A camera's track stays on for a moment after the participant has turned it off.
-    wanted.audio = !own.isLocalAudioMuted();
-    wanted.video = !own.isLocalVideoMuted() && !feature('base/media').video.muted;
+    wanted.audio = !own.isLocalAudioMuted() && !hasApproval('audio');
+    wanted.video = !own.isLocalVideoMuted() && !feature('base/media').video.muted && !hasApproval('video');
   }
 
   // A track exists only if the participant has used its button in the meantime.
@@ -1099,10 +1112,7 @@ if (typeof window === 'object' && window.document) (function () {
     // A track stays on for a moment after the presenter has stopped. The desktop app has a prompt of its own.
     var screen = sharedScreen();
     if (!screen || feature('base/media').screenshare.muted || /Electron/.test(page.navigator.userAgent)) return;
-
-    // The application would keep an approval whose withdrawal it has missed. The new room repeats one that still holds.
-    if (feature('av-moderation').desktopUnmuteApproved) dispatch({ type: 'LOCAL_PARTICIPANT_REJECTED', mediaType: 'desktop' });
-    if (feature('av-moderation').desktopUnmuteApproved) return;
+    if (hasApproval('desktop')) return;
 
     var originals = [screen.jitsiTrack, feature('screen-share').desktopAudioTrack].filter(Boolean).map(function (it) {
       return it.getTrack();
@@ -1290,6 +1300,7 @@ if (typeof window === 'object' && window.document) (function () {
     quiet.wasLocked = conference.room.locked;
 
     interruptTyping();
+    guarded(forgetApprovals)();
     guarded(rememberDevices)(conference, move);
     stopCapture(move);
 

@@ -19,6 +19,19 @@ function protections(conference) {
     conference.isE2EEEnabled() && 'end-to-end encryption'].filter(Boolean);
 }
 
+/** @param {string} type @returns {boolean} */
+export function hasApproval(type) {
+  return Boolean(feature('av-moderation')[type + 'UnmuteApproved']);
+}
+
+// The application would keep an approval whose withdrawal it has missed. The new room repeats those that still hold.
+/** @returns {void} */
+export function forgetApprovals() {
+  ['audio', 'video', 'desktop'].filter(hasApproval).forEach(function (type) {
+    dispatch({ type: 'LOCAL_PARTICIPANT_REJECTED', mediaType: type });
+  });
+}
+
 // The iframe API does not report that a move turns a device off, so a toggle before it is back on means "mute".
 /** @param {'audio' | 'video'} type @param {string} name @returns {void} */
 function watchToggle(type, name) {
@@ -45,8 +58,8 @@ export function rememberDevices(conference, move) {
   move.knowsProtections = true;
 
   // A camera's track stays on for a moment after the participant has turned it off.
-  wanted.audio = !own.isLocalAudioMuted();
-  wanted.video = !own.isLocalVideoMuted() && !feature('base/media').video.muted;
+  wanted.audio = !own.isLocalAudioMuted() && !hasApproval('audio');
+  wanted.video = !own.isLocalVideoMuted() && !feature('base/media').video.muted && !hasApproval('video');
 }
 
 // A track exists only if the participant has used its button in the meantime.

@@ -4,7 +4,7 @@ import { DESTROYED_EVENT, NAMESPACE, RESTORE_TIMEOUT, SETTLE_DELAY, dispatch, fe
 import { promiseToStopCapture, stopCapture } from './capture.js';
 import { restoreChat } from './chat.js';
 import { prepareStatement, sendStatement, watchEmbedder } from './consent.js';
-import { hideMutedNotice, rememberDevices, restoreDevices } from './devices.js';
+import { forgetApprovals, hideMutedNotice, rememberDevices, restoreDevices } from './devices.js';
 import { interruptTyping, releaseKey, watchKey } from './keyboard.js';
 import { watchMedia } from './media.js';
 import { warnOfLostActions, watchModerator } from './moderation.js';
@@ -45,6 +45,7 @@ function leave(conference) {
   quiet.wasLocked = conference.room.locked;
 
   interruptTyping();
+  guarded(forgetApprovals)();
   guarded(rememberDevices)(conference, move);
   stopCapture(move);
 

@@ -2,7 +2,7 @@
 
 import { RESTORE_TIMEOUT, SETTLE_DELAY, dispatch, feature, guarded, last, page, stopTrack } from './application.js';
 import { hasConsent } from './consent.js';
-import { isMicrophoneComingOn } from './devices.js';
+import { hasApproval, isMicrophoneComingOn } from './devices.js';
 import { show, showWhile, withButton } from './notices.js';
 /** @import { Move } from './application.js' */
 
@@ -58,10 +58,7 @@ function holdCapture(move) {
   // A track stays on for a moment after the presenter has stopped. The desktop app has a prompt of its own.
   const screen = sharedScreen();
   if (!screen || feature('base/media').screenshare.muted || /Electron/.test(page.navigator.userAgent)) return;
-
-  // The application would keep an approval whose withdrawal it has missed. The new room repeats one that still holds.
-  if (feature('av-moderation').desktopUnmuteApproved) dispatch({ type: 'LOCAL_PARTICIPANT_REJECTED', mediaType: 'desktop' });
-  if (feature('av-moderation').desktopUnmuteApproved) return;
+  if (hasApproval('desktop')) return;
 
   const originals = [screen.jitsiTrack, feature('screen-share').desktopAudioTrack].filter(Boolean).map(function (it) {
     return it.getTrack();

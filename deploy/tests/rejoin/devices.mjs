@@ -42,6 +42,18 @@ test("microphone that is muted before the media session starts stays off", () =>
   assert.deepEqual(page.devices(), ["video"]);
 });
 
+test("device stays off if its approval from before the move cannot be cleared", () => {
+  for (const [type, remaining] of [["audio", "video"], ["video", "audio"]]) {
+    const page = new Page();
+    page.state["features/av-moderation"][`${type}UnmuteApproved`] = true;
+    page.leave();
+    page.join();
+
+    const cleared = page.actions.filter((action) => action.type === "LOCAL_PARTICIPANT_REJECTED");
+    assert.deepEqual([cleared.map((action) => action.mediaType), page.devices()], [[type], [remaining]]);
+  }
+});
+
 test("camera that is off, or is being turned off, when the move starts stays off", () => {
   for (const stateOf of [(page) => page.track("video"), (page) => page.state["features/base/media"].video]) {
     const page = new Page();

@@ -23,7 +23,6 @@ class Presenter extends Page {
     page.window.navigator.mediaDevices = { getDisplayMedia: () => page.prompts++ };
     page.window.APP.API.notifyScreenSharingStatusChanged = () => {};
     page.state["features/base/media"].screenshare = {};
-    page.state["features/av-moderation"] = {};
     page.state["features/keyboard-shortcuts"] = { shortcuts: new Map([["D", { handler: () => page.share() }]]) };
 
     page.enter();

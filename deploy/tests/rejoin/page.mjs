@@ -10,6 +10,7 @@ export const URL_OF_ROOM = "https://meet.test/board";
 /** A page in a meeting, with the microphone and camera on. */
 export class Page {
   state = {
+    "features/av-moderation": {},
     "features/base/conference": {},
     "features/base/config": {},
     "features/base/connection": {},
