@@ -17,6 +17,8 @@ local join = module:require "roompin_join";
 local plugins = module:require "roompin_plugins";
 ---@module "roompin_reconnect"
 local reconnect = module:require "roompin_reconnect";
+---@module "roompin_recorders"
+local recorders = module:require "roompin_recorders";
 ---@module "roompin_restart"
 local restart = module:require "roompin_restart";
 ---@module "roompin_tasks"
@@ -96,6 +98,7 @@ local function hook_host(name)
 
     if component == "muc" then
         module:hook_object_event(events, "muc-broadcast-presence", tracker.handle_kick, 100);
+        module:hook_object_event(events, "iq/full", recorders.handle_iq, 1);
     elseif component == "client_proxy" then
         module:hook_object_event(events, "iq/host", jicofo.handle_request, 5);
         module:hook_object_event(events, "iq/host", jicofo.handle_response, 6);

@@ -333,27 +333,51 @@ scenario("lecture that another moderator stops during an outage continues only o
   await bob.until((state) => state.screen.isMoving && state.isRecorded);
 });
 
-scenario("guest's share continues only while its approval holds", async (meeting, ann, bob) => {
+scenario("guest's microphone and share continue only while their approvals hold", async (meeting, ann, bob) => {
+  const moderate = (call) => ann.do(`["audio", "desktop"].forEach((type) => conference.${call})`);
   const isApproved = () => bob.page.evaluate("APP.store.getState()['features/av-moderation'].desktopUnmuteApproved");
-  await ann.do("conference.enableAVModeration('desktop')");
+  await moderate("enableAVModeration(type)");
   await sleep(REPORT_DELAY);
-  await ann.do("conference.avModerationApprove('desktop', idOf('bob'))");
+  await moderate("avModerationApprove(type, idOf('bob'))");
   await until("the approval", isApproved);
 
   await bob.page.keyboard.press("d");
   await ann.until((state) => state.seesScreen);
   await meeting.move();
-  await ann.until((state) => state.seesScreen);
+  await ann.until((state) => state.seesScreen && state.hears === "bob");
 
   // The guest misses the withdrawal.
   await bob.do("conference.xmpp.eventEmitter.removeAllListeners('xmpp.av_moderation.rejected')");
-  await ann.do("conference.avModerationReject('desktop', idOf('bob'))");
+  await moderate("avModerationReject(type, idOf('bob'))");
   await sleep(REPORT_DELAY);
   assert(await isApproved());
 
   await meeting.move([ann, bob], () => site.pin(meeting.room, 0));
   await bob.until((state) => !state.isCapturing);
-  assert(!(await ann.state()).seesScreen);
+  const { seesScreen, hears } = await ann.state();
+  assert.deepEqual([seesScreen, hears, (await bob.state()).hasMicrophone], [false, "", false]);
+});
+
+scenario("refused request to record does not start when the busy recorder leaves", async (meeting, ann, bob, context) => {
+  const [shard] = site.shards, requests = [];
+  const record = () => ann.do("conference.startRecording({ mode: 'file' })");
+
+  const busy = await connectRecorder(shard, requests, { isBusy: true });
+  context.after(() => busy.destroy());
+  await sleep(1000);
+  await assert.rejects(record());
+  assert.equal(requests.length, 1);
+
+  const spare = await connectRecorder(shard, requests);
+  context.after(() => spare.destroy());
+  await sleep(1000);
+  busy.end("</stream:stream>");
+  await sleep(REPORT_DELAY);
+  assert.equal(requests.length, 1);
+
+  // Jicofo does not hold this against the spare.
+  await record();
+  await bob.until((state) => state.isRecorded);
 });
 
 scenario("space bar that is held during a move leaves the microphone off", async (meeting, ann, bob) => {

@@ -1,4 +1,4 @@
-// Stands in for Jibri towards a shard's real Prosody and Jicofo. It accepts every request, and records nothing.
+// Stands in for Jibri towards a shard's real Prosody and Jicofo. It records nothing.
 import { once } from "node:events";
 import { connect } from "node:net";
 import { connect as startTls } from "node:tls";
@@ -28,8 +28,11 @@ async function logIn(address) {
   return socket;
 }
 
-/** Connects a recorder until its Prosody stops. It adds the attributes of each request to start to `requests`. */
-export async function connectRecorder(shard, requests) {
+/**
+ * Connects a recorder until its Prosody stops. It adds the attributes of each request to start to `requests`. With
+ * `isBusy`, it refuses them, like a recorder that has just accepted another.
+ */
+export async function connectRecorder(shard, requests, { isBusy = false } = {}) {
   const socket = await logIn(shard.address);
   socket.on("error", () => socket.destroy());
   socket.write(`<presence to="${RECORDER_BREWERY}/${Date.now()}"><x xmlns="http://jabber.org/protocol/muc"/>${STATUS}</presence>`);
@@ -37,14 +40,18 @@ export async function connectRecorder(shard, requests) {
   socket.on("data", (data) => {
     for (const [stanza] of String(data).matchAll(/<iq [^>]*><jibri [^>]*action=[^>]*>/g)) {
       const request = Object.fromEntries([...stanza.matchAll(/(\w+)='([^']*)'/g)].map((match) => match.slice(1)));
-      const send = (type, status) => socket.write(`<iq type="${type}" id="${request.id}" to="${request.from}">
-        <jibri xmlns="${NAMESPACE}" status="${status}" session_id="${request.session_id}"/></iq>`);
+      const send = (type, status, reason = "") => socket.write(`<iq type="${type}" id="${request.id}" to="${request.from}">
+        <jibri xmlns="${NAMESPACE}" status="${status}" session_id="${request.session_id}" ${reason}/></iq>`);
+      if (request.action === "start") requests.push(request);
 
-      send("result", request.action === "start" ? "pending" : "off");
-      if (request.action !== "start") continue;
-
-      requests.push(request);
-      setTimeout(send, 500, "set", "on");
+      if (request.action !== "start") {
+        send("result", "off");
+      } else if (isBusy) {
+        send("result", "off", 'failure_reason="busy" should_retry="true"');
+      } else {
+        send("result", "pending");
+        setTimeout(send, 500, "set", "on");
+      }
     }
   });
   return socket;

@@ -43,6 +43,7 @@ const FILES: &[(&str, &str)] = files![
     "roompin_pacer.lib.lua",
     "roompin_plugins.lib.lua",
     "roompin_reconnect.lib.lua",
+    "roompin_recorders.lib.lua",
     "roompin_recovery.lib.lua",
     "roompin_restart.lib.lua",
     "roompin_room.lib.lua",

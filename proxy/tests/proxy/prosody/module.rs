@@ -10,6 +10,7 @@ mod parity;
 mod person;
 mod plugins;
 mod prediction;
+mod recorders;
 mod records;
 mod recovery;
 mod released;
