@@ -4,7 +4,7 @@
 pub(crate) mod definition;
 mod etherpad;
 pub(crate) mod jibri;
-mod jicofo;
+pub(crate) mod jicofo;
 pub(crate) mod jigasi;
 pub(crate) mod jvb;
 pub(crate) mod media_router;

@@ -71,8 +71,9 @@ pub fn shared_env(model: &ShardModel) -> Variables {
 /// Returns a checksum of everything that cannot change without ending the shard's conferences: the pod templates of the
 /// signalling components and the shared environment.
 ///
-/// The shard's name is excluded, so that shards with the same spec have the same revision. If the shard runs Roompin's
-/// Prosody module (the shard module), the result continues with a hyphen and a second checksum that covers the module.
+/// The shard's name is excluded, so that shards with the same spec have the same revision. For the shard of a Jitsi,
+/// the result continues with a hyphen and a second checksum. It covers what only such shards get: Roompin's Prosody
+/// module (the shard module), and Jicofo's load redistribution.
 pub fn signalling_revision(model: &ShardModel) -> String {
     let mut neutral = ShardModel { name: "shard".to_owned(), jitsi: None, ..model.clone() };
     if model.secret_is_ours {
@@ -88,12 +89,13 @@ pub fn signalling_revision(model: &ShardModel) -> String {
     // the checksum.
     let templates: Vec<_> = templates.map(|template| serde_json::to_value(template).unwrap_or_default()).collect();
     let revision = checksum(&(templates, &shard.shared_env));
-
-    neutral.jitsi = model.jitsi.as_ref().map(|_| "jitsi".to_owned());
-    match components::prosody::with_shard_module(&components::wire(&neutral)) {
-        Ok(Some(template)) => format!("{revision}-{}", checksum(&template)),
-        Ok(None) | Err(_) => revision,
+    if model.jitsi.is_none() {
+        return revision;
     }
+
+    neutral.jitsi = Some("jitsi".to_owned());
+    let module = components::prosody::with_shard_module(&components::wire(&neutral)).ok().flatten();
+    format!("{revision}-{}", checksum(&(module, components::jicofo::LOAD_REDISTRIBUTION)))
 }
 
 /// Returns the part of a signalling revision that does not depend on the shard module.

@@ -4,6 +4,7 @@ mod objects;
 
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 
+pub(crate) use self::objects::LOAD_REDISTRIBUTION;
 use super::definition::Definition;
 use crate::{
     api::{SIGNALLING_REVISION, ShardTemplate},

@@ -16,3 +16,17 @@ fn signalling_revision_is_unchanged_for_a_pinned_image_tag() {
         assert_eq!(without_module(&revision), released, "{}", jitsi.metadata.name.unwrap_or_default());
     }
 }
+
+#[test]
+fn load_redistribution_is_a_default_only_where_an_update_can_replace_the_shard() {
+    let setting = |model: &ShardModel| {
+        let jicofo = find(build_shard(model, None).all(), "Deployment", &format!("{}-jicofo", model.name));
+        let env = jicofo["spec"]["template"]["spec"]["containers"][0]["env"].as_array().unwrap().clone();
+        env.into_iter().find(|it| it["name"] == "JICOFO_ENABLE_LOAD_REDISTRIBUTION").map(|it| it["value"].clone())
+    };
+    let with = |variables| shard_model(&from_spec(&json!({"domain": "m.org", "variables": variables})));
+
+    assert_eq!(setting(&with(json!({}))), Some(json!("true")));
+    assert_eq!(setting(&with(json!({"JICOFO_ENABLE_LOAD_REDISTRIBUTION": "false"}))), Some(json!("false")));
+    assert_eq!(setting(&ShardModel { jitsi: None, ..with(json!({})) }), None);
+}

@@ -18,10 +18,13 @@ use crate::{
 const JICOFO: Component = Component::Jicofo;
 pub(super) const HTTP_PORT: i32 = 8888;
 pub(super) const PASSWORDS: &[&str] = &["JICOFO_AUTH_PASSWORD"];
+/// The default that lets new bridges relieve overloaded ones. Only a Jitsi's shards get it, because updating the
+/// controller can replace those without interrupting a meeting.
+pub(crate) const LOAD_REDISTRIBUTION: (&str, &str) = ("JICOFO_ENABLE_LOAD_REDISTRIBUTION", "true");
 
 pub(super) fn template(shard: &WiredShard<'_>) -> PodTemplateSpec {
     let model = shard.model;
-    let defaults = [
+    let mut defaults = vec![
         // Without this variable, the REST port binds to loopback and the controller cannot read the number of
         // conferences.
         ("JICOFO_ENABLE_REST", "true"),
@@ -30,6 +33,10 @@ pub(super) fn template(shard: &WiredShard<'_>) -> PodTemplateSpec {
         ("JICOFO_OCTO_REGION", model.region.as_str()),
         ("OCTO_BRIDGE_SELECTION_STRATEGY", "RegionBasedBridgeSelectionStrategy"),
     ];
+    if model.jitsi.is_some() {
+        defaults.push(LOAD_REDISTRIBUTION);
+    }
+
     let mut env = shard.container_env(JICOFO, &defaults);
     env.extend(env::passwords(model, PASSWORDS));
 
