@@ -29,6 +29,7 @@ pub fn recorder(pod: &Pod, revision: Option<&str>) -> Recorder {
         created: view.created_at().unwrap_or_default(),
         pod: recorder_phase(view),
         unready_since: unready_since(view),
+        unreachable: is_unreachable(view),
         deleting: view.is_deleting(),
         lingers: pod.metadata.deletion_grace_period_seconds.is_some_and(|left| left > i64::from(SHORT_GRACE_SECS)),
         current: revision.is_none_or(|revision| view.annotation(TEMPLATE_REVISION) == Some(revision)),
@@ -56,6 +57,18 @@ pub(crate) fn holds_recording(pod: &Pod) -> bool {
 /// Returns whether the pod has a finished recording that it could not store.
 pub(crate) fn is_waiting(pod: &Pod) -> bool {
     holds_recording(pod) && PodView(pod).annotation(RECORDING_WAITS).is_some() && !PodView(pod).has_terminated()
+}
+
+/// Returns whether the pod has a recording on an unreachable node.
+pub(crate) fn is_stranded(pod: &Pod) -> bool {
+    holds_recording(pod) && is_unreachable(PodView(pod))
+}
+
+/// Returns whether the pod's node is unreachable, without the permission to read nodes. Kubernetes then marks the pod
+/// as not ready, but not its containers.
+fn is_unreachable(pod: PodView<'_>) -> bool {
+    let is_unready = pod.condition("Ready").is_some_and(|one| one.status == "False");
+    is_unready && pod.has_condition("ContainersReady")
 }
 
 /// Returns advice for the operator if the pod is an idle recorder that cannot upload. Others no longer check that.
@@ -165,11 +178,13 @@ mod tests {
         };
         let one = recorder(&pod(json!({"phase": "Running", "conditions": ready("True")})), Some("abc"));
         assert_eq!((one.pod, one.unready_since, one.current), (PodPhase::Ready, None, true));
+        assert!(one.unreachable);
         assert_eq!((one.label, one.report.and_then(|report| report.busy)), (Some(Busy::Busy), Some(Busy::Busy)));
         assert_eq!(one.protected_until, Some("2026-11-21T11:00:00Z".parse().unwrap()));
         let one = recorder(&pod(json!({"phase": "Running", "conditions": ready("False")})), Some("other"));
         assert_eq!((one.pod, one.current), (PodPhase::Starting("2026-11-21T10:10:00Z".parse().unwrap()), false));
         assert_eq!(one.unready_since, Some("2026-11-21T10:10:00Z".parse().unwrap()));
+        assert!(!one.unreachable);
         assert_eq!(one.no_session_since, None, "the report has no session field");
         let mut stuck = pod(json!({}));
         let report = r#"{"at":"2026-11-21T10:30:00Z","busy":"BUSY","session":false}"#;

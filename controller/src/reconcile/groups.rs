@@ -41,7 +41,7 @@ use crate::{
     observe,
     observe::{
         PodView,
-        recorder::{bucket_advice, is_waiting},
+        recorder::{bucket_advice, is_stranded, is_waiting},
     },
 };
 
@@ -217,7 +217,7 @@ fn record_metrics(ctx: &GroupContext<'_>, groups: &[GroupStatus], highest_stress
     let observation = Observation {
         at: ctx.now,
         highest_stress,
-        waiting_recordings: ctx.pods.iter().map(|pod| u32::from(is_waiting(pod))).sum(),
+        waiting_recordings: ctx.pods.iter().map(|pod| u32::from(is_waiting(pod) || is_stranded(pod))).sum(),
         is_bucket_unusable: ctx.pods.iter().any(|pod| bucket_advice(pod).is_some()),
         lacks_spare: has_conferences && groups.iter().any(lacks_spare),
     };

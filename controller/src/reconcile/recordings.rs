@@ -14,7 +14,7 @@ use crate::{
     model::ShardModel,
     observe::{
         PodView,
-        recorder::{bucket_advice, is_waiting},
+        recorder::{bucket_advice, is_stranded, is_waiting},
     },
     plan::count,
     resources::references::BUCKET_KEYS_VOLUME,
@@ -23,7 +23,8 @@ use crate::{
 
 /// Returns the `RecordingsAtRisk` condition, if it is true.
 pub(super) fn condition(pods: &[Pod]) -> Option<Fact> {
-    let waiting: Vec<_> = pods.iter().filter(|pod| is_waiting(pod)).map(ResourceExt::name_any).collect();
+    let waiting = pods.iter().filter(|pod| is_waiting(pod) || is_stranded(pod));
+    let waiting: Vec<_> = waiting.map(ResourceExt::name_any).collect();
     let advice = pods.iter().find_map(bucket_advice);
 
     if waiting.is_empty() {
@@ -31,7 +32,10 @@ pub(super) fn condition(pods: &[Pod]) -> Option<Fact> {
     }
 
     let number = count(waiting.len() as u64, "recording");
-    let advice = advice.unwrap_or_else(|| "The pods' logs show the cause.".to_owned());
+    let advice = match pods.iter().find(|pod| is_stranded(pod)).and_then(|pod| PodView(pod).node_name()) {
+        Some(node) => format!("The node {node} is unreachable. Deleting it loses the recordings on its disk."),
+        None => advice.unwrap_or_else(|| "The pods' logs show the cause.".to_owned()),
+    };
     let text = format!("Not stored yet: {number}, in {}. {advice}", waiting.join(", "));
     Some(Fact::new(kinds::RECORDINGS_AT_RISK, true, "RecordingsWaiting", text))
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{ConfigMap, Lifecycle, Pod, PodTemplateSpec};
+use k8s_openapi::api::core::v1::{ConfigMap, Lifecycle, Pod, PodTemplateSpec, Toleration};
 
 use super::disk;
 use crate::{
@@ -107,6 +107,7 @@ pub(crate) fn recorder(shard: &WiredShard<'_>, kind: GroupKind, settings: &Recor
 
     // The kubelet restarts a crashed process with back-off. A process that exits successfully stays stopped.
     spec.restart_policy = Some("OnFailure".to_owned());
+    tolerate_node_failure(spec.tolerations.get_or_insert_default());
     if let (Some(webhook), Some(container)) = (settings.webhook, spec.containers.first_mut()) {
         let subscriber = webhook.subscriber(&model.namespace, settings.name);
         container.env.get_or_insert_default().push(env::value("ROOMPIN_WEBHOOK", &subscriber));
@@ -128,6 +129,23 @@ pub(crate) fn recorder(shard: &WiredShard<'_>, kind: GroupKind, settings: &Recor
     }
 
     Some(Pod { metadata, spec: Some(spec), status: None })
+}
+
+/// Keeps a recorder on a failed node, so that it stores its recording when the node returns. By default, Kubernetes
+/// would evict it after five minutes. The controller replaces idle recorders itself.
+fn tolerate_node_failure(tolerations: &mut Vec<Toleration>) {
+    for key in ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"] {
+        if tolerations.iter().any(|own| own.key.as_deref() == Some(key)) {
+            continue;
+        }
+
+        tolerations.push(Toleration {
+            key: Some(key.to_owned()),
+            operator: Some("Exists".to_owned()),
+            effect: Some("NoExecute".to_owned()),
+            ..Toleration::default()
+        });
+    }
 }
 
 /// Returns the checksum of the pod template.

@@ -165,7 +165,7 @@ async fn observe(ctx: &GroupContext<'_>, kind: GroupKind) -> Vec<Recorder> {
         let Some(node) = node_by_uid.get(&one.uid).and_then(|name| ctx.nodes.get(name)) else { continue };
         one.lost = node.gone;
         one.cordoned = node.cordoned;
-        one.unreachable = node.unreachable_since.is_some();
+        one.unreachable |= node.unreachable_since.is_some();
     }
 
     let cache = &ctx.context.fleet;

@@ -112,6 +112,31 @@ async fn waiting_recording_is_shown_and_gets_the_corrected_bucket_after_its_shar
 }
 
 #[tokio::test(start_paused = true)]
+async fn recording_on_an_unreachable_node_is_at_risk() {
+    let kit = RecorderFixture::with_leader(Default::default()).await;
+    kit.create_jitsi(json!({"jibri": {"enabled": true}})).await;
+    kit.wait_for_states("idle").await;
+    let recording = kit.start_recording().await;
+    kit.wait_for_states("busy idle").await;
+
+    let spec = kit.pods().get(&recording).await.unwrap().spec.unwrap();
+    let tolerations = spec.tolerations.unwrap();
+    assert!(
+        tolerations.len() == 2 && tolerations.iter().all(|one| one.toleration_seconds.is_none()),
+        "{tolerations:?}"
+    );
+
+    // The node lifecycle controller leaves the containers' condition as it is.
+    kit.nodes().disconnect(&spec.node_name.unwrap());
+    let conditions = json!([{"type": "Ready", "status": "False"}, {"type": "ContainersReady", "status": "True"}]);
+    let status = json!({"status": {"conditions": conditions}});
+    kit.api().patch(&format!("v1/pods/{recording}/status"), MERGE, &status).await.ok();
+
+    kit.eventually("the gauge shows it", async || kit.shard_metric(OLD, "waiting_recordings") == Some(1.0)).await;
+    kit.wait_for_condition("RecordingsAtRisk", "True", "is unreachable").await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn recorder_starts_within_a_small_limit_range_and_its_eviction_is_quoted() {
     let kit = RecorderFixture::with_leader(Default::default()).await;
     let limits = json!([{"type": "Container", "default": {"ephemeral-storage": "100Mi"}}]);
