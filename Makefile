@@ -76,7 +76,7 @@ CLOUD_PACKAGES = hcloud:hcloud-cli jq curl shellcheck unshare:util-linux ip:ipro
 FRONT_PACKAGES = nginx apache2:apache2-bin curl openssl python3 mount unshare:util-linux ip:iproute2
 PACKAGING_PACKAGES = objcopy:binutils dpkg-shlibdeps:dpkg-dev jq python3
 RELEASE_PACKAGES = apt-ftparchive:apt-utils gpg gpg-agent docker-registry git unshare:util-linux ip:iproute2
-GATE_PACKAGES = git prosody nginx node:nodejs /usr/share/lua/5.4/cjson:lua-cjson /usr/share/lua/5.4/openssl.lua:lua-luaossl
+GATE_PACKAGES = git haproxy prosody nginx node:nodejs /usr/share/lua/5.4/cjson:lua-cjson /usr/share/lua/5.4/openssl.lua:lua-luaossl
 JITSI_PACKAGES = $(GATE_PACKAGES) chromium ffmpeg java:default-jre-headless curl npm nft:nftables mount unshare:util-linux ip:iproute2 \
 	/usr/share/lua/5.1/basexx.lua:lua-basexx /usr/share/lua/5.1/inspect.lua:lua-inspect
 TEST_PACKAGES = $(BUILD_PACKAGES) $(GATE_PACKAGES) $(BENCH_PACKAGES) $(CLOUD_PACKAGES) $(PACKAGING_PACKAGES) $(RELEASE_PACKAGES) \
