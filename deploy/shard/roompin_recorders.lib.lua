@@ -23,6 +23,18 @@ local sessions = cache.new(MAX_SESSIONS);
 -- The session whose client awaits Jicofo's response, by the room's public JID. Jicofo handles one at a time.
 local undecided = cache.new(MAX_SESSIONS);
 
+-- Jicofo keeps its sessions when an administrator reloads the module.
+---@return table
+function module.save()
+    return { sessions = sessions, undecided = undecided };
+end
+
+---@param saved table Empty if the previous version saved nothing.
+function module.restore(saved)
+    sessions = saved.sessions or sessions;
+    undecided = saved.undecided or undecided;
+end
+
 ---@class RecordersLibrary
 local recorders = {};
 

@@ -79,6 +79,7 @@ local commands = {
     expire = expire,
     close = function(address) prosody.full_sessions[address]:close("reset"); end,
     unload = function() modulemanager.unload(module.host, "roompin"); end,
+    reload = function() assert(modulemanager.reload(module.host, "roompin")); end,
 
     set_token = function(token, session) session.auth_token = token; end,
     set_feature = function(name, session) session.jitsi_meet_context_features = { [name] = true }; end,

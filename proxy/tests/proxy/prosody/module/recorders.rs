@@ -80,4 +80,7 @@ async fn only_sessions_that_jicofo_has_refused_are_kept_from_recorders() {
     // A recording whose recorder has failed continues on another one.
     assert!(studio.send("start", "running-session").await);
     assert!(studio.send("stop", "running-session").await);
+
+    studio.host.control("reload", "").await;
+    assert!(!studio.send("start", "refused-session").await);
 }
