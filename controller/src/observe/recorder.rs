@@ -65,10 +65,12 @@ pub(crate) fn is_stranded(pod: &Pod) -> bool {
 }
 
 /// Returns whether the pod's node is unreachable, without the permission to read nodes. Kubernetes then marks the pod
-/// as not ready, but not its containers.
+/// as not ready, but not its containers. The kubelet does the same for an unmet readiness gate, but gives that reason.
 fn is_unreachable(pod: PodView<'_>) -> bool {
-    let is_unready = pod.condition("Ready").is_some_and(|one| one.status == "False");
-    is_unready && pod.has_condition("ContainersReady")
+    let Some(ready) = pod.condition("Ready") else { return false };
+    let awaits_gate = ready.reason.as_deref() == Some("ReadinessGatesNotReady");
+
+    ready.status == "False" && !awaits_gate && pod.has_condition("ContainersReady")
 }
 
 /// Returns advice for the operator if the pod is an idle recorder that cannot upload. Others no longer check that.
@@ -168,6 +170,17 @@ mod tests {
             "status": status,
         }))
         .unwrap()
+    }
+
+    #[test]
+    fn unmet_readiness_gate_does_not_strand_a_recording() {
+        let unready = |reason: Option<&str>| {
+            let ready = json!({"type": "Ready", "status": "False", "reason": reason});
+            pod(json!({"conditions": [ready, {"type": "ContainersReady", "status": "True"}]}))
+        };
+
+        assert!(is_stranded(&unready(None)));
+        assert!(!is_stranded(&unready(Some("ReadinessGatesNotReady"))));
     }
 
     #[test]
