@@ -18,7 +18,7 @@ pub(crate) mod templates;
 pub(crate) use self::{
     groups::enabling_variable,
     mounts::{check_jitsi_pods, check_shard_pods},
-    shard::without_module,
+    shard::spec_revision,
 };
 pub use self::{
     groups::{brewery_address, bridge, bridge_revision, jigasi_pod, jigasi_revision, recorder, recorder_revision},

@@ -98,7 +98,8 @@ pub fn signalling_revision(model: &ShardModel) -> String {
     format!("{revision}-{}", checksum(&(module, components::jicofo::LOAD_REDISTRIBUTION)))
 }
 
-/// Returns the part of a signalling revision that does not depend on the shard module.
-pub(crate) fn without_module(revision: &str) -> &str {
+/// Returns the part of a signalling revision that depends only on the spec. The rest covers what an update of the
+/// controller adds: the shard module and Jicofo's load redistribution.
+pub(crate) fn spec_revision(revision: &str) -> &str {
     revision.split_once('-').map_or(revision, |(first, _)| first)
 }

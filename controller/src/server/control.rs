@@ -251,7 +251,7 @@ fn shard_sample(object: &DeserializeGuard<JitsiShard>) -> Option<ShardSample> {
     // and is not draining.
     let disappearing = shard.metadata.deletion_timestamp.is_some() && status.phase != Some(Phase::Draining);
 
-    // A drained shard may be meant to stay, and is then not overdue.
+    // A finished drain is not overdue, even if the shard is kept afterwards.
     let deadline = if status.phase == Some(Phase::Drained) { None } else { status.drain_deadline_at };
     (!disappearing).then(|| ShardSample {
         phase: status.phase.unwrap_or_default(),

@@ -13,7 +13,7 @@ fn signalling_revision_is_unchanged_for_a_pinned_image_tag() {
         image.tag.get_or_insert_with(|| "stable-11146-1".to_owned());
 
         let revision = signalling_revision(&shard_model(&jitsi));
-        assert_eq!(without_module(&revision), released, "{}", jitsi.metadata.name.unwrap_or_default());
+        assert_eq!(spec_revision(&revision), released, "{}", jitsi.metadata.name.unwrap_or_default());
     }
 }
 

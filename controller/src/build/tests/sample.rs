@@ -169,6 +169,6 @@ fn signalling_revision_changes_only_with_disruptive_settings() {
     let [a, b] = [0, 7].map(|n| named_shard(&parent.shard_name(n), parent.shard_spec(None), Some(&parent)));
     let standalone = named_shard("alone", parent.shard_spec(None), None);
     assert_eq!(signalling_revision(&a), signalling_revision(&b));
-    assert_eq!(without_module(&signalling_revision(&a)), signalling_revision(&standalone));
+    assert_eq!(spec_revision(&signalling_revision(&a)), signalling_revision(&standalone));
     assert_eq!(signalling_revision(&a), signalling_revision(&parent.sample));
 }

@@ -8,7 +8,7 @@ use kube::ResourceExt;
 use super::{observation, reconciler::ShardReconciler, visitors::VisitorNodes};
 use crate::{
     api::{Phase, ShardState},
-    build::{Component, name, signalling_revision, without_module},
+    build::{Component, name, signalling_revision, spec_revision},
     observe::OwnerState,
     plan::{
         cordon::{node_deadline, time_to_drain},
@@ -151,7 +151,7 @@ impl ShardReconciler<'_> {
         // does not extend to a new version of Prosody's shard module, which comes with an update of the controller. The
         // Jitsi does not replace the shard in this mode, so that change waits until the shard is empty, as in a
         // standalone shard.
-        let has_same_spec = running.as_deref().map(without_module) == Some(without_module(&wanted));
+        let has_same_spec = running.as_deref().map(spec_revision) == Some(spec_revision(&wanted));
 
         // A standalone shard without any ready workload has nothing to interrupt. A Jitsi's shard still keeps what has
         // worked, because it may only be restarting, and is replaced otherwise.
