@@ -7,6 +7,7 @@ use std::{
     fs,
     path::{Path, PathBuf},
     sync::Arc,
+    thread,
     time::Duration,
 };
 
@@ -43,6 +44,9 @@ const SETTLE_DELAY: Duration = Duration::from_millis(500);
 const MAX_MEMORY_BYTES: u64 = 120_000_000;
 /// Budget for the time from the joining replica's start to its readiness.
 const MAX_READY_MS: u64 = 5_000;
+/// Default number of new rooms per second for each core.
+const RATE_PER_CORE: f64 = 1_000.0;
+const MAX_DEFAULT_RATE: f64 = 5_000.0;
 /// Proxy settings that differ from the defaults.
 const SETTINGS: &str = "rooms: { max_pins: 10_000_000 }\nsnapshot: { path: @NAME@.pins }\n\
      shutdown: { drain_delay: 100ms, drain_window: 100ms }\n";
@@ -62,8 +66,8 @@ pub struct Options {
     /// Number of replicas before the join
     #[arg(long, default_value_t = 3, value_parser = count(16))]
     pub replicas: usize,
-    /// New rooms per second, over all replicas
-    #[arg(long = "rate", value_name = "PER_SECOND", default_value_t = 5_000.0)]
+    /// New rooms per second, over all replicas [default: 1000 per core, at most 5000]
+    #[arg(long = "rate", value_name = "PER_SECOND", default_value_t = default_rate(), hide_default_value = true)]
     pub per_second: f64,
     /// Duration of the load before the new replica starts, and after it is ready
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "2s")]
@@ -71,6 +75,13 @@ pub struct Options {
     /// Seed for room names
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
+}
+
+/// Returns a rate that this machine can sustain. All replicas, the shards and the load share its cores, so a higher
+/// rate would measure the wait for a core.
+fn default_rate() -> f64 {
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    (cores as f64 * RATE_PER_CORE).min(MAX_DEFAULT_RATE)
 }
 
 /// Results of the `join` command.
