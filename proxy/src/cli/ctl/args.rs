@@ -77,7 +77,7 @@ pub(super) enum Command {
     Explain(Room),
     /// Move a room to a shard, or pin a new room there. Its participants are disconnected and reconnect to that shard.
     ///
-    /// A move cuts recordings. Without the shard module, a room also loses its password, lobby and roles.
+    /// A move interrupts recordings. Without the shard module, a room also loses its password, lobby and roles.
     #[command(visible_alias = "pin")]
     Move {
         #[command(flatten)]
@@ -87,8 +87,8 @@ pub(super) enum Command {
     },
     /// Remove a room's pin and close its tunnels. The next request places the room again.
     ///
-    /// A move cuts recordings. Without the shard module, a room also loses its password, lobby and roles. If no
-    /// shard accepts new rooms, the meeting ends.
+    /// A move interrupts recordings. Without the shard module, a room also loses its password, lobby and roles. If
+    /// no shard accepts new rooms, the meeting ends.
     Unpin(Room),
     /// Drain a shard: it keeps its rooms but receives no new rooms.
     Drain {
@@ -104,12 +104,12 @@ pub(super) enum Command {
     },
     /// Mark a shard as down, which moves all its rooms to other shards.
     ///
-    /// A move cuts recordings. Without the shard module, a room also loses its password, lobby and roles. If no
-    /// other shard can take the rooms, their meetings end.
+    /// A move interrupts recordings. Without the shard module, a room also loses its password, lobby and roles. If
+    /// no other shard can take the rooms, their meetings end.
     Down(Shard),
     /// Drain a shard, move its rooms gradually, and wait until it is empty. `ready` stops the evacuation.
     ///
-    /// A move cuts recordings. Without the shard module, a room also loses its password, lobby and roles.
+    /// A move interrupts recordings. Without the shard module, a room also loses its password, lobby and roles.
     Evacuate {
         /// Name of the shard.
         shard: String,
