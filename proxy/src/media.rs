@@ -19,11 +19,14 @@ use tokio::{
     time::{MissedTickBehavior, sleep},
 };
 
-pub(crate) use self::metrics::{MediaMetrics, View};
 use self::{
     bridges::Sources,
     relay::{Relay, Threads},
     state::StateFile,
+};
+pub(crate) use self::{
+    bridges::source_names,
+    metrics::{MediaMetrics, View},
 };
 use crate::{clock::Clock, config::Media, liveness::TASKS, readiness::Readiness, shards::discovery::DiscoveryEvents};
 

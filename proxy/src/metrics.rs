@@ -272,7 +272,7 @@ impl Metrics {
             discovery_answered_at: reg::float_gauges(
                 to,
                 "roompin_discovery_answered_timestamp_seconds",
-                "Unix time of a discovery source's last successful lookup, which produced its current shard list.",
+                "Unix time of a discovery source's last successful lookup, or of its first lookup if none has succeeded.",
                 &["source"],
             ),
             discovery_errors: reg::counters(
@@ -388,6 +388,21 @@ impl Metrics {
     /// [`crate::shards::discovery::DiscoveryError::kind`].
     pub fn discovery_failed(&self, source: &str, kind: &'static str) {
         self.discovery_errors.with_label_values(&[source, kind]).inc();
+    }
+
+    /// Starts the timestamp of a source that has never responded, so that it becomes stale like any other.
+    pub(crate) fn await_discovery_source(&self, source: &str, now: Timestamp) {
+        let answered_at = self.discovery_answered_at.with_label_values(&[source]);
+        if answered_at.get() == 0.0 {
+            answered_at.set(now.since(Timestamp(0)).as_secs_f64());
+        }
+    }
+
+    /// Removes the timestamp and the last error of a source that is no longer configured.
+    pub(crate) fn forget_discovery_source(&self, source: &str) {
+        // This fails only if the source has never reported a result.
+        _ = self.discovery_answered_at.remove_label_values(&[source]);
+        self.discovery_problems.lock().remove(source);
     }
 
     /// Counts a reload of the configuration.

@@ -2,7 +2,7 @@
 
 mod renames;
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
 
 use crate::{
     acme::{self, Acme},
@@ -11,11 +11,11 @@ use crate::{
     events::{Category, Severity},
     liveness::TASKS,
     log::LogHandle,
-    media::MediaRouter,
+    media::{self, MediaRouter},
     replicas::{ClusterHandle, mesh::Keys},
     request::{ProxyState, limits::Capacity, settings::Settings, tls::Tls},
     shards::{
-        discovery::DiscoveryHandle,
+        discovery::{self, DiscoveryHandle},
         probe::ProberHandle,
         updates::{ShardUpdates, registry_settings},
     },
@@ -225,8 +225,18 @@ impl Reloader {
             router.replace(media);
         }
 
+        for source in source_names(&self.config).difference(&source_names(&new)) {
+            self.updates.forget_source(source);
+        }
+
         self.config = new;
     }
+}
+
+/// Returns the names of the discovery sources for shards and for bridges.
+fn source_names(config: &Config) -> BTreeSet<Arc<str>> {
+    let of_bridges = config.media.iter().flat_map(media::source_names);
+    discovery::source_names(&config.shards).chain(of_bridges).collect()
 }
 
 /// Returns whether an in-place upgrade could apply the new configuration, provided that there is an upgrade socket.

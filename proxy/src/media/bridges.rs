@@ -16,6 +16,17 @@ use self::{
 use super::{MediaMetrics, relay::SharedFlows};
 use crate::{config::Media, liveness::TASKS, readiness::Readiness, shards::discovery::DiscoveryEvents};
 
+fn source_name(field: &str, index: usize) -> Arc<str> {
+    format!("media.bridges.{field}[{index}]").into()
+}
+
+/// Returns the names of the sources that [`Sources::start`] starts for a configuration.
+pub(crate) fn source_names(config: &Media) -> impl Iterator<Item = Arc<str>> {
+    let fields =
+        [("machines", config.machines.len()), ("dns", config.dns.len()), ("kubernetes", config.kubernetes.len())];
+    fields.into_iter().flat_map(|(field, count)| (0..count).map(move |index| source_name(field, index)))
+}
+
 /// The running bridge sources. Dropping this value stops them.
 pub(super) struct Sources {
     fixed: Bridges,
@@ -34,7 +45,7 @@ impl Sources {
         let mut tasks = JoinSet::new();
 
         let mut register = |field: &str, index: usize, hold_down| {
-            let name: Arc<str> = format!("media.bridges.{field}[{index}]").into();
+            let name = source_name(field, index);
             let number = lists.len();
             lists.push((Arc::clone(&name), Known::new(hold_down, inherited)));
 

@@ -96,6 +96,12 @@ impl ShardUpdates {
         returned
     }
 
+    /// Forgets a discovery source that is no longer configured, so that neither rooms nor alerts wait for it.
+    pub(crate) fn forget_source(&self, source: &str) {
+        self.failing_sources.lock().remove(source);
+        self.metrics.forget_discovery_source(source);
+    }
+
     /// Processes inputs until all senders have been dropped. The first change is applied immediately. Health check
     /// results that follow within [`ShardSet::change_interval`] are applied together.
     pub(crate) async fn run(self, mut inbox: mpsc::Receiver<ShardInput>, clock: Clock) {
@@ -292,6 +298,7 @@ pub(crate) fn discovery_events(metrics: &Arc<Metrics>, readiness: &Readiness, cl
         }
         DiscoveryEvent::Failed { source, error } => {
             metrics.discovery_failed(&source, error.kind());
+            metrics.await_discovery_source(&source, clock.now());
             metrics.discovery_problems.lock().insert(source, error.to_string());
         }
     })

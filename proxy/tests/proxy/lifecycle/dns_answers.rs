@@ -76,6 +76,28 @@ async fn dns_failures_leave_the_shards_unchanged() {
     }
 }
 
+/// The alert on stale discovery reads this timestamp.
+#[tokio::test]
+async fn source_has_a_timestamp_from_its_first_failure_until_a_reload_removes_it() {
+    let server = DnsServer::start().await;
+    server.set_behaviour("c.test", DnsBehaviour::ServFail);
+    let fixed = "probes: {tcp: off}\nshards:\n  static: [{name: a, address: '127.0.0.2:80'}]\n";
+    let source = format!("{{host: c.test, shard: c, port: 80, servers: ['{}'], min_refresh: 100ms}}", server.address());
+    let proxy = TestProxy::start(&format!("{fixed}  dns: [{source}]\n")).await;
+    let timestamp = async || proxy.metrics().await.sum("roompin_discovery_answered_timestamp_seconds", "dns:c.test");
+
+    proxy.metric_reaches("roompin_discovery_errors_total", 2.0).await;
+    let first = timestamp().await;
+    assert!(first > 0.0);
+
+    let errors = proxy.metric("roompin_discovery_errors_total").await;
+    proxy.metric_reaches("roompin_discovery_errors_total", errors + 2.0).await;
+    assert_eq!(timestamp().await, first);
+
+    assert!(proxy.reload(fixed).await);
+    assert_eq!(timestamp().await, 0.0);
+}
+
 #[tokio::test]
 async fn second_dns_server_is_used_if_the_first_fails_or_times_out() {
     for behaviour in [DnsBehaviour::ServFail, DnsBehaviour::Silent] {
