@@ -10,10 +10,13 @@ spec:
     - name: roompin-proxy
       rules:
         - alert: RoompinFindings
-          # The alert takes its severity from the finding. The excluded kinds have alerts of their own.
+          # The alert takes its severity from the finding. The excluded kinds have alerts of their own, except for some
+          # faults of a certificate, such as an incomplete chain.
           expr: >-
             max by (job, severity, kind) (roompin_findings{severity!="info",
-            kind!~"certificate|discovery|no_shard|reload|room_limit|shard_down|snapshot"}) > 0
+            kind!~"certificate|discovery|no_shard|reload|room_limit|shard_down|snapshot"}
+            or (roompin_findings{kind="certificate"}
+            unless on (job, instance) ALERTS{alertname=~"RoompinCertificateExpiring|RoompinAcmeFailing"})) > 0
           for: 2m
           annotations:
             summary: The proxies of {{ $labels.job }} have found a problem of the kind {{ $labels.kind }}.
@@ -339,7 +342,7 @@ spec:
           expr: sum by (job) (increase(roompin_controller_warnings_total{reason=~"DrainDeadlineExceeded|Evacuating"}[15m])) > 0
           labels: {severity: warning}
           annotations:
-            summary: A shard, bridge or machine of {{ $labels.job }} was removed at its drain deadline without being known to be empty.
+            summary: A shard, bridge, Jigasi or machine of {{ $labels.job }} was removed at its drain deadline without being known to be empty.
             description: Any participants were disconnected. The event DrainDeadlineExceeded, or the log for machines, gives their number.
             runbook: docs/alerts.md#roompincallscut
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompincallscut
@@ -527,7 +530,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: Sidecars of group {{ $labels.group }} report IDs that the cloud does not list.
-            description: Their load is ignored, and their machines cannot be shut down.
+            description: Their machines cannot be deleted, and their load is ignored unless the cloud is custom.
             runbook: docs/alerts.md#roompinsidecarsunmatched
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinsidecarsunmatched
 

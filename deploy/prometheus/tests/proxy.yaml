@@ -413,6 +413,22 @@ tests:
         exp_samples: [{labels: '{alertname="RoompinFindings", severity="critical"}', value: 1}]
       - {eval_time: 12m, expr: count(ALERTS), exp_samples: []}
 
+  - name: a fault of a certificate fires once, whether or not it has an alert of its own
+    interval: 30s
+    input_series:
+      - {series: 'roompin_findings{job="chain", instance="a", severity="warning", kind="certificate"}', values: 1x40}
+      - {series: 'roompin_findings{job="expiry", instance="b", severity="warning", kind="certificate"}', values: 1x40}
+      - {series: 'roompin_tls_certificate_expiry_timestamp_seconds{job="expiry", instance="b", certificate="c"}', values: 86400x40}
+    promql_expr_test:
+      - eval_time: 5m
+        expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{alertname="RoompinFindings", job="chain"}', value: 1}]
+      - eval_time: 15m
+        expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RoompinFindings", job="chain"}', value: 1}
+          - {labels: '{alertname="RoompinCertificateExpiring", job="expiry"}', value: 1}
+
   - name: findings about joins, media, splits and calls fire after two minutes, and an incident does not fire
     interval: 30s
     input_series:
