@@ -149,6 +149,8 @@ def check_packages(release: Path, state: Path, debian_version: str, short_hash: 
         run("dpkg-deb", "--extract", release / f"roompin-machines_{debian_version}_{architecture}.deb", from_package)
         from_archive.mkdir()
         run("tar", "-xf", release / f"roompin-{VERSION}-{machine}.tar.gz", "-C", from_archive)
+        settings = {path.name for path in (from_archive / "etc").rglob("*") if path.is_file()}
+        assert settings == {"environment.example", "groups.json.example"}, settings
         for root in (from_package, from_archive):
             for program, training in (("roompin-proxy", "trained"), ("roompin-controller", "untrained")):
                 build = f"built for {machine}, dist, {training}, commit {short_hash}."
