@@ -364,7 +364,7 @@ def controller():
                 graph("Reconciliations", "ops", (f"sum by (kind, result) ({rate('roompin_controller_reconciles_total', c)})", "{{kind}} {{result}}")),
                 graph("Reconciliation duration", "s", *quantiles("roompin_controller_reconcile_seconds", c, "kind")),
                 graph("Reconciliation errors", "cps", (f"sum by (kind, reason) ({rate('roompin_controller_errors_total', c)})", "{{kind}} {{reason}}"),
-                      note="An occasional `conflict` is harmless. `forbidden` indicates an outdated Role, and `invalid` an admission policy or a bug."),
+                      note="An occasional `conflict` is harmless. `forbidden` indicates a quota or an outdated Role, and `invalid` an admission policy or a bug."),
             ]),
             ("REST API", [
                 graph("Requests", "reqps", (f"sum by (route, code) ({rate('roompin_controller_rest_requests_total', c)})", "{{code}} {{route}}")),
