@@ -1,5 +1,6 @@
 -- Loads mod_roompin with a clock that tests can advance, and does on command what other plugins can do.
 local async = require "util.async";
+local http_server = require "net.http.server";
 local moduleapi = require "core.moduleapi";
 local modulemanager = require "core.modulemanager";
 local sessionmanager = require "core.sessionmanager";
@@ -112,6 +113,12 @@ module:hook("iq-set/host/test:control", function(event)
     local result = commands[attr.command](attr.value, event.origin, muc.get_room_from_jid(attr.room));
 
     event.origin.send(st.reply(event.stanza):text_tag("result", result or "", { xmlns = "test" }));
+    return true;
+end);
+
+-- Responds after the timers that are already due. Prosody serves all ready sockets before it runs them.
+http_server.add_handler("GET /due-timers", function(event)
+    module:add_timer(0.001, function() event.response:send(""); end);
     return true;
 end);
 

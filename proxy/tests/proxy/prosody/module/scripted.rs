@@ -208,7 +208,13 @@ impl Room<'_> {
 
     /// Returns the published record, with its `state` decoded.
     pub(super) async fn record(&self) -> Value {
-        let mut record = self.shard.replica.lock().await.poll(json!({})).await["records"][&self.jid].take();
+        let replica = self.shard.replica.lock().await;
+
+        // The module publishes from a timer, which may not have run when a client gets the response to its stanza.
+        let timers = replica.client.get(self.shard.prosody.base() + "/due-timers").send().await.unwrap();
+        timers.error_for_status().unwrap();
+
+        let mut record = replica.poll(json!({})).await["records"][&self.jid].take();
         if let Some(state) = record["state"].as_str() {
             record["state"] = serde_json::from_str(state).unwrap();
         }
