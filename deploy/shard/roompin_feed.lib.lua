@@ -367,11 +367,17 @@ function feed.has_bridge_failure()
     return bridges ~= nil and (bridges.lost ~= nil or not bridges.working);
 end
 
+---@return boolean
+local function has_outage()
+    return not feed.has_followers() and now() - last_poll < MAX_OUTAGE;
+end
+
 --- Returns whether all replicas have been away at some time in the last `seconds`.
 ---@param seconds number
 ---@return boolean
 function feed.had_outage(seconds)
-    return now() - last_outage < seconds;
+    -- After a stall, other timers can run before the tick that updates `last_outage`.
+    return has_outage() or now() - last_outage < seconds;
 end
 
 --- Asks all replicas about a room, and returns a promise of their merged Answer.
@@ -424,7 +430,7 @@ function feed.serve(supported)
         for follower_id, follower in pairs(followers) do
             if uptime() - follower.seen > FOLLOWER_TIMEOUT then followers[follower_id] = nil; end
         end
-        if not feed.has_followers() and now() - last_poll < MAX_OUTAGE then last_outage = now(); end
+        if has_outage() then last_outage = now(); end
 
         complete_lookups();
     end);

@@ -206,7 +206,6 @@ async fn rules_outlast_the_seat_timeout_while_all_replicas_are_away_but_not_for_
     let _paused = shard.replica.lock().await;
     guest.control("run", "20").await;
     guest.control("skip", "101").await;
-    guest.control("run", "1").await;
     guest.control("announce", "").await;
     assert_eq!(guest.enter("").await, NEEDS_PASSWORD);
 
