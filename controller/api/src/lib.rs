@@ -106,7 +106,7 @@ pub const QUIET_SINCE: &str = "apps.jit.si/quiet-since";
 pub const SHUTDOWN_SINCE: &str = "apps.jit.si/shutdown-since";
 /// Annotation on a pod: the end of its protection from scale-down (RFC 3339).
 pub const PROTECTED_UNTIL: &str = "apps.jit.si/protected-until";
-/// Annotation on a pod, set by an operator: `true` drains the pod and keeps it drained.
+/// Annotation on a pod, set by an operator: `true` drains the pod.
 pub const DRAIN_REQUESTED: &str = "apps.jit.si/drain";
 /// Annotation on a bridge: comma-separated list of the shards that it serves in addition to its own.
 pub const SERVES: &str = "apps.jit.si/serves";

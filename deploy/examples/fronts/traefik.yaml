@@ -20,6 +20,8 @@ http:
           Forwarded: ""
           X-Client-IP: ""
           X-Original-Forwarded-For: ""
+          X-Original-URL: ""
+          X-Rewrite-URL: ""
 
   services:
     roompin:

@@ -23,6 +23,8 @@ FORGED_HEADERS = {
     "X-Real-IP": FORGED_ADDRESS,
     "X-Client-IP": FORGED_ADDRESS,
     "X-Original-Forwarded-For": FORGED_ADDRESS,
+    "X-Original-URL": f"/{FORGED_ADDRESS}",
+    "X-Rewrite-URL": f"/{FORGED_ADDRESS}",
     "Forwarded": f"for={FORGED_ADDRESS}",
     "X-Forwarded-Host": FORGED_ADDRESS,
     "X-Forwarded-Proto": "http",
