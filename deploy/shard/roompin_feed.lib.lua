@@ -368,7 +368,7 @@ function feed.has_bridge_failure()
 end
 
 ---@return boolean
-local function has_outage()
+local function are_replicas_away()
     return not feed.has_followers() and now() - last_poll < MAX_OUTAGE;
 end
 
@@ -377,7 +377,7 @@ end
 ---@return boolean
 function feed.had_outage(seconds)
     -- After a stall, other timers can run before the tick that updates `last_outage`.
-    return has_outage() or now() - last_outage < seconds;
+    return are_replicas_away() or now() - last_outage < seconds;
 end
 
 --- Asks all replicas about a room, and returns a promise of their merged Answer.
@@ -430,7 +430,7 @@ function feed.serve(supported)
         for follower_id, follower in pairs(followers) do
             if uptime() - follower.seen > FOLLOWER_TIMEOUT then followers[follower_id] = nil; end
         end
-        if has_outage() then last_outage = now(); end
+        if are_replicas_away() then last_outage = now(); end
 
         complete_lookups();
     end);

@@ -391,7 +391,7 @@ impl Metrics {
     }
 
     /// Starts the timestamp of a source that has never responded, so that it becomes stale like any other.
-    pub(crate) fn await_discovery_source(&self, source: &str, now: Timestamp) {
+    pub(crate) fn init_discovery_timestamp(&self, source: &str, now: Timestamp) {
         let answered_at = self.discovery_answered_at.with_label_values(&[source]);
         if answered_at.get() == 0.0 {
             answered_at.set(now.since(Timestamp(0)).as_secs_f64());

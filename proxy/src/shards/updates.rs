@@ -298,7 +298,7 @@ pub(crate) fn discovery_events(metrics: &Arc<Metrics>, readiness: &Readiness, cl
         }
         DiscoveryEvent::Failed { source, error } => {
             metrics.discovery_failed(&source, error.kind());
-            metrics.await_discovery_source(&source, clock.now());
+            metrics.init_discovery_timestamp(&source, clock.now());
             metrics.discovery_problems.lock().insert(source, error.to_string());
         }
     })
