@@ -125,6 +125,8 @@ tests:
   - name: a rolling update takes one minute per replica
     interval: 30s
     input_series:
+      - {series: 'roompin_shard_state{job="p", instance="a", shard="s", state="ready"}', values: 1x40}
+      - {series: 'roompin_shard_state{job="p", instance="b", shard="s", state="ready"}', values: 1x40}
       - {series: 'roompin_ready{job="p", instance="a"}', values: 1x5 0x1 1x40}
       - {series: 'roompin_ready{job="p", instance="b"}', values: 1x9 0x1 1x40}
       - {series: 'roompin_members{job="p", instance="a", state="ready"}', values: 2x5 1x1 2x1 1x1 2x40}
@@ -136,6 +138,8 @@ tests:
   - name: two replicas are partitioned
     interval: 30s
     input_series:
+      - {series: 'roompin_shard_state{job="p", instance="a", shard="s", state="ready"}', values: 1x40}
+      - {series: 'roompin_shard_state{job="p", instance="b", shard="s", state="ready"}', values: 1x40}
       - {series: 'roompin_ready{job="p", instance="a"}', values: 1x40}
       - {series: 'roompin_ready{job="p", instance="b"}', values: 1x40}
       - {series: 'roompin_members{job="p", instance="a", state="ready"}', values: 2x5 1x40}
@@ -145,6 +149,22 @@ tests:
       - eval_time: 5m
         expr: count by (alertname) (ALERTS{alertstate="firing"})
         exp_samples: [{labels: '{alertname="RoompinReplicasApart"}', value: 1}]
+
+  - name: two replicas have no cluster section, and another job has one proxy and a media router
+    interval: 30s
+    input_series:
+      - {series: 'roompin_shard_state{job="p", instance="a", shard="s", state="ready"}', values: 1x40}
+      - {series: 'roompin_shard_state{job="p", instance="b", shard="s", state="ready"}', values: 1x40}
+      - {series: 'roompin_ready{job="p", instance="a"}', values: 1x40}
+      - {series: 'roompin_ready{job="p", instance="b"}', values: 1x40}
+      - {series: 'roompin_shard_state{job="single", instance="c", shard="s", state="ready"}', values: 1x40}
+      - {series: 'roompin_ready{job="single", instance="c"}', values: 1x40}
+      - {series: 'roompin_ready{job="single", instance="router"}', values: 1x40}
+      - {series: 'roompin_media_max_flows{job="single", instance="router"}', values: 20000x40}
+    promql_expr_test:
+      - eval_time: 2m
+        expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{alertname="RoompinReplicasApart", job="p"}', value: 1}]
 
   - name: a replica does not become ready
     interval: 30s

@@ -69,10 +69,12 @@ groups:
           runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinreplicalost
 
       - alert: RoompinReplicasApart
-        # Media routers are excluded because they do not form a cluster.
+        # A proxy without a `cluster` section lists no members, and counts as one. A proxy without shards, such as a media
+        # router, needs no cluster.
         expr: >-
-          min by (job) (roompin_members{state="ready"}) < count by (job) (roompin_ready == 1)
-          unless on (job) (roompin_media_max_flows unless on (job) roompin_shard_state)
+          (min by (job) (roompin_members{state="ready"} and on (job, instance) roompin_shard_state)
+          or max by (job) (roompin_ready))
+          < count by (job) (roompin_ready == 1 and on (job, instance) roompin_shard_state)
         for: 1m
         labels: {severity: critical}
         annotations:
