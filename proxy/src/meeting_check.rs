@@ -32,7 +32,7 @@ use router_core::{
     shard_set::{Fitness, Shard},
 };
 use tokio::{
-    sync::Notify,
+    sync::{Notify, watch},
     task::{AbortHandle, JoinSet},
     time::{sleep, timeout, timeout_at},
 };
@@ -88,7 +88,8 @@ pub(crate) struct MeetingCheck {
     round: Notify,
     /// Requests an assessment ahead of schedule.
     urgent: Notify,
-    assessed: Notify,
+    /// The time at which the latest scheduled assessment began. It includes the shards that were known by then.
+    assessed: watch::Sender<Option<Instant>>,
 }
 
 struct CheckedShard {
@@ -196,15 +197,13 @@ impl MeetingCheck {
             !shard.awaits_module && shard.assessment.as_ref().is_some_and(|it| it.seen.inspected >= requested)
         };
 
-        let all_current = async {
-            while self.is_enabled() {
-                self.assessed.notified().await;
-                if self.shards.lock().values().all(is_current) {
-                    break;
-                }
-            }
+        // An assessment that began before this call may lack a shard that has just been discovered.
+        let called = Some(Instant::now());
+        let is_settled = |began: &Option<Instant>| {
+            !self.is_enabled() || (*began >= called && self.shards.lock().values().all(is_current))
         };
-        let _ = timeout(limit, all_current).await;
+
+        let _ = timeout(limit, self.assessed.subscribe().wait_for(is_settled)).await;
     }
 }
 
@@ -215,9 +214,10 @@ impl Checker {
 
         loop {
             for _ in 0..ASSESSMENTS_PER_PING {
+                let began = Instant::now();
                 self.update_inspectors(&mut tasks);
                 self.assess_all();
-                self.state.assessed.notify_waiters();
+                self.state.assessed.send_replace(Some(began));
 
                 let next = tokio::time::Instant::now() + ASSESSMENT_INTERVAL;
                 while timeout_at(next, self.state.urgent.notified()).await.is_ok() {
@@ -412,5 +412,30 @@ impl Checker {
         checked.was_broken = matches!(fitness, Fitness::Broken(_));
         checked.assessment = Some(Arc::new(assessment));
         Some(fitness)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn settle_ignores_an_assessment_that_began_before_it() {
+        let check = MeetingCheck::default();
+        check.settings.store(Some(Arc::new(Jitsi::default())));
+        let earlier = Instant::now().checked_sub(Duration::from_millis(1));
+
+        let mut settle = pin!(check.settle(Duration::from_secs(1)));
+        assert!(settle.as_mut().now_or_never().is_none());
+
+        check.assessed.send_replace(earlier);
+        assert!(settle.as_mut().now_or_never().is_none());
+
+        check.assessed.send_replace(Some(Instant::now()));
+        assert!(settle.now_or_never().is_some());
     }
 }
