@@ -11,7 +11,6 @@ mod state;
 
 use std::{io, net::UdpSocket, sync::Arc, time::Duration};
 
-use prometheus::Registry;
 use router_core::media::Flows;
 use tokio::{
     sync::watch,
@@ -19,16 +18,16 @@ use tokio::{
     time::{MissedTickBehavior, sleep},
 };
 
+pub(crate) use self::metrics::{MediaMetrics, View};
 use self::{
-    bridges::Sources,
+    bridges::{Sources, source_names},
     relay::{Relay, Threads},
     state::StateFile,
 };
-pub(crate) use self::{
-    bridges::source_names,
-    metrics::{MediaMetrics, View},
+use crate::{
+    clock::Clock, config::Media, liveness::TASKS, metrics::Metrics, readiness::Readiness,
+    shards::discovery::DiscoveryEvents,
 };
-use crate::{clock::Clock, config::Media, liveness::TASKS, readiness::Readiness, shards::discovery::DiscoveryEvents};
 
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval between attempts to bind the port while the previous process releases it. No media is relayed meanwhile.
@@ -77,20 +76,22 @@ impl MediaPort {
 pub(crate) struct MediaParts {
     clock: Clock,
     pub(crate) metrics: Arc<MediaMetrics>,
+    process_metrics: Arc<Metrics>,
     readiness: Readiness,
     discovery_events: DiscoveryEvents,
 }
 
 impl MediaParts {
     pub(crate) fn new(
-        registry: &Registry,
+        metrics: &Arc<Metrics>,
         clock: Clock,
         readiness: &Readiness,
         discovery_events: &DiscoveryEvents,
     ) -> Self {
         Self {
             clock,
-            metrics: Arc::new(MediaMetrics::new(registry)),
+            metrics: Arc::new(MediaMetrics::new(metrics.registry())),
+            process_metrics: Arc::clone(metrics),
             readiness: readiness.clone(),
             discovery_events: Arc::clone(discovery_events),
         }
@@ -167,7 +168,7 @@ async fn run(
     port: MediaPort,
     parts: &MediaParts,
 ) -> io::Result<()> {
-    let MediaParts { clock, metrics, readiness, discovery_events } = parts;
+    let MediaParts { clock, metrics, process_metrics, readiness, discovery_events } = parts;
     let mut config = configured.borrow_and_update().clone();
     let public = port.sockets(&config).await?;
 
@@ -206,8 +207,15 @@ async fn run(
                 if changed.is_err() {
                     break;
                 }
-                config = configured.borrow_and_update().clone();
+                let previous = std::mem::replace(&mut config, configured.borrow_and_update().clone());
                 flows.set_bounds(config.bounds);
+
+                // A source that was still running could report once more after it has been forgotten.
+                sources.stop().await;
+                for removed in source_names(&previous).difference(&source_names(&config)) {
+                    process_metrics.forget_discovery_source(removed);
+                }
+
                 sources = Sources::start(&config, discovery_events, &flows.bridges());
                 sources.apply(&flows, readiness);
             }

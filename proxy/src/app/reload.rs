@@ -11,11 +11,11 @@ use crate::{
     events::{Category, Severity},
     liveness::TASKS,
     log::LogHandle,
-    media::{self, MediaRouter},
+    media::MediaRouter,
     replicas::{ClusterHandle, mesh::Keys},
     request::{ProxyState, limits::Capacity, settings::Settings, tls::Tls},
     shards::{
-        discovery::{self, DiscoveryHandle},
+        discovery::{DiscoveryHandle, source_names},
         probe::ProberHandle,
         updates::{ShardUpdates, registry_settings},
     },
@@ -221,22 +221,17 @@ impl Reloader {
         self.updates.publish(&self.shared.routing.router.set_last_resort(extensions.fail_over_to_drained));
 
         self.discovery.replace(&new.shards).await;
+        let [before, after] = [&self.config, &new].map(|config| source_names(&config.shards).collect::<BTreeSet<_>>());
+        for removed in before.difference(&after) {
+            self.updates.forget_source(removed);
+        }
+
         if let (Some(router), Some(media)) = (&self.media, &new.media) {
             router.replace(media);
         }
 
-        for source in source_names(&self.config).difference(&source_names(&new)) {
-            self.updates.forget_source(source);
-        }
-
         self.config = new;
     }
-}
-
-/// Returns the names of the discovery sources for shards and for bridges.
-fn source_names(config: &Config) -> BTreeSet<Arc<str>> {
-    let of_bridges = config.media.iter().flat_map(media::source_names);
-    discovery::source_names(&config.shards).chain(of_bridges).collect()
 }
 
 /// Returns whether an in-place upgrade could apply the new configuration, provided that there is an upgrade socket.

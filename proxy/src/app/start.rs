@@ -147,8 +147,7 @@ impl Components {
         routing.set_site(extensions.jitsi.as_ref());
 
         let discovery_events = updates::discovery_events(metrics, &readiness, *clock);
-        let media =
-            media.map(|port| (port, MediaParts::new(metrics.registry(), *clock, &readiness, &discovery_events)));
+        let media = media.map(|port| (port, MediaParts::new(metrics, *clock, &readiness, &discovery_events)));
 
         let meeting_check = Arc::new(MeetingCheck::default());
         meeting_check.configure(config, &extensions, &routing);

@@ -21,10 +21,10 @@ fn source_name(field: &str, index: usize) -> Arc<str> {
 }
 
 /// Returns the names of the sources that [`Sources::start`] starts for a configuration.
-pub(crate) fn source_names(config: &Media) -> impl Iterator<Item = Arc<str>> {
+pub(super) fn source_names(config: &Media) -> BTreeSet<Arc<str>> {
     let fields =
         [("machines", config.machines.len()), ("dns", config.dns.len()), ("kubernetes", config.kubernetes.len())];
-    fields.into_iter().flat_map(|(field, count)| (0..count).map(move |index| source_name(field, index)))
+    fields.into_iter().flat_map(|(field, count)| (0..count).map(move |index| source_name(field, index))).collect()
 }
 
 /// The running bridge sources. Dropping this value stops them.
@@ -34,7 +34,7 @@ pub(super) struct Sources {
     /// is used.
     lists: Vec<(Arc<str>, Known)>,
     inbox: mpsc::Receiver<(usize, Candidates)>,
-    _tasks: JoinSet<()>,
+    tasks: JoinSet<()>,
 }
 
 impl Sources {
@@ -69,7 +69,12 @@ impl Sources {
             tasks.spawn(TASKS.restarting(&task, start));
         }
 
-        Self { fixed: config.fixed.clone(), lists, inbox, _tasks: tasks }
+        Self { fixed: config.fixed.clone(), lists, inbox, tasks }
+    }
+
+    /// Stops the sources, and waits until they have ended.
+    pub(super) async fn stop(mut self) {
+        self.tasks.shutdown().await;
     }
 
     /// Waits for the next response of a source and records it.

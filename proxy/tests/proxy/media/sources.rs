@@ -70,6 +70,25 @@ async fn call_outlasts_the_dns_records_of_its_bridge() {
     router.assert_media_flows(&call);
 }
 
+/// The alert on stale discovery reads this timestamp.
+#[tokio::test]
+async fn reload_removes_the_timestamp_of_a_removed_source() {
+    let (dns, port) = (DnsServer::start().await, Port::reserve());
+    dns.host("first.example.org", 0, &["127.0.0.1"]);
+    dns.service(SERVICE, 0, &[(0, 0, 10_000, "first.example.org")]);
+    let source = format!("{{srv: {SERVICE}, servers: ['{}'], min_refresh: 100ms}}", dns.address());
+    let config = |sources: &str| format!("media: {{listen: '{}', bridges: {{dns: [{sources}]}}}}", port.address());
+    let proxy = TestProxy::start(&config(&format!("{source}, {source}"))).await;
+    let has_timestamp =
+        async |source| proxy.metrics().await.sum("roompin_discovery_answered_timestamp_seconds", source) > 0.0;
+    until("the second source has reported", async || has_timestamp("dns[1]").await).await;
+
+    assert!(proxy.reload(&config(&source)).await);
+
+    until("the second source is forgotten", async || !has_timestamp("dns[1]").await).await;
+    until("the first source has a timestamp", async || has_timestamp("dns[0]").await).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_outlasts_restarts_of_the_machines_process_and_the_router() {
     let list = |names: &[&str]| {
