@@ -130,6 +130,9 @@ def check_manual(root):
     for page in (ROOT / "docs").rglob("*.md"):
         assert (manual / page.relative_to(ROOT / "docs")).is_file(), f"{page} is not packaged"
     assert (manual / "README.md").read_text().startswith("# Roompin\n"), "the index has replaced the README"
+    for name in ("alerts.yaml", "dashboards/roompin-proxy.json", "dashboards/roompin-controller.json"):
+        assert "roompin_" in (manual / name).read_text(), name
+
     for page in manual.rglob("*.md"):
         prose = re.sub(r"(?s)```.*?```", "", page.read_text())
         for link in re.findall(r"\]\(([^)#:\s]+)[#)]", prose):
