@@ -20,20 +20,22 @@ async fn meet(shard: &Shard, room: &str, link: Link) -> (Stage, Person, Person) 
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
-async fn host_and_guest_pass_their_lobby_after_the_only_proxy_was_away_for_28_seconds() {
+async fn host_and_guest_pass_their_lobby_after_the_only_proxy_was_away() {
     let shard = start_shard().await;
 
-    for link in Link::ALL {
-        let (mut stage, mut host, mut guest) = meet(&shard, &format!("{link:?}").to_lowercase(), link).await;
+    // After 1 s, only a missed lookup shows that the earlier process is gone.
+    let long_outages = Link::ALL.map(|link| (link, "28"));
+    for (link, seconds) in long_outages.into_iter().chain([(Link::WebSocket, "1")]) {
+        let (mut stage, mut host, mut guest) = meet(&shard, &format!("{link:?}{seconds}").to_lowercase(), link).await;
         let mut replica = shard.replica.lock().await;
         stage.leave(&mut guest, Exit::ClosedSocket).await;
         stage.leave(&mut host, Exit::ClosedSocket).await;
-        stage.admin.control("run", "28").await;
+        stage.admin.control("run", seconds).await;
         replica.restart().await;
         drop(replica);
 
         for (browser, expected) in [("stranger", IN_LOBBY), ("guest", PARTICIPANT), ("host", MODERATOR)] {
-            assert_eq!(stage.attempt(browser).await, expected, "{browser} by {link:?}");
+            assert_eq!(stage.attempt(browser).await, expected, "{browser} by {link:?} after {seconds} s");
         }
     }
 }
