@@ -122,7 +122,7 @@ impl Shortage {
     }
 }
 
-fn is_attempt_due(waited: Option<Duration>, patience: Duration) -> bool {
+pub(crate) fn is_attempt_due(waited: Option<Duration>, patience: Duration) -> bool {
     let overdue = waited.and_then(|waited| waited.checked_sub(patience));
     overdue.is_some_and(|time| time.as_secs() % ATTEMPT_INTERVAL.as_secs() < ATTEMPT.as_secs())
 }

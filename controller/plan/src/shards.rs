@@ -13,7 +13,8 @@
 //!    start at once, as long as the number of shards stays within twice the desired number plus one.
 //! 5. **Succession.** A new shard starts with the size of a shard that it replaces. While an upgrade is stuck, a missing
 //!    shard is [copied](successor) from an earlier one.
-//! 6. **Room.** If a new shard does not fit, an empty shard [makes room](room) while another serves.
+//! 6. **Room.** If a new shard does not fit, an empty shard [makes room](room) while another serves. The new
+//!    shard itself makes room for a proxy.
 //! 7. **Removal.** All other shards drain and are then deleted, the emptiest first. With autoscaling, surplus shards go
 //!    on [standby].
 //!
@@ -29,7 +30,10 @@ mod standby;
 mod successor;
 mod waiting;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use controller_api::Phase;
 
@@ -61,11 +65,22 @@ pub fn plan_observed(wanted: Wanted, shards: &[Observed], reserved: &BTreeSet<u3
     plan_shards(wanted, shards, reserved).0
 }
 
-/// Plans the shards, and describes each new one by its ordinal. New shards get the lowest ordinals that are neither in
-/// use nor `reserved`.
+/// Like [`plan_with_proxy_wait`], assuming that all proxies fit into the cluster.
 #[must_use]
 pub fn plan_shards(wanted: Wanted, shards: &[Observed], reserved: &BTreeSet<u32>) -> (Plan, BTreeMap<u32, NewShard>) {
-    let selection = Selection::new(wanted, shards);
+    plan_with_proxy_wait(wanted, shards, reserved, None)
+}
+
+/// Plans the shards, and describes each new one by its ordinal. New shards get the lowest ordinals that are neither in
+/// use nor `reserved`. `proxy_wait` is the time for which a proxy has not fitted into the cluster.
+#[must_use]
+pub fn plan_with_proxy_wait(
+    wanted: Wanted,
+    shards: &[Observed],
+    reserved: &BTreeSet<u32>,
+    proxy_wait: Option<Duration>,
+) -> (Plan, BTreeMap<u32, NewShard>) {
+    let selection = Selection::new(wanted, shards, proxy_wait);
     let mut plan = Plan::default();
 
     for shard in shards.iter().filter(|shard| !shard.is_leaving() && shard.differs && shard.is_updatable(wanted)) {

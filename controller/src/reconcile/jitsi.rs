@@ -159,8 +159,10 @@ impl JitsiReconciler<'_> {
 
         let proxy = self.missing_proxy().await?;
         let turn = if proxy.is_none() { self.missing_turn_server().await? } else { None };
-        // Conferences work without the TURN server and the shared services, so the Jitsi is ready without them.
-        let optional: Vec<_> = turn.into_iter().chain(self.missing_services(&deferred).await?).collect();
+        let further_proxy = if proxy.is_none() { self.proxy_without_room().await? } else { None };
+        // Conferences work without these and the shared services, so the Jitsi is ready without them.
+        let optional: Vec<_> =
+            further_proxy.into_iter().chain(turn).chain(self.missing_services(&deferred).await?).collect();
         let optional = (!optional.is_empty()).then(|| optional.join(", "));
 
         let rollout = self.follow_rollout(&objects, &observed, refusals.first(), optional.as_deref()).await?;

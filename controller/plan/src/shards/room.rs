@@ -1,7 +1,9 @@
-//! Makes room for a new shard that does not fit into the cluster.
+//! Makes room for a new shard or a proxy that does not fit into the cluster.
+
+use std::time::Duration;
 
 use super::{Action, Health, Observed, Plan, Wanted, select::Selection};
-use crate::capacity::SETTLING_TIME;
+use crate::capacity::{SETTLING_TIME, is_attempt_due};
 
 impl Observed {
     /// Returns whether this is a new shard whose essential pods do not fit.
@@ -19,6 +21,18 @@ impl Observed {
 }
 
 impl Selection<'_> {
+    /// Returns whether new shards must leave the free capacity to a proxy. The pending pods of a new shard take whatever
+    /// a restarting proxy releases. The proxy may never fit, so it has priority only during an attempt.
+    pub(super) fn must_yield_to_proxy(&self, proxy_wait: Option<Duration>) -> bool {
+        is_attempt_due(proxy_wait, Duration::ZERO) && self.kept().any(|shard| shard.health.works())
+    }
+
+    /// Gives up a new shard that holds capacity, but cannot start.
+    pub(super) fn make_room_for_proxy(&mut self) {
+        let last = self.targets.iter().rposition(|shard| shard.awaits_room());
+        self.gives_way = last.map(|index| self.targets.remove(index));
+    }
+
     /// Gives up one shard for a new one that does not fit, if that costs no meeting.
     pub(super) fn make_room(&mut self, wanted: Wanted, shards: &[Observed]) {
         let Some(last) = self.targets.iter().rposition(|shard| shard.needs_room_now()) else { return };
@@ -65,5 +79,5 @@ pub(super) fn remove(plan: &mut Plan, selection: &Selection<'_>) {
 
     // The next plan would cancel a drain, because the shard is still desired.
     plan.actions.push(Action::Delete(shard.name.clone()));
-    plan.add_event("ShardRemoved", format!("Shard {} is deleted until another shard has found room.", shard.name));
+    plan.add_event("ShardRemoved", format!("Shard {} is deleted until other pods have found room.", shard.name));
 }

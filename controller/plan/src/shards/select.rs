@@ -1,6 +1,6 @@
 //! Selects the shards that are to be active, by the [planner's rules](super).
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, time::Duration};
 
 use super::{Health, Observed, Wanted, standby, successor};
 
@@ -16,7 +16,7 @@ pub(super) struct Selection<'a> {
     fallback: Option<&'a Observed>,
     /// Active shards that are not needed, with the least useful last.
     pub(super) surplus: Vec<&'a Observed>,
-    /// A shard that is removed so that a new one fits.
+    /// A shard that is removed so that a new one or a proxy fits.
     pub(super) gives_way: Option<&'a Observed>,
     /// Number of shards to create from the current template.
     pub(super) to_create: usize,
@@ -25,7 +25,7 @@ pub(super) struct Selection<'a> {
 }
 
 impl<'a> Selection<'a> {
-    pub(super) fn new(wanted: Wanted, shards: &'a [Observed]) -> Self {
+    pub(super) fn new(wanted: Wanted, shards: &'a [Observed], proxy_wait: Option<Duration>) -> Self {
         let mut ranked: Vec<_> = shards.iter().filter(|shard| !shard.deleting).collect();
         ranked.sort_by_cached_key(|shard| target_rank(shard, wanted, shards));
 
@@ -45,6 +45,11 @@ impl<'a> Selection<'a> {
         selection.needs_fallback = wanted.shards > 0 && !selection.kept().any(|shard| shard.health.works());
         if selection.needs_fallback {
             selection.fallback = ranked.into_iter().find(|shard| shard.health.works() && !shard.has_outdated_login);
+        }
+
+        if selection.must_yield_to_proxy(proxy_wait) {
+            selection.make_room_for_proxy();
+            return selection;
         }
 
         selection.make_room(wanted, shards);

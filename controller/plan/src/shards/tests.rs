@@ -294,3 +294,28 @@ fn only_an_urgent_replacement_gives_up_recording() {
         assert_eq!(plan.actions.contains(&Action::Drain("x-0".into())), drains, "{old}");
     }
 }
+
+#[test]
+fn proxy_has_priority_over_a_new_shard_during_an_attempt_while_a_shard_works() {
+    let cases = [
+        ("0,old 1,starts", None, "[]"),
+        ("0,old 1,starts", Some(0), r#"[Delete("x-1")]"#),
+        ("0,old", Some(119), "[]"),
+        ("0,old", Some(120), "[Create(1)]"),
+        ("0,old 1,starts", Some(1800), r#"[Delete("x-1")]"#),
+        ("0,starts", Some(0), "[]"),
+        ("", Some(0), "[Create(0)]"),
+    ];
+
+    for (text, seconds, expected) in cases {
+        let lacking_capacity = |shard: Shard| Observed {
+            lacks_capacity_for: (!shard.announced).then_some(Duration::ZERO),
+            ..Observed::from(shard)
+        };
+        let shards: Vec<_> = text.split_whitespace().map(shard).map(lacking_capacity).collect();
+        let wanted = Wanted { shards: 1, ..Wanted::default() };
+
+        let (plan, _) = plan_with_proxy_wait(wanted, &shards, &BTreeSet::new(), seconds.map(Duration::from_secs));
+        assert_eq!(format!("{:?}", plan.actions), expected, "{text} after {seconds:?} s");
+    }
+}

@@ -13,7 +13,7 @@ use crate::{
     components::prosody::login,
     model::Strategy,
     observe::{self, PodView},
-    plan::shards::{NewShard, Observed, Plan, Wanted, plan_shards},
+    plan::shards::{NewShard, Observed, Plan, Wanted, plan_with_proxy_wait},
 };
 
 impl JitsiReconciler<'_> {
@@ -86,7 +86,8 @@ impl JitsiReconciler<'_> {
             return Ok(Default::default());
         }
 
-        let (plan, new_shards) = plan_shards(wanted, shards, &BTreeSet::new());
+        let proxy_wait = self.proxy_wait().await?;
+        let (plan, new_shards) = plan_with_proxy_wait(wanted, shards, &BTreeSet::new(), proxy_wait);
         if new_shards.is_empty() {
             return Ok((plan, new_shards));
         }
@@ -98,7 +99,7 @@ impl JitsiReconciler<'_> {
         {
             reserve_colliding(&mut reserved, shards.iter().filter_map(|shard| shard.ordinal), ports.unsigned_abs());
         }
-        Ok(plan_shards(wanted, shards, &reserved))
+        Ok(plan_with_proxy_wait(wanted, shards, &reserved, proxy_wait))
     }
 
     /// Returns the ordinals that a new shard must not get: those of all shards in the namespace, and those of deleted

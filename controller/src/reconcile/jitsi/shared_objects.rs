@@ -11,7 +11,7 @@ use crate::{
     api::{ExposureType, JITSI_LABEL},
     apply::{self, apply, ownership, prune},
     build::{self, Component, JitsiInput, JitsiObjects, JitsiSecrets, Object},
-    observe::{self, PodView, ShardPods, rollout::is_rolled_out},
+    observe::{self, PodView, ShardPods, placement::lacks_capacity, rollout::is_rolled_out},
     plan::elapsed,
     reconcile::{
         disruption,
@@ -163,6 +163,20 @@ impl JitsiReconciler<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// Returns the longest time for which a proxy has not fitted on any node.
+    pub(super) async fn proxy_wait(&self) -> Result<Option<Duration>, apply::Error> {
+        let pods = observe::proxy_pods(&self.context.client, &self.model.namespace, &self.model.name).await?;
+        let waiting = pods.iter().map(PodView).filter(|pod| lacks_capacity(*pod) && !pod.is_deleting());
+
+        let oldest = waiting.filter_map(PodView::created_at).min();
+        Ok(oldest.map(|created| elapsed(created, self.context.now())))
+    }
+
+    /// Describes the proxy that does not fit, if there is one.
+    pub(super) async fn proxy_without_room(&self) -> Result<Option<String>, apply::Error> {
+        Ok(self.proxy_wait().await?.map(|_| "a node with enough free resources for a proxy".to_owned()))
     }
 
     /// Describes what the TURN server needs before it accepts connections, if anything.

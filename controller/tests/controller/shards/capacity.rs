@@ -144,6 +144,41 @@ async fn empty_shard_makes_room_for_an_upgrade() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn replacement_that_cannot_start_makes_room_for_a_restarted_proxy() {
+    const PROXY: &str = "jitsi-sample-proxy-1";
+    let kit = start_with_nodes(&["14Gi"]).await;
+    let [small, large] = ["1Gi", "6Gi"].map(|size| json!({"resources": {"requests": {"memory": size}}}));
+    let jvb = json!({"exposure": "podIP", "resources": small["resources"]});
+    kit.create_jitsi(json!({"jvb": jvb, "proxy": small, "prosody": small, "jicofo": large})).await;
+    kit.wait_ready(1).await;
+    kit.set_conferences(OLD, 1);
+
+    let is_placed = async |name: &str| {
+        let pod = kit.pods().get_opt(name).await.unwrap();
+        pod.is_some_and(|pod| pod.metadata.deletion_timestamp.is_none() && pod.spec.unwrap().node_name.is_some())
+    };
+    let waits_for_proxy = async || {
+        let status = kit.jitsis().get("jitsi-sample").await.unwrap().status.unwrap();
+        status.waiting_for.is_some_and(|text| text.contains("resources for a proxy"))
+    };
+    kit.patch_sample(json!({"spec": {"timezone": "Asia/Tokyo"}})).await;
+    kit.eventually("the new Prosody has a node", async || is_placed(&format!("{NEW}-prosody-0")).await).await;
+
+    resize(&kit, 'a', "9Gi").await;
+    kit.pods().delete(PROXY, &Default::default()).await.unwrap();
+    kit.eventually("the status names the proxy", waits_for_proxy).await;
+
+    // This is enough only for the old shard and the proxies.
+    resize(&kit, 'a', "10500Mi").await;
+    kit.eventually("the proxy has a node", async || is_placed(PROXY).await).await;
+
+    resize(&kit, 'a', "32Gi").await;
+    kit.set_conferences(OLD, 0);
+    wait_for_upgrade(&kit, 1).await;
+    assert_eq!(kit.interrupted(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn login_reaches_all_shards_without_room_for_an_extra_one() {
     let kit = start_with_nodes(&["8Gi"]).await;
     kit.create_jitsi(json!({"shards": 2, "jvb": {"exposure": "podIP"}})).await;
