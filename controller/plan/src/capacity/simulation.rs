@@ -1,8 +1,8 @@
 //! Runs the planners of shards, bridges and recorders together, in a cluster with small nodes and a quota.
 //!
-//! The load changes, people record, nodes are lost, and an operator scales and upgrades. [`progress`] lists how long
-//! each bad state may last. No call or recording may be cut. Faults of the controller itself are left to the
-//! simulations of the single planners.
+//! The load changes, people record, nodes are lost, a proxy never fits, and an operator scales and upgrades.
+//! [`progress`] lists how long each bad state may last. No call or recording may be cut. Faults of the controller
+//! itself are left to the simulations of the single planners.
 
 mod cluster;
 mod controller;
@@ -78,8 +78,9 @@ impl World {
             }
             6..=12 => {
                 let length = cluster.rng.random_range(5..60) * MINUTE;
-                cluster.record(length);
+                cluster.record(length, &controller.drained());
             }
+            13 => controller.proxy_waits_since = Some(cluster.now),
             _ => {}
         }
     }
@@ -137,7 +138,7 @@ fn recordings_do_not_delay_the_recovery_from_a_lost_node() {
         world.cluster.start_secs = 30..31;
         for _ in 0..recordings {
             world.until(|world| world.cluster.spares().next().is_some());
-            world.cluster.record(60 * MINUTE);
+            world.cluster.record(60 * MINUTE, &[]);
         }
         world.until(|world| world.cluster.running(Kind::Recorder).count() > recordings);
 
@@ -155,7 +156,7 @@ fn replacement_gets_no_recorders_for_the_recordings_of_the_old_shard() {
     world.until(|world| !world.serving().is_empty());
     for _ in 0..3 {
         world.until(|world| world.cluster.spares().next().is_some());
-        world.cluster.record(60 * MINUTE);
+        world.cluster.record(60 * MINUTE, &[]);
     }
     world.until(|world| world.cluster.running(Kind::Recorder).count() == 4);
 

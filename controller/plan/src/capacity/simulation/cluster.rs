@@ -169,9 +169,10 @@ impl Cluster {
         self.has_signalling(shard) && self.has_bridge(shard)
     }
 
-    /// Starts a recording, if there is a spare.
-    pub(super) fn record(&mut self, seconds: i64) {
-        let spare = self.spares().find(|pod| self.hosts_meetings(pod.shard)).map(|pod| pod.uid);
+    /// Starts a recording, if there is a spare on a shard that may have a meeting.
+    pub(super) fn record(&mut self, seconds: i64, drained: &[u64]) {
+        let may_have_meeting = |shard| self.hosts_meetings(shard) && !drained.contains(&shard);
+        let spare = self.spares().find(|pod| may_have_meeting(pod.shard)).map(|pod| pod.uid);
         if let Some(uid) = spare {
             self.pod(uid).records_until = Some(self.now + seconds);
             self.counts.add("recordings", 1);

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use controller_api::{GroupKind, GroupStatus, JitsiShard, Phase, ShardState, condition_types as types};
+use controller_api::{GroupKind, GroupStatus, JitsiShard, Phase, ShardState, ShardStatus, condition_types as types};
 use serde_json::json;
 
 use super::{
@@ -41,6 +41,8 @@ pub(super) struct Controller {
     pub(super) drain_deadline: Duration,
     /// Whether pods are created without regard to each other.
     pub(super) ignores_capacity: bool,
+    /// The time since which a proxy has not fitted on any node.
+    pub(super) proxy_waits_since: Option<i64>,
     shards: Vec<Shard>,
     /// The resource of each of `shards`.
     resources: Vec<JitsiShard>,
@@ -56,6 +58,7 @@ impl Controller {
             step: Step::Proportional,
             drain_deadline: Duration::from_secs(600),
             ignores_capacity: false,
+            proxy_waits_since: None,
             shards: Vec::new(),
             resources: Vec::new(),
         }
@@ -65,9 +68,25 @@ impl Controller {
         self.shards.iter().zip(&self.resources).filter(|(_, resource)| !resource.spec.drain).map(|(shard, _)| shard.uid)
     }
 
-    pub(super) fn has_outdated_shard(&self) -> bool {
-        let mut statuses = self.resources.iter().flat_map(|resource| &resource.status);
-        statuses.any(|status| status.signalling_revision != Some(self.template.to_string()))
+    /// Returns whether the limit of the surge may prevent a replacement.
+    pub(super) fn is_at_shard_limit(&self) -> bool {
+        self.shards.len() > 2 * self.wanted
+    }
+
+    pub(super) fn outdated(&self) -> Vec<u64> {
+        self.with_status(|status| status.signalling_revision != Some(self.template.to_string()))
+    }
+
+    pub(super) fn drained(&self) -> Vec<u64> {
+        self.with_status(|status| status.phase == Some(Phase::Drained))
+    }
+
+    fn with_status(&self, matches: impl Fn(&ShardStatus) -> bool) -> Vec<u64> {
+        let shards = self.shards.iter().zip(&self.resources);
+        shards
+            .filter(|(_, resource)| resource.status.as_ref().is_some_and(&matches))
+            .map(|(shard, _)| shard.uid)
+            .collect()
     }
 
     pub(super) fn desired_bridges(&self) -> i32 {
@@ -108,7 +127,8 @@ impl Controller {
         let observed: Vec<_> = self.shards.iter().zip(&self.resources).map(observe).collect();
 
         let wanted = Wanted { shards: self.wanted, ..Wanted::default() };
-        let (plan, new_shards) = shards::plan_shards(wanted, &observed, &BTreeSet::new());
+        let proxy_wait = self.proxy_waits_since.map(|since| Duration::from_secs(cluster.now.abs_diff(since)));
+        let (plan, new_shards) = shards::plan_with_proxy_wait(wanted, &observed, &BTreeSet::new(), proxy_wait);
 
         for action in plan.actions {
             cluster.trace(|| format!("{action:?}, with {} shards of template {revision} wanted", self.wanted));

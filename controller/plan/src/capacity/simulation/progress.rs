@@ -42,6 +42,13 @@ fn bad_states(world: &World) -> [(&'static str, i64, bool); 9] {
     let is_no_spare = |pod: &Pod| pod.kind != Kind::Recorder || is_used(pod);
     let is_signalling_or_used = |pod: &Pod| SIGNALLING.contains(&pod.kind) || is_used(pod);
 
+    // An outdated shard on a lost node is kept, because the new template may never work.
+    let outdated = controller.outdated();
+    let is_lost = |shard| {
+        [Kind::Prosody, Kind::Jicofo].iter().any(|kind| cluster.of(shard, *kind).any(|pod| pod.lost_at.is_some()))
+    };
+    let must_stay = |pod: &Pod| is_used(pod) || (outdated.contains(&pod.shard) && is_lost(pod.shard));
+
     let lacks_bridge = serving.iter().any(|shard| {
         let bridges = cluster.of(*shard, Kind::Bridge).filter(|pod| pod.is_running()).count() as u64;
         people.load(*shard).people > 60 * bridges
@@ -53,22 +60,23 @@ fn bad_states(world: &World) -> [(&'static str, i64, bool); 9] {
 
     let is_idle = people.is_idle() && !cluster.pods.iter().any(|pod| is_used(pod) || pod.lost_at.is_some());
     let has_room = cluster.would_fit(shard, is_no_spare);
+    let can_add_shard = !controller.is_at_shard_limit() && cluster.would_fit(shard, is_signalling_or_used);
     let can_upgrade = has_room || serving.len() >= controller.wanted.max(2);
     let has_free_space = cluster.would_fit(bridge, |_| true);
 
     [
         ("a call or recording has been cut", 0, cluster.counts.of("cut calls") > 0),
-        (NO_MEETING, 5, serving.is_empty() && cluster.would_fit(shard, is_signalling_or_used)),
+        (NO_MEETING, 5, serving.is_empty() && can_add_shard),
         (
             "nobody can meet, although a single shard would fit",
             15,
-            serving.is_empty() && cluster.would_fit(shard, is_used),
+            serving.is_empty() && cluster.would_fit(shard, must_stay),
         ),
         ("a shard is missing, although it would fit", 40, serving.len() < controller.wanted && has_room),
         ("a bridge is missing, although there is space", 8, lacks_bridge && has_free_space),
         (BRIDGE_IS_DISPLACED, 35, lacks_bridge && cluster.would_fit(bridge, is_no_spare)),
         ("a spare is missing, although there is space", 12, lacks_spare && has_free_space),
         ("an idle site has surplus pods", 45, is_idle && has_surplus),
-        (ROLLOUT_WAITS, 45, is_idle && can_upgrade && controller.has_outdated_shard()),
+        (ROLLOUT_WAITS, 45, is_idle && can_upgrade && !outdated.is_empty()),
     ]
 }
