@@ -82,6 +82,15 @@ journalctl --priority err --unit roompin-proxy --output cat | grep -E 'roompin.y
 journalctl --priority err --unit roompin-proxy --output cat | grep 'the old process keeps serving'
 rooms | diff /tmp/before -
 
+step 'an upgrade that fails on a mistake advises a reload, which completes it'
+before=$(main_pid)
+dpkg --install "$new" 2>&1 | grep "Correct it, and run 'systemctl reload roompin-proxy.service'"
+[[ $(main_pid) == "$before" ]]
+cp /tmp/good.yaml $config
+systemctl reload roompin-proxy
+[[ $(main_pid) != "$before" ]]
+rooms | diff /tmp/before -
+
 step 'a reload replaces the process only if a setting requires it'
 before=$(main_pid)
 { cat /tmp/good.yaml; echo 'tunnels: { idle: 2h }'; } > $config
