@@ -341,6 +341,11 @@ scenario("guest's microphone and share continue only while their approvals hold"
   await moderate("avModerationApprove(type, idOf('bob'))");
   await until("the approval", isApproved);
 
+  // Jicofo has muted the guest at the start of the moderation, and an approval does not unmute.
+  await ann.until((state) => state.hears === "");
+  await bob.do("APP.conference.muteAudio(false)");
+  await ann.until((state) => state.hears === "bob");
+
   await bob.page.keyboard.press("d");
   await ann.until((state) => state.seesScreen);
   await meeting.move();
