@@ -291,7 +291,7 @@ impl Modules {
 
         // An unreachable shard gets no event here, because the health checks already report it.
         if status.is_unusable() {
-            let text = format!("the shard module on {shard} {status}, so rooms that move lose their protection");
+            let text = format!("the shard module on {shard} {status}, so {}", status.consequence());
             self.routing.events.record(Category::Proxy, Severity::Bad, Some(shard), text);
         }
     }

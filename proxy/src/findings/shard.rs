@@ -174,8 +174,7 @@ fn check_module(status: Status) -> Option<Finding> {
         Status::Incompatible => "Install the module of this release.",
     };
 
-    let finding =
-        Warning.finding("module", format!("the shard module {status}, so rooms that move lose their protection"), cure);
+    let finding = Warning.finding("module", format!("the shard module {status}, so {}", status.consequence()), cure);
     Some(if status.is_unusable() { finding } else { finding.after(SETTLING_DELAY) })
 }
 
