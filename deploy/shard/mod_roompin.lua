@@ -28,7 +28,7 @@ local tracker = module:require "roompin_tracker";
 
 -- Each `module:require` runs its file again, so the libraries get the one tracker from here.
 jicofo.start(tracker);
-join.start(tracker);
+join.start(tracker, jicofo);
 plugins.start(tracker);
 restart.start(tracker);
 
@@ -112,7 +112,7 @@ local function hook_host(name)
             tracker.schedule(event.origin.roompin_room, true);
         end, 5);
     elseif prosody.hosts[name].type == "local" then
-        module:hook_object_event(events, "iq/host", jicofo.finish_opening, 5);
+        module:hook_object_event(events, "iq/host", jicofo.finish_request, 5);
     end
 end
 

@@ -532,7 +532,7 @@ function rememberMeeting(conference, move) {
 /** @param {any} conference @param {Move} move @returns {true} */
 function secureTracks(conference, move) {
   if (withheld.share) endShare();
-  Object.assign(withheld, { devices: move, share: move, isLate: false, queue: undefined });
+  Object.assign(withheld, { devices: move, share: move, isLate: false, aloneAt: undefined, queue: undefined });
 
   if (!move.rules || missing.tracks || missing.sharing || missing.moderation || missing.encryption) return stopCapture();
 
@@ -1129,9 +1129,8 @@ function giveUp(reason) {
 function stayEnded() {
   if (!hasFatalError()) return giveUp();
 
-  ownTracks().map(function (entry) { return entry.jitsiTrack; }).concat(sharedSound() || []).forEach(function (track) {
-    if (!track.disposed) stopTrack(track);
-  });
+  ownDevices().forEach(function (entry) { if (!entry.jitsiTrack.disposed) stopTrack(entry.jitsiTrack); });
+  endShare();
 }
 
 /** @returns {void} */
@@ -1198,7 +1197,7 @@ function explainWait() {
 /** @type {Record<string, string>} */
 var MEDIA = { audio: 'audio', video: 'video', screenshare: 'desktop' };
 
-/** @type {{ devices?: Move, share?: Move, isLate?: boolean, hasLostDevice?: boolean, queue?: any }} */
+/** @type {{ devices?: Move, share?: Move, isLate?: boolean, hasLostDevice?: boolean, aloneAt?: number, queue?: any }} */
 var withheld = {};
 
 /** @param {string} [type] @returns {any[]} */
@@ -1260,8 +1259,8 @@ function withholdTracks(conference) {
   });
 
   Object.keys(MEDIA).forEach(function (type) {
-    conference.room.eventEmitter.on('xmpp.' + MEDIA[type] + '_muted_by_focus', guarded(function (/** @type {string} */ actor) {
-      ownTracks(type).filter(function (entry) { return actor && isWithheld(entry.jitsiTrack); }).forEach(turnOff);
+    conference.room.eventEmitter.on('xmpp.' + MEDIA[type] + '_muted_by_focus', guarded(function () {
+      ownTracks(type).filter(function (entry) { return isWithheld(entry.jitsiTrack); }).forEach(turnOff);
     }));
   });
 
@@ -1328,7 +1327,10 @@ function maySend(conference, entry) {
 
 /** @param {any} conference @returns {boolean} */
 function awaitsBridge(conference) {
-  return !conference.jvbJingleSession && Boolean(conference.p2pJingleSession || Object.keys(MEDIA).some(isModerated));
+  if (!withheld.aloneAt || !conference.getParticipants().length) withheld.aloneAt = Date.now();
+  if (conference.jvbJingleSession || Date.now() > withheld.aloneAt + SETTLE_DELAY) return false;
+
+  return Boolean(conference.p2pJingleSession) || !conference.isModerator() && Object.keys(MEDIA).some(isModerated);
 }
 
 /** @returns {void} */

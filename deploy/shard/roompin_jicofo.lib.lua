@@ -1,4 +1,4 @@
--- Makes Jicofo continue a restored meeting: has it open the room, and postpones its choice of a moderator.
+-- Makes Jicofo continue a restored meeting: has it open the room and moderate it, and postpones its choice of a moderator.
 
 local async = require "util.async";
 local filters = require "util.filters";
@@ -22,7 +22,9 @@ local domain = module:get_option_string("muc_mapper_domain_base", module.host:ma
 
 ---@type Tracker
 local tracker;
--- This module's unanswered requests to Jicofo, by the JID of the room.
+-- The functions that resolve this module's requests to Jicofo, by their IDs.
+local unanswered = {};
+-- The promises of those requests that open a room, by its JID.
 local openings = {};
 -- Whether Jicofo promotes those who have logged in, instead of the first participant.
 local jicofo_has_login = false;
@@ -30,27 +32,57 @@ local jicofo_has_login = false;
 ---@class JicofoLibrary
 local jicofo = {};
 
---- Repeats a client's conference request from the login domain, because Jicofo may open rooms only for hosts.
+--- Sends a conference request from the login domain, because Jicofo may open rooms only for hosts.
+---@param to string
+---@param conference table
+---@return table promise Resolves to whether a response came in time.
+local function send_request(to, conference)
+    local request_id = id.medium();
+    local answered, resolve = tasks.deferred();
+    unanswered[request_id] = resolve;
+
+    module:add_timer(JICOFO_TIMEOUT, function()
+        if not unanswered[request_id] then return; end
+
+        module:log("warn", "Jicofo has not responded to the request for %s", conference.attr.room);
+        unanswered[request_id] = nil;
+        resolve(false);
+    end);
+
+    module:context(domain):send(st.iq({ type = "set", id = request_id, from = domain, to = to }):add_child(conference));
+    return answered;
+end
+
+--- Repeats a client's conference request in the module's name.
 ---@param room_jid string
 ---@param request table The client's IQ.
 local function open_room(room_jid, request)
-    local answered, resolve = tasks.deferred();
-    local opening = { id = id.medium(), resolve = resolve };
-    opening.done = answered:next(function() openings[room_jid] = nil; end);
-    openings[room_jid] = opening;
-
-    module:add_timer(JICOFO_TIMEOUT, function()
-        if openings[room_jid] ~= opening then return; end
-
-        module:log("warn", "Jicofo has not responded to the request for %s", room_jid);
-        resolve(nil);
-    end);
-
     local conference = st.clone(request:get_child("conference", FOCUS));
     conference.attr["machine-uid"] = id.long();
     conference.attr["session-id"] = nil;
-    module:context(domain):send(st.iq({ type = "set", id = opening.id, from = domain, to = request.attr.to })
-        :add_child(conference));
+
+    openings[room_jid] = send_request(request.attr.to, conference):next(function() openings[room_jid] = nil; end);
+end
+
+--- Tells a new Jicofo which media are moderated, and waits until it has handled that. Jicofo handles joins in another
+--- thread, and would not mute those that overtake the notice. It handles a conference request after the notice.
+---@param meeting Meeting
+---@return boolean is_confirmed
+function jicofo.restore_moderation(meeting)
+    local room = tracker.room(meeting.jid);
+    local focus = meeting.has_new_focus and rooms.focus(room);
+    if focus then meeting.has_new_focus = false; end
+
+    if room and focus and rooms.announce_moderation(room, focus) then
+        local conference = st.stanza("conference", { xmlns = FOCUS, room = rooms.public_jid(room.jid) });
+        meeting.announcement = send_request(focus.jid, conference):next(function(has_responded)
+            meeting.announcement = nil;
+            meeting.has_new_focus = meeting.has_new_focus or not has_responded;
+            return has_responded;
+        end);
+    end
+
+    return not meeting.announcement or async.ready() and async.wait_for(meeting.announcement);
 end
 
 --- Returns the response after which a client repeats its conference request, with growing delays.
@@ -123,7 +155,7 @@ function jicofo.handle_request(event)
     end
 
     -- Jicofo would tell the client to try again in a second or two.
-    if openings[room_jid] and async.ready() then async.wait_for(openings[room_jid].done); end
+    if openings[room_jid] and async.ready() then async.wait_for(openings[room_jid]); end
     return session.destroyed;
 end
 
@@ -138,20 +170,20 @@ function jicofo.handle_response(event)
     local login = conference and conference:get_child_with_attr("property", nil, "name", "authentication");
     if login then jicofo_has_login = login.attr.value == "true"; end
 
-    return jicofo.finish_opening(event);
+    return jicofo.finish_request(event);
 end
 
 --- Consumes a response to this module's request. While Jicofo is offline, client_proxy responds in its place.
 ---@param event table
 ---@return boolean?
-function jicofo.finish_opening(event)
-    for _, opening in pairs(openings) do
-        if opening.id == event.stanza.attr.id then
-            opening.resolve();
-            return true;
-        end
-    end
-    return nil;
+function jicofo.finish_request(event)
+    local request_id = event.stanza.attr.id;
+    local resolve = unanswered[request_id];
+    if not resolve then return nil; end
+
+    unanswered[request_id] = nil;
+    resolve(true);
+    return true;
 end
 
 --- Postpones Jicofo's promotion of the first participant while a real moderator is present or expected.

@@ -29,6 +29,8 @@ local domain = module:get_option_string("muc_mapper_domain_base", module.host:ma
 
 ---@type Tracker
 local tracker;
+---@type JicofoLibrary
+local jicofo;
 
 ---@class JoinLibrary
 local join = {};
@@ -67,7 +69,7 @@ function join.detect_gateway(event)
     event.session.roompin_is_gateway = query:find("&roompin=gateway&", 1, true) ~= nil;
 end
 
---- Keeps a client from entering or creating a room before it is known whether the room has rules.
+--- Keeps a client from entering or creating a room before the room's rules are known and in force.
 ---@param event table The presence/full event.
 ---@return boolean?
 function join.await_rules(event)
@@ -86,7 +88,12 @@ function join.await_rules(event)
     if obstacle == "unknown" then return refuse(event, "its rules are unknown"); end
 
     local meeting = tracker.meetings[room_jid];
-    if meeting and not meeting.has_room then return refuse(event, "Jicofo has not opened the room"); end
+    if not meeting then return; end
+    if not meeting.has_room then return refuse(event, "Jicofo has not opened the room"); end
+
+    local is_confirmed = jicofo.restore_moderation(meeting);
+    if session.destroyed then return true; end
+    if not is_confirmed then return refuse(event, "Jicofo has not confirmed the moderation"); end
 end
 
 --- Refuses a telephone call if its room may have lost its rules.
@@ -108,7 +115,7 @@ function join.check_call(event)
     session.bosh_wait = GATEWAY_BOSH_WAIT;
 end
 
---- Tells a new Jicofo about the moderation, and resumes the meeting for the first participant who returns.
+--- Resumes the meeting for the first participant who returns.
 ---@param event table The muc-occupant-pre-join event.
 ---@return boolean?
 function join.prepare_room(event)
@@ -122,12 +129,6 @@ function join.prepare_room(event)
 
     -- A plugin may have suspended the join since `await_rules`.
     if not meeting.has_room then return refuse(event, "the room has closed"); end
-
-    local focus = meeting.has_new_focus and rooms.focus(room);
-    if focus then
-        rooms.announce_moderation(room, focus);
-        meeting.has_new_focus = false;
-    end
 
     -- Until somebody returns, guests wait for a host as they do in any empty room.
     local rights = meeting:reservation(event.origin);
@@ -239,8 +240,10 @@ function join.read_report(event)
 end
 
 ---@param meeting_tracker Tracker
-function join.start(meeting_tracker)
+---@param jicofo_library JicofoLibrary
+function join.start(meeting_tracker, jicofo_library)
     tracker = meeting_tracker;
+    jicofo = jicofo_library;
 end
 
 return join;

@@ -52,6 +52,7 @@ local seat_timeout = module:get_option_number("roompin_seat_timeout", 120);
 ---@field away table<string, { nick: string, deadline: number? }> The participants in breakout rooms, by real JID.
 ---@field recovery Recovery
 ---@field has_new_focus boolean? Whether Jicofo has yet to learn which media are moderated.
+---@field announcement table? The promise that Jicofo has learnt it, while joins wait for that.
 ---@field waiting table<string, boolean> The real JIDs of guests in the lobby.
 ---@field told table<string, string> The rules ID that each client has received.
 ---@field published table? The content of the last record.

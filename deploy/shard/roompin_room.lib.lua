@@ -402,11 +402,15 @@ end
 --- Tells Jicofo which media are moderated. Jitsi does so only at the moment when moderation starts.
 ---@param room table
 ---@param focus table
+---@return boolean is_moderated
 function rooms.announce_moderation(room, focus)
-    for media_type in pairs(room.av_moderation_actors or {}) do
+    local moderated = room.av_moderation_actors or {};
+    for media_type in pairs(moderated) do
         local notice = { enabled = true, mediaType = media_type, actor = rooms.public_jid(focus.nick) };
         send_moderation(room, focus.jid, notice);
     end
+
+    return next(moderated) ~= nil;
 end
 
 ---@param room table

@@ -42,7 +42,7 @@ function rememberMeeting(conference, move) {
 function secureTracks(conference, move) {
   // The statements about a share do not outlast a second move.
   if (withheld.share) endShare();
-  Object.assign(withheld, { devices: move, share: move, isLate: false, queue: undefined });
+  Object.assign(withheld, { devices: move, share: move, isLate: false, aloneAt: undefined, queue: undefined });
 
   if (!move.rules || missing.tracks || missing.sharing || missing.moderation || missing.encryption) return stopCapture();
 

@@ -14,7 +14,7 @@ import { closeRecorder } from './recordings.js';
 import { markWindow, prepareReload } from './reload.js';
 import { currentRules } from './session.js';
 import { endShare } from './sharing.js';
-import { ownDevices, ownTracks, sharedSound, stopTrack, turnOff } from './tracks.js';
+import { ownDevices, stopTrack, turnOff } from './tracks.js';
 /** @import { Move } from './application.js' */
 
 /** @typedef {'outside' | 'meeting' | 'interrupted' | 'rejoining' | 'verifying' | 'ended' | 'left'} State */
@@ -87,15 +87,14 @@ export function giveUp(reason) {
   if (!guarded(showScreen)() || !hasStopped) window.location.reload();
 }
 
-// A rejoin or a request for a device may have been under way. The tracks stay listed, so that after the application's
+// A rejoin or a request for a device may have been under way. The devices stay listed, so that after the application's
 // own failure the next page starts with the same devices, as it does without this script.
 /** @returns {void} */
 function stayEnded() {
   if (!hasFatalError()) return giveUp();
 
-  ownTracks().map(function (entry) { return entry.jitsiTrack; }).concat(sharedSound() || []).forEach(function (track) {
-    if (!track.disposed) stopTrack(track);
-  });
+  ownDevices().forEach(function (entry) { if (!entry.jitsiTrack.disposed) stopTrack(entry.jitsiTrack); });
+  endShare();
 }
 
 // Without a login page, the application stops reconnecting and does not say so. It names the reason at the next join.

@@ -1,7 +1,7 @@
 // Keeps the participant's own tracks in the application during a move, and withholds them from the new conference.
 // The buttons and the iframe API therefore go on showing and controlling what is sent, or is about to be.
 
-import { RESTORE_TIMEOUT, dispatch, feature, guarded, ignore, joinedConference, last, page } from './application.js';
+import { RESTORE_TIMEOUT, SETTLE_DELAY, dispatch, feature, guarded, ignore, joinedConference, last, page } from './application.js';
 import { warn } from './notices.js';
 /** @import { Move } from './application.js' */
 
@@ -10,7 +10,7 @@ import { warn } from './notices.js';
 export const MEDIA = { audio: 'audio', video: 'video', screenshare: 'desktop' };
 
 // The moves since which the devices and the share are withheld. `queue` adds one video at a time to the conference.
-/** @type {{ devices?: Move, share?: Move, isLate?: boolean, hasLostDevice?: boolean, queue?: any }} */
+/** @type {{ devices?: Move, share?: Move, isLate?: boolean, hasLostDevice?: boolean, aloneAt?: number, queue?: any }} */
 export const withheld = {};
 
 /** @param {string} [type] @returns {any[]} */
@@ -74,10 +74,10 @@ export function withholdTracks(conference) {
     };
   });
 
-  // A moderator's request to mute reaches only the conference's tracks. One without an actor only starts a moderation.
+  // A moderator's request to mute reaches only the conference's tracks.
   Object.keys(MEDIA).forEach(function (type) {
-    conference.room.eventEmitter.on('xmpp.' + MEDIA[type] + '_muted_by_focus', guarded(function (/** @type {string} */ actor) {
-      ownTracks(type).filter(function (entry) { return actor && isWithheld(entry.jitsiTrack); }).forEach(turnOff);
+    conference.room.eventEmitter.on('xmpp.' + MEDIA[type] + '_muted_by_focus', guarded(function () {
+      ownTracks(type).filter(function (entry) { return isWithheld(entry.jitsiTrack); }).forEach(turnOff);
     }));
   });
 
@@ -149,10 +149,13 @@ function maySend(conference, entry) {
 }
 
 // Under moderation, Jicofo mutes a participant when it starts the media session, and adding a track undoes that. A
-// peer-to-peer session that cannot connect would hold the track up. Without the bridge's session, the page is alone.
+// peer-to-peer session that cannot connect would hold the track up. Jicofo starts that session once the page is not alone.
 /** @param {any} conference @returns {boolean} */
 export function awaitsBridge(conference) {
-  return !conference.jvbJingleSession && Boolean(conference.p2pJingleSession || Object.keys(MEDIA).some(isModerated));
+  if (!withheld.aloneAt || !conference.getParticipants().length) withheld.aloneAt = Date.now();
+  if (conference.jvbJingleSession || Date.now() > withheld.aloneAt + SETTLE_DELAY) return false;
+
+  return Boolean(conference.p2pJingleSession) || !conference.isModerator() && Object.keys(MEDIA).some(isModerated);
 }
 
 /** @returns {void} */

@@ -114,7 +114,18 @@ test("application's own failure stops the capture, and the reload is as without 
   await page.run(500);
 
   assertEnded(page, false);
-  assert.equal(page.shown(), "audio,sound,video");
+  assert.equal(page.shown(), "audio,video");
+});
+
+test("iframe API reports the end of a share that starts after the page has ended", async () => {
+  const page = new Page(), events = [];
+  page.window.APP.API.notifyScreenSharingStatusChanged = (isOn) => events.push(isOn);
+  page.failConference({ name: "conference.iceFailed" });
+  await page.run(500);
+
+  page.addTrack("screenshare");
+  await page.run(1000);
+  assert.deepEqual([events, page.capturing()], [[false], ""]);
 });
 
 test("page that was suspended does not follow a request, whichever it handles first", async () => {

@@ -149,14 +149,28 @@ test("moderated device waits for the media session, and needs an approval from t
   }
 });
 
-test("moderator's request to mute reaches a withheld track, but Jicofo's own for the restored moderation does not", async () => {
-  for (const [actor, expected] of [["ann", "video"], [null, "audio,video"]]) {
+test("moderator does not wait for the media session, and nobody waits for one that Jicofo does not start", async () => {
+  const others = () => [{ getProperty() {}, getId() {} }];
+  for (const [methods, wait] of [[{ isModerator: () => true }, 0], [{ getParticipants: others }, 10_000], [{ getParticipants: others, p2pJingleSession: {} }, 10_000]]) {
+    const page = new Page();
+    await page.leave();
+    Object.assign(page.state["av-moderation"], { audioModerationEnabled: !methods.p2pJingleSession, audioUnmuteApproved: true });
+    page.join({ methods });
+
+    await page.run(wait);
+    if (wait) assert.equal(page.sent(), "");
+    assert.deepEqual(await outcome(page), ["audio,video", "audio,video"]);
+  }
+});
+
+test("request to mute reaches a withheld track, also Jicofo's own at the start of a moderation", async () => {
+  for (const actor of ["ann", null]) {
     const page = new Page();
     await page.leave();
     page.join({ rules: false });
     page.conference.room.eventEmitter.emit("xmpp.audio_muted_by_focus", actor);
     page.announce();
-    assert.deepEqual(await outcome(page), [expected, expected]);
+    assert.deepEqual(await outcome(page), ["video", "video"]);
   }
 });
 

@@ -116,6 +116,14 @@ module:hook("iq/host", function(event)
     return true;
 end, 1);
 
+-- The shard module sends this request only to learn that Jicofo has handled what came before.
+module:hook("iq/full", function(event)
+    if event.stanza.attr.type ~= "set" or not event.stanza:child_with_name("conference") then return; end
+
+    if fault ~= "frozen" then module:send(st.reply(event.stanza)); end
+    return true;
+end);
+
 module:hook("message/full", function(event)
     module:log("debug", "Jicofo is notified: %s", event.stanza:find("{http://jitsi.org/jitmeet}json-message#"));
     return true;

@@ -62,6 +62,23 @@ async fn each_new_jicofo_learns_of_the_moderation() {
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
+async fn nobody_enters_before_jicofo_has_handled_the_moderation() {
+    let shard = Shard::start().await;
+    let room = shard.moved_room("board", moderation()).await;
+    let (mut member, mut stranger) = (room.person("member").await, room.person("stranger").await);
+    assert!(member.ask_jicofo().await);
+
+    member.control("set_jicofo", "frozen").await;
+    let results = tokio::join!(member.join(&room.jid, ""), stranger.join(&room.jid, ""));
+    assert_eq!(results, ("not-allowed".into(), "not-allowed".into()));
+    assert_eq!(stranger.join(&room.jid, "").await, "not-allowed", "the module has stopped waiting");
+
+    member.control("set_jicofo", "").await;
+    assert_eq!(member.enter("").await, PARTICIPANT);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn approval_from_an_earlier_moderation_does_not_return() {
     let shard = Shard::start().await;
     let room = shard.moved_room("board", password()).await;
