@@ -1253,8 +1253,12 @@ function isWithheld(track) {
 function withholdTracks(conference) {
   ['addTrack', 'replaceTrack'].forEach(function (name) {
     var method = conference[name];
-    conference[name] = function () {
-      return Array.from(arguments).some(isWithheld) ? page.Promise.resolve() : method.apply(conference, arguments);
+    conference[name] = function (/** @type {any} */ first) {
+      var tracks = Array.from(arguments);
+      var call = function () { return tracks.some(isWithheld) ? page.Promise.resolve() : method.apply(conference, tracks); };
+
+      var adding = name === 'replaceTrack' && first && !isWithheld(first) && first.roompinSent;
+      return adding ? adding.then(call) : call();
     };
   });
 
@@ -1292,6 +1296,7 @@ function sendTrack(conference, entry) {
     if (conference.room) turnOff(entry);
   }));
 
+  track.roompinSent = sent;
   if (track.videoType) withheld.queue = sent;
   return sent;
 }

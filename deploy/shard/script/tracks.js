@@ -69,8 +69,13 @@ function isWithheld(track) {
 export function withholdTracks(conference) {
   ['addTrack', 'replaceTrack'].forEach(function (name) {
     const method = conference[name];
-    conference[name] = function () {
-      return Array.from(arguments).some(isWithheld) ? page.Promise.resolve() : method.apply(conference, arguments);
+    conference[name] = function (/** @type {any} */ first) {
+      const tracks = Array.from(arguments);
+      const call = function () { return tracks.some(isWithheld) ? page.Promise.resolve() : method.apply(conference, tracks); };
+
+      // The library would not replace a track that it is still adding, and would go on sending it.
+      const adding = name === 'replaceTrack' && first && !isWithheld(first) && first.roompinSent;
+      return adding ? adding.then(call) : call();
     };
   });
 
@@ -112,6 +117,7 @@ export function sendTrack(conference, entry) {
     if (conference.room) turnOff(entry);
   }));
 
+  track.roompinSent = sent;
   if (track.videoType) withheld.queue = sent;
   return sent;
 }

@@ -79,6 +79,25 @@ scenario("microphone can be changed during a move", async (meeting, ann, bob) =>
   await ann.until((state) => state.hears === "");
 });
 
+scenario("microphone that is chosen while the kept one is being added replaces it", async (meeting, ann, bob) => {
+  await bob.page.evaluate(async () => {
+    const [chosen] = await globalThis.JitsiMeetJS.createLocalTracks({ devices: ["audio"] });
+    const methods = Object.getPrototypeOf(globalThis.APP.conference._room), { addTrack } = methods;
+
+    methods.addTrack = function (track) {
+      methods.addTrack = addTrack;
+      const added = addTrack.call(this, track);
+      globalThis.APP.conference.useAudioStream(chosen).then(() => (globalThis.hasChosen = true));
+      return added;
+    };
+  });
+
+  await meeting.move();
+  await bob.page.waitForFunction("window.hasChosen");
+  await meeting.untilBothHear();
+  await bob.until((state) => state.devices === "audio" && state.sends === "audio");
+});
+
 scenario("peer-to-peer call with cameras continues after a restart and a move", async (meeting, ann, bob) => {
   const untilBothMeet = () => each([ann, bob], (person) => person.until((state) => state.isP2P && state.seesCamera && state.hears
     && state.isEachConnectionSending));

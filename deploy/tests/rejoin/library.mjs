@@ -67,8 +67,10 @@ export class Conference {
 
     if (track && !this.room) throw new Error("conference has been left");
 
+    // A track belongs to the conference only once its negotiation is complete.
+    const replaced = this.tracks.includes(old) && old;
     await this.negotiation;
-    this.tracks = this.tracks.filter((it) => it !== old && it !== track).concat(track ?? []);
+    this.tracks = this.tracks.filter((it) => it !== replaced && it !== track).concat(track ?? []);
     if (track) track.conference = this;
   }
 

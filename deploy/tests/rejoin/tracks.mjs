@@ -75,6 +75,20 @@ test("device can be changed while the application still uses the old conference"
   assert.deepEqual([await outcome(page), page.conference.tracks.includes(chosen)], [["audio,video", "audio,video"], true]);
 });
 
+test("device can be changed while the kept one is being added", async () => {
+  const page = new Page();
+  const old = page.entry("audio").jitsiTrack;
+  let finish;
+  await page.leave();
+  page.join({ methods: { negotiation: new Promise((resolve) => (finish = resolve)) } });
+  await page.run();
+
+  const chosen = page.addTrack("audio"), replaced = page.conference.replaceTrack(old, chosen);
+  finish();
+  await replaced;
+  assert.deepEqual(page.conference.getLocalTracks("audio"), [chosen]);
+});
+
 test("second request keeps a track whose negotiation it interrupts", async () => {
   for (const isRejected of [false, true]) {
     const page = new Page();
