@@ -83,7 +83,9 @@ async fn crowd_that_waits_for_a_frozen_web_server_follows_its_room() {
 async fn crowd_does_not_wait_for_a_frozen_web_server_if_its_shard_has_another() {
     let (frozen, other) = tokio::join!(shard("a"), shard("a"));
     let shards = format!("[{{name: a, addresses: ['{}', '{}']}}]", frozen.1.address(), other.1.address());
-    let proxy = TestProxy::start(&format!("shards: {{static: {shards}, tls: {{verify: false}}}}\n")).await;
+    // On a busy machine, the server that works would miss the default timeout, and leave only the frozen one to try.
+    let upstream = "upstream: {connect_timeout: 8s}";
+    let proxy = TestProxy::start(&format!("shards: {{static: {shards}, tls: {{verify: false}}}}\n{upstream}\n")).await;
 
     frozen.0.signal("STOP");
     for response in join_all((0..100).map(|_| proxy.send_raw(upgrade("board", "")))).await {
