@@ -480,7 +480,10 @@ function feed.serve(supported)
         end
         if shard_health and not fails_health_check() then last_success = now(); end
         if has_outage() then last_outage = now(); end
-        if not feed.has_followers() and now() - last_poll >= ANSWER_WINDOW then set_has_replicas(false); end
+
+        -- `roompin-shard undo` deletes the key, without which no replica can answer.
+        local is_waiting = has_replicas and not feed.has_followers();
+        if is_waiting and (now() - last_poll >= ANSWER_WINDOW or not read_keys()) then set_has_replicas(false); end
 
         complete_lookups();
     end);

@@ -1,4 +1,4 @@
--- Makes Jicofo continue a restored meeting: has it open the room and moderate it, and postpones its choice of a moderator.
+-- Makes Jicofo continue a restored meeting: has it open and moderate the room, and postpones its choice of a moderator.
 
 local async = require "util.async";
 local filters = require "util.filters";

@@ -53,12 +53,12 @@ impl Status {
         !matches!(self, Self::Connected | Self::Unreachable)
     }
 
-    /// Says what it means for meetings that the module is not connected. A module that runs keeps empty rooms closed
+    /// Says what it means for meetings that the module is not connected. A module with a key keeps empty rooms closed
     /// for a while after the last poll.
     pub(crate) fn consequence(self) -> &'static str {
         match self {
-            Self::Missing => "rooms that move lose their protection",
-            _ => "new meetings may wait for up to 100 s, and after that, rooms that move lose their protection",
+            Self::Missing | Self::NoKey => "rooms that move lose their protection",
+            _ => "new meetings may wait for two minutes, and after that, rooms that move lose their protection",
         }
     }
 }

@@ -185,3 +185,16 @@ async fn restarted_module_waits_for_its_replicas_until_they_have_stayed_away_onc
         assert_eq!(host.enter("").await, PARTICIPANT);
     }
 }
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn module_whose_key_was_deleted_does_not_wait_for_its_replicas() {
+    let shard = Shard::start().await;
+    shard.room("first").admit("host", "").await;
+    let _removed = shard.replica.lock().await;
+    fs::remove_file(shard.prosody.key_file()).unwrap();
+
+    let mut host = shard.room("board").person("host").await;
+    host.control("run", "20").await;
+    assert_eq!(host.ask_jicofo_once().await, Some(true));
+}
