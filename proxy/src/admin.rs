@@ -19,7 +19,7 @@ use std::{
     future::Future,
     path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -53,6 +53,7 @@ pub use crate::readiness::Readiness;
 use crate::{
     config::{Config, Extensions},
     findings::{self, CertificateRow},
+    haproxy::HaproxyHandle,
     liveness::TASKS,
     media::{MediaMetrics, View},
     meeting_check::MeetingCheck,
@@ -87,6 +88,8 @@ pub(crate) struct AdminState {
     scans: Arc<Semaphore>,
     live: Live,
     media: Option<Arc<MediaMetrics>>,
+    /// Set once peering with HAProxy has started.
+    pub(crate) haproxy: Arc<OnceLock<HaproxyHandle>>,
     /// `None` if no snapshot is configured.
     overrides: Option<Arc<OverrideStore>>,
     /// `None` if no snapshot is configured.
@@ -133,6 +136,7 @@ impl From<AdminParts> for AdminState {
             scans: Arc::new(Semaphore::new(MAX_SCANS)),
             live: Live::default(),
             media: None,
+            haproxy: Arc::default(),
             overrides: None,
             snapshots: None,
             reloads: None,

@@ -1,6 +1,10 @@
 //! Fixtures shared by the unit tests of several modules.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{
+    path::Path,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use router_core::{
     pin::DeciderId,
@@ -90,7 +94,7 @@ pub(crate) fn routing(shards: &[&str]) -> Routing {
         events,
         tunnels,
         cluster: None,
-        haproxy: Arc::default(),
+        pin_listener: OnceLock::new(),
         decider: Arc::default(),
     }
 }

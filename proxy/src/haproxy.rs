@@ -41,6 +41,7 @@ use crate::{
     config::{Haproxy, HaproxyKey},
     moves::Moves,
     replicas::ClusterHandle,
+    routing::PinListener,
 };
 
 /// Capacity of the queue that notifies the peering task of routed requests, which may have to be reported to HAProxy.
@@ -125,9 +126,21 @@ pub(crate) struct HaproxyHandle {
 }
 
 impl HaproxyHandle {
-    /// Records that a request was routed to `shard`. `already_pinned` is true if the room was on that shard before the
-    /// request. Costs a single map lookup for a room that HAProxy already knows.
-    pub(crate) fn used(&self, key: RoomKey, name: &RoomName, shard: Option<&ShardName>, already_pinned: bool) {
+    /// Returns the peering status, which is at most one second old.
+    pub(crate) fn view(&self) -> Arc<View> {
+        Arc::clone(&self.view.borrow())
+    }
+
+    /// Resolves once a full resync from one HAProxy has completed.
+    pub(crate) async fn learned(&self) {
+        let mut view = self.view.clone();
+        let _ = view.wait_for(|view| view.learned).await;
+    }
+}
+
+impl PinListener for HaproxyHandle {
+    /// Costs a single map lookup for a room that HAProxy already knows.
+    fn used(&self, key: RoomKey, name: &RoomName, shard: Option<&ShardName>, already_pinned: bool) {
         if already_pinned && self.known.contains_key(&key) {
             return;
         }
@@ -140,17 +153,6 @@ impl HaproxyHandle {
         if self.uses.try_send(RoomUse { key, name: name.clone(), shard }).is_err() {
             self.peering_metrics.dropped.inc();
         }
-    }
-
-    /// Returns the peering status, which is at most one second old.
-    pub(crate) fn view(&self) -> Arc<View> {
-        Arc::clone(&self.view.borrow())
-    }
-
-    /// Resolves once a full resync from one HAProxy has completed.
-    pub(crate) async fn learned(&self) {
-        let mut view = self.view.clone();
-        let _ = view.wait_for(|view| view.learned).await;
     }
 }
 

@@ -29,8 +29,8 @@ use self::{
     service::Service,
 };
 use crate::{
-    clock::Clock, config::Front, events::Events, haproxy::HaproxyHandle, metrics::Metrics, moves::Moves,
-    replicas::ClusterHandle, tunnel_registry::Tunnels,
+    clock::Clock, config::Front, events::Events, metrics::Metrics, moves::Moves, replicas::ClusterHandle,
+    tunnel_registry::Tunnels,
 };
 
 /// The value of [`Routed::shard`] for a request to a service. No shard has this ID, because the router assigns IDs
@@ -50,10 +50,17 @@ pub(crate) struct Routing {
     pub(crate) tunnels: Arc<Tunnels>,
     /// Handle to the other replicas, if clustering is configured.
     pub(crate) cluster: Option<ClusterHandle>,
-    /// Handle to the HAProxy peers, set once peering has started.
-    pub(crate) haproxy: Arc<OnceLock<HaproxyHandle>>,
+    /// Set once peering with HAProxy has started.
+    pub(crate) pin_listener: OnceLock<Box<dyn PinListener>>,
     /// Tracks whether this process or its successor places rooms.
     pub(crate) decider: Arc<Decider>,
+}
+
+/// Learns where rooms are routed, in order to keep another sticky table current.
+pub(crate) trait PinListener: Send + Sync {
+    /// Records that a request was routed to `shard`. `already_pinned` is true if the room was on that shard before the
+    /// request.
+    fn used(&self, key: RoomKey, name: &RoomName, shard: Option<&ShardName>, already_pinned: bool);
 }
 
 /// The routing target of a request, and the Jitsi releases that its query parameter and its tenant select.
@@ -190,7 +197,7 @@ impl Routing {
             Target::Room(name) => {
                 let key = self.room_key(name);
                 let (shard, pin) = self.resolve_and_pin(key, || self.preference(key, name, releases)).await?;
-                self.notify_haproxy(key, name, shard, pin);
+                self.notify_listener(key, name, shard, pin);
                 (Some(key), shard, pin)
             }
             Target::Page(name) => {
@@ -228,9 +235,9 @@ impl Routing {
         }
     }
 
-    fn notify_haproxy(&self, key: RoomKey, name: &RoomName, shard: ShardId, pin: PinOutcome) {
-        if let Some(haproxy) = self.haproxy.get() {
-            haproxy.used(
+    fn notify_listener(&self, key: RoomKey, name: &RoomName, shard: ShardId, pin: PinOutcome) {
+        if let Some(listener) = self.pin_listener.get() {
+            listener.used(
                 key,
                 &self.hasher.keyed_name(name),
                 self.router.shards().name(shard),
@@ -253,7 +260,7 @@ impl Routing {
     async fn page_shard(&self, key: RoomKey, name: &RoomName, releases: &Releases) -> Result<ShardId, Refusal> {
         let (shard, pin) = self.preview(key, || self.preference(key, name, releases)).await?;
         if pin != PinOutcome::Previewed {
-            self.notify_haproxy(key, name, shard, pin);
+            self.notify_listener(key, name, shard, pin);
         }
         Ok(shard)
     }
@@ -509,7 +516,7 @@ impl Routing {
         };
 
         match (&routed.room, pin) {
-            (Some((key, name)), PinOutcome::Moved) => self.notify_haproxy(*key, name, shard, pin),
+            (Some((key, name)), PinOutcome::Moved) => self.notify_listener(*key, name, shard, pin),
             (Some((key, _)), PinOutcome::Previewed) => drop(self.record_page(*key, shard).map(tokio::spawn)),
             _ => {}
         }

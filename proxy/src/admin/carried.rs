@@ -40,6 +40,7 @@ impl Carry for AdminState {
             meeting_check: _,
             readiness: _,
             media: _,
+            haproxy: _,
             // The next process has its own configuration, files and clients.
             token: _,
             is_loopback: _,

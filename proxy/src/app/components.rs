@@ -1,6 +1,6 @@
 //! Creates the individual components of a starting process.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use anyhow::Context;
 use tokio::{sync::mpsc, time::Instant};
@@ -18,19 +18,16 @@ use crate::{
     request::{
         ProxyState, list_reload,
         tls::{Tls, cert_store::CertificateStatus},
-        workers,
-        workers::Worker,
+        workers::{self, Worker},
     },
     routing::{Routing, decider::Decider},
     shard_module::{Modules, follow_shards},
     shards::{
         activity::Activity,
         connect::Connector,
-        discovery,
-        discovery::{Discovery, DiscoveryEvents, DiscoveryHandle},
+        discovery::{self, Discovery, DiscoveryEvents, DiscoveryHandle},
         probe::{FailureReports, Prober, ProberHandle},
-        updates,
-        updates::ShardUpdates,
+        updates::{self, ShardUpdates},
     },
     tunnel_registry::Tunnels,
 };
@@ -66,7 +63,7 @@ pub(super) fn routing(
         moves,
         tunnels: Arc::clone(tunnels),
         cluster: membership.map(|membership| membership.handle().clone()),
-        haproxy: Arc::default(),
+        pin_listener: OnceLock::new(),
         decider: Arc::<Decider>::default(),
     })
 }

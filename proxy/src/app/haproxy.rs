@@ -6,6 +6,7 @@ use router_core::pin::DeciderId;
 use tokio::net::TcpListener;
 
 use crate::{
+    admin::AdminState,
     config::Config,
     haproxy::{self, HaproxyParts, INITIAL_RESYNC_TIMEOUT, metrics::PeeringMetrics},
     routing::Routing,
@@ -20,6 +21,7 @@ pub(super) async fn join(
     config: &Config,
     listener: TcpListener,
     routing: &Routing,
+    admin: &AdminState,
     peering_metrics: Arc<PeeringMetrics>,
     decider: DeciderId,
 ) {
@@ -37,7 +39,8 @@ pub(super) async fn join(
 
     let handle = haproxy::start(parts, listener);
     // This runs once per process, so `set` cannot fail. The admin API shows the peers during the wait.
-    let _ = routing.haproxy.set(handle.clone());
+    let _ = routing.pin_listener.set(Box::new(handle.clone()));
+    let _ = admin.haproxy.set(handle.clone());
 
     let synced = tokio::time::timeout(INITIAL_RESYNC_TIMEOUT, handle.learned()).await;
     if synced.is_err() {

@@ -255,7 +255,8 @@ impl Components {
         }
 
         if let Some((port, peering_metrics)) = self.haproxy.take() {
-            haproxy::join(config, port, &self.shared.routing, peering_metrics, DeciderId(base.replica.0)).await;
+            let decider = DeciderId(base.replica.0);
+            haproxy::join(config, port, &self.shared.routing, &self.admin.state, peering_metrics, decider).await;
         }
     }
 

@@ -34,7 +34,7 @@ impl Routing {
         let placed = self.resolve_and_pin(room, || Some(preference.clone())).await.ok();
 
         if let Some((shard, pin)) = placed {
-            self.notify_haproxy(room, name, shard, pin);
+            self.notify_listener(room, name, shard, pin);
         }
         self.tunnels.close_room(room, placed.map(|(shard, _)| shard));
         true

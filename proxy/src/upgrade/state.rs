@@ -37,7 +37,7 @@ pub(crate) fn owners<'a>(shared: &'a ProxyState, admin: &'a AdminState) -> [&'a 
         router: _,
         // The next process joins the cluster as a new replica, and peering with HAProxy prevents an upgrade.
         cluster: _,
-        haproxy: _,
+        pin_listener: _,
         // This comes from the configuration.
         path_tenant: _,
         // These influence no decision, or belong to one process.

@@ -21,7 +21,7 @@ pub(in crate::admin) async fn show(State(state): State<AdminState>) -> Result<Js
     let missing = || {
         ApiError::new(StatusCode::NOT_FOUND, "HAProxy peering is disabled: the configuration has no haproxy section")
     };
-    let mut view = View::clone(&state.routing.haproxy.get().ok_or_else(missing)?.view());
+    let mut view = View::clone(&state.haproxy.get().ok_or_else(missing)?.view());
 
     let findings = state.monitor.lock().evaluate(&state).findings;
     let is_blocking = |it: &&Finding| it.severity == Severity::Critical || BLOCKING_KINDS.contains(&it.kind);
