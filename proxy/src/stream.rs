@@ -15,6 +15,8 @@ use tokio::{
     net::TcpStream,
 };
 
+use crate::socket_options;
+
 /// Size of the thread-local read buffer.
 pub(crate) const SCRATCH_SIZE: usize = 64 * 1024;
 
@@ -85,6 +87,51 @@ pub(crate) enum Stream<T> {
     Plain(TcpStream),
     /// A TLS stream that has completed its handshake.
     Tls(Box<T>),
+}
+
+/// A stream that exposes its underlying TCP socket.
+pub(crate) trait OverTcp {
+    fn tcp(&self) -> &TcpStream;
+}
+
+impl OverTcp for TcpStream {
+    fn tcp(&self) -> &TcpStream {
+        self
+    }
+}
+
+impl<T: OverTcp> OverTcp for Box<T> {
+    fn tcp(&self) -> &TcpStream {
+        T::tcp(self)
+    }
+}
+
+impl<T: OverTcp> OverTcp for Stream<T> {
+    fn tcp(&self) -> &TcpStream {
+        match self {
+            Self::Plain(tcp) => tcp,
+            Self::Tls(tls) => tls.tcp(),
+        }
+    }
+}
+
+impl<T: OverTcp> Stream<T> {
+    pub(crate) fn is_tls(&self) -> bool {
+        matches!(self, Self::Tls(_))
+    }
+
+    /// Makes the connection end with a TCP reset when it is dropped. This is the only way to signal that a body
+    /// delimited by the end of the connection is incomplete (RFC 9112 §8). Omitting `close_notify` is not enough: many
+    /// clients tolerate that.
+    pub(crate) fn reset_on_drop(&self) {
+        socket_options::reset_on_close(self.tcp(), true);
+    }
+}
+
+impl<T> From<TcpStream> for Stream<T> {
+    fn from(tcp: TcpStream) -> Self {
+        Self::Plain(tcp)
+    }
 }
 
 impl<T: AsyncRead + Unpin> AsyncRead for Stream<T> {

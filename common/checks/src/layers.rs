@@ -29,7 +29,8 @@ const PROXY: &[&[&str]] = &[
     &["log"],
     &["liveness"],
     &["carry", "config"],
-    &["clock", "framing", "socket_options", "stream"],
+    &["stream"],
+    &["clock", "framing", "socket_options"],
 ];
 
 /// Layers of the submodules of `request`.

@@ -11,7 +11,10 @@ use parking_lot::{Mutex, MutexGuard};
 use router_core::shard::ShardId;
 
 use super::{http1::forwarded::ClientId, workers};
-use crate::shards::connect::{Connector, OverTcp, ShardStream};
+use crate::{
+    shards::connect::{Connector, ShardStream},
+    stream::OverTcp,
+};
 
 /// The connection pool, with one partition per worker. Workers do not share connections, because a socket's readiness
 /// events go to the worker that opened it.

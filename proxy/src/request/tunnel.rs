@@ -43,8 +43,8 @@ use super::limits::{Reservation, TRANSFER_BYTES};
 use crate::{
     metrics::{RequestOutcome, TunnelOutcome},
     request::{
-        ProxyState, access_log,
-        access_log::{EndedRequest, Served},
+        ProxyState,
+        access_log::{self, EndedRequest, Served},
         grace::{RESTART_TIMEOUT, wait_for_restart},
         http1::{
             client::ClientStream, forwarded::Origin, linger::close_gracefully, refusal::Refusal, response::set_headers,
@@ -54,8 +54,9 @@ use crate::{
         limits::ShardPermit,
     },
     routing::{PinOutcome, Routed},
-    shards::connect::{OverTcp, ShardStream},
+    shards::connect::ShardStream,
     socket_options,
+    stream::OverTcp,
 };
 
 /// Timeout for writing the response head to the client. `front.write_timeout` applies if it is shorter.

@@ -45,11 +45,6 @@ pub(crate) struct Connector {
 /// A connection to a shard.
 pub(crate) type ShardStream = Stream<TlsToShard>;
 
-/// A stream that exposes its underlying TCP socket.
-pub(crate) trait OverTcp {
-    fn tcp(&self) -> &TcpStream;
-}
-
 impl Connector {
     /// Sets the TLS configuration for new connections; `None` selects plain TCP.
     pub(crate) fn set(&self, tls: Option<ClientTls>) {
@@ -189,20 +184,5 @@ impl Connector {
             self.prepare_check(tcp, address).await
         };
         Ok(select_ok(addresses.iter().map(|address| Box::pin(connect(*address)))).await?.0)
-    }
-}
-
-impl OverTcp for TcpStream {
-    fn tcp(&self) -> &TcpStream {
-        self
-    }
-}
-
-impl OverTcp for ShardStream {
-    fn tcp(&self) -> &TcpStream {
-        match self {
-            Self::Plain(tcp) => tcp,
-            Self::Tls(tls) => tls.tcp(),
-        }
     }
 }

@@ -36,11 +36,11 @@ use crate::{
         },
         http2::{ReadLimit, RequestBody, Responder},
         info::RequestInfo,
-        upstream,
-        upstream::{Attempts, Dialled},
+        upstream::{self, Attempts, Dialled},
     },
     routing::{PinOutcome, Routed},
-    shards::connect::{OverTcp, ShardStream},
+    shards::connect::ShardStream,
+    stream::OverTcp,
 };
 
 /// Hop-by-hop headers that a simple request may have. They are not forwarded.

@@ -40,7 +40,7 @@ use super::{
 use crate::{
     request::limits::{BodyPace, ConnectionPermit},
     socket_options,
-    stream::poll_read_into,
+    stream::{OverTcp, poll_read_into},
 };
 
 /// Maximum number of bytes buffered from the client while a response is pending. Large enough for a small body.
@@ -111,7 +111,7 @@ impl ClientStream {
 
     /// Returns the client's address and the address that it connected to, for a PROXY header. Makes a system call.
     pub(crate) fn addresses(&self) -> Option<(SocketAddr, SocketAddr)> {
-        Some((self.peer, self.tcp.socket().local_addr().ok()?))
+        Some((self.peer, self.tcp.tcp().local_addr().ok()?))
     }
 
     /// Returns whether the proxy terminates TLS on this connection.
@@ -120,12 +120,12 @@ impl ClientStream {
     }
 
     pub(crate) fn socket(&self) -> &TcpStream {
-        self.tcp.socket()
+        self.tcp.tcp()
     }
 
     /// Returns the socket, unless the connection uses TLS.
     pub(crate) fn plain_socket(&self) -> Option<&TcpStream> {
-        (!self.is_tls()).then(|| self.tcp.socket())
+        (!self.is_tls()).then(|| self.tcp.tcp())
     }
 
     /// Waits for the first byte of the next request without holding a buffer. Returns `false` if the client
@@ -246,7 +246,7 @@ impl ClientStream {
     /// Closes a connection between two requests. The close is graceful if the client is still receiving the last
     /// response.
     pub(crate) async fn close_idle(mut self) {
-        if socket_options::delivery(self.tcp.socket()).pending > 0 {
+        if socket_options::delivery(self.tcp.tcp()).pending > 0 {
             self.close().await;
         }
     }
@@ -389,7 +389,7 @@ impl Shutdown for ClientStream {
 
 impl UniqueID for ClientStream {
     fn id(&self) -> UniqueIDType {
-        self.tcp.as_raw_fd()
+        self.tcp.tcp().as_raw_fd()
     }
 }
 

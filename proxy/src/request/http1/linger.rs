@@ -18,7 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::transport::Transport;
 use crate::{
     request::limits::{Progress, Reservation},
-    stream::with_scratch,
+    stream::{OverTcp, with_scratch},
 };
 
 /// Time for which input is discarded after the client's machine has received all data.
@@ -79,7 +79,7 @@ impl Linger {
                 ready!(progress.poll_due(cx));
             }
 
-            self.undelivered = progress.measure(transport.socket());
+            self.undelivered = progress.measure(transport.tcp());
             reservation.set_buffers(self.undelivered.max(1));
 
             let timeout = if self.undelivered > 0 { self.delivery_timeout } else { self.close_timeout };

@@ -18,8 +18,9 @@ use crate::{
         upstream::{self, Attempts},
     },
     routing::Routed,
-    shards::connect::{OverTcp, ShardStream},
+    shards::connect::ShardStream,
     socket_options,
+    stream::OverTcp,
 };
 
 /// Timeout for a room's handshake with a slow shard. It is the default of nginx's `proxy_read_timeout`.

@@ -24,8 +24,7 @@ use super::frames::FrameScanner;
 use crate::{
     metrics::{CloseReason, Label},
     request::upstream,
-    shards::connect::OverTcp,
-    stream::with_scratch,
+    stream::{OverTcp, with_scratch},
     tunnel_registry::{CloseCause, Tunnel, TunnelGuard},
 };
 

@@ -23,13 +23,13 @@ use crate::{
     metrics::{Direction, ShardMetrics, TunnelOutcome},
     prediction::{Prediction, Scenario},
     request::{
-        ProxyState, access_log,
-        access_log::EndedTunnel,
+        ProxyState,
+        access_log::{self, EndedTunnel},
         limits::{ConnectionPermit, ShardPermit},
     },
     routing::{PinOutcome, Routed},
-    shards::connect::OverTcp,
     socket_options,
+    stream::OverTcp,
     tunnel_registry::{CloseCause, HealthChange, Tunnel, TunnelGuard},
 };
 

@@ -17,8 +17,8 @@ use tokio::{
 };
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-use super::{OverTcp, queue::Queue, sessions::Sessions};
-use crate::config::shard_tls::ClientTls;
+use super::{queue::Queue, sessions::Sessions};
+use crate::{config::shard_tls::ClientTls, stream::OverTcp};
 
 /// Maximum number of addresses with a session cache. Addresses change as pods are replaced, so the caches are cleared
 /// at this limit.
@@ -112,7 +112,7 @@ impl TlsToShard {
     }
 }
 
-impl OverTcp for Box<TlsToShard> {
+impl OverTcp for TlsToShard {
     fn tcp(&self) -> &TcpStream {
         self.stream.get_ref().0
     }

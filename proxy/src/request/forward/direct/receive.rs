@@ -17,15 +17,14 @@ use crate::{
     request::{
         forward::{
             context::{MAX_SMALL_MESSAGE, QUIET_TIMEOUT},
-            response,
-            response::{ResponseError, ResponseHead, ResponseOptions},
+            response::{self, ResponseError, ResponseHead, ResponseOptions},
         },
         http1::response_body::ResponseBody,
         limits::{Reservation, TRANSFER_BYTES},
     },
-    shards::connect::{OverTcp, ShardStream},
+    shards::connect::ShardStream,
     socket_options,
-    stream::poll_read_large,
+    stream::{OverTcp, poll_read_large},
 };
 
 impl Direct<'_> {

@@ -18,8 +18,9 @@ use super::socket::{LentSocket, NewSession, Upstream};
 use crate::{
     request::{ProxyState, forward::context::RequestContext, upstream},
     routing::PinOutcome,
-    shards::connect::{OverTcp, ShardStream},
+    shards::connect::ShardStream,
     socket_options,
+    stream::OverTcp,
 };
 
 /// Size of the buffer that joins pingora's small writes, such as a chunk and its framing, into one segment.

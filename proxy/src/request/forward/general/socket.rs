@@ -27,9 +27,9 @@ use crate::{
         limits::{Reservation, TRANSFER_BYTES},
     },
     routing::Routing,
-    shards::connect::{OverTcp, ShardStream},
+    shards::connect::ShardStream,
     socket_options,
-    stream::{SCRATCH_SIZE, poll_read_into},
+    stream::{OverTcp, SCRATCH_SIZE, poll_read_into},
 };
 
 /// Size of a read while buffers are scarce. It is small because pingora queues the data of up to eleven reads for a

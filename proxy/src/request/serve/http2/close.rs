@@ -11,6 +11,7 @@ use crate::{
         limits::Reservation,
     },
     socket_options,
+    stream::OverTcp,
 };
 
 /// Number of delivered bytes from which a connection waits for the client to close first. At this amount, half of the
@@ -65,7 +66,7 @@ impl Connection<'_, '_> {
         let idle_for = if self.requests.is_empty() { self.idle_since.elapsed() } else { Duration::ZERO };
         let timeout = self.settings.front.write_timeout.saturating_sub(idle_for);
 
-        let sent = self.socket.with_transport(|transport| socket_options::delivery(transport.socket()));
+        let sent = self.socket.with_transport(|transport| socket_options::delivery(transport.tcp()));
         let is_large = sent.acknowledged >= MIN_ACKNOWLEDGED_BYTES;
         Linger::new(self.endpoints.peer, timeout, if is_large { timeout } else { Duration::ZERO })
     }
@@ -73,7 +74,7 @@ impl Connection<'_, '_> {
 
 impl Drop for Connection<'_, '_> {
     fn drop(&mut self) {
-        let pending = || self.socket.with_transport(|transport| socket_options::delivery(transport.socket())).pending;
+        let pending = || self.socket.with_transport(|transport| socket_options::delivery(transport.tcp())).pending;
 
         let is_interrupted = self.is_shutting_down && self.is_closing();
         if is_interrupted && (self.h2.has_streams() || pending() > 0) {

@@ -3,7 +3,7 @@
 use std::task::{Context, Poll};
 
 use super::{Relay, TunnelEnd};
-use crate::{request::limits::Reservation, shards::connect::OverTcp, socket_options};
+use crate::{request::limits::Reservation, socket_options, stream::OverTcp};
 
 impl<C: OverTcp, S: OverTcp> Relay<C, S> {
     /// Updates the tunnel's reservation after [`Self::poll`] has returned `polled`. The tunnel ends if its data does

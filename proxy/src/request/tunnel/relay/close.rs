@@ -19,8 +19,8 @@ use super::{
 };
 use crate::{
     request::tunnel::frames::{CLIENT_STREAM_END, STREAM_ERROR, close_frame},
-    shards::connect::OverTcp,
     socket_options,
+    stream::OverTcp,
     tunnel_registry::{CloseCause, HealthChange, Tunnel},
 };
 
