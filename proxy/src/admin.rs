@@ -78,7 +78,7 @@ const MAX_SCANS: usize = 2;
 #[derive(Clone)]
 pub(crate) struct AdminState {
     routing: Arc<Routing>,
-    modules: Arc<Modules>,
+    pub(crate) modules: Arc<Modules>,
     pub(crate) updates: ShardUpdates,
     readiness: Readiness,
     /// Bearer token for write requests. Replaced on reload.

@@ -17,6 +17,7 @@ mod start;
 use std::{
     io::{self, Write},
     path::PathBuf,
+    sync::Arc,
     time::Duration,
 };
 
@@ -201,6 +202,7 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
             let socket = socket_path.unwrap_or_default();
             let old = OldProcess {
                 shared,
+                modules: Arc::clone(&reloader.admin.modules),
                 connections,
                 close_idle,
                 socket,

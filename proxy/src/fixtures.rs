@@ -94,6 +94,7 @@ pub(crate) fn routing(shards: &[&str]) -> Routing {
         events,
         tunnels,
         cluster: None,
+        sessions: Arc::default(),
         pin_listener: OnceLock::new(),
         decider: Arc::default(),
     }

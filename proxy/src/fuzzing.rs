@@ -21,7 +21,7 @@ fuzz_targets! {
     /// Fuzzes the chunked body decoder.
     chunks = crate::request::http1::fuzzing::chunks;
     /// Fuzzes the WebSocket frame parser.
-    ws_frames = crate::request::tunnel::fuzzing::frames;
+    ws_frames = crate::xmpp::fuzzing::frames;
     /// Fuzzes the forwarding of a client's upgrade request to a shard.
     upgrade = crate::request::tunnel::fuzzing::upgrade;
     /// Fuzzes the parser for a shard's response to an upgrade.

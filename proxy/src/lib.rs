@@ -25,7 +25,10 @@ mod liveness;
 mod local_error;
 mod log;
 mod media;
+mod media_loss;
 mod meeting_check;
+mod meeting_hooks;
+mod meetings;
 pub mod metrics;
 mod moves;
 mod prediction;
@@ -40,6 +43,7 @@ mod socket_options;
 mod stream;
 mod tunnel_registry;
 mod upgrade;
+mod xmpp;
 
 // Re-exports that keep the module paths of earlier releases working.
 #[doc(hidden)]

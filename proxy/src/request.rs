@@ -3,14 +3,14 @@
 pub(crate) mod access_log;
 mod bosh;
 pub(crate) mod forward;
-mod grace;
+pub(crate) mod grace;
 pub(crate) mod http1;
 mod http2;
-mod info;
-mod join_steps;
+pub(crate) mod info;
+pub(crate) mod join_steps;
 pub(crate) mod limits;
 pub(crate) mod list_reload;
-mod media_loss;
+pub(crate) mod meetings;
 pub(crate) mod pool;
 mod room_api;
 mod routes;

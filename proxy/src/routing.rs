@@ -29,7 +29,12 @@ use self::{
     service::Service,
 };
 use crate::{
-    clock::Clock, config::Front, events::Events, metrics::Metrics, moves::Moves, replicas::ClusterHandle,
+    clock::Clock,
+    config::Front,
+    events::Events,
+    metrics::Metrics,
+    moves::Moves,
+    replicas::{ClusterHandle, sessions::SuspendedSessions},
     tunnel_registry::Tunnels,
 };
 
@@ -50,6 +55,8 @@ pub(crate) struct Routing {
     pub(crate) tunnels: Arc<Tunnels>,
     /// Handle to the other replicas, if clustering is configured.
     pub(crate) cluster: Option<ClusterHandle>,
+    /// What is known about XMPP sessions that their clients may resume through any replica.
+    pub(crate) sessions: Arc<SuspendedSessions>,
     /// Set once peering with HAProxy has started.
     pub(crate) pin_listener: OnceLock<Box<dyn PinListener>>,
     /// Tracks whether this process or its successor places rooms.

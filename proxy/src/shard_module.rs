@@ -36,7 +36,7 @@ use tokio::sync::watch;
 
 pub(crate) use self::{
     attendance::Attendance,
-    connection::{FEED_HEADER, Status, is_feed_header},
+    connection::Status,
     follow::follow_shards,
     protocol::Health,
     restarts::Uptime,

@@ -14,7 +14,7 @@ use crate::{
     meeting_check::{Checker, MeetingCheck},
     moves::Moves,
     readiness::Readiness,
-    replicas::membership::Membership,
+    replicas::{membership::Membership, sessions::SuspendedSessions},
     request::{
         ProxyState, list_reload,
         tls::{Tls, cert_store::CertificateStatus},
@@ -50,6 +50,7 @@ pub(super) fn routing(
     base: &Base,
     tunnels: &Arc<Tunnels>,
     moves: Moves,
+    sessions: Arc<SuspendedSessions>,
     membership: Option<&Membership>,
 ) -> Arc<Routing> {
     let Base { clock, metrics, events, hasher, router, .. } = base;
@@ -63,6 +64,7 @@ pub(super) fn routing(
         moves,
         tunnels: Arc::clone(tunnels),
         cluster: membership.map(|membership| membership.handle().clone()),
+        sessions,
         pin_listener: OnceLock::new(),
         decider: Arc::<Decider>::default(),
     })

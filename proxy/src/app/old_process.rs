@@ -13,8 +13,8 @@ use tokio::{
 use crate::{
     app::shutdown::{GRACE_TIMEOUT, SignalAction, Signals},
     liveness::TASKS,
-    request::ProxyState,
-    request::limits::Connections,
+    request::{ProxyState, limits::Connections},
+    shard_module::Modules,
     upgrade::{
         link,
         new_process::NewProcess,
@@ -36,6 +36,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A process that has handed over and only serves its remaining connections.
 pub(crate) struct OldProcess {
     pub(crate) shared: Arc<ProxyState>,
+    pub(crate) modules: Arc<Modules>,
     pub(crate) connections: Connections,
     /// Signal that closes idle connections when it is set to true.
     pub(crate) close_idle: watch::Sender<bool>,
@@ -65,7 +66,7 @@ impl OldProcess {
         let link_task = tokio::spawn(TASKS.restarting("upgrade link", start));
 
         if self.wait(signals).await {
-            self.shared.modules.sign_off().await;
+            self.modules.sign_off().await;
         } else {
             self.close_idle.send_replace(true);
             tracing::info!(

@@ -172,8 +172,8 @@ impl Reloader {
         self.shared.connector.set_site(extensions.jitsi.clone());
         self.shared.routing.set_site(extensions.jitsi.as_ref());
         self.shared.settings.store(Arc::new(settings));
-        self.shared.modules.configure(&config, &extensions);
-        self.shared.meeting_check.configure(&config, &extensions, &self.shared.routing);
+        self.admin.modules.configure(&config, &extensions);
+        self.admin.meeting_check.configure(&config, &extensions, &self.shared.routing);
 
         let connections_differ =
             self.config.shards.tls != config.shards.tls || self.config.shards.send_proxy != config.shards.send_proxy;

@@ -29,6 +29,7 @@ use crate::{
     liveness::TASKS,
     media::{MediaParts, MediaPort, MediaRouter},
     meeting_check::MeetingCheck,
+    meetings::Meetings,
     moves::Moves,
     readiness::Readiness,
     replicas::{ClusterParts, membership::Membership, mesh::Mesh, metrics::ReplicaMetrics},
@@ -45,8 +46,7 @@ use crate::{
     shards::{
         discovery::DiscoveryHandle,
         probe::{FailureReports, ProberHandle},
-        updates,
-        updates::ShardUpdates,
+        updates::{self, ShardUpdates},
     },
     tunnel_registry::Tunnels,
     upgrade::{hand_over::Snapshots, socket::UpgradeSocket, sockets::Sockets, state, takeover::Takeover},
@@ -143,7 +143,7 @@ impl Components {
             snapshots.iter_mut().for_each(Snapshots::start);
         }
 
-        let routing = routing(base, &tunnels, moves, membership.as_ref());
+        let routing = routing(base, &tunnels, moves, sessions, membership.as_ref());
         routing.set_site(extensions.jitsi.as_ref());
 
         let discovery_events = updates::discovery_events(metrics, &readiness, *clock);
@@ -175,14 +175,19 @@ impl Components {
             admin.open();
         }
 
+        let meetings = Arc::new(Meetings {
+            routing: Arc::clone(&routing),
+            modules,
+            check: meeting_check,
+            failure_reports: failure_reports.clone(),
+        });
+
         let workers = start_workers(config, base)?;
         let shared = Arc::new(ProxyState {
             routing,
             metrics: Arc::clone(metrics),
             tunnels,
-            sessions,
-            modules,
-            meeting_check,
+            meetings,
             limits: Limits::default(),
             budgets: Budgets::new(capacity, Arc::clone(metrics)),
             pools: std::array::from_fn(|_| Pool::new(workers.len())),

@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     config::{Login, defaults::BOSH_PATH},
-    shard_module::FEED_HEADER,
+    shards::http::FEED_HEADER,
 };
 
 /// Mean interval between inspections of a healthy shard. Each inspection opens a new XMPP session, because an existing

@@ -18,10 +18,10 @@ use crate::{
     routing::{Location, RequestTarget, Routing},
 };
 
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Time for which a participant waits for its shard to restart if the room has nowhere else to go. It is enough for a
 /// reboot, and less than the two minutes for which the shard module keeps a seat.
-pub(super) const RESTART_TIMEOUT: Duration = Duration::from_secs(100);
+pub(crate) const RESTART_TIMEOUT: Duration = Duration::from_secs(100);
 /// Additional time that a request waits after the shard's grace period, because that period starts slightly later on
 /// other replicas.
 const EXTRA_DELAY: Duration = Duration::from_secs(1);

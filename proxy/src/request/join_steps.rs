@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Returns the hash by which the account tells rooms or addresses apart.
-pub(super) fn party(value: impl Hash) -> u64 {
+pub(crate) fn party(value: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
 }
 
@@ -19,7 +19,7 @@ pub(super) fn record_file(shared: &ProxyState, routed: &Routed, request: &Reques
     let Some(subject) = file_subject(routed, request) else { return };
 
     // Scanners ask for names such as `/admin` by address, and so may reach another site on the shard.
-    if subject == Subject::Page && !(is_from_person(request) && shared.meeting_check.is_domain(request.host)) {
+    if subject == Subject::Page && !(is_from_person(request) && shared.meetings.is_domain(request.host)) {
         return;
     }
 

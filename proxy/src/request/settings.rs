@@ -20,7 +20,6 @@ use super::{
 };
 use crate::{
     config::{AccessLog, Config, Extensions, Front, Jitsi, RouteAction, Tunnels, Upstream},
-    meeting_check::RejoinPolicy,
     routing::{RequestTarget, Routed},
     socket_options::LOST_PEER_TIMEOUT,
 };
@@ -92,8 +91,8 @@ impl Settings {
     }
 
     /// Returns the names that the XMPP domain may have, for a request with this `Host`.
-    pub(crate) fn xmpp_domains<'a>(&'a self, host: &'a [u8], rejoin: &'a RejoinPolicy) -> Vec<&'a str> {
-        let from_muc = rejoin.muc_domains.iter().filter_map(|domain| Some(domain.split_once('.')?.1));
+    pub(crate) fn xmpp_domains<'a>(&'a self, host: &'a [u8], muc_domains: &'a [String]) -> Vec<&'a str> {
+        let from_muc = muc_domains.iter().filter_map(|domain| Some(domain.split_once('.')?.1));
         let host_name = str::from_utf8(host).ok().and_then(|host| host.split(':').next());
 
         from_muc.chain(self.xmpp_domains.iter().map(String::as_str)).chain(host_name).collect()

@@ -9,16 +9,14 @@ use super::{
     grace,
     http1::refusal::Refusal,
     limits::{Admission, Budgets, Limits, ShardPermit},
+    meetings::MeetingHooks,
     pool::Pool,
     settings::Settings,
 };
 use crate::{
-    meeting_check::MeetingCheck,
     metrics::{Metrics, RequestOutcome, ShardMetrics},
     readiness::Readiness,
-    replicas::sessions::SuspendedSessions,
     routing::{NO_SHARD, PinOutcome, RequestTarget, Routed, Routing},
-    shard_module::Modules,
     shards::{connect::Connector, probe::FailureReports},
     tunnel_registry::Tunnels,
 };
@@ -28,9 +26,7 @@ pub(crate) struct ProxyState {
     pub(crate) routing: Arc<Routing>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) tunnels: Arc<Tunnels>,
-    pub(crate) sessions: Arc<SuspendedSessions>,
-    pub(crate) modules: Arc<Modules>,
-    pub(crate) meeting_check: Arc<MeetingCheck>,
+    pub(crate) meetings: Arc<dyn MeetingHooks>,
     pub(crate) limits: Limits,
     pub(crate) budgets: Arc<Budgets>,
     /// Idle connections to shards, and to the servers of routes.

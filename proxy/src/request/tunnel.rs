@@ -1,21 +1,14 @@
 //! Tunnels: WebSocket connections that the proxy relays without pingora. `docs/architecture.md` explains why.
 
 mod attempt;
-mod evidence;
-mod frames;
+pub(crate) mod frames;
 #[cfg(any(fuzzing, test))]
 pub(crate) mod fuzzing;
-mod handshake;
-mod join;
-mod messages;
-mod observer;
+pub(crate) mod handshake;
 pub(crate) mod opaque;
 mod outcome;
-mod ping;
-mod rejoin;
 mod relay;
 mod session;
-mod xmpp;
 
 use std::{
     fmt, io,
@@ -30,14 +23,12 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-pub(super) use self::xmpp::is_known_resumption;
 use self::{
     attempt::attempt,
     handshake::{UpgradeError, UpgradeResponse},
     outcome::AttemptOutcome,
     relay::Relay,
     session::Session,
-    xmpp::XmppSession,
 };
 use super::limits::{Reservation, TRANSFER_BYTES};
 use crate::{
@@ -120,7 +111,7 @@ fn count(shared: &ProxyState, routed: &Routed, for_shard: TunnelOutcome, for_rou
 /// Opens a tunnel and spawns its task, or sends an error response and closes the connection.
 pub(crate) async fn open(shared: &Arc<ProxyState>, mut client: ClientStream, mut upgrade: Upgrade<'_>) {
     let time_limit = shared.settings.load().tunnels.handshake_timeout;
-    let is_resuming = is_known_resumption(shared, upgrade.request);
+    let is_resuming = shared.meetings.is_known_resumption(upgrade.request);
     let mut deadline =
         if is_resuming { upgrade.started + RESTART_TIMEOUT } else { Instant::now() + UPGRADE_RETRY_TIMEOUT };
     let mut searched = Vec::new();
@@ -262,18 +253,19 @@ async fn start(
 
     let peer = client.peer();
     let (mut client, client_bytes, connection_permit) = client.into_parts();
-    let mut xmpp = if response.xmpp { XmppSession::new(shared, &routed, request, &client_bytes) } else { None };
+    let mut xmpp = if response.xmpp { Arc::clone(&shared.meetings).follow_tunnel(&routed, request) } else { None };
+    if let Some(xmpp) = &mut xmpp {
+        xmpp.scan_client(&client_bytes);
+    }
 
     let mut result = handshake::send(&mut client, &response.head, time_limit).await;
     if let Some(xmpp) = &mut xmpp
         && result.is_ok()
         && client_bytes.is_empty()
         && let Some(room) = routed.key()
-        && xmpp.resumes_after_failure(shared, (room, routed.shard), request)
+        && xmpp.resumes_after_failure((room, routed.shard), request)
     {
-        let pin = (room, routed.shard);
-        let login = xmpp.observe_resumption(&mut client, &mut shard, &mut response.rest, time_limit, shared, pin);
-        result = Box::pin(login).await;
+        result = xmpp.relay_login(&mut client, &mut shard, &mut response.rest, time_limit, (room, routed.shard)).await;
     } else if let Some(xmpp) = &mut xmpp {
         xmpp.scan_shard(&response.rest);
     }

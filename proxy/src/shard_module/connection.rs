@@ -12,12 +12,10 @@ use crate::{
     config::{Config, Jitsi, defaults::BOSH_PATH},
     shards::{
         connect::Connector,
-        http::{self, Request, ResponseHead},
+        http::{self, FEED_HEADER, Request, ResponseHead},
     },
 };
 
-/// In a request, this header names the protocol's version. In a response, it lists the supported versions.
-pub(crate) const FEED_HEADER: &str = "roompin-feed";
 const VERSION: &str = "1";
 /// Timeout for a response. A busy shard stays connected, so that rooms that move there keep their protection.
 const RESPONSE_TIMEOUT: Duration = MAX_SILENCE;
@@ -27,12 +25,6 @@ const MAX_RATE_LIMIT_RETRIES: u32 = 5;
 /// Maximum size of a response body. The module puts about 512 KiB of records into one response. The limit is well above
 /// that, because JSON escaping enlarges the records and the response also lists lookups.
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
-
-/// Returns whether Prosody would read this header name as `FEED_HEADER`, and so pass the request to the module's feed.
-/// Prosody treats `_` in a header name as `-`.
-pub(crate) fn is_feed_header(name: &str) -> bool {
-    name.eq_ignore_ascii_case(FEED_HEADER) || name.eq_ignore_ascii_case("roompin_feed")
-}
 
 /// The state of the connection to a shard's module.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

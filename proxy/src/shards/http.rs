@@ -27,6 +27,10 @@ const READ_BYTES: usize = 2_048;
 /// Maximum size of a body that is discarded so that the connection can be reused.
 const MAX_DISCARDED_BYTES: usize = 128 * 1_024;
 
+/// The header of the shard module's feed, which only the proxy itself may send. In a request, it names the protocol's
+/// version. In a response, it lists the supported versions.
+pub(crate) const FEED_HEADER: &str = "roompin-feed";
+
 /// The name of this process in the `CDN-Loop` header, by which it recognises a shard's address that leads back to it.
 pub(crate) static OWN_NAME: LazyLock<String> = LazyLock::new(|| format!("roompin-{:016x}", rand::random::<u64>()));
 

@@ -123,7 +123,7 @@ impl HandOver {
 
         self.send_overrides(&mut stream).await?;
         if format == StateFormat::Sections {
-            self.send_sections(&mut stream, &state::early_owners(&self.shared.meeting_check)).await?;
+            self.send_sections(&mut stream, &state::early_owners(&self.admin.meeting_check)).await?;
         }
 
         let mut sent = PinSender::new(self.room_key);
@@ -142,7 +142,9 @@ impl HandOver {
         }
         match format {
             StateFormat::Sections => self.send_sections(&mut stream, &state::owners(&self.shared, &self.admin)).await?,
-            StateFormat::Messages { takes_records } => released::send(&mut stream, &self.shared, takes_records).await?,
+            StateFormat::Messages { takes_records } => {
+                released::send(&mut stream, &self.shared.routing, &self.admin.modules, takes_records).await?
+            }
         }
 
         self.shared.routing.decider.pause();

@@ -70,7 +70,7 @@ pub(super) async fn serve_old(stream: UnixStream, pid: i32, shared: Arc<ProxySta
                     });
                 }
                 Ok(Frame::Message(Message::Session(session))) => {
-                    shared.sessions.publish_sealed(session, shared.routing.cluster.as_ref());
+                    shared.routing.sessions.publish_sealed(session, shared.routing.cluster.as_ref());
                 }
                 Ok(Frame::Message(Message::Responding(names))) => {
                     let shards = shared.routing.router.shards();
@@ -135,7 +135,7 @@ pub(crate) async fn follow_new(stream: UnixStream, shared: &ProxyState) -> io::R
     let mut waiting: HashMap<u64, oneshot::Sender<QueryResult>> = HashMap::new();
     let mut tickets = 0;
     let mut reported = BTreeMap::new();
-    let mut sessions = shared.sessions.subscribe();
+    let mut sessions = shared.routing.sessions.subscribe();
     let mut slow_shards = SlowShards::default();
     let mut sends_updates = false;
     let mut tick = tokio::time::interval(REPORT_INTERVAL);

@@ -11,7 +11,7 @@ use tokio::net::UnixStream;
 use super::wire::{self, Message};
 use crate::{
     config::Probes,
-    request::ProxyState,
+    routing::Routing,
     shard_module::{Modules, TransferredRecord},
 };
 
@@ -29,14 +29,19 @@ impl StateFormat {
 }
 
 /// Sends the shards that are down and, if the new process takes them, the shard module's records.
-pub(super) async fn send(stream: &mut UnixStream, shared: &ProxyState, takes_records: bool) -> io::Result<()> {
+pub(super) async fn send(
+    stream: &mut UnixStream,
+    routing: &Routing,
+    modules: &Modules,
+    takes_records: bool,
+) -> io::Result<()> {
     if takes_records {
-        for record in shared.modules.export_records() {
+        for record in modules.export_records() {
             wire::send(stream, &Message::Record(Box::new(record))).await?;
         }
     }
 
-    let opinions = shared.routing.router.opinions(shared.routing.clock.now());
+    let opinions = routing.router.opinions(routing.clock.now());
     let down = opinions.into_iter().filter(|(_, down, _)| *down).map(|(shard, ..)| shard).collect();
     wire::send(stream, &Message::Down(down)).await
 }

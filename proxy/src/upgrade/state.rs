@@ -12,10 +12,8 @@ pub(crate) fn early_owners(meeting_check: &MeetingCheck) -> [&dyn Owner; 1] {
 pub(crate) fn owners<'a>(shared: &'a ProxyState, admin: &'a AdminState) -> [&'a dyn Owner; 3] {
     let ProxyState {
         routing,
-        modules,
-        sessions,
-        // This is an early owner.
-        meeting_check: _,
+        // `admin` has the same handles: the modules, and the meeting check, which is an early owner.
+        meetings: _,
         // Connections stay in their process, and the old one reports its tunnels over the link.
         tunnels: _,
         budgets: _,
@@ -33,6 +31,7 @@ pub(crate) fn owners<'a>(shared: &'a ProxyState, admin: &'a AdminState) -> [&'a 
     } = shared;
 
     let Routing {
+        sessions,
         // `admin.updates` carries the router, because it has to publish the changes.
         router: _,
         // The next process joins the cluster as a new replica, and peering with HAProxy prevents an upgrade.
@@ -50,7 +49,7 @@ pub(crate) fn owners<'a>(shared: &'a ProxyState, admin: &'a AdminState) -> [&'a 
         decider: _,
     } = &**routing;
 
-    [&admin.updates, &**modules, &**sessions]
+    [&admin.updates, &*admin.modules, &**sessions]
 }
 
 /// Returns the owners whose state is small and holds operators' commands. It is sent while placement is paused.

@@ -157,7 +157,7 @@ impl Takeover {
         let Routing { router, clock, .. } = &*shared.routing;
         predecessor.take_over(router, *clock).await?;
 
-        predecessor.released.import_records(&shared.modules);
+        predecessor.released.import_records(&admin.modules);
         admin.updates.publish(&router.handle_all(predecessor.released.check_results(probes), clock.now()));
 
         self.import(&state::owners(shared, admin), *clock);

@@ -8,9 +8,8 @@ use std::net::{IpAddr, SocketAddr};
 use http::{HeaderName, HeaderValue};
 use ipnet::IpNet;
 
+use crate::shards::http::FEED_HEADER;
 pub(crate) use crate::shards::http::OWN_NAME;
-
-use crate::shard_module::is_feed_header;
 
 /// The forwarding headers that the proxy sets on upstream requests.
 pub(crate) const HEADERS: [HeaderName; 4] = [FOR, PROTO, HOST, REAL_IP];
@@ -182,6 +181,12 @@ fn joined<'a>(chain: impl Iterator<Item = &'a [u8]>) -> Option<Vec<u8>> {
     }
 
     (!list.is_empty()).then_some(list)
+}
+
+/// Returns whether Prosody would read this header name as `FEED_HEADER`, and so pass the request to the module's feed.
+/// Prosody treats `_` in a header name as `-`.
+fn is_feed_header(name: &str) -> bool {
+    name.eq_ignore_ascii_case(FEED_HEADER) || name.eq_ignore_ascii_case("roompin_feed")
 }
 
 #[cfg(test)]

@@ -29,7 +29,6 @@ use crate::{
         room_api::Api,
         routes::{Arrival, Decision, Reply},
         settings::Settings,
-        tunnel::is_known_resumption,
     },
 };
 
@@ -148,8 +147,8 @@ impl ConnectionHandler {
                 }
 
                 if let Some(api) = api {
-                    let rejoin = shared.meeting_check.rejoin();
-                    let domains = settings.xmpp_domains(request.host, &rejoin);
+                    let muc_domains = shared.meetings.muc_domains();
+                    let domains = settings.xmpp_domains(request.host, &muc_domains);
 
                     if let Some(named) = api.target(&request.url, &target.target, body, &domains) {
                         target.releases = settings.prefer.releases_of(&named, &request.url);
@@ -243,7 +242,7 @@ impl ConnectionHandler {
         started: Instant,
     ) -> Result<(), NotForwarded> {
         let Target::Room(name) = target else { return Ok(()) };
-        if !is_known_resumption(&self.shared, request) {
+        if !self.shared.meetings.is_known_resumption(request) {
             return Ok(());
         }
 

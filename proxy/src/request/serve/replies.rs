@@ -9,8 +9,7 @@ use super::ConnectionHandler;
 use crate::{
     metrics::{FrontRefusal, RequestOutcome},
     request::{
-        access_log,
-        access_log::{EndedRequest, Served},
+        access_log::{self, EndedRequest, Served},
         bosh,
         http1::{
             client::{ClientStream, ReadHeadError},
@@ -19,7 +18,6 @@ use crate::{
             response::LocalResponse,
         },
         info::{GeneratedId, RequestInfo},
-        media_loss,
         routes::{Arrival, Decision, ProcessState, Reply, ReplyKind},
         settings::Settings,
     },
@@ -53,7 +51,7 @@ impl ConnectionHandler {
         let shard = routed.shard()?;
 
         let is_new_session = bosh::session(body).is_none();
-        if !is_new_session || !self.shared.modules.refuses_call(room, &shard.name) {
+        if !is_new_session || !self.shared.meetings.refuses_call(room, &shard.name) {
             return None;
         }
 
@@ -69,11 +67,11 @@ impl ConnectionHandler {
         target: &RequestTarget,
     ) -> Option<Box<Reply>> {
         let Target::Room(name) = &target.target else { return None };
-        if !media_loss::is_report(request) {
+        if request.parameter(b"roompin=") != Some(b"media-lost") {
             return None;
         }
 
-        let response = Box::pin(media_loss::respond(&self.shared, request, name, &target.releases)).await;
+        let response = self.shared.meetings.report_media_loss(request, name, &target.releases).await;
         Some(Box::new(Reply { response, kind: ReplyKind::Content, route: None }))
     }
 

@@ -5,7 +5,6 @@ use std::{
     fmt,
     future::poll_fn,
     io,
-    os::fd::{AsRawFd, RawFd},
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
@@ -270,12 +269,6 @@ impl AsyncWrite for TlsStream {
         self.engine.queue_close()?;
         ready!(self.poll_send(cx))?;
         Pin::new(&mut self.tcp).poll_shutdown(cx)
-    }
-}
-
-impl AsRawFd for TlsStream {
-    fn as_raw_fd(&self) -> RawFd {
-        self.tcp.as_raw_fd()
     }
 }
 

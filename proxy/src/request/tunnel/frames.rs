@@ -76,7 +76,7 @@ impl FrameScanner {
     }
 
     /// Scans `bytes` up to the end of the current or next message and returns its offset, or `None` if there is none.
-    pub(super) fn scan_message(&mut self, bytes: &[u8]) -> Option<usize> {
+    pub(crate) fn scan_message(&mut self, bytes: &[u8]) -> Option<usize> {
         let (first, rest) = bytes.split_at_checked(1)?;
         self.scan(first);
         self.scan_to_boundary(rest).map(|length| length + 1)
@@ -145,7 +145,7 @@ pub(crate) fn close_frame(code: u16) -> [u8; 4] {
 }
 
 /// Builds a server's text frame.
-pub(super) fn text_frame(text: &str) -> Vec<u8> {
+pub(crate) fn text_frame(text: &str) -> Vec<u8> {
     let length = (text.len() as u64).to_be_bytes();
     let (marker, length): (&[u8], _) = match text.len() {
         0..126 => (&[], &length[7..]),
@@ -156,7 +156,7 @@ pub(super) fn text_frame(text: &str) -> Vec<u8> {
 }
 
 /// Returns the payload of a server's text frame of less than 64 KiB.
-pub(super) fn payload_of(frame: &[u8]) -> Option<&[u8]> {
+pub(crate) fn payload_of(frame: &[u8]) -> Option<&[u8]> {
     match frame {
         [0x81, 0..126, text @ ..] | [0x81, 126, _, _, text @ ..] => Some(text),
         _ => None,
@@ -164,12 +164,12 @@ pub(super) fn payload_of(frame: &[u8]) -> Option<&[u8]> {
 }
 
 /// Like [`payload_of`], but also validates the encoding.
-pub(super) fn text_of(frame: &[u8]) -> Option<&str> {
+pub(crate) fn text_of(frame: &[u8]) -> Option<&str> {
     str::from_utf8(payload_of(frame)?).ok()
 }
 
 /// A client's frame that ends its XMPP session. The content is fixed, so the mask need not be random.
-pub(super) const CLIENT_STREAM_END: &[u8] = b"\x81\xb4\0\0\0\0<close xmlns='urn:ietf:params:xml:ns:xmpp-framing'/>";
+pub(crate) const CLIENT_STREAM_END: &[u8] = b"\x81\xb4\0\0\0\0<close xmlns='urn:ietf:params:xml:ns:xmpp-framing'/>";
 
 /// Two text frames, of 139 and 52 bytes, that end an XMPP stream so that it cannot be resumed (RFC 7395 §3.5). They
 /// carry the error that Prosody sends when it shuts down.

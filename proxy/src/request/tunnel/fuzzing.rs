@@ -2,7 +2,7 @@
 
 use http::HeaderValue;
 
-use super::{frames::FrameScanner, frames::text_frame, handshake::parse_response, observer::Observer};
+use super::{frames::FrameScanner, handshake::parse_response};
 use crate::request::http1::{
     forwarded::Origin,
     fuzzing::read_head,
@@ -13,8 +13,6 @@ use crate::request::http1::{
 /// Checks that the scanner finds the message boundaries that the grammar defines, however the input is split.
 pub(crate) fn frames(data: &[u8]) {
     let step = 1 + usize::from(data.first().copied().unwrap_or_default()) % 9;
-    observe(data, step);
-    observe(&text_frame(&String::from_utf8_lossy(data)), step);
 
     let mut scanner = FrameScanner::default();
     let mut at = 0;
@@ -39,18 +37,6 @@ pub(crate) fn frames(data: &[u8]) {
         at += piece.len();
         assert_eq!(scanner.at_boundary(), is_complete && end == at, "at {at}");
     }
-}
-
-/// Checks that the observer reaches the same verdict however the input is split.
-fn observe(data: &[u8], step: usize) {
-    let [split, whole] = [step, usize::MAX].map(|step| {
-        let mut observer = Observer::default();
-        data.chunks(step).for_each(|piece| observer.scan_shard(piece));
-        data.chunks(step).for_each(|piece| observer.scan_client(piece));
-        observer
-    });
-
-    assert_eq!(split.verdict(|_| true), whole.verdict(|_| true));
 }
 
 /// Returns the end of the frame that begins at `start` (RFC 6455 §5.2), or `None` if its header is incomplete.

@@ -158,7 +158,7 @@ pub(super) fn parse_response(
 }
 
 /// Writes and flushes `bytes`. Without a time limit, a peer that never reads could block this indefinitely.
-pub(super) async fn send(to: &mut (impl AsyncWrite + Unpin), bytes: &[u8], time_limit: Duration) -> io::Result<()> {
+pub(crate) async fn send(to: &mut (impl AsyncWrite + Unpin), bytes: &[u8], time_limit: Duration) -> io::Result<()> {
     timeout(time_limit, async {
         to.write_all(bytes).await?;
         to.flush().await

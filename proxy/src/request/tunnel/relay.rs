@@ -15,7 +15,7 @@ use tokio::{
     net::TcpStream,
 };
 
-pub(super) use self::close::{LostSession, SessionStatus};
+pub(super) use self::close::SessionStatus;
 use self::{
     close::Closing,
     flow::{Flow, Stop},

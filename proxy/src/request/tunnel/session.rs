@@ -15,10 +15,7 @@ use tokio::{
     net::TcpStream,
 };
 
-use super::{
-    relay::{ByteCounts, LostSession, Relay, SessionStatus, TunnelEnd},
-    xmpp::XmppSession,
-};
+use super::relay::{ByteCounts, Relay, SessionStatus, TunnelEnd};
 use crate::{
     metrics::{Direction, ShardMetrics, TunnelOutcome},
     prediction::{Prediction, Scenario},
@@ -26,6 +23,7 @@ use crate::{
         ProxyState,
         access_log::{self, EndedTunnel},
         limits::{ConnectionPermit, ShardPermit},
+        meetings::{LostSession, XmppHooks},
     },
     routing::{PinOutcome, Routed},
     socket_options,
@@ -52,7 +50,7 @@ struct Bookkeeping {
     /// The client's address, in half the size of a [`SocketAddr`]. The IPv6 flow label and scope ID are not needed.
     peer: (IpAddr, u16),
     pin: PinOutcome,
-    xmpp: Option<Box<XmppSession>>,
+    xmpp: Option<Box<dyn XmppHooks>>,
 }
 
 impl SessionStatus for Bookkeeping {
@@ -78,7 +76,7 @@ impl SessionStatus for Bookkeeping {
     }
 
     fn is_shard_frozen(&mut self, cx: &mut Context<'_>) -> bool {
-        self.xmpp.as_mut().is_some_and(|xmpp| xmpp.ping.has_timed_out(cx))
+        self.xmpp.as_mut().is_some_and(|xmpp| xmpp.is_shard_frozen(cx))
     }
 
     fn shard_disconnected(&mut self) {
@@ -93,12 +91,12 @@ impl SessionStatus for Bookkeeping {
 
         // After a hand-over, this process learns a room's current shard only when it is told that the room has moved.
         let is_informed = routing.decider.is_local() || tunnel.close_cause() == Some(CloseCause::Moved);
-        let is_lost = xmpp.was_refused || (is_informed && routing.has_left(tunnel.room()?, tunnel.shard()));
+        let is_lost = xmpp.was_refused() || (is_informed && routing.has_left(tunnel.room()?, tunnel.shard()));
         if !is_lost {
             return None;
         }
 
-        Some(xmpp.end(&self.shared, tunnel.room()?, tunnel.shard()))
+        Some(xmpp.end((tunnel.room()?, tunnel.shard())))
     }
 
     fn send_timeout(&self) -> Duration {
@@ -112,7 +110,7 @@ impl<C, S> Session<C, S> {
         shared: &Arc<ProxyState>,
         relay: impl FnOnce(TunnelGuard) -> Relay<C, S>,
         routed: &Routed,
-        (peer, xmpp): (SocketAddr, Option<Box<XmppSession>>),
+        (peer, xmpp): (SocketAddr, Option<Box<dyn XmppHooks>>),
         permits: (ConnectionPermit, Option<ShardPermit>),
     ) -> Self {
         let counters = shared.counters(routed);
@@ -131,7 +129,7 @@ impl<C, S> Session<C, S> {
                 && shared.routing.router.shards().get(routed.shard).is_some_and(|shard| {
                     shard.operator == Some(ShardState::Down) || shard.discovery == ShardState::Down
                 });
-        let must_close = moved || taken_down || xmpp.as_ref().is_some_and(|xmpp| xmpp.was_refused);
+        let must_close = moved || taken_down || xmpp.as_ref().is_some_and(|xmpp| xmpp.was_refused());
         if must_close {
             // The room moved or the shard went down before this tunnel was registered, so it was not closed with the
             // other tunnels.
@@ -158,7 +156,7 @@ impl<C, S> Session<C, S> {
 
         if !is_ending && let Some(room) = tunnel.room() {
             let age = shared.routing.clock.now().since(*opened);
-            xmpp.predict(shared, (room, tunnel.shard()), age, scenario, prediction);
+            xmpp.predict((room, tunnel.shard()), age, scenario, prediction);
         }
     }
 
@@ -213,7 +211,7 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
 
         let before = this.relay.byte_counts();
         let polled = this.relay.poll(cx, &mut **bookkeeping);
-        let observed = bookkeeping.xmpp.as_deref().map_or(0, XmppSession::held);
+        let observed = bookkeeping.xmpp.as_deref().map_or(0, XmppHooks::held);
         let polled = this.relay.account(cx, polled, observed, &mut bookkeeping.permits.0.reservation);
 
         if let Some(xmpp) = &mut bookkeeping.xmpp {
@@ -222,8 +220,7 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
             // Publish the session's state as soon as the close begins. A frozen shard never completes the close, so
             // the client may resume through another tunnel long before this one ends.
             if polled.is_ready() || xmpp.is_closing() || this.relay.is_half_closed() {
-                xmpp.suspend(&bookkeeping.shared, this.relay.tunnel().shard());
-                xmpp.join.has_left |= this.relay.is_left_by_client(xmpp.is_closing());
+                xmpp.suspend(this.relay.tunnel().shard(), this.relay.is_left_by_client(xmpp.is_closing()));
             }
         }
 

@@ -18,7 +18,10 @@ use super::{
     flow::{Stop, poll_read},
 };
 use crate::{
-    request::tunnel::frames::{CLIENT_STREAM_END, STREAM_ERROR, close_frame},
+    request::{
+        meetings::LostSession,
+        tunnel::frames::{CLIENT_STREAM_END, STREAM_ERROR, close_frame},
+    },
     socket_options,
     stream::OverTcp,
     tunnel_registry::{CloseCause, HealthChange, Tunnel},
@@ -34,16 +37,6 @@ const REJOIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time that a client has to act on a request to leave. Jitsi Meet waits 5 s for the room to confirm the departure
 /// before it disconnects.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// An XMPP session that cannot be resumed.
-pub(in crate::request::tunnel) struct LostSession {
-    /// The frames that ask the client to rejoin or to leave, if any.
-    pub(in crate::request::tunnel) rejoin_frames: Vec<u8>,
-    /// Whether those frames ask the client to leave.
-    pub(in crate::request::tunnel) is_leaving: bool,
-    /// Whether the client's data so far ends with a complete message.
-    pub(in crate::request::tunnel) client_at_boundary: bool,
-}
 
 /// Reports whether a tunnel's XMPP session, if any, can be resumed.
 pub(in crate::request::tunnel) trait SessionStatus {

@@ -12,7 +12,10 @@ use tokio::{
 use super::{close::CLOSE_TIMEOUT, *};
 use crate::{
     fixtures::sockets,
-    request::tunnel::frames::{STREAM_ERROR, close_frame, text_frame},
+    request::{
+        meetings::LostSession,
+        tunnel::frames::{STREAM_ERROR, close_frame, text_frame},
+    },
     stream::SCRATCH_SIZE as BUFFER,
     tunnel_registry::{HealthChange, Tunnels},
 };

@@ -6,17 +6,15 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use router_core::{room::RoomKey, shard::ShardId};
 use serde::Deserialize;
 
-use super::{XmppSession, resumption};
+use super::{
+    XmppSession,
+    evidence::{Evidence, Verdict},
+    observer::Observer,
+    resumption,
+};
 use crate::{
     clock::Clock,
     prediction::{Prediction, Reason, Scenario},
-    request::{
-        ProxyState,
-        tunnel::{
-            evidence::{Evidence, Verdict},
-            observer::Observer,
-        },
-    },
     shard_module::Uptime,
 };
 
@@ -25,13 +23,12 @@ const RECORD_DELAY: Duration = Duration::from_secs(3);
 
 impl XmppSession {
     /// Adds the client, if it takes part in a meeting. `age` is that of its tunnel.
-    pub(in crate::request::tunnel) fn predict(
+    pub(super) fn add_to(
         &self,
-        shared: &ProxyState,
+        prediction: &mut Prediction,
         (room, shard): (RoomKey, ShardId),
         age: Duration,
         scenario: &Scenario,
-        prediction: &mut Prediction,
     ) {
         let evidence = self.observer.as_ref().map(|observer| &observer.evidence);
         let is_present = evidence.and_then(Evidence::is_present).unwrap_or(self.join.has_finished());
@@ -39,23 +36,23 @@ impl XmppSession {
             return;
         }
 
-        let obstacle = self.obstacle(shared, (room, shard), scenario);
+        let obstacle = self.obstacle((room, shard), scenario);
         match obstacle {
             None => prediction.continuing += 1,
             Some(reason) => prediction.add(reason, 1),
         }
 
         // A room whose guests still wait for a host has no meeting yet.
-        let policy = shared.meeting_check.rejoin();
+        let policy = self.meetings.check.rejoin();
         let is_elsewhere = || evidence.is_some_and(|it| self.participant.is_outside_main_room(it, &policy));
-        let awaits_record = || age < RECORD_DELAY && matches!(shared.modules.uptime(shard), Uptime::Running(_));
+        let awaits_record = || age < RECORD_DELAY && matches!(self.meetings.modules.uptime(shard), Uptime::Running(_));
 
-        if !shared.modules.would_keep_rules(room, None, &scenario.to) && !is_elsewhere() && !awaits_record() {
+        if !self.meetings.modules.would_keep_rules(room, None, &scenario.to) && !is_elsewhere() && !awaits_record() {
             prediction.rooms_losing_rules.insert(room);
         }
     }
 
-    fn obstacle(&self, shared: &ProxyState, (room, shard): (RoomKey, ShardId), scenario: &Scenario) -> Option<Reason> {
+    fn obstacle(&self, (room, shard): (RoomKey, ShardId), scenario: &Scenario) -> Option<Reason> {
         let mut observer = self.observer.as_deref().map(Observer::between_messages);
 
         if scenario.is_failure
@@ -64,11 +61,11 @@ impl XmppSession {
             if !observer.can_resume() {
                 return Some(Reason::NotResumable);
             }
-            resumption::require_rules(observer, shared, shard);
+            resumption::require_rules(observer, &self.meetings, shard);
         }
 
-        let is_kept = |rules: &str| shared.modules.would_keep_rules(room, Some(rules), &scenario.to);
-        match self.verdict_from(observer.as_ref(), shared, is_kept) {
+        let is_kept = |rules: &str| self.meetings.modules.would_keep_rules(room, Some(rules), &scenario.to);
+        match self.verdict_from(observer.as_ref(), is_kept) {
             Verdict::Reload(reason) | Verdict::Leave(_, reason) => Some(reason),
             Verdict::Rejoin(_) => {
                 let has_expired = self.token_expiry.is_some_and(|expiry| expiry <= Clock::unix_seconds());

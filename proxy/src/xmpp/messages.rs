@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::frames::{FrameScanner, payload_of};
+use crate::request::tunnel::frames::{FrameScanner, payload_of};
 
 /// Bytes that are kept of each message. The stanzas that the proxy reads take less than 4 KiB.
 pub(super) const MAX_MESSAGE_BYTES: usize = 32 * 1024;

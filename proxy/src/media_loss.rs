@@ -12,12 +12,15 @@ use router_core::{
     router::MediaReports,
 };
 
-use super::{
-    ProxyState,
-    http1::response::{LocalResponse, PLAIN_TEXT},
-    info::RequestInfo,
+use crate::{
+    meetings::Meetings,
+    replicas::sessions::SessionKey,
+    request::{
+        http1::response::{LocalResponse, PLAIN_TEXT},
+        info::RequestInfo,
+    },
+    routing::Routing,
 };
-use crate::replicas::sessions::SessionKey;
 
 /// Minimum interval at which a participant's report is sent to the other replicas.
 const SHARE_INTERVAL: Duration = Duration::from_secs(1);
@@ -32,40 +35,37 @@ struct Report {
 
 impl Report {
     /// Returns `None` if the request is not from a participant.
-    fn read(shared: &ProxyState, request: &RequestInfo<'_>, room: RoomKey) -> Option<Self> {
+    fn read(meetings: &Meetings, request: &RequestInfo<'_>, room: RoomKey) -> Option<Self> {
         let silence = Duration::from_millis(request.decoded_parameter(b"roompin-silence=")?.parse().ok()?);
         let seat = request.decoded_parameter(b"roompin-seat=")?.into_owned();
-        let all_seats = shared.modules.seats(room, &request.decoded_parameter(b"roompin-rules=")?)?;
+        let all_seats = meetings.modules.seats(room, &request.decoded_parameter(b"roompin-rules=")?)?;
 
         all_seats.contains(&seat).then_some(Self { seat, all_seats, silence })
     }
 
     /// Stores this report on all replicas, and counts those of the whole room.
-    fn share(&self, shared: &ProxyState, since_move: Option<Duration>) -> MediaReports {
-        let age = |seat: &String| shared.sessions.age(SessionKey::of_report(seat));
+    fn share(&self, meetings: &Meetings, since_move: Option<Duration>) -> MediaReports {
+        let Routing { sessions, cluster, .. } = &*meetings.routing;
+        let age = |seat: &String| sessions.age(SessionKey::of_report(seat));
         if age(&self.seat).is_none_or(|age| age >= SHARE_INTERVAL) {
-            shared.sessions.publish(SessionKey::of_report(&self.seat), &[], shared.routing.cluster.as_ref());
+            sessions.publish(SessionKey::of_report(&self.seat), &[], cluster.as_ref());
         }
 
         MediaReports::count(self.all_seats.iter().map(age), since_move)
     }
 }
 
-pub(super) fn is_report(request: &RequestInfo<'_>) -> bool {
-    request.parameter(b"roompin=") == Some(b"media-lost")
-}
-
 /// Counts a report, and moves the room if that is due. The response says whether the room has moved since the page's
 /// last packet. If so, the page closes its WebSocket, because the replica at the other end may have failed too.
-pub(super) async fn respond(
-    shared: &ProxyState,
+pub(crate) async fn respond(
+    meetings: &Meetings,
     request: &RequestInfo<'_>,
     name: &RoomName,
     releases: &Releases,
 ) -> LocalResponse {
-    let routing = &shared.routing;
+    let routing = &meetings.routing;
     let (room, now) = (routing.room_key(name), routing.clock.now());
-    let Some((report, view)) = Report::read(shared, request, room).zip(routing.router.lookup(room, now)) else {
+    let Some((report, view)) = Report::read(meetings, request, room).zip(routing.router.lookup(room, now)) else {
         return response(false);
     };
 
@@ -75,10 +75,10 @@ pub(super) async fn respond(
         return response(true);
     }
 
-    let reports = report.share(shared, since_move);
-    tracing::debug!(%room, ?reports, "participant has lost its media");
+    let reports = report.share(meetings, since_move);
+    tracing::debug!(target: "proxy::request::media_loss", %room, ?reports, "participant has lost its media");
     if reports.is_majority() {
-        shared.report_failure(view.shard);
+        meetings.failure_reports.report(view.shard);
     }
 
     response(routing.move_after_media_loss(name, releases, reports).await)

@@ -13,24 +13,31 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
-use super::{XmppSession, log_reload};
+use super::{
+    XmppSession,
+    evidence::{Rules, Verdict},
+    log_reload,
+    observer::Observer,
+};
 use crate::{
+    meetings::Meetings,
     metrics::GaugeGuard,
     replicas::sessions::SessionKey,
     request::{
-        ProxyState,
         grace::{POLL_INTERVAL, RESTART_TIMEOUT},
         info::RequestInfo,
+        meetings::XmppHooks,
         tunnel::{
-            evidence::{Rules, Verdict},
             frames::{FrameScanner, text_frame, text_of},
             handshake::send,
-            observer::Observer,
         },
     },
     routing::Routing,
     shard_module::Uptime,
 };
+
+/// A filter for the tunnels also shows these messages.
+const LOG_TARGET: &str = "proxy::request::tunnel::xmpp::resumption";
 
 /// Time after a move or a restart in which a client that fails to resume is asked to rejoin. A laptop that wakes up
 /// later must not enter the meeting by itself.
@@ -47,10 +54,11 @@ const RESUMED: &str = "<resumed xmlns='urn:xmpp:sm:3'/>";
 const ACK_REQUEST: &str = "<r xmlns='urn:xmpp:sm:3'/>";
 
 /// Returns the observer for a new tunnel, with what is known about the session that the request resumes.
-pub(super) fn observer(shared: &ProxyState, request: &RequestInfo<'_>) -> Observer {
+pub(super) fn observer(meetings: &Meetings, request: &RequestInfo<'_>) -> Observer {
     let Some(key) = request.parameter(b"previd=").map(SessionKey::new) else { return Observer::default() };
 
-    let mut observer = shared.sessions.get(key).map_or_else(Observer::default, |state| Observer::resuming(key, &state));
+    let mut observer =
+        meetings.routing.sessions.get(key).map_or_else(Observer::default, |state| Observer::resuming(key, &state));
     observer.declared = declared_rules(request).map(Box::new);
     observer
 }
@@ -66,49 +74,38 @@ fn declared_rules(request: &RequestInfo<'_>) -> Option<Rules> {
 }
 
 /// Returns whether the request resumes a session that was in a room a moment ago.
-pub(crate) fn is_known_resumption(shared: &ProxyState, request: &RequestInfo<'_>) -> bool {
+pub(crate) fn is_known_resumption(meetings: &Meetings, request: &RequestInfo<'_>) -> bool {
     let Some(key) = request.parameter(b"previd=").map(SessionKey::new) else { return false };
-    let is_known = declared_rules(request).is_some() || shared.sessions.age(key).is_some();
+    let is_known = declared_rules(request).is_some() || meetings.routing.sessions.age(key).is_some();
 
-    is_known && shared.meeting_check.rejoin().is_enabled()
+    is_known && meetings.check.rejoin().is_enabled()
 }
 
 /// A moderator may have removed the absent client, or ended the meeting. Only a shard with the module shows that.
-pub(super) fn require_rules(observer: &mut Observer, shared: &ProxyState, shard: ShardId) {
-    if shared.modules.uptime(shard) != Uptime::Unknown {
+pub(super) fn require_rules(observer: &mut Observer, meetings: &Meetings, shard: ShardId) {
+    if meetings.modules.uptime(shard) != Uptime::Unknown {
         observer.evidence.require_announced_rules();
     }
 }
 
+/// Returns whether a move or a restart has just ended the sessions of a room.
+pub(super) fn follows_failure(meetings: &Meetings, (room, shard): (RoomKey, ShardId)) -> bool {
+    let has_restarted = match meetings.modules.uptime(shard) {
+        Uptime::Unknown => false,
+        Uptime::InOutage => true,
+        Uptime::Running(elapsed) => elapsed < RECENT_MOVE_TTL,
+    };
+    has_restarted || has_just_moved(&meetings.routing, room, shard, meetings.routing.clock.now())
+}
+
 impl XmppSession {
-    /// Returns whether the client may be resuming a session that a move or a restart has ended.
-    pub(in crate::request::tunnel) fn resumes_after_failure(
-        &self,
-        shared: &ProxyState,
-        (room, shard): (RoomKey, ShardId),
-        request: &RequestInfo<'_>,
-    ) -> bool {
-        if request.parameter(b"previd=").is_none() || self.observer.is_none() {
-            return false;
-        }
-
-        let has_restarted = match shared.modules.uptime(shard) {
-            Uptime::Unknown => false,
-            Uptime::InOutage => true,
-            Uptime::Running(elapsed) => elapsed < RECENT_MOVE_TTL,
-        };
-        has_restarted || has_just_moved(&shared.routing, room, shard, shared.routing.clock.now())
-    }
-
-    /// Relays the login until the shard accepts or refuses the resumption, for up to `RECENT_MOVE_TTL`. Before and
-    /// after the call, `to_client` holds the bytes that are still to be sent, and starts at a message boundary.
-    pub(in crate::request::tunnel) async fn observe_resumption(
+    /// Relays the login until the shard accepts or refuses the resumption, for up to `RECENT_MOVE_TTL`.
+    pub(super) async fn observe_resumption(
         &mut self,
         client: &mut (impl AsyncRead + AsyncWrite + Unpin),
         shard: &mut (impl AsyncRead + AsyncWrite + Unpin),
         to_client: &mut Vec<u8>,
         time_limit: Duration,
-        shared: &ProxyState,
         (room, shard_id): (RoomKey, ShardId),
     ) -> io::Result<()> {
         let deadline = Instant::now() + RECENT_MOVE_TTL;
@@ -121,10 +118,10 @@ impl XmppSession {
                 let text = text_of(&to_client[..length]).filter(|text| text.contains("urn:xmpp:sm:3"));
                 if text.is_some_and(|text| text.starts_with("<failed ")) {
                     if let Some(observer) = &mut self.observer {
-                        require_rules(observer, shared, shard_id);
+                        require_rules(observer, &self.meetings, shard_id);
                     }
-                    self.hold_refusal(client, shared, room, shard_id).await?;
-                    return self.replace_refusal(client, to_client, time_limit, shared, room).await;
+                    self.hold_refusal(client, room, shard_id).await?;
+                    return self.replace_refusal(client, to_client, time_limit, room).await;
                 } else if text.is_some_and(|text| text.starts_with("<resumed ")) {
                     return Ok(());
                 }
@@ -162,18 +159,18 @@ impl XmppSession {
     async fn hold_refusal(
         &mut self,
         client: &mut (impl AsyncRead + Unpin),
-        shared: &ProxyState,
         room: RoomKey,
         shard: ShardId,
     ) -> io::Result<()> {
         let is_in_room = self.observer.as_ref().is_some_and(|observer| observer.evidence.is_in_room());
-        let must_wait = || shared.modules.uptime(shard) == Uptime::InOutage && !shared.routing.has_left(room, shard);
+        let Meetings { routing, modules, .. } = &*self.meetings;
+        let must_wait = || modules.uptime(shard) == Uptime::InOutage && !routing.has_left(room, shard);
         if !is_in_room || !must_wait() {
             return Ok(());
         }
 
-        tracing::debug!(%room, "client waits for its shard's Jicofo and bridges");
-        let _waiting = GaugeGuard::new(&shared.metrics.requests_waiting);
+        tracing::debug!(target: LOG_TARGET, %room, "client waits for its shard's Jicofo and bridges");
+        let _waiting = GaugeGuard::new(&routing.metrics.requests_waiting);
         let deadline = Instant::now() + RESTART_TIMEOUT;
         let mut bytes = [0; 512];
 
@@ -185,8 +182,8 @@ impl XmppSession {
         }
 
         // This tunnel is about to be registered. If it counted as a call, the room would stay after all.
-        if shared.routing.has_left(room, shard) {
-            shared.modules.report_failed_call(room, shard);
+        if routing.has_left(room, shard) {
+            modules.report_failed_call(room, shard);
         }
         Ok(())
     }
@@ -201,10 +198,9 @@ impl XmppSession {
         client: &mut (impl AsyncRead + AsyncWrite + Unpin),
         to_client: &mut Vec<u8>,
         time_limit: Duration,
-        shared: &ProxyState,
         room: RoomKey,
     ) -> io::Result<()> {
-        if let Verdict::Reload(reason) = self.verdict(shared, room) {
+        if let Verdict::Reload(reason) = self.verdict(room) {
             log_reload(room, reason);
             return Ok(());
         }

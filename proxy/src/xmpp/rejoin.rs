@@ -7,10 +7,13 @@ use router_core::room::RoomName;
 
 use super::{
     evidence::{Evidence, Verdict},
-    frames::text_frame,
     observer::Observer,
 };
-use crate::{meeting_check::RejoinPolicy, prediction::Reason, request::info::RequestInfo};
+use crate::{
+    meeting_check::RejoinPolicy,
+    prediction::Reason,
+    request::{info::RequestInfo, tunnel::frames::text_frame},
+};
 
 /// What the proxy knows about a client from its upgrade request.
 #[derive(Debug)]
@@ -141,9 +144,11 @@ mod tests {
     use router_core::room::{Request, Target, classify};
 
     use super::*;
-    use crate::request::tunnel::{
-        frames::text_of,
-        observer::tests::{E2EE, ROOM, change, moderation, open, other_presence, own_presence, play, rules, share},
+    use crate::{
+        request::tunnel::frames::text_of,
+        xmpp::observer::tests::{
+            E2EE, ROOM, change, moderation, open, other_presence, own_presence, play, rules, share,
+        },
     };
 
     fn participant(path: &str, user_agent: &str) -> Participant {

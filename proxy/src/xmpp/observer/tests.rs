@@ -1,12 +1,11 @@
 use super::*;
-use crate::request::tunnel::{frames::text_frame, messages::MAX_MESSAGE_BYTES};
+use crate::{request::tunnel::frames::text_frame, xmpp::messages::MAX_MESSAGE_BYTES};
 
-pub(in crate::request::tunnel) const ROOM: &str = "board@muc.test";
-pub(in crate::request::tunnel) const E2EE: &str =
-    "<jitsi_participant_e2ee.enabled>true</jitsi_participant_e2ee.enabled>";
+pub(in crate::xmpp) const ROOM: &str = "board@muc.test";
+pub(in crate::xmpp) const E2EE: &str = "<jitsi_participant_e2ee.enabled>true</jitsi_participant_e2ee.enabled>";
 
 #[derive(Debug)]
-pub(in crate::request::tunnel) enum Step {
+pub(in crate::xmpp) enum Step {
     Client(String),
     Shard(String),
 }
@@ -15,11 +14,11 @@ fn status(code: u16) -> String {
     format!("<x xmlns='http://jabber.org/protocol/muc#user'><status code='{code}'/></x>")
 }
 
-pub(in crate::request::tunnel) fn own_presence(room: &str, attributes: &str) -> Step {
+pub(in crate::xmpp) fn own_presence(room: &str, attributes: &str) -> Step {
     Step::Shard(format!("<presence from='{room}/me' {attributes}>{}</presence>", status(110)))
 }
 
-pub(in crate::request::tunnel) fn other_presence(content: &str) -> Step {
+pub(in crate::xmpp) fn other_presence(content: &str) -> Step {
     Step::Shard(format!("<presence from='{ROOM}/other'>{content}</presence>"))
 }
 
@@ -33,15 +32,15 @@ fn info(from: &str, password: &str, lobby: &str) -> Step {
     Step::Shard(format!("<iq type='result' from='{from}'>{query}</iq>"))
 }
 
-pub(in crate::request::tunnel) fn open(from: &str) -> Step {
+pub(in crate::xmpp) fn open(from: &str) -> Step {
     info(from, "unsecured", "open")
 }
 
-pub(in crate::request::tunnel) fn change() -> Step {
+pub(in crate::xmpp) fn change() -> Step {
     Step::Shard(format!("<message from='{ROOM}'>{}</message>", status(104)))
 }
 
-pub(in crate::request::tunnel) fn moderation(from: &str, media: &str, enabled: bool) -> Step {
+pub(in crate::xmpp) fn moderation(from: &str, media: &str, enabled: bool) -> Step {
     let json = serde_json::json!({"type": "av_moderation", "mediaType": media, "enabled": enabled}).to_string();
     Step::Shard(format!(
         "<message from='{from}'><json-message>{}</json-message></message>",
@@ -49,17 +48,17 @@ pub(in crate::request::tunnel) fn moderation(from: &str, media: &str, enabled: b
     ))
 }
 
-pub(in crate::request::tunnel) fn rules(from: &str, id: &str, more: &str) -> Step {
+pub(in crate::xmpp) fn rules(from: &str, id: &str, more: &str) -> Step {
     Step::Shard(format!(
         "<message from='{from}'><rules xmlns='urn:roompin:1' id='{id}' room='{ROOM}' {more}/></message>"
     ))
 }
 
-pub(in crate::request::tunnel) fn share(muted: bool) -> Step {
+pub(in crate::xmpp) fn share(muted: bool) -> Step {
     sent_presence(&format!(r#"<SourceInfo>{{"me-v1":{{"muted":{muted},"videoType":"desktop"}}}}</SourceInfo>"#))
 }
 
-pub(in crate::request::tunnel) fn play(mut observer: Observer, steps: &[Step]) -> Observer {
+pub(in crate::xmpp) fn play(mut observer: Observer, steps: &[Step]) -> Observer {
     for step in steps {
         match step {
             Step::Client(text) => observer.scan_client(&text_frame(text)),

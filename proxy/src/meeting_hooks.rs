@@ -1,0 +1,53 @@
+//! Connects the request path to what is known about meetings.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use router_core::{
+    preference::Releases,
+    room::{RoomKey, RoomName},
+    shard::ShardName,
+};
+
+use crate::{
+    media_loss,
+    meetings::Meetings,
+    request::{
+        http1::response::LocalResponse,
+        info::RequestInfo,
+        meetings::{MeetingHooks, XmppHooks},
+    },
+    routing::Routed,
+    xmpp::{self, XmppSession},
+};
+
+impl MeetingHooks for Meetings {
+    fn is_domain(&self, host: &[u8]) -> bool {
+        self.check.is_domain(host)
+    }
+
+    fn muc_domains(&self) -> Vec<String> {
+        self.check.rejoin().muc_domains.iter().cloned().collect()
+    }
+
+    fn refuses_call(&self, room: RoomKey, shard: &ShardName) -> bool {
+        self.modules.refuses_call(room, shard)
+    }
+
+    fn is_known_resumption(&self, request: &RequestInfo<'_>) -> bool {
+        xmpp::is_known_resumption(self, request)
+    }
+
+    fn report_media_loss<'a>(
+        &'a self,
+        request: &'a RequestInfo<'a>,
+        room: &'a RoomName,
+        releases: &'a Releases,
+    ) -> BoxFuture<'a, LocalResponse> {
+        Box::pin(media_loss::respond(self, request, room, releases))
+    }
+
+    fn follow_tunnel(self: Arc<Self>, routed: &Routed, request: &RequestInfo<'_>) -> Option<Box<dyn XmppHooks>> {
+        Some(Box::new(XmppSession::new(self, routed, request)?))
+    }
+}
