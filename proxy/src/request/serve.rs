@@ -12,6 +12,7 @@ mod http2;
 pub(crate) mod listen;
 pub(crate) mod proxy_protocol;
 mod replies;
+mod requester;
 
 use std::{net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 

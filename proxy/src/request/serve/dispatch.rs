@@ -1,16 +1,11 @@
 //! The steps between reading a request head and forwarding the request, for both HTTP/1.1 and HTTP/2.
 
-use std::{
-    mem,
-    net::SocketAddr,
-    time::{Duration, Instant},
-};
+use std::{mem, net::IpAddr, sync::Arc, time::Instant};
 
 use common::net::is_private;
 use router_core::room::Target;
-use tokio::time::timeout;
 
-use super::ConnectionHandler;
+use super::{ConnectionHandler, requester::Requester};
 use crate::{
     joining::Failure,
     metrics::RequestOutcome,
@@ -19,75 +14,18 @@ use crate::{
         forward::RequestContext,
         grace::wait_for_restart,
         http1::{
-            client::ClientStream,
-            head::{Head, HeadError, Simple},
+            head::{Head, HeadError},
             refusal::Refusal,
         },
         info::RequestInfo,
         join_steps,
-        limits::{Reservation, Source},
+        limits::Source,
         room_api::Api,
         routes::{Arrival, Decision, Reply},
         settings::Settings,
     },
+    routing::{RequestTarget, Routed, service::Service},
 };
-
-/// The sender of a request: an HTTP/1.1 connection or an HTTP/2 stream.
-pub(super) trait Requester {
-    /// Whether `Expect: 100-continue` is forwarded, so that the server can decline the body.
-    const FORWARDS_EXPECT: bool;
-
-    /// Returns the request's properties for the fast path, or `None` if it does not qualify. The body must have been
-    /// buffered.
-    fn simple(&self, head: &Head, method: &[u8]) -> Option<Simple>;
-
-    /// Returns the reservation that covers the state of the request.
-    fn reservation(&mut self) -> &mut Reservation;
-
-    /// Sends `100 Continue`. An error is ignored, because reading the body then fails too.
-    async fn send_continue(&mut self, limit: Duration);
-
-    /// Buffers the start of the body and returns it.
-    ///
-    /// # Errors
-    /// Fails with a refusal if the body is malformed or too slow, and with `None` if the client is gone.
-    async fn buffer(&mut self) -> Result<&[u8], Option<Refusal>>;
-
-    /// Resolves when the client no longer waits for a response.
-    async fn gone(&mut self);
-
-    /// Returns the source and destination for a PROXY header.
-    fn proxy_addresses(&self) -> Option<(SocketAddr, SocketAddr)>;
-}
-
-impl Requester for ClientStream {
-    const FORWARDS_EXPECT: bool = true;
-
-    fn simple(&self, head: &Head, _method: &[u8]) -> Option<Simple> {
-        head.simple
-    }
-
-    fn reservation(&mut self) -> &mut Reservation {
-        &mut self.permit.reservation
-    }
-
-    async fn send_continue(&mut self, limit: Duration) {
-        let _ = timeout(limit, self.send(b"HTTP/1.1 100 Continue\r\n\r\n")).await;
-    }
-
-    async fn buffer(&mut self) -> Result<&[u8], Option<Refusal>> {
-        self.buffer_body().await?;
-        Ok(self.buffered_body())
-    }
-
-    async fn gone(&mut self) {
-        self.disconnected().await;
-    }
-
-    fn proxy_addresses(&self) -> Option<(SocketAddr, SocketAddr)> {
-        self.addresses()
-    }
-}
 
 /// The reason why [`ConnectionHandler::dispatch`] does not forward a request.
 pub(super) enum NotForwarded {
@@ -115,142 +53,219 @@ impl ConnectionHandler {
         arrival: Arrival<'_>,
         settings: &Settings,
     ) -> Result<RequestContext, NotForwarded> {
-        let shared = &*self.shared;
-        let started = Instant::now();
-        let mut needs_continue = head.expects_continue;
+        let mut steps = Steps::begin(self, client, head, request, arrival, settings)?;
 
+        let destination = steps.find_room().await?;
+        let routed = steps.choose_shard(destination).await?;
+        steps.admit(routed).await
+    }
+}
+
+/// What a request is for, before a shard has been chosen.
+enum Destination<'a> {
+    /// A room, or anything else that a shard serves.
+    Shard(RequestTarget),
+    /// A BOSH session without a room. A request that creates the session has no ID yet.
+    Session(RequestTarget, Option<String>),
+    /// A route's service, and the new request target if the route rewrites it.
+    Service(&'a Arc<Service>, Option<Box<[u8]>>),
+}
+
+/// A request on its way through [`ConnectionHandler::dispatch`].
+struct Steps<'a, R> {
+    handler: &'a ConnectionHandler,
+    client: &'a mut R,
+    head: &'a Head,
+    request: &'a RequestInfo<'a>,
+    arrival: Arrival<'a>,
+    settings: &'a Settings,
+    address: Option<IpAddr>,
+    source: Option<Source>,
+    started: Instant,
+    /// Whether the client still waits for `100 Continue`.
+    needs_continue: bool,
+}
+
+impl<'a, R: Requester> Steps<'a, R> {
+    /// Applies the limits of the request's source.
+    fn begin(
+        handler: &'a ConnectionHandler,
+        client: &'a mut R,
+        head: &'a Head,
+        request: &'a RequestInfo<'a>,
+        arrival: Arrival<'a>,
+        settings: &'a Settings,
+    ) -> Result<Self, Refusal> {
+        let started = Instant::now();
         let address = request.client_address(arrival.peer.ip(), settings.trusted());
         let source = Source::of_request(arrival.peer.ip(), address, settings.trusted());
-        if !self.check_rate_limit(arrival.peer, source, settings) {
-            return Err(Refusal::TooManyRequests.into());
+        if !handler.check_rate_limit(arrival.peer, source, settings) {
+            return Err(Refusal::TooManyRequests);
         }
 
         // Charge the reservation to the request's source. Behind a trusted proxy, the source is not known before the
         // head has been read.
-        client.reservation().assign(source).map_err(Refusal::from)?;
+        client.reservation().assign(source)?;
 
-        let is_post = request.method == b"POST";
-        let mut routed = match self.decide(request, arrival, settings)? {
-            Decision::Shard => {
-                let mut target = settings.request_target(&request.url).map_err(Refusal::from)?;
-                let is_roomless_bosh = bosh::is_roomless(request.method, &request.url, &target.target);
-                let api = Api::at(request.url.path);
+        let needs_continue = head.expects_continue;
+        Ok(Self { handler, client, head, request, arrival, settings, address, source, started, needs_continue })
+    }
 
-                let mut body: &[u8] = &[];
-                if is_roomless_bosh || api.is_some_and(|api| api.needs_body(request.method, &target.target)) {
-                    // The shard is not known until the body has been read, so the proxy must send `100 Continue`
-                    // itself.
-                    if mem::take(&mut needs_continue) {
-                        client.send_continue(settings.front.write_timeout).await;
-                    }
-                    body = client.buffer().await?;
-                }
+    /// Applies the routes, and reads the room from the URL or the body.
+    async fn find_room(&mut self) -> Result<Destination<'a>, NotForwarded> {
+        let request = self.request;
+        match self.handler.apply_routes(request, self.arrival, self.settings)? {
+            Decision::Shard => {}
+            Decision::Service(service, target) => return Ok(Destination::Service(service, target)),
+            Decision::Respond(reply) => return Err(self.reply(reply)),
+        }
 
-                if let Some(api) = api {
-                    let muc_domains = shared.meetings.muc_domains();
-                    let domains = settings.xmpp_domains(request.host, &muc_domains);
+        let mut target = self.settings.request_target(&request.url).map_err(Refusal::from)?;
+        if bosh::is_roomless(request.method, &request.url, &target.target) {
+            let session = bosh::session(self.read_body().await?);
+            return Ok(Destination::Session(target, session));
+        }
 
-                    if let Some(named) = api.target(&request.url, &target.target, body, &domains) {
-                        target.releases = settings.prefer.releases_of(&named, &request.url);
-                        target.target = named;
-                    }
-                }
+        if let Some(api) = Api::at(request.url.path) {
+            self.find_room_of_api(api, &mut target).await?;
+        }
+        Ok(Destination::Shard(target))
+    }
 
-                if is_roomless_bosh {
-                    let session = bosh::session(body);
-                    // A request that creates a session has no session ID yet. It is checked under an empty ID, because
-                    // the new session will get a pin too.
-                    self.admit_room(&mut Target::Session(session.clone().unwrap_or_default()), source, true)?;
-                    Box::pin(shared.route_session(target, session)).await?
-                } else {
-                    if let Some(reply) = self.media_loss_reply(request, &target).await {
-                        self.record_reply(&reply, request, arrival.peer, started);
-                        return Err(NotForwarded::Reply(reply));
-                    }
-
-                    self.admit_room(&mut target.target, source, head.websocket || is_post)?;
-                    if head.websocket {
-                        self.await_restart(client, request, &target.target, started).await?;
-                    }
-                    shared.route(target).await?
-                }
-            }
-            Decision::Service(service, target) => shared.routing.to_service(service, target),
-            Decision::Respond(reply) => {
-                self.record_reply(&reply, request, arrival.peer, started);
-                return Err(NotForwarded::Reply(reply));
-            }
+    /// Finds the room's pin, or creates one.
+    async fn choose_shard(&mut self, destination: Destination<'_>) -> Result<Routed, NotForwarded> {
+        let (handler, shared) = (self.handler, &self.handler.shared);
+        let mut target = match destination {
+            Destination::Shard(target) => target,
+            Destination::Session(target, id) => return Ok(Box::pin(self.route_session(target, id)).await?),
+            Destination::Service(service, target) => return Ok(shared.routing.to_service(service, target)),
         };
 
-        // Prosody would accept this handshake, and the client would then wait for a minute.
-        if head.has_lost_upgrade && routed.service.is_none() && join_steps::is_websocket_path(request.url.path) {
-            let peer = arrival.peer.ip().to_canonical();
-            let is_from_front = is_private(peer) || settings.trusted().iter().any(|network| network.contains(&peer));
-
-            join_steps::record_websocket(shared, &routed, request, Err(Failure::NoUpgrade { is_from_front }));
-            return Err(Refusal::from(HeadError::LostUpgrade).into());
+        if let Some(reply) = handler.media_loss_reply(self.request, &target).await {
+            return Err(self.reply(reply));
         }
 
-        if is_post && bosh::is_call(&request.url) {
-            if mem::take(&mut needs_continue) {
-                client.send_continue(settings.front.write_timeout).await;
-            }
+        handler.admit_room(&mut target.target, self.source, self.head.websocket || self.is_post())?;
+        if self.head.websocket {
+            self.await_restart(&target.target).await?;
+        }
+        Ok(shared.route(target).await?)
+    }
 
-            if let Some(reply) = self.call_refusal(&routed, client.buffer().await?) {
-                self.record_reply(&reply, request, arrival.peer, started);
-                return Err(NotForwarded::Reply(reply));
-            }
+    /// Refuses what the shard must not get, buffers the body, and waits for memory and for the shard's permit.
+    async fn admit(&mut self, mut routed: Routed) -> Result<RequestContext, NotForwarded> {
+        let Self { handler, head, request, arrival, settings, source, started, .. } = *self;
 
-            // The call was checked for this shard only, so a retry must not send it to another. If the room moves,
-            // Jigasi gets an error and sends a new request, which is checked for the new shard.
-            routed.is_bound = true;
+        self.refuse_lost_upgrade(&routed)?;
+        if self.is_post() && bosh::is_call(&request.url) {
+            self.check_telephone_call(&mut routed).await?;
         }
 
-        if !R::FORWARDS_EXPECT && mem::take(&mut needs_continue) {
-            client.send_continue(settings.front.write_timeout).await;
-        }
-        if !needs_continue && let Err(refusal) = client.buffer().await {
-            shared.count(&routed, refusal.map_or(RequestOutcome::ClientGone, |_| RequestOutcome::Refused));
+        let forwards_expect = R::FORWARDS_EXPECT && self.needs_continue;
+        if !forwards_expect && let Err(refusal) = self.read_body().await {
+            handler.shared.count(&routed, refusal.map_or(RequestOutcome::ClientGone, |_| RequestOutcome::Refused));
             return Err(refusal.into());
         }
 
-        let simple = client.simple(head, request.method);
+        let simple = self.client.simple(head, request.method);
         // Signalling needs no buffers, so it never waits behind downloads.
-        let is_signalling = head.websocket || (is_post && simple.is_some());
+        let is_signalling = head.websocket || (self.is_post() && simple.is_some());
         let simple = if settings.upstream.fast_path && routed.service.is_none() { simple } else { None };
         let uses_pingora = simple.is_none() && !head.websocket;
 
         let reservation =
-            self.reserve_upstream(client.gone(), &mut routed, source, !is_signalling, uses_pingora).await?;
-        let permit = self.acquire_shard_permit(client.gone(), &routed, settings).await?;
+            handler.reserve_upstream(self.client.gone(), &mut routed, source, !is_signalling, uses_pingora).await?;
+        let permit = handler.acquire_shard_permit(self.client.gone(), &routed, settings).await?;
 
-        let proxy_addresses = settings.needs_proxy_header(&routed).then(|| client.proxy_addresses()).flatten();
-        let origin = arrival.origin.for_client(address);
+        let proxy_addresses = if settings.needs_proxy_header(&routed) { self.client.proxy_addresses() } else { None };
+        let origin = arrival.origin.for_client(self.address);
         let mut ctx = RequestContext::new(routed, permit, reservation, origin, arrival.peer, proxy_addresses, started);
         ctx.is_private = head.authenticates_connection;
         ctx.simple = simple;
-        ctx.forwards_expect = needs_continue;
+        ctx.forwards_expect = forwards_expect;
         Ok(ctx)
     }
 
+    /// Replaces `target` if a request to one of Jitsi's HTTP APIs names its room in another way than a client does.
+    async fn find_room_of_api(&mut self, api: &Api, target: &mut RequestTarget) -> Result<(), NotForwarded> {
+        let Self { handler, request, settings, .. } = *self;
+        let body = if api.needs_body(request.method, &target.target) { self.read_body().await? } else { &[] };
+
+        let muc_domains = handler.shared.meetings.muc_domains();
+        let domains = settings.xmpp_domains(request.host, &muc_domains);
+
+        if let Some(named) = api.target(&request.url, &target.target, body, &domains) {
+            target.releases = settings.prefer.releases_of(&named, &request.url);
+            target.target = named;
+        }
+        Ok(())
+    }
+
+    async fn route_session(&mut self, target: RequestTarget, id: Option<String>) -> Result<Routed, Refusal> {
+        // A request that creates a session is checked under an empty ID, because the new session will get a pin too.
+        self.handler.admit_room(&mut Target::Session(id.clone().unwrap_or_default()), self.source, true)?;
+        self.handler.shared.route_session(target, id).await
+    }
+
     /// Holds an attempt to resume a session while its room has no shard.
-    async fn await_restart(
-        &self,
-        client: &mut impl Requester,
-        request: &RequestInfo<'_>,
-        target: &Target,
-        started: Instant,
-    ) -> Result<(), NotForwarded> {
+    async fn await_restart(&mut self, target: &Target) -> Result<(), NotForwarded> {
         let Target::Room(name) = target else { return Ok(()) };
-        if !self.shared.meetings.is_known_resumption(request) {
+        let shared = &self.handler.shared;
+        if !shared.meetings.is_known_resumption(self.request) {
             return Ok(());
         }
 
-        let routing = &self.shared.routing;
+        let room = shared.routing.room_key(name);
         tokio::select! {
             biased;
-            () = Box::pin(wait_for_restart(routing, routing.room_key(name), started)) => Ok(()),
-            () = client.gone() => Err(NotForwarded::ClientGone),
+            () = Box::pin(wait_for_restart(&shared.routing, room, self.started)) => Ok(()),
+            () = self.client.gone() => Err(NotForwarded::ClientGone),
         }
+    }
+
+    /// Refuses a WebSocket handshake from which another proxy has removed `Upgrade`. Prosody would accept it, and the
+    /// client would then wait for a minute.
+    fn refuse_lost_upgrade(&self, routed: &Routed) -> Result<(), Refusal> {
+        let path = self.request.url.path;
+        if !self.head.has_lost_upgrade || routed.service.is_some() || !join_steps::is_websocket_path(path) {
+            return Ok(());
+        }
+
+        let peer = self.arrival.peer.ip().to_canonical();
+        let failure = Failure::NoUpgrade { is_from_front: is_private(peer) || self.settings.trusts(peer) };
+
+        join_steps::record_websocket(&self.handler.shared, routed, self.request, Err(failure));
+        Err(HeadError::LostUpgrade.into())
+    }
+
+    /// Refuses a new telephone call if its room may have lost its protection.
+    async fn check_telephone_call(&mut self, routed: &mut Routed) -> Result<(), NotForwarded> {
+        let handler = self.handler;
+        if let Some(reply) = handler.call_refusal(routed, self.read_body().await?) {
+            return Err(self.reply(reply));
+        }
+
+        // The call was checked for this shard only, so a retry must not send it to another. If the room moves, Jigasi
+        // gets an error and sends a new request, which is checked for the new shard.
+        routed.is_bound = true;
+        Ok(())
+    }
+
+    /// Buffers the start of the body. No server has the request yet, so the proxy sends `100 Continue` itself.
+    async fn read_body(&mut self) -> Result<&[u8], Option<Refusal>> {
+        if mem::take(&mut self.needs_continue) {
+            self.client.send_continue(self.settings.front.write_timeout).await;
+        }
+        self.client.buffer().await
+    }
+
+    /// Logs and counts a response of the proxy itself.
+    fn reply(&self, reply: Box<Reply>) -> NotForwarded {
+        self.handler.record_reply(&reply, self.request, self.arrival.peer, self.started);
+        NotForwarded::Reply(reply)
+    }
+
+    fn is_post(&self) -> bool {
+        self.request.method == b"POST"
     }
 }

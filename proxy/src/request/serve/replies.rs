@@ -29,7 +29,7 @@ impl ConnectionHandler {
     ///
     /// # Errors
     /// Fails if the request's host is in `tls.passthrough`, or if the routes refuse the request.
-    pub(super) fn decide<'s>(
+    pub(super) fn apply_routes<'s>(
         &self,
         request: &RequestInfo<'_>,
         arrival: Arrival<'_>,

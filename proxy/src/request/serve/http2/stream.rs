@@ -14,10 +14,7 @@ use crate::request::{
     info::RequestInfo,
     limits::Reservation,
     routes::Arrival,
-    serve::{
-        ConnectionHandler,
-        dispatch::{NotForwarded, Requester},
-    },
+    serve::{ConnectionHandler, dispatch::NotForwarded, requester::Requester},
     settings::Settings,
 };
 
