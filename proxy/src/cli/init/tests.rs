@@ -115,7 +115,7 @@ fn shared_machine_gets_the_file_that_setup_expects() {
     let mut plan = Plan { local_ports, ..plan(&own, Host::Systemd) };
     plan.site.shards.truncate(1);
 
-    assert_eq!(template::render(&plan), include_str!("../../../../deploy/tests/shard-setup/roompin.yaml"));
+    assert_eq!(template::render(&plan), include_str!("../../../../deploy/shard/tests/setup/roompin.yaml"));
 
     assert!(local::check(&own, Host::Systemd).is_ok() && local::check(&own, Host::Container).is_err());
     for rest in [" --acme a@example.org", " --replica 10.0.0.2", "/room", ":8443", " --config /etc/roompin/a.yaml"] {

@@ -11,7 +11,7 @@ from roompin_shard.options import Options
 from roompin_shard.problem import Problem
 from roompin_shard.shard import Shard
 
-GUIDE = Path(__file__).parent.parent / "guide"
+GUIDE = Path(__file__).parents[3] / "tests/guide"
 SITE = "nginx/sites-available/meet.test.conf"
 PROSODY = "prosody/conf.avail/meet.test.cfg.lua"
 PROSODY_LINK = "prosody/conf.d/meet.test.cfg.lua"

@@ -6,7 +6,7 @@ import { Connection, ERRORS, ROOM, Track } from "./library.mjs";
 
 export { ROOM };
 export const URL_OF_ROOM = "https://meet.test/board";
-const SCRIPT = readFileSync(new URL("../../shard/rejoin.js", import.meta.url), "utf8");
+const SCRIPT = readFileSync(new URL("../../rejoin.js", import.meta.url), "utf8");
 const runScript = compileFunction(SCRIPT, ["window", "setTimeout", "setInterval", "Date", "console"]);
 const settle = () => new Promise(setImmediate);
 

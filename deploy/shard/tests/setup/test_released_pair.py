@@ -20,7 +20,7 @@ from roompin_shard.shard import Shard
 from roompin_shard.steps import link, module, renewal
 from roompin_shard.switch import Switch
 
-RELEASED = Path(__file__).parents[3] / "common/released"
+RELEASED = Path(__file__).parents[4] / "common/released"
 ADDRESSES = {"first": "10.0.0.11", "second": "10.0.0.12"}
 STATE = "var/lib/roompin-shard/state.json"
 ACCOUNTS = "var/lib/prosody/meet%2etest/accounts"

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 
 test("script contains nothing that is replaced on its way into config.js", () => {
-  const lines = readFileSync(new URL("../../shard/rejoin.js", import.meta.url), "utf8").split("\n");
+  const lines = readFileSync(new URL("../../rejoin.js", import.meta.url), "utf8").split("\n");
 
   for (const [pattern, reason] of [
     [/\\n/, "Jitsi's image turns this escape in WEB_CONFIG_PREFIX into a line break"],

@@ -10,7 +10,7 @@ from roompin_shard.steps import module
 from roompin_shard.workspace import Workspace
 from support import OWN, ShardTest
 
-RELEASED = Path(__file__).parents[3] / "common/released"
+RELEASED = Path(__file__).parents[4] / "common/released"
 
 
 class Released(ShardTest):
