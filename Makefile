@@ -10,11 +10,11 @@ export PATH := $(PATH):/usr/sbin
 	build-tools bench-tools cloud-tools gate-tools package-tools sbom-tool helm release-test-tools test-tools
 
 export CARGO ?= cargo
-TEST = $(CARGO) --config .ci/retry.toml test --workspace --no-fail-fast
+TEST = $(CARGO) --config .ci/test/retry.toml test --workspace --no-fail-fast
 # Only programs that are packaged name their commit in `--version`. Otherwise, every commit would rebuild them.
-WITH_COMMIT = env $(addprefix ROOMPIN_COMMIT=,$(shell .ci/build-version commit))
-RUN_STAGES = .ci/report target/$@.log .ci/stages
-# The stages of .ci/stages: those of the merge gate, and those that need root.
+WITH_COMMIT = env $(addprefix ROOMPIN_COMMIT=,$(shell .ci/packaging/build-version commit))
+RUN_STAGES = .ci/test/report target/$@.log .ci/test/stages
+# The stages of .ci/test/stages: those of the merge gate, and those that need root.
 GATE_STAGES = scripts prosody invariants
 ROOT_STAGES = turn package
 SYSTEM_STAGES = peers other-prosody clouds compose fronts loadtest crowd controller $(ROOT_STAGES) release
@@ -107,21 +107,21 @@ endif
 check: check-files test-unit ## Check formatting, files, Clippy lints, API docs and unit tests, and stop at the first failure
 
 check-format:
-	@.ci/stage formatting $(CARGO) fmt --all --check
+	@.ci/test/stage formatting $(CARGO) fmt --all --check
 
 check-files: build-tools check-format ## Check formatting, and run the checks that only read files, such as links and layers
-	@.ci/stage 'file checks' $(CARGO) test --quiet --package repository-checks
+	@.ci/test/stage 'file checks' $(CARGO) test --quiet --package repository-checks
 
 test-build: build-tools
-	@.ci/stage build $(CARGO) test --quiet --workspace $(ALL_TARGETS) --no-run
+	@.ci/test/stage build $(CARGO) test --quiet --workspace $(ALL_TARGETS) --no-run
 
 test-unit: test-build
-	@.ci/stage 'generated files' $(TEST) --quiet --test proxy --test controller -- reference:: committed_crds
-	@.ci/stage 'API docs' $(TEST) --quiet --doc
-	@.ci/stage 'unit tests' $(TEST) --quiet --lib
+	@.ci/test/stage 'generated files' $(TEST) --quiet --test proxy --test controller -- reference:: committed_crds
+	@.ci/test/stage 'API docs' $(TEST) --quiet --doc
+	@.ci/test/stage 'unit tests' $(TEST) --quiet --lib
 
 test: build-tools ## Run the unit tests, the simulations and the proxy's black-box tests (needs only the build tools)
-	@.ci/report target/test.log $(TEST)
+	@.ci/test/report target/test.log $(TEST)
 
 test-gate: gate-tools test-build ## Run the other tests of the merge gate: those with Prosody, and the controller's invariants
 	@$(RUN_STAGES) $(GATE_STAGES)
@@ -183,20 +183,20 @@ released: released-api released-upgrade released-mesh released-module test-tools
 
 released-mesh: build-tools ## Test that replicas of earlier releases and the current code agree while a shard fails
 	for commit in $(LATER_RELEASES); do \
-	.ci/build-release $$commit && \
+	.ci/compatibility/build-release $$commit && \
 	ROOMPIN_RELEASED=$$PWD/target/release-$$commit/debug/roompin-proxy \
 	$(TEST) --test proxy -- --ignored --nocapture cluster::released || exit; done
 
 released-module: build-tools ## Test the shard module of each release with the current proxy, and the reverse
 	@.ci/need $(GATE_PACKAGES)
 	for commit in $(RELEASES_WITH_MODULE); do \
-	.ci/build-release $$commit && \
+	.ci/compatibility/build-release $$commit && \
 	ROOMPIN_RELEASED=$$PWD/target/release-$$commit/debug/roompin-proxy ROOMPIN_RELEASED_TREE=$$PWD/target/release-$$commit/tree \
 	$(TEST) --test proxy -- --ignored prosody::module::released || exit; done
 
 released-upgrade: package-tools test-build ## Test in-place upgrades from each release to the current code, and back
 	for commit in $(RELEASES); do \
-	.ci/build-release $$commit && \
+	.ci/compatibility/build-release $$commit && \
 	ROOMPIN_RELEASED=$$PWD/target/release-$$commit/debug/roompin-proxy \
 	$(TEST) --test proxy -- --ignored upgrade::released || exit; done
 	.ci/test-package target/release-$(FIRST_RELEASE)/debug/roompin-proxy
@@ -205,24 +205,24 @@ released-upgrade: package-tools test-build ## Test in-place upgrades from each r
 released-api: released-paths ## Check that the crates keep the public API of the last release
 	@CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_LTO=off \
 	.ci/need-cargo target/cargo-semver-checks cargo-semver-checks $(SEMVER_CHECKS_VERSION)
-	.ci/rustdoc-json current .
-	.ci/compare-api target/semver/$(LAST_RELEASE) target/semver/current common router_core proxy controller loadtest
+	.ci/compatibility/rustdoc-json current .
+	.ci/compatibility/compare-api target/semver/$(LAST_RELEASE) target/semver/current common router_core proxy controller loadtest
 	$(CARGO) test --workspace --no-run --test released --test proxy --test controller
 
 released-paths: build-tools ## Regenerate the compile tests that name every public path of the last release
 	@.ci/need python3
-	.ci/checkout-release $(LAST_RELEASE)
-	.ci/rustdoc-json $(LAST_RELEASE) target/release-$(LAST_RELEASE)/tree
-	.ci/released-paths target/semver/$(LAST_RELEASE) common router_core proxy loadtest > proxy/tests/proxy/released_paths.rs
-	.ci/released-paths target/semver/$(LAST_RELEASE) controller > controller/tests/controller/released_paths.rs
+	.ci/compatibility/checkout-release $(LAST_RELEASE)
+	.ci/compatibility/rustdoc-json $(LAST_RELEASE) target/release-$(LAST_RELEASE)/tree
+	.ci/compatibility/released-paths target/semver/$(LAST_RELEASE) common router_core proxy loadtest > proxy/tests/proxy/released_paths.rs
+	.ci/compatibility/released-paths target/semver/$(LAST_RELEASE) controller > controller/tests/controller/released_paths.rs
 
 # The SDK takes 500 MB and more than half a minute to install, so `make test` uses its recorded requests.
 oracle-signatures: ## Check that the recorded Oracle Cloud requests equal those of Oracle's SDK
 	@.ci/need-python target/oci-venv oci $(OCI_VERSION)
-	target/oci-venv/bin/python .ci/oracle-requests | diff controller/tests/data/oracle-requests.json -
+	target/oci-venv/bin/python .ci/test/oracle-requests | diff controller/tests/data/oracle-requests.json -
 
 lint-other:
-	@.ci/stage 'dependency, workflow and script lints' $(MAKE) --no-print-directory deny workflows lint-scripts
+	@.ci/test/stage 'dependency, workflow and script lints' $(MAKE) --no-print-directory deny workflows lint-scripts
 
 lint: build-tools lint-other ## Check formatting, Clippy lints, API docs, dependencies, workflows and scripts
 	$(CARGO) fmt --all --check
@@ -280,10 +280,10 @@ dist: pgo package-tools sbom-tool ## Like package, with the profile-guided optim
 
 package-shard: ## Build only the Debian package for the shards in target/package (does not need Rust)
 	@.ci/need dpkg-deb:dpkg
-	.ci/package-shard
+	.ci/packaging/shard
 
 package-kubernetes: helm ## Write the Helm chart and install.yaml to target/package (IMAGE=… sets their image repository)
-	.ci/package-kubernetes $(IMAGE)
+	.ci/packaging/kubernetes $(IMAGE)
 
 publish: helm ## Sign and publish the packages of both architectures as the release TAG=… (used by the release workflow)
 	.ci/publish $(TAG)
@@ -312,10 +312,10 @@ lint-scripts: ## Lint and type-check the shell, Python, JavaScript and Lua code
 	@.ci/need shellcheck luacheck:lua-check node:nodejs npm
 	@.ci/need-python target/ruff-venv ruff $(RUFF_VERSION)
 	@.ci/need-python target/mypy-venv mypy $(MYPY_VERSION)
-	@cmp -s .ci/javascript/package-lock.json target/javascript/installed.json || \
-	{ mkdir -p target/javascript && cp .ci/javascript/package{,-lock}.json target/javascript && cd target/javascript && \
+	@cmp -s .ci/lint/javascript/package-lock.json target/javascript/installed.json || \
+	{ mkdir -p target/javascript && cp .ci/lint/javascript/package{,-lock}.json target/javascript && cd target/javascript && \
 	npm ci --include dev --ignore-scripts --no-audit --no-fund && cp package-lock.json installed.json; }
-	.ci/lint-scripts
+	.ci/lint/scripts
 
 workflows:
 	@test -x target/actionlint/actionlint || \
@@ -334,8 +334,8 @@ bench-tools:
 	@.ci/need $(BENCH_PACKAGES)
 
 gate-tools:
-	@.ci/stage 'installation of Prosody' .ci/need $(GATE_PACKAGES)
-	@.ci/stage 'installation of the control plane' $(MAKE) --no-print-directory control-plane
+	@.ci/test/stage 'installation of Prosody' .ci/need $(GATE_PACKAGES)
+	@.ci/test/stage 'installation of the control plane' $(MAKE) --no-print-directory control-plane
 
 cloud-tools:
 	@.ci/need $(CLOUD_PACKAGES)
@@ -364,14 +364,14 @@ release-test-tools: package-tools sbom-tool helm
 	@$(CARGO) fetch --quiet --locked
 
 install-tools: ## Install all programs that test-all needs
-	@.ci/stage 'installation of test tools' $(MAKE) --no-print-directory test-tools cloud-tools control-plane
+	@.ci/test/stage 'installation of test tools' $(MAKE) --no-print-directory test-tools cloud-tools control-plane
 
 test-packages: ## Install the Debian packages for test-all, with their services disabled (needs root)
 	@INSTALL_COMMAND='make test-packages' .ci/need $(TEST_PACKAGES)
 
 test-tools: test-packages release-test-tools
 	@# The shard module is tested with both Prosody 0.12 and 13.
-	@.ci/other-prosody
+	@.ci/test/other-prosody
 	@# The bridge's ICE agent, for the media tests with Firefox.
 	@pom=proxy/tests/proxy/media/firefox/pom.xml; test target/ice4j/dependency -nt $$pom || \
 	{ rm -rf target/ice4j && mvn --quiet --batch-mode --file $$pom; }

@@ -18,8 +18,8 @@ jobs:
     container: docker.io/library/rust:1.95-bookworm
     steps:
       - uses: actions/checkout@v7
-      - run: .ci/check-version "$GITHUB_REF_NAME"
-      - run: .ci/set-repository --check "$GITHUB_REPOSITORY"
+      - run: .ci/packaging/check-version "$GITHUB_REF_NAME"
+      - run: .ci/packaging/set-repository --check "$GITHUB_REPOSITORY"
       - run: make dist
       - uses: actions/upload-artifact@v7
         with:

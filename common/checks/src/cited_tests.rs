@@ -1,5 +1,5 @@
 //! `docs/reference/parity.md` and `docs/reference/testing.md` cite a test for each guarantee that they list. These
-//! tests check that the cited tests exist, and also those that `.ci/invariant-tests` names.
+//! tests check that the cited tests exist, and also those that `.ci/test/invariant-tests` names.
 
 use std::collections::BTreeSet;
 
@@ -41,12 +41,12 @@ fn tests_cited_in_testing_doc_exist() {
 /// A name that matches no test would silently leave the merge gate.
 #[test]
 fn tests_of_the_merge_gate_exist() {
-    let list = read(".ci/invariant-tests");
+    let list = read(".ci/test/invariant-tests");
     let named: Vec<_> = list.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
     let suite: String = find("controller/tests/controller", "rs").iter().map(read).collect();
 
     let missing: Vec<_> = named.iter().filter(|name| !suite.contains(&format!("fn {name}("))).collect();
-    assert!(!named.is_empty() && missing.is_empty(), ".ci/invariant-tests names unknown tests: {missing:?}");
+    assert!(!named.is_empty() && missing.is_empty(), ".ci/test/invariant-tests names unknown tests: {missing:?}");
 }
 
 #[test]

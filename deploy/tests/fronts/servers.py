@@ -1,4 +1,4 @@
-"""Starts two stub shards, the proxy, and the front that FRONT names. Needs the namespaces of .ci/test-fronts."""
+"""Starts two stub shards, the proxy, and the front that FRONT names. Needs the namespaces of .ci/test/fronts."""
 
 import os
 import socket
@@ -80,7 +80,7 @@ class Servers(ExitStack):
         command = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", *subject, *files]
         subprocess.run(command, cwd=directory, check=True, capture_output=True)
 
-        assert [name for _, name in socket.if_nameindex()] == ["lo"], "run this test with .ci/test-fronts"
+        assert [name for _, name in socket.if_nameindex()] == ["lo"], "run this test with .ci/test/fronts"
         subprocess.run(["mount", "--no-mtab", "--bind", directory, "/etc/ssl"], check=True)
 
     def start_proxy(self) -> None:

@@ -1,4 +1,4 @@
-"""Releases a copy of the working tree with the real workflow, and checks what was published. See .ci/test-release.
+"""Releases a copy of the working tree with the real workflow, and checks what was published. See .ci/test/release.
 
 The packaging tools, Helm and the registry are real. The compiler, Docker, Cosign and GitHub are replaced by stand_ins.py.
 """
@@ -203,9 +203,9 @@ def main():
 
         set_changelog_heading(origin, f"{VERSION} (2020-01-02)")
         commit(origin, tag)
-        expect_refusal(origin, tag, directory / "other-name", f".ci/set-repository {REPOSITORY}")
+        expect_refusal(origin, tag, directory / "other-name", f".ci/packaging/set-repository {REPOSITORY}")
 
-        run(origin / ".ci/set-repository", REPOSITORY)
+        run(origin / ".ci/packaging/set-repository", REPOSITORY)
         # A commit can have several tags. Only the one that was pushed counts.
         commit(origin, tag, "v1.0.0")
         expect_refusal(origin, "v1.0.0", directory / "wrong-tag", "Cargo.toml")
