@@ -5,7 +5,12 @@ pub mod backoff;
 pub mod build;
 pub mod http_server;
 pub mod log_filter;
+#[doc(hidden)]
+pub mod log_target;
 pub mod metrics;
 pub mod net;
 pub mod status_page;
 pub mod text;
+
+#[cfg(test)]
+const LOG_PREFIX: &str = "program::part";
